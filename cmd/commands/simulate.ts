@@ -4,10 +4,10 @@
  * A failing seed is shrunk and printed with its transcript. A large passing run must also cover every fault and code path. Otherwise a
  * simulator that had stopped injecting faults would still pass.
  */
-import { FAULT_NAMES, formatFault, formatOperation, type FaultName, type Plan } from "../../lib/sim/plan.ts";
+import { FAULT_NAMES, formatFault, formatOperation, RING_FAULT_NAMES, type FaultName, type Plan } from "../../lib/sim/plan.ts";
 import { runSeeds, shrinkFailure, type Campaign } from "../../lib/sim/campaign.ts";
 import { generatePlan, type PlanLimits } from "../../lib/sim/generate/generate.ts";
-import { ROUNDS_MAX, simulate, type Outcome } from "../../lib/sim/simulate.ts";
+import { RING_ROUNDS_MAX, ROUNDS_MAX, simulate, type Outcome } from "../../lib/sim/simulate.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, usageFailure } from "../cli/exit.ts";
 import { judgeRule, SCHEDULES } from "./simulate-rule.ts";
@@ -29,12 +29,14 @@ export const simulateCommand = createCommand({
     "Each seed generates a plan of nodes, clients and faults, which runs in virtual time. The same seed always produces exactly the " +
       "same run.",
     `Faults: ${FAULT_NAMES.join(", ")}.`,
+    `Faults with --ring: ${RING_FAULT_NAMES.join(", ")}.`,
   ],
   args: {
     seeds: { type: "string", description: `The number of seeds to run. Default: ${SEEDS}.`, valueHint: String(SEEDS) },
     from: { type: "string", description: "The first seed.", valueHint: "1", default: "1" },
     seed: { type: "string", description: "Runs this seed twice and prints the transcript.", valueHint: "42" },
-    nodes: { type: "string", description: "Nodes per cluster, 1 to 9. Default: chosen by the seed.", valueHint: "3" },
+    ring: { type: "boolean", description: "Simulates rings, whose nodes join and leave while copies move." },
+    nodes: { type: "string", description: "Nodes per cluster, 1 to 9, or to 20 with --ring. Default: chosen by the seed.", valueHint: "3" },
     ops: { type: "string", description: "Client operations per run. Default: chosen by the seed.", valueHint: "100" },
     faults: { type: "string", description: "Comma-separated faults to inject, or none.", valueHint: "loss,crash" },
     shrink: { type: "boolean", description: "Shrinks a failing run before printing it. Disable with --no-shrink.", default: true },
@@ -49,12 +51,14 @@ export const simulateCommand = createCommand({
     ["seed", "seeds"],
     ["rule", "nodes"],
     ["rule", "ops"],
+    ["rule", "ring"],
     ["rule", "faults"],
   ],
   examples: [
     ["concord simulate --seeds=2000", "simulate 2,000 clusters"],
     ["concord simulate --seed=42", "print the transcript of one run"],
     ["concord simulate --seeds=100 --nodes=5 --faults=split,restart-empty", "inject only some faults"],
+    ["concord simulate --ring --seeds=500", "simulate 500 rings of 3 to 20 nodes"],
     ["concord simulate --rule=data/rule.ts", "test your own merge rule and explain any failure step by step"],
     ["npm run sim -- --seeds 2000", "simulate 2,000 clusters in a clone of the repository"],
   ],
@@ -63,10 +67,12 @@ export const simulateCommand = createCommand({
       const [from, count] = values.seed === undefined ? [values.from, values.seeds ?? String(SCHEDULES)] : [values.seed, "1"];
       return judgeRule(values.rule, integer("from", from, 0, SEED_MAX), integer("seeds", count, 1, 1_000_000), stdout);
     }
+    const isRing = values.ring === true;
     const limits: PlanLimits = {
-      nodes: values.nodes === undefined ? undefined : integer("nodes", values.nodes, 1, 9),
+      ring: isRing,
+      nodes: values.nodes === undefined ? undefined : integer("nodes", values.nodes, 1, isRing ? 20 : 9),
       operations: values.ops === undefined ? undefined : integer("ops", values.ops, 0, 10_000),
-      faults: values.faults === undefined ? undefined : faultsOf(values.faults),
+      faults: values.faults === undefined ? undefined : faultsOf(values.faults, isRing ? RING_FAULT_NAMES : FAULT_NAMES),
     };
     if (values.seed !== undefined) return replay(generatePlan(integer("seed", values.seed, 0, SEED_MAX), limits), stdout);
     const count = integer("seeds", values.seeds ?? String(SEEDS), 1, 10_000_000);
@@ -75,7 +81,7 @@ export const simulateCommand = createCommand({
     const perSecond = campaign.seeds / ((performance.now() - startedMs) / 1000);
     if (campaign.failed !== undefined) return showFailure(campaign.failed.plan, campaign.failed.outcome, values.shrink, stdout);
     const free = limits.nodes === undefined && limits.operations === undefined && limits.faults === undefined;
-    return showSuccess(campaign, perSecond, free && count >= COVERAGE_FROM_SEEDS, values.quiet, stdout);
+    return showSuccess(campaign, perSecond, { isRing, mustCover: free && count >= COVERAGE_FROM_SEEDS, quiet: values.quiet }, stdout);
   },
 });
 
@@ -102,24 +108,30 @@ async function showFailure(plan: Plan, outcome: Outcome, shrinks: boolean, stdou
   if (shrinks) stdout.write(`shrunk from ${from} to ${to}\n`);
   stdout.write(`${["", ...linesOf(smallest), "", ...transcript, ""].join("\n")}\n`);
   stdout.write(`seed ${plan.seed} violates a guarantee: ${failure?.check}: ${failure?.detail}\n`);
-  stdout.write(`full transcript: --seed ${plan.seed}\n`);
+  stdout.write(`full transcript: ${plan.ring === undefined ? "" : "--ring "}--seed ${plan.seed}\n`);
   return EXIT.checkFailed;
 }
 
-function showSuccess({ seeds, coverage, rounds }: Campaign, perSecond: number, mustCover: boolean, quiet: boolean, stdout: Output): number {
-  const missing = mustCover ? coverage.missing() : [];
+interface Showing {
+  readonly isRing: boolean;
+  readonly mustCover: boolean;
+  readonly quiet: boolean;
+}
+
+function showSuccess({ seeds, coverage, rounds }: Campaign, perSecond: number, { isRing, mustCover, quiet }: Showing, stdout: Output): number {
+  const missing = mustCover ? coverage.missing(isRing) : [];
   const slowest = Math.max(0, ...rounds.keys());
-  if (!quiet) stdout.write(`${coverage.lines().join("\n")}\n`);
+  if (!quiet) stdout.write(`${coverage.lines(isRing).join("\n")}\n`);
   if (missing.length > 0) stdout.write(`never happened in ${seeds} seeds: ${missing.join(", ")}\n`);
   const speed = `${perSecond.toFixed(0)} seeds/s`;
-  const equal = `all nodes equal within ${slowest} rounds of pings (${ROUNDS_MAX} are allowed)`;
+  const equal = `all ${isRing ? "copies" : "nodes"} equal within ${slowest} rounds of pings (${isRing ? RING_ROUNDS_MAX : ROUNDS_MAX} are allowed)`;
   const verdict = missing.length === 0 ? "no guarantee violated" : `${missing.length} required cases were not covered`;
   stdout.write(`${seeds} seeds, ${speed}, ${equal}: ${verdict}\n`);
   return missing.length === 0 ? EXIT.done : EXIT.checkFailed;
 }
 
-function linesOf({ seed, nodes, settings, operations, faults, endMs }: Plan): string[] {
-  const limits = Object.entries(settings).map(([name, value]) => `${name} ${value}`);
+function linesOf({ seed, nodes, settings, ring, operations, faults, endMs }: Plan): string[] {
+  const limits = Object.entries({ ...ring, ...settings }).map(([name, value]) => `${name} ${value}`);
   return [
     `seed ${seed}: ${endMs / 1000} s of virtual time; ${limits.join(", ")}`,
     ...nodes.map(({ name, peers }) => `node ${name}, peers: ${peers.filter((peer) => peer !== name).join(" ") || "none"}`),
@@ -134,11 +146,11 @@ function integer(name: string, text: string, min: number, max: number): number {
   throw usageFailure(`--${name} must be a whole number from ${min} to ${max}, not ${JSON.stringify(text)}`);
 }
 
-function faultsOf(text: string): FaultName[] {
+function faultsOf(text: string, names: readonly FaultName[]): FaultName[] {
   if (text === "none") return [];
   return text.split(",").map((name) => {
-    const known = FAULT_NAMES.find((fault) => fault === name);
-    if (known === undefined) throw usageFailure(`unknown fault ${JSON.stringify(name)}; the faults are ${FAULT_NAMES.join(", ")}`);
+    const known = names.find((fault) => fault === name);
+    if (known === undefined) throw usageFailure(`unknown fault ${JSON.stringify(name)}; the faults are ${names.join(", ")}`);
     return known;
   });
 }

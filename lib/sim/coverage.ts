@@ -42,9 +42,20 @@ const PATHS = [
   ...["healed-at-open", "scrubbed", "damage-touched", "set-apart", "read-refused", "refused-damaged", "all-refilled"],
 ] as const;
 
-export type Covered = (typeof FAULTS)[number] | (typeof OPERATIONS)[number] | (typeof PATHS)[number];
+const MOVES = [
+  ...["founded", "filled", "closed", "reseated", "mark-voided", "dropped-copy", "dropped-unfilled", "restart-dropping"],
+  ...["demoted", "declared-lost", "retire", "set-copies", "elsewhere", "split-batch"],
+] as const;
+
+export type Covered = (typeof MOVES)[number] | (typeof FAULTS)[number] | (typeof OPERATIONS)[number] | (typeof PATHS)[number];
 
 const GROUPS: Readonly<Record<string, readonly Covered[]>> = { faults: FAULTS, operations: OPERATIONS, paths: PATHS };
+
+/** A ring must cover its moves and the operator's changes. The runs without a ring cover the rest. */
+const RING_GROUPS: typeof GROUPS = {
+  changes: ["leave-for-good", "leave-and-return", "leave-given-up", "forgotten", "restart-empty", "crash-lost", "crash-kept"],
+  moves: MOVES,
+};
 
 export class Coverage {
   readonly #counts = new Map<Covered, number>();
@@ -61,14 +72,14 @@ export class Coverage {
     for (const [name, times] of other.#counts) this.count(name, times);
   }
 
-  missing(): Covered[] {
-    return Object.values(GROUPS)
+  missing(isRing = false): Covered[] {
+    return Object.values(isRing ? RING_GROUPS : GROUPS)
       .flat()
       .filter((name) => this.of(name) === 0);
   }
 
   /** One line for each group. */
-  lines(): string[] {
-    return Object.entries(GROUPS).map(([group, names]) => `${group}: ${names.map((name) => `${name} ${this.of(name)}`).join(", ")}`);
+  lines(isRing = false): string[] {
+    return Object.entries(isRing ? { ...GROUPS, moves: MOVES } : GROUPS).map(([group, names]) => `${group}: ${names.map((name) => `${name} ${this.of(name)}`).join(", ")}`);
   }
 }

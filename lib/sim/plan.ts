@@ -8,6 +8,8 @@ export interface Plan {
   readonly seed: number;
   readonly nodes: readonly PlannedNode[];
   readonly settings: Settings;
+  /** Set if the nodes run with `--copies`. */
+  readonly ring?: PlannedRing;
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */
@@ -22,6 +24,15 @@ export interface PlannedNode {
   readonly peers: readonly string[];
   /** When it starts for the first time. */
   readonly startMs: number;
+  /** It names its peers with `--join`. */
+  readonly joins?: boolean;
+}
+
+export interface PlannedRing {
+  readonly copies: number;
+  readonly partitions: number;
+  /** Often so low that a crash or a new table meets a half-dropped copy. */
+  readonly dropRowsMax: number;
 }
 
 /** Many plans set these limits low, so that a few dozen keys reach code that needs millions in production. */
@@ -135,6 +146,9 @@ export type PlannedFault =
    * that forgot each other would never reconnect.
    */
   | { readonly kind: "forgotten"; readonly atMs: number; readonly node: string; readonly other: string }
+  /** The machine of a ring node is destroyed, and an operator forgets it later. */
+  | { readonly kind: "retire"; readonly atMs: number; readonly node: string; readonly forgetAfterMs: number }
+  | { readonly kind: "set-copies"; readonly atMs: number; readonly node: string; readonly copies: number }
   /** A peer claims to have seen dots that this node never issued, as a running copy of its data would. */
   | { readonly kind: "forged"; readonly atMs: number; readonly node: string };
 
@@ -148,7 +162,12 @@ export const FAULT_NAMES = [
   ...["left", "moved", "leave"],
 ] as const;
 
-export type FaultName = (typeof FAULT_NAMES)[number];
+export type FaultName = (typeof FAULT_NAMES)[number] | "retire" | "set-copies";
+
+/** A ring needs nodes that reach each other without a broker, and plans their peers and start times itself. */
+const NOT_IN_RINGS: readonly FaultName[] = ["one-side", "sighted", "different-peers", "late-start"];
+
+export const RING_FAULT_NAMES: readonly FaultName[] = [...FAULT_NAMES.filter((name) => !NOT_IN_RINGS.includes(name)), "retire", "set-copies"];
 
 export function formatFault(fault: PlannedFault): string {
   const { kind, atMs, ...rest } = fault;

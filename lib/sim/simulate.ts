@@ -14,10 +14,14 @@ import { Network } from "./world/network.ts";
 import { checkAllKnown, checkPeers, expectMeeting } from "./checks/peers.ts";
 import { machineAt } from "./world/address-aliases.ts";
 import type { Plan } from "./plan.ts";
+import { checkRing, operateRing, whyUnsettled } from "./ring/convergence.ts";
 import { World, type Failure } from "./world/world.ts";
 
 /** The convergence guarantee: all nodes are equal within this many ping rounds after the last fault and the last write. */
 export const ROUNDS_MAX = 12;
+
+/** A ring may first have to wait for an heir, be told to forget a member, and move each of its copies several times. */
+export const RING_ROUNDS_MAX = 30;
 
 /** The product's default ping interval. */
 const ROUND_MS = 10_000;
@@ -26,7 +30,7 @@ const ROUND_MS = 10_000;
 const ROUNDS_TO_KNOW_ALL = 2;
 
 /** Hard limit on rounds, for a cluster that keeps writing (sweeps after clock faults). */
-const ROUNDS_END = 40;
+const ROUNDS_END = 60;
 
 /** A repair may deliver a value that expired long ago. Its receiver needs another tick and a disk write to remove it. */
 const NEXT_SWEEP_MS = 2_000;
@@ -85,15 +89,18 @@ async function run(world: World, untilMs: number): Promise<void> {
 /** Returns the number of rounds until convergence. */
 async function converge(world: World, machines: readonly Machine[]): Promise<number> {
   const healedMs = world.events.nowMs;
+  const isRing = world.plan.ring !== undefined;
+  const whyDifferent = () => (isRing ? whyUnsettled(machines) : areEqual(machines) ? undefined : "the nodes still differ");
   let rounds = 0;
   for (let round = 1; round <= ROUNDS_END && world.failure === undefined; round++) {
     // Damage that occurred during a scrub needs another scrub.
     for (const machine of machines) if (machine.disk.damage.size > 0) machine.scrub();
+    if (isRing) operateRing(world, machines);
     await run(world, healedMs + round * ROUND_MS);
     const sinceMs = Math.max(healedMs, world.lastChangeMs);
     rounds = Math.ceil((world.events.nowMs - sinceMs) / ROUND_MS);
-    if (machines.every(({ isSound }) => isSound) && areEqual(machines)) {
-      checkConvergence(world, machines);
+    if (machines.every(({ isSound }) => isSound) && whyDifferent() === undefined) {
+      (isRing ? checkRing : checkConvergence)(world, machines);
       checkPeers(world, machines);
       const equalMs = world.events.nowMs;
       await run(world, equalMs + NEXT_SWEEP_MS);
@@ -102,9 +109,9 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
       checkAllKnown(world, machines);
       return rounds;
     }
-    if (rounds > ROUNDS_MAX) break;
+    if (rounds > (isRing ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;
   }
-  world.fail("not-equal-in-time", `the nodes still differ ${rounds} rounds after the last fault and the last write`);
+  world.fail("not-equal-in-time", `${whyDifferent() ?? "a disk is still damaged"} ${rounds} rounds after the last fault and the last write`);
   return rounds;
 }
 

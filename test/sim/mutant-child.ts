@@ -12,6 +12,7 @@ export interface Search {
   readonly from: number;
   readonly count: number;
   readonly faults: readonly FaultName[] | undefined;
+  readonly ring?: boolean | undefined;
 }
 
 let current = { seeds: 0, seed: 0 };
@@ -20,11 +21,11 @@ let current = { seeds: 0, seed: 0 };
 process.on("unhandledRejection", (error) => report({ ...current, check: CRASHED, detail: String(error) }));
 process.on("message", (request: Search) => void search(request));
 
-async function search({ bug, from, count, faults }: Search): Promise<void> {
+async function search({ bug, from, count, faults, ring }: Search): Promise<void> {
   Object.assign(globalThis, { plantedBug: bug });
   const onSeed = (done: number): void => void (current = { seeds: done + 1, seed: from + done });
   onSeed(0);
-  const { seeds, failed } = await runSeeds({ from, count, limits: faults === undefined ? {} : { faults }, onSeed });
+  const { seeds, failed } = await runSeeds({ from, count, limits: { faults, ring }, onSeed });
   // Deferred, so that a pending unhandled rejection is reported first.
   setImmediate(report, { seeds, seed: failed?.plan.seed, check: failed?.outcome.failure?.check, detail: failed?.outcome.failure?.detail });
 }

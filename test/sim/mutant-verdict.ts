@@ -3,7 +3,7 @@
  *
  * A patch that only crashes the program proves nothing about the checks, because any test would detect it.
  */
-import { FAULT_NAMES } from "../../lib/sim/plan.ts";
+import { FAULT_NAMES, RING_FAULT_NAMES, type FaultName } from "../../lib/sim/plan.ts";
 import type { Mutant } from "./mutant-table.ts";
 
 /** What the simulator found in a copy of the sources. */
@@ -22,9 +22,10 @@ export const CRASHED = "crashed";
 const CRASH = /\b(?:TypeError|ReferenceError|SyntaxError|RangeError)\b/;
 
 /** Validates the mutant's definition. */
-export function problemOf({ faults = [] }: Pick<Mutant, "faults">): string | undefined {
-  const unknown = faults.find((fault) => !FAULT_NAMES.includes(fault));
-  return unknown === undefined ? undefined : `unknown fault "${unknown}": choose from ${FAULT_NAMES.join(", ")}`;
+export function problemOf({ faults = [], ring }: Pick<Mutant, "faults" | "ring">): string | undefined {
+  const names: readonly FaultName[] = ring === true ? RING_FAULT_NAMES : FAULT_NAMES;
+  const unknown = faults.find((fault) => !names.includes(fault));
+  return unknown === undefined ? undefined : `unknown fault "${unknown}": choose from ${names.join(", ")}`;
 }
 
 /**

@@ -8,6 +8,8 @@ export interface Mutant {
   readonly replace: string;
   /** Restricts the simulation to the faults that expose the bug, to save time. Default: all faults. */
   readonly faults?: readonly FaultName[];
+  /** The bug shows only in rings. */
+  readonly ring?: boolean;
   /** The first seed to try. Default: 1. Set it to a seed that is known to catch the bug, to save time. */
   readonly from?: number;
 }

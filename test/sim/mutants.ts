@@ -104,16 +104,16 @@ async function runMutant(mutant: Mutant): Promise<Row> {
 }
 
 function searchFor(mutant: Mutant): Promise<MutantResult | string> {
-  const { name, file, find, replace, from = 1, faults } = mutant;
-  const search = { bug: name, from, count: SEEDS_MAX, faults };
+  const { name, file, find, replace, from = 1, faults, ring } = mutant;
+  const search = { bug: name, from, count: SEEDS_MAX, faults, ring };
   if (!isolated.has(mutant)) return shared.search(search);
   const own = createCopy("own", new Map([[file, textOf(file).replace(find, () => replace)]]));
   return own.search(search).finally(() => own.close());
 }
 
-async function runUnchanged(seed: number, { faults }: Mutant): Promise<string | undefined> {
-  const name = `${seed} ${faults?.join(" ") ?? ""}`;
-  if (!unchanged.has(name)) unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults }));
+async function runUnchanged(seed: number, { faults, ring }: Mutant): Promise<string | undefined> {
+  const name = `${seed} ${ring} ${faults?.join(" ") ?? ""}`;
+  if (!unchanged.has(name)) unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults, ring }));
   return failedCheckOf(unchanged.get(name)!);
 }
 

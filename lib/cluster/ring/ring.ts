@@ -7,7 +7,7 @@
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
-import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import type { CopyState, PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { allPartitions } from "../../core/partitions/slots.ts";
 import type { Now, StorageReader } from "../../core/ports.ts";
 import type { CopyMessage, Ping, Summary } from "../../core/wire/message.ts";
@@ -243,6 +243,7 @@ export class Ring implements Placement {
       case "continue":
         return this.#onContinue(now);
       case "scrub":
+        this.#rewriteOwnRows();
         return this.scrubber.begin(input.reason, now);
       case "scrub-slice":
         return this.scrubber.step(now);
@@ -440,6 +441,15 @@ export class Ring implements Placement {
     this.#isUnsettled ||= this.#copies.hasChanged || isLeaving !== this.#leave.isLeaving;
     [this.#isDropping, this.#copies.hasChanged] = [isDropping, false];
     return outputs;
+  }
+
+  /** The table and the states are read only at startup, so a scrub cannot find their damage. It writes them again instead. */
+  #rewriteOwnRows(): void {
+    const { stores } = this;
+    if (this.table === undefined) return;
+    stores.setTable(stores.table!);
+    stores.setNote(stores.note);
+    for (const { partition } of this.#copies.all) stores.setState(partition, stores.stateOf(partition) as Exclude<CopyState, "dropping">);
   }
 
   #edit(table: Table): void {

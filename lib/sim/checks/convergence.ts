@@ -1,6 +1,8 @@
 /** Convergence checks. After the faults stop, all nodes must hold the same bytes, and those must agree with the ledger. */
 import { ConcordError } from "../../core/errors.ts";
-import { EXPIRY, expiryAfter, keyFromBytes, keyOfRow } from "../../core/data/layout.ts";
+import { EXPIRY, expiryAfter, keyFromBytes, keyOfRow, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { prefixOf } from "../../core/partitions/partition-rows.ts";
 import { sameSummary } from "../../core/wire/message.ts";
 import { sharedRows } from "../world/disk.ts";
 import { SESSIONS_MAX } from "../generate/sessions.ts";
@@ -17,23 +19,33 @@ export function areEqual(machines: readonly Pick<Machine, "disk" | "store">[]): 
 }
 
 export function checkConvergence(world: World, machines: readonly Machine[]): void {
+  checkHolders(world, [machines], () => 0);
+}
+
+/** `groups`: the holders of each partition. */
+export function checkHolders(world: World, groups: readonly (readonly Machine[])[], partitionOf: (key: EntryKey) => Partition): void {
+  for (const [partition, holders] of groups.entries()) checkBytes(world, holders, world.plan.ring === undefined ? "" : prefixOf(partition));
+  const holdersOf = (key: EntryKey) => groups[partitionOf(key)]!;
+  checkLedger(world, (key) => holdersOf(key)[0]!);
+  checkTouches(world, (key) => holdersOf(key)[0]!);
+  world.merging.checkEnd(world, (key) => holdersOf(keyToBytes(key)).map((machine) => textAt(machine, key)));
+  const keys = new Set(world.ledger.records.map(({ key }) => keyFromBytes(key)));
+  for (const machine of new Set(groups.flat())) {
+    machine.checkStore();
+    machine.checkSketch();
+    for (const key of keys) read(world, machine, key);
+  }
+}
+
+function checkBytes(world: World, machines: readonly Machine[], prefix: string): void {
   const [first, ...others] = machines as [Machine, ...Machine[]];
-  const rows = sharedRows(first.disk);
+  const rows = sharedRows(first.disk, prefix);
   for (const other of others) {
-    const theirs = sharedRows(other.disk);
+    const theirs = sharedRows(other.disk, prefix);
     const differing = [...new Set([...rows.keys(), ...theirs.keys()])].find((key) => !sameBytes(rows.get(key), theirs.get(key)));
     if (differing !== undefined) {
       world.fail("not-byte-equal", `${first.name} and ${other.name} report the same summary but differ in ${JSON.stringify(differing)}`);
     }
-  }
-  checkLedger(world, first);
-  checkTouches(world, first);
-  world.merging.checkEnd(world, (key) => machines.map((machine) => textAt(machine, key)));
-  const keys = new Set(world.ledger.records.map(({ key }) => keyFromBytes(key)));
-  for (const machine of machines) {
-    machine.checkStore();
-    machine.checkSketch();
-    for (const key of keys) read(world, machine, key);
   }
 }
 
@@ -41,7 +53,8 @@ export function checkConvergence(world: World, machines: readonly Machine[]): vo
 export function checkSwept(world: World, machine: Machine): void {
   const { settings, faults } = world.plan;
   if (settings.pushKeysMax <= SESSIONS_MAX || faults.some(mayLoseTime)) return;
-  const due = machine.store?.reader.range(EXPIRY, expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS), 1).rows[0];
+  const end = expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS);
+  const [due] = machine.stores.flatMap(({ reader }) => reader.range(EXPIRY, end, 1).rows);
   if (due !== undefined)
     world.fail("expired-kept", `${machine.name} still holds ${keyFromBytes(keyOfRow(due.value))}, which expired long ago`);
 }
@@ -54,13 +67,14 @@ function mayLoseTime(fault: PlannedFault): boolean {
   return fault.kind === "clock" || fault.kind === "restart-clock";
 }
 
-/** Checks only one node, because all are equal. */
-function checkLedger(world: World, { disk }: Machine): void {
+/** Checks only one holder of each key, because all are equal. */
+function checkLedger(world: World, holderOf: (key: EntryKey) => Machine): void {
   const { ledger } = world;
   const fail = (check: string, detail: string) => world.fail(check, detail);
   for (const record of ledger.records) {
     const { dot, key, fate, uncertain, state, node } = record;
     const name = `${ledger.label(dot)} of ${key}, written at ${node}`;
+    const { disk } = holderOf(key);
     const live = disk.isLive(dot);
     if (state !== "durable" && (live || disk.knows(dot)))
       fail("left-before-durable", `${name}, was never durable but has reached all nodes`);

@@ -17,7 +17,7 @@ import type { Disk } from "../world/disk.ts";
 import { fateOf, type Ledger } from "./ledger.ts";
 
 /** The part of the world that these checks need. */
-interface WorldView {
+export interface WorldView {
   readonly events: Events;
   readonly coverage: Coverage;
   readonly ledger: Ledger;
@@ -33,6 +33,9 @@ interface Frozen {
   readonly context: Context;
   hasReceipt: boolean;
 }
+
+/** A ring node leaves without any copy, and ring/moves.ts has checked the receipts for each. */
+const RING_NODE = { atMs: Infinity, hasReceipt: true };
 
 export class Leaves {
   readonly #world: WorldView;
@@ -76,9 +79,10 @@ export class Leaves {
   onLeft(node: string, isForGood: boolean): void {
     const world = this.#world;
     const disk = world.disks.get(node)!;
-    const { atMs, hasReceipt } = this.#byNode.get(node)!;
+    const { atMs, hasReceipt } = this.#byNode.get(node) ?? RING_NODE;
     const isWaived = world.lastLossMs >= atMs;
     this.#left.add(node);
+    if (disk.hasCopies) world.fail("left-with-copies", `${node} has left, and still has a copy of a partition`);
     if (!isWaived) this.#checkLeft(node);
     if (!hasReceipt) world.fail("left-without-receipt", `${node} has left, and no receipt for this freeze was ever sent`);
     world.coverage.count(isForGood ? "leave-for-good" : "leave-and-return");

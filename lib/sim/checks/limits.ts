@@ -10,14 +10,16 @@ export function checkLimits(world: World, machine: Machine): void {
   const { settings } = world.plan;
   const members = replica.membership.members();
   const { pushKeys, waitingWrites, wantedPulls } = replica.load;
+  const copies = [...replica.placement.copies];
+  const queues = members.length * copies.length;
   const bounded: readonly (readonly [string, number, number])[] = [
-    ["keys waiting to be pushed", pushKeys, settings.pushKeysMax * members.length],
+    ["keys waiting to be pushed", pushKeys, settings.pushKeysMax * queues],
     ["writes waiting for copies", waitingWrites, REPLICA_DEFAULTS.waitingWritesMax],
-    ["peers to repair from", wantedPulls, members.length],
+    ["peers to repair from", wantedPulls, queues + (world.plan.ring === undefined ? 0 : 1)],
     ["inputs waiting", backlog.inbox, INBOX_MAX],
     ["writes waiting", backlog.writes, INBOX_MAX],
     ["members", members.length, membersMax(world)],
-    ["recent deletions", replica.store.recentDeletions.size, settings.recentDeletionsMax],
+    ["recent deletions", Math.max(0, ...copies.map(({ store }) => store.recentDeletions.size)), settings.recentDeletionsMax],
   ];
   for (const [what, size, max] of bounded) {
     if (size > max) world.fail("limit-exceeded", `${machine.name} has ${size} ${what}; the limit is ${max}`);

@@ -5,22 +5,22 @@ import type { Machine } from "../world/machine.ts";
 import { read } from "./reading.ts";
 import type { World } from "../world/world.ts";
 
-const EXPECTED: ReadonlySet<string> = new Set(["too-few-copies", "storage-failed", "disk-full", "stopping"]);
+const EXPECTED: ReadonlySet<string> = new Set(["too-few-copies", "storage-failed", "disk-full", "stopping", "elsewhere"]);
 
 export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, here: Machine, key: string, copies: number): void {
   const { running } = here;
   if (running === undefined) return;
   const startedMs = world.events.nowMs;
   const records = world.ledger.records.filter((record) => record.key === keyToBytes(key) && record.sibling !== undefined);
-  const others = [...machines.values()].filter((machine) => machine !== here);
+  const others = [...machines.values()].filter((machine) => machine !== here && machine.mayAnswer(key));
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
   // A node rejects a read from more nodes than it knows.
-  const requested = Math.min(copies, 1 + running.node.replica.membership.members().length);
+  const requested = Math.min(copies, here.quorumMax);
   running.kv.refresh(key, { copies: requested }).then(
     (answered) => {
       if (answered < requested) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${requested}`);
-      if (here.running !== running || world.lastLossMs >= startedMs) return;
+      if (here.running !== running || Math.max(world.lastLossMs, world.lastMoveMs) >= startedMs) return;
       read(world, here, key);
       const isThere = (list: typeof records): boolean =>
         list.every(({ dot }) => here.disk.isLive(dot) || world.ledger.isSuperseded(dot, undefined));
@@ -31,8 +31,8 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
     (error: unknown) => {
       world.log(() => `the read of ${key} at ${here.name} is rejected: ${String(error)}`);
       const code = error instanceof ConcordError ? error.code : "unknown";
-      // A member was forgotten or left while the request was queued.
-      const areTooFew = code === "invalid" && requested > 1 + running.node.replica.membership.members().length;
+      // A member was forgotten or left, or the table changed, while the request was queued.
+      const areTooFew = code === "invalid" && (requested > here.quorumMax || world.plan.ring !== undefined);
       if (EXPECTED.has(code) || areTooFew || (code === "damaged" && here.disk.damage.happened)) world.coverage.count("read-two-refused");
       else world.fail("needless-refusal", `${here.name} rejected a read of ${key}: ${String(error)}`);
     },

@@ -6,7 +6,7 @@ import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf, type Sibling } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
-import { entryAt, keyToBytes, markAt } from "../../core/data/layout.ts";
+import { keyToBytes } from "../../core/data/layout.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import { isMerging } from "./merging.ts";
 import type { Machine } from "../world/machine.ts";
@@ -19,13 +19,13 @@ export interface Reading {
   readonly shown?: { readonly tag: string; readonly dots: readonly Dot[] };
 }
 
-/** Returns undefined if the node is down, the read is rejected, or the key has no value. */
+/** Returns undefined if the node is down or does not serve the key, the read is rejected, or the key has no value. */
 export function read(world: World, machine: Machine, key: string): Reading | undefined {
-  if (machine.running === undefined) return undefined;
+  if (machine.running === undefined || !machine.serves(key)) return undefined;
   const result = checkedGet(world, machine, machine.running.kv, key);
   if (result === "refused") return undefined;
   const { shown } = result;
-  const record = machine.disk.get(entryAt(keyToBytes(key)));
+  const record = machine.disk.entry(keyToBytes(key));
   const siblings = record === undefined ? [] : decodeSiblings(record);
   const nowMs = machine.running.clock.now().wallMs;
   const alive = siblings.filter((sibling) => sibling.expiresAtMs === 0 || sibling.expiresAtMs > nowMs);
@@ -70,7 +70,7 @@ function checkedGet(
   } catch (error) {
     if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
     world.coverage.count("read-refused");
-    if (disk.damage.size === 0 && disk.get(markAt(bytes)) === undefined) world.fail("needless-refusal", `${name} does not show ${key}`);
+    if (disk.damage.size === 0 && !disk.isMarked(bytes)) world.fail("needless-refusal", `${name} does not show ${key}`);
     return "refused";
   }
 }

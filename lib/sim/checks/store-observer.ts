@@ -16,6 +16,7 @@ import { readPastDamage } from "../../core/rows/walk.ts";
 import { prefixEnd, dotAtEnd, INDEX, type EntryKey } from "../../core/data/layout.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
 import type { Store } from "../../core/store/store.ts";
+import type { Output } from "../../core/interface/output.ts";
 import type { NodeClock } from "../world/clock.ts";
 import type { BatchFate } from "../world/disk.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
@@ -38,6 +39,34 @@ export interface Submitted {
   readonly records: WriteRecord[];
 }
 
+/** Observes all stores of a node. */
+export type Observer = Pick<StoreObserver, "recordMetPeers" | "submit" | "expectRotation" | "endBatch" | "checkSeen">;
+
+/** Checks the decision on a conditional write against the state of its stores just before it. `step` runs the write. */
+export function checkWrite(
+  world: World,
+  node: string,
+  parts: ReadonlyMap<StoreObserver, readonly Submitted[]>,
+  ticket: number,
+  step: () => Output[],
+): Output[] {
+  const verdicts = Array.from(parts, ([observer, submitted]) => observer.areConditionsMet(submitted));
+  const isMet = verdicts.includes(undefined) ? undefined : verdicts.every(Boolean);
+  const outputs = step();
+  const rejection = outputs.find((output) => output.type === "answer-client" && output.ticket === ticket && !output.result.ok);
+  const code =
+    rejection?.type === "answer-client" && !rejection.result.ok && rejection.result.copies === 0 ? rejection.result.error.code : undefined;
+  if (code === "condition-failed" && isMet === true)
+    world.fail("demand-refused", `at ${node}: an operation was rejected although its condition was met`);
+  if (code === undefined && isMet === false)
+    world.fail("demand-ignored", `at ${node}: an operation was applied although its condition was not met`);
+  const isApplied = [...parts.values()].flat().some(({ records }) => records.length > 0);
+  if ((code === "condition-failed" || code === "elsewhere") && isApplied)
+    world.fail("applied-in-part", `at ${node}: a write was rejected after some of its operations were applied`);
+  for (const [observer, submitted] of parts) observer.discard(submitted);
+  return outputs;
+}
+
 export class StoreObserver {
   readonly #world: World;
   readonly #node: string;
@@ -55,7 +84,8 @@ export class StoreObserver {
   #shunned: Incarnation | undefined;
   #replica: Replica | undefined;
 
-  constructor(world: World, node: string, clock: NodeClock, store: Store) {
+  constructor(world: World, node: string, clock: NodeClock, store: Store, replica?: Replica) {
+    this.#replica = replica;
     this.#world = world;
     this.#node = node;
     this.#clock = clock;
@@ -78,20 +108,7 @@ export class StoreObserver {
     replica.step = (input, now) => {
       if (input.type !== "write") return step(input, now);
       const submitted = this.#submitted.slice(0, input.operations.length);
-      const isMet = this.#areConditionsMet(submitted);
-      const outputs = step(input, now);
-      const rejection = outputs.find((output) => output.type === "answer-client" && output.ticket === input.ticket && !output.result.ok);
-      const code =
-        rejection?.type === "answer-client" && !rejection.result.ok && rejection.result.copies === 0
-          ? rejection.result.error.code
-          : undefined;
-      if (code === "condition-failed" && isMet === true)
-        this.#fail("demand-refused", "an operation was rejected although its condition was met");
-      if (code === undefined && isMet === false)
-        this.#fail("demand-ignored", "an operation was applied although its condition was not met");
-      // Touches and rejected operations are still in the queue.
-      for (const operation of submitted) if (this.#submitted[0] === operation) this.#submitted.shift();
-      return outputs;
+      return checkWrite(this.#world, this.#node, new Map([[this, submitted]]), input.ticket, () => step(input, now));
     };
   }
 
@@ -104,6 +121,16 @@ export class StoreObserver {
   submit(submitted: readonly Submitted[]): void {
     for (const operation of submitted) operation.retiredIncarnation = this.#shunned;
     this.#submitted.push(...submitted);
+  }
+
+  /** Like `submit`, for operations that were submitted to the observer of all stores. */
+  enqueue(submitted: readonly Submitted[]): void {
+    this.#submitted.push(...submitted);
+  }
+
+  /** Touches and rejected operations are still in the queue after their step. */
+  discard(submitted: readonly Submitted[]): void {
+    for (const operation of submitted) if (this.#submitted[0] === operation) this.#submitted.shift();
   }
 
   /** The node is about to learn that its incarnation is in use elsewhere. Later operations must get dots of a new incarnation. */
@@ -223,7 +250,7 @@ export class StoreObserver {
   }
 
   /** Undefined if a damaged record makes it impossible to decide. */
-  #areConditionsMet(submitted: readonly Submitted[]): boolean | undefined {
+  areConditionsMet(submitted: readonly Submitted[]): boolean | undefined {
     try {
       return submitted.every((operation) => this.#isConditionMet(operation));
     } catch (error) {

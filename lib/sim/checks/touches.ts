@@ -2,13 +2,13 @@
 import { dotKey, type Dot, type DotKey } from "../../core/data/dot.ts";
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { latestOf, type Sibling } from "../../core/data/entry.ts";
-import { entryAt, keyFromBytes, type EntryKey } from "../../core/data/layout.ts";
+import { keyFromBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
-/** Checks only one node, because all are equal. Skipped if a disk lost data. */
-export function checkTouches(world: World, { disk, running }: Machine): void {
-  if (world.lastLossMs !== -Infinity || running === undefined) return;
+/** Checks only one holder of each key, because all are equal. Skipped if a disk lost data. */
+export function checkTouches(world: World, holderOf: (key: EntryKey) => Machine): void {
+  if (world.lastLossMs !== -Infinity) return;
   const { ledger } = world;
   const ended = new Map<DotKey, Dot>();
   for (const { isClients, state, observed, dot, sibling } of ledger.records) {
@@ -18,8 +18,9 @@ export function checkTouches(world: World, { disk, running }: Machine): void {
   }
   const keys = new Set<EntryKey>(ledger.records.map(({ key }) => key));
   for (const key of keys) {
-    const record = disk.get(entryAt(key));
-    const shown = record === undefined ? undefined : latestOf(decodeSiblings(record), running.clock.now().wallMs);
+    const { disk, running } = holderOf(key);
+    const record = disk.entry(key);
+    const shown = record === undefined ? undefined : latestOf(decodeSiblings(record), running!.clock.now().wallMs);
     if (shown?.touched === undefined) continue;
     const by = ended.get(writeOf(shown, shown.dot));
     if (by === undefined) continue;

@@ -9,7 +9,8 @@ interface Scene {
   readonly names: readonly string[];
   readonly endMs: number;
   readonly diskMs: number;
-  readonly operations: readonly PlannedOperation[];
+  /** The moments that faults aim at. */
+  readonly operations: readonly Pick<PlannedOperation, "node" | "atMs">[];
 }
 
 export function generateFaults(chosen: ReadonlySet<FaultName>, scene: Scene): PlannedFault[] {
@@ -88,8 +89,10 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     case "late-start":
     case "spelled-peers":
       return [];
-    // Planned last, around the other faults (leaves.ts).
+    // Planned last, around the other faults (leaves.ts), or only for a ring (ring.ts).
     case "leave":
+    case "retire":
+    case "set-copies":
       return [];
     case "one-side":
       return [{ kind: "one-side", atMs: 0, links: generateOneSide(prng, names) }];

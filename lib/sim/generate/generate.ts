@@ -9,6 +9,7 @@ import { generateMerging } from "./merging.ts";
 import { generateSessions, isSessions } from "./sessions.ts";
 import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
+import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
 import { Prng } from "../prng.ts";
 
 export interface PlanLimits {
@@ -18,9 +19,12 @@ export interface PlanLimits {
   readonly operations?: number | undefined;
   /** Restricts the faults to these. Each seed still chooses a non-empty subset. */
   readonly faults?: readonly FaultName[] | undefined;
+  /** The nodes run with `--copies`. */
+  readonly ring?: boolean | undefined;
 }
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
+  if (limits.ring === true) return generateRingPlan(seed, limits);
   const prng = new Prng(`plan ${seed}`);
   const chosen = chooseFaults(prng.fork("faults chosen"), limits.faults);
   if (limits.faults === undefined && hasLeaves(seed)) chosen.add("leave");
@@ -34,15 +38,39 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const nodes = generateNodes(prng.fork("nodes"), limits.nodes, differ).map(addStart(prng, chosen)).map(addSpellings(prng, chosen));
   const names = nodes.map(({ name }) => name);
   const endMs = prng.between(25_000, 90_000);
+  const { settings, operations } = generateClients(prng, chosen, names, endMs, limits);
+  const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations });
+  const leaves = chosen.has("leave") ? generateLeaves(prng.fork("leaves"), { names, endMs, operations, faults }) : [];
+  return { seed, nodes, settings, operations, faults: [...faults, ...leaves].sort((a, b) => a.atMs - b.atMs), endMs };
+}
+
+function generateRingPlan(seed: number, limits: PlanLimits): Plan {
+  const prng = new Prng(`ring ${seed}`);
+  const chosen = chooseRingFaults(prng.fork("faults chosen"), limits.faults);
+  const endMs = prng.between(25_000, 70_000);
+  const { ring, nodes } = generateRing(prng.fork("ring"), limits.nodes, endMs);
+  const names = nodes.map(({ name }) => name);
+  const { settings, operations } = generateClients(prng, chosen, names, endMs, limits);
+  const changes = generateChanges(prng.fork("changes"), chosen, { names, endMs, operations });
+  const moments = [...operations, ...duringMoves(prng.fork("moments"), nodes, changes)];
+  const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations: moments });
+  const all = [...faults, ...changes].sort((a, b) => a.atMs - b.atMs);
+  return { seed, nodes: nodes.map(addSpellings(prng, chosen)), settings, ring, operations, faults: all, endMs };
+}
+
+function generateClients(
+  prng: Prng,
+  chosen: ReadonlySet<FaultName>,
+  names: readonly string[],
+  endMs: number,
+  limits: PlanLimits,
+): Pick<Plan, "settings" | "operations"> {
   const workload = chooseWorkload(prng.fork("workload"));
   const settings = generateSettings(prng.fork("settings"), workload);
   const all = generateOperations(prng.fork("operations"), workload, names, endMs, limits.operations);
   // With tiny repair pages, this many keys would take too long to converge.
   const planned = settings.answerBytesMax < 1_000 ? all.filter((operation) => !isSessions(operation)) : all;
-  const operations = chosen.has("restart-twin") ? planned.map(withoutExpiry) : planned;
-  const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations });
-  const leaves = chosen.has("leave") ? generateLeaves(prng.fork("leaves"), { names, endMs, operations, faults }) : [];
-  return { seed, nodes, settings, operations, faults: [...faults, ...leaves].sort((a, b) => a.atMs - b.atMs), endMs };
+  return { settings, operations: chosen.has("restart-twin") ? planned.map(withoutExpiry) : planned };
 }
 
 /** Each of these faults is chosen by its own random stream, so that adding one does not change the plans of existing seeds. */

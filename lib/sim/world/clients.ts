@@ -4,7 +4,8 @@
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation, KvReceipt } from "../../core/interface/kv.ts";
-import { keyToBytes, markAt } from "../../core/data/layout.ts";
+import { keyToBytes } from "../../core/data/layout.ts";
+import { partitionOf } from "../../core/partitions/slots.ts";
 import type { Machine } from "./machine.ts";
 import { formatOperation, type PlannedOperation, type PlannedPart } from "../plan.ts";
 import { readTwo } from "../checks/read-two.ts";
@@ -29,13 +30,19 @@ export class Clients {
   }
 
   perform(operation: PlannedOperation): void {
-    const machine = this.#machines.get(operation.node);
-    machine?.whenAwake(() => this.#perform(operation, machine));
+    const machine = this.#world.plan.ring === undefined ? this.#machines.get(operation.node) : this.#serverOf(operation);
+    machine?.whenAwake(() => this.#perform({ ...operation, parts: operation.parts.filter(({ key }) => machine.serves(key)) }, machine));
+  }
+
+  /** In a ring, the client goes to a node that serves its first key, and leaves out the keys that are stored elsewhere. */
+  #serverOf({ id, node, parts }: PlannedOperation): Machine | undefined {
+    const servers = [...this.#machines.values()].filter((machine) => machine.serves(parts[0]!.key));
+    return servers.find(({ name }) => name === node) ?? servers[id % servers.length];
   }
 
   #perform(operation: PlannedOperation, machine: Machine): void {
     const { running } = machine;
-    if (running === undefined || running.node.stopped !== undefined) return;
+    if (running === undefined || running.node.stopped !== undefined || operation.parts.length === 0) return;
     this.#world.log(() => `client ${formatOperation(operation).replace(/^\S+ /, "")}`);
     const [first] = operation.parts;
     if (first?.kind === "read") return readTwo(this.#world, this.#machines, machine, first.key, operation.copies);
@@ -60,9 +67,9 @@ export class Clients {
     this.#world.hasPromisesToRun = true;
     const startedMs = this.#world.events.nowMs;
     // A node rejects a request for more copies than it has members.
-    const copies = Math.min(operation.copies, 1 + running.node.replica.membership.members().length);
+    const copies = Math.min(operation.copies, machine.quorumMax);
     // Another write in the same batch may remove the quarantine mark before this one gets its result.
-    const wasMarked = submitted.some(({ key }) => machine.disk.get(markAt(key)) !== undefined);
+    const wasMarked = submitted.some(({ key }) => machine.disk.isMarked(key));
     running.kv.write(operations, { copies }).then(
       (receipt) => this.#onReceipt({ ...operation, copies }, machine, submitted, receipt, startedMs),
       (error: unknown) => this.#onError(operation, machine, submitted, wasMarked, error),
@@ -117,6 +124,8 @@ export class Clients {
       record.acknowledged = true;
       // The disk may have lost the write while it waited for other copies.
       if (machine.disk.damage.happened && this.#world.lastLossMs >= startedMs) continue;
+      // Or the copy may have been handed off while other parts of the write waited.
+      if (record.state === "durable" && this.#world.lastMoveMs >= startedMs) continue;
       if (record.state !== "durable" || !machine.disk.knows(record.dot)) this.#fail("acknowledged-before-durable", operation, machine);
       else if (record.sibling !== undefined && !machine.disk.isLive(record.dot) && !ledger.isSuperseded(record.dot, undefined)) {
         this.#fail("acknowledged-not-stored", operation, machine);
@@ -125,8 +134,11 @@ export class Clients {
     if (receipt.copies < operation.copies && records.length > 0) this.#fail("too-few-copies-acknowledged", operation, machine);
     // A disk that has lost data since may have held the write at the time.
     if (receipt.copies <= 1 || this.#world.lastLossMs >= startedMs) return;
-    const holders = [...disks.values()].filter((disk) => records.every((record) => this.#isHeld(record, disk)));
-    if (holders.length < receipt.copies) this.#fail("copies-not-durable", operation, machine);
+    const countHolders = (some: readonly WriteRecord[]) =>
+      [...disks.values()].filter((disk) => some.every((record) => this.#isHeld(record, disk))).length;
+    // In a ring each key has its own holders, and one of them may have handed off its copy since.
+    const groups = this.#world.plan.ring === undefined ? [records] : this.#world.lastMoveMs < startedMs ? records.map((one) => [one]) : [];
+    if (groups.some((group) => countHolders(group) < receipt.copies)) this.#fail("copies-not-durable", operation, machine);
     this.#world.coverage.count("two-copies");
   }
 
@@ -143,6 +155,9 @@ export class Clients {
     if (code === "condition-failed" && submitted.some(({ demand }) => demand !== undefined))
       return this.#world.coverage.count("demand-refused");
     if (code === "damaged" && (machine.disk.damage.happened || wasMarked)) return this.#world.coverage.count("refused-damaged");
+    const isRing = this.#world.plan.ring !== undefined;
+    // The copy has closed, or the table has changed, while the request was queued.
+    if (isRing && (code === "elsewhere" || (code === "invalid" && operation.copies > 1))) return this.#world.coverage.count("elsewhere");
     // The other node may just have left or been forgotten.
     if (
       code === "invalid" &&
@@ -164,6 +179,8 @@ export class Clients {
     this.#lastMs = events.nowMs;
     this.#lastNode = operation.node;
     if (operation.parts.length > 1) coverage.count("batch");
+    const partitions = new Set(operation.parts.map(({ key }) => partitionOf(keyToBytes(key), this.#world.plan.ring?.partitions ?? 1)));
+    if (partitions.size > 1) coverage.count("split-batch");
     for (const { kind, token, rewrite, ttlMs } of operation.parts) {
       if (kind === "delete") coverage.count(token === "none" ? "delete" : "delete-token");
       else if (kind === "increment" || kind === "add") coverage.count(token === "old" ? "add-token-old" : kind);

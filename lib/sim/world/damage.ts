@@ -7,6 +7,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import { ENTRY, type EntryKey } from "../../core/data/layout.ts";
+import { prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import type { StorageKey } from "../../core/ports.ts";
 
 /** What a key held when its record was damaged. */
@@ -14,6 +15,10 @@ interface Lost {
   readonly dots: readonly Dot[];
   /** Some of the dots have since been removed from the context. */
   isGivenUp: boolean;
+}
+
+export function isEntry(key: StorageKey): boolean {
+  return key.startsWith(ENTRY, prefixBytesOf(key));
 }
 
 export class Damage {
@@ -29,8 +34,8 @@ export class Damage {
 
   hit(key: StorageKey, value: Uint8Array): void {
     this.happened = true;
-    if (key.startsWith(ENTRY) && !this.#records.has(key)) {
-      this.#lost.set(key.slice(ENTRY.length), { dots: dotsOf(decodeSiblings(value)), isGivenUp: false });
+    if (isEntry(key) && !this.#records.has(key)) {
+      this.#lost.set(key.slice(prefixBytesOf(key) + ENTRY.length), { dots: dotsOf(decodeSiblings(value)), isGivenUp: false });
     }
     this.#records.add(key);
   }
@@ -47,7 +52,7 @@ export class Damage {
 
   /** Returns true if the write removes or overwrites a damaged entry. */
   onWrite(key: StorageKey): boolean {
-    return this.#records.delete(key) && key.startsWith(ENTRY);
+    return this.#records.delete(key) && isEntry(key);
   }
 
   /**
@@ -59,6 +64,11 @@ export class Damage {
       if (!lost.dots.every(knows)) lost.isGivenUp = true;
       else if (lost.isGivenUp) this.#lost.delete(key);
     }
+  }
+
+  /** The copy with these keys is gone. */
+  forget(isGone: (key: EntryKey) => boolean): void {
+    for (const key of this.#lost.keys()) if (isGone(key)) this.#lost.delete(key);
   }
 
   clear(): void {

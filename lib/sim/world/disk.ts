@@ -3,15 +3,18 @@
  *
  * A batch takes some virtual milliseconds. A crash during that time randomly keeps all of it or none. A failed or full disk rejects every
  * batch until the storage is reopened. The disk also tracks which dots are durably seen and live; the checks trust this, not the node's own
- * reports.
+ * reports. In a ring each incarnation belongs to one partition, and a copy that is being dropped holds nothing.
  */
-import { Damage } from "./damage.ts";
+import { Damage, isEntry } from "./damage.ts";
 import { firstAtOrAfter } from "../../core/data/bytes.ts";
 import { ByteReader, readRanges } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
 import { dotKey, type Dot } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { CONTEXT, ENTRY, INDEX, META } from "../../core/data/layout.ts";
+import { CONTEXT, ENTRY, entryAt, INDEX, markAt, type EntryKey } from "../../core/data/layout.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { copyAt, decodeCopy, MODE, prefixBytesOf, prefixOf, type CopyState } from "../../core/partitions/partition-rows.ts";
+import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
 import type { Storage, StorageBatch, StorageKey, StoragePage } from "../../core/ports.ts";
 
 export interface DiskDeps {
@@ -22,6 +25,10 @@ export interface DiskDeps {
   after(delayMs: number, callback: () => void): void;
   /** Called when the node has discarded damaged entries. */
   onGivenUp?(): void;
+  /** Set in a ring. */
+  readonly partitions?: number | undefined;
+  /** Called when the state of a copy has changed. */
+  onMoved?(): void;
 }
 
 /** Notified when a batch is submitted. The returned callbacks report whether it became durable or was lost. */
@@ -46,6 +53,11 @@ export class Disk {
   #rows = new Map<StorageKey, Uint8Array>();
   #keys: StorageKey[] = [];
   #contexts = new Map<string, Context>();
+  /** The prefix of the rows of each incarnation. */
+  readonly #prefixes = new Map<string, string>();
+  /** By prefix: since when the copy has been `dropping`. */
+  readonly #droppedMs = new Map<string, number>();
+  readonly #onDropped = new Map<Partition, () => void>();
   #pending: Pending | undefined;
   /** The dots that the last batch removed from the context, and when. */
   #left = new Context();
@@ -82,9 +94,46 @@ export class Disk {
     return this.#rows.get(key);
   }
 
+  entry(key: EntryKey): Uint8Array | undefined {
+    return this.#rows.get(this.#prefixOfKey(key) + entryAt(key));
+  }
+
+  /** The key is in quarantine. */
+  isMarked(key: EntryKey): boolean {
+    return this.#rows.has(this.#prefixOfKey(key) + markAt(key));
+  }
+
+  stateOf(partition: Partition): CopyState | undefined {
+    const row = this.#rows.get(copyAt(partition));
+    return row && decodeCopy(row).state;
+  }
+
+  isComplete(partition: Partition): boolean {
+    return this.stateOf(partition) === "ready" || this.stateOf(partition) === "closed";
+  }
+
+  get hasCopies(): boolean {
+    return allPartitions(this.#deps.partitions ?? 0).some((partition) => this.stateOf(partition) !== undefined);
+  }
+
+  rowsOf(partition: Partition): StorageKey[] {
+    return this.#keys.filter((key) => key.startsWith(prefixOf(partition)));
+  }
+
+  contextOf(partition: Partition): Context {
+    const all = new Context();
+    for (const [incarnation, context] of this.#contexts) if (this.#prefixes.get(incarnation) === prefixOf(partition)) all.join(context);
+    return all;
+  }
+
+  /** Calls back once, just after the copy is durably `dropping`. */
+  onDropped(partition: Partition, callback: () => void): void {
+    this.#onDropped.set(partition, callback);
+  }
+
   /** The dot is in the durable context. */
   knows({ incarnation, counter }: Dot): boolean {
-    return this.#contexts.get(incarnation)?.hasCounter(incarnation, counter) === true;
+    return this.#contexts.get(incarnation)?.hasCounter(incarnation, counter) === true && !this.#isDropped(incarnation);
   }
 
   /**
@@ -104,7 +153,7 @@ export class Disk {
     const context = left.isEmpty ? sent : sent.minus(left);
     for (const incarnation of context.incarnations()) {
       const durable = this.#contexts.get(incarnation);
-      if (durable === undefined) return false;
+      if (durable === undefined || this.#isDropped(incarnation)) return false;
       const ranges = context.rangesOf(incarnation);
       for (let i = 0; i < ranges.length; i += 2) {
         const [from, to] = durable.rangesWithin(incarnation, ranges[i]!, ranges[i + 1]!);
@@ -115,7 +164,7 @@ export class Disk {
   }
 
   isLive({ incarnation, counter }: Dot): boolean {
-    return this.#rows.has(INDEX + dotKey(incarnation, counter));
+    return this.#rows.has((this.#prefixes.get(incarnation) ?? "") + INDEX + dotKey(incarnation, counter)) && !this.#isDropped(incarnation);
   }
 
   /** Crashes the machine. `kept` is true if the pending batch has just reached the disk. Returns whether a batch was pending. */
@@ -149,7 +198,7 @@ export class Disk {
 
   /** Drops entries but keeps the index and context rows that refer to them. Returns the number dropped. */
   loseEntries(isLost: () => boolean): number {
-    const kept = [...this.#rows].filter(([key]) => !key.startsWith(ENTRY) || !isLost());
+    const kept = [...this.#rows].filter(([key]) => !isEntry(key) || this.#droppedMs.has(key.slice(0, prefixBytesOf(key))) || !isLost());
     const lost = this.#rows.size - kept.length;
     if (lost > 0) this.#replace(new Map(kept));
     return lost;
@@ -157,9 +206,11 @@ export class Disk {
 
   /** Damages some records. Returns how many. */
   flipBits(records: number, chosen: (count: number) => number): number {
-    const count = Math.min(records, this.#keys.length);
+    // The simulated node gets its mode from the plan, and never reads that row again.
+    const keys = this.#keys.filter((key) => key !== MODE);
+    const count = Math.min(records, keys.length);
     for (let i = 0; i < count; i++) {
-      const key = this.#keys[chosen(this.#keys.length)]!;
+      const key = keys[chosen(keys.length)]!;
       this.damage.hit(key, this.#rows.get(key)!);
     }
     return count;
@@ -196,12 +247,36 @@ export class Disk {
     };
   }
 
+  #prefixOfKey(key: EntryKey): string {
+    const { partitions } = this.#deps;
+    return partitions === undefined ? "" : prefixOf(partitionOf(key, partitions));
+  }
+
+  /** The batch that drops a copy may also hold its last replies, so the copy counts until that instant is over. */
+  #isDropped(incarnation: string): boolean {
+    return this.#droppedMs.size > 0 && (this.#droppedMs.get(this.#prefixes.get(incarnation) ?? "") ?? Infinity) < this.#deps.nowMs();
+  }
+
+  #readStates(sinceMs: number): void {
+    for (const partition of allPartitions(this.#deps.partitions ?? 0)) {
+      const prefix = prefixOf(partition);
+      if (this.stateOf(partition) !== "dropping") this.#droppedMs.delete(prefix);
+      else if (!this.#droppedMs.has(prefix)) {
+        this.#droppedMs.set(prefix, sinceMs);
+        this.#deps.after(1, this.#onDropped.get(partition) ?? (() => undefined));
+        this.#onDropped.delete(partition);
+      }
+    }
+    this.#deps.onMoved?.();
+  }
+
   get #leavesNow(): Context {
     return this.#leftMs === this.#deps.nowMs() ? this.#left : NOTHING;
   }
 
   #apply(batch: StorageBatch): void {
     let givenUp = false;
+    let hasMoved = false;
     this.#left = new Context();
     this.#leftMs = this.#deps.nowMs();
     for (const { key, value } of batch) {
@@ -212,8 +287,11 @@ export class Disk {
         if (!this.#rows.has(key)) this.#keys.splice(firstAtOrAfter(this.#keys, key), 0, key);
         this.#rows.set(key, value);
       }
-      if (key.startsWith(CONTEXT)) this.#readContext(key, value);
+      if (isContext(key)) this.#readContext(key, value);
+      hasMoved ||= key.startsWith(COPY_STATE);
     }
+    if (this.#droppedMs.size > 0) this.damage.forget((key) => this.#droppedMs.has(this.#prefixOfKey(key)));
+    if (hasMoved) this.#readStates(this.#deps.nowMs());
     this.damage.forgetKnown((dot) => this.knows(dot));
     if (givenUp && !this.damaged) this.#deps.onGivenUp?.();
   }
@@ -223,12 +301,14 @@ export class Disk {
     this.#keys = [...rows.keys()].sort();
     this.#contexts = new Map();
     this.damage.clear();
-    for (const [key, value] of rows) if (key.startsWith(CONTEXT)) this.#readContext(key, value);
+    for (const [key, value] of rows) if (isContext(key)) this.#readContext(key, value);
+    this.#readStates(-Infinity);
     this.damaged = true;
   }
 
   #readContext(key: StorageKey, value: Uint8Array | undefined): void {
-    const incarnation = key.slice(CONTEXT.length);
+    const incarnation = key.slice(prefixBytesOf(key) + CONTEXT.length);
+    this.#prefixes.set(incarnation, key.slice(0, prefixBytesOf(key)));
     const context = new Context();
     if (value !== undefined) readRanges(new ByteReader(value), incarnation, context);
     this.#left.join((this.#contexts.get(incarnation) ?? context).minus(context));
@@ -249,9 +329,15 @@ export class Disk {
 }
 
 /** The records that must be identical on all nodes: entries and context. The metadata record is excluded because it holds a clock. */
-export function sharedRows(disk: Disk): Map<StorageKey, Uint8Array> {
-  return new Map([...disk.rows()].filter(([key]) => key !== META && (key.startsWith(ENTRY) || key.startsWith(CONTEXT))));
+export function sharedRows(disk: Disk, prefix = ""): Map<StorageKey, Uint8Array> {
+  return new Map([...disk.rows()].filter(([key]) => key.startsWith(prefix + ENTRY) || key.startsWith(prefix + CONTEXT)));
 }
+
+function isContext(key: StorageKey): boolean {
+  return key.startsWith(CONTEXT, prefixBytesOf(key));
+}
+
+const COPY_STATE = copyAt(0).slice(0, -1);
 
 const NOTHING = new Context();
 

@@ -1,4 +1,5 @@
 /** Injects the planned faults, and ends them at the planned time. */
+import { ringOf } from "../../cluster/ring/ring.ts";
 import { Context } from "../../core/data/context.ts";
 import { haveFormedSeparately } from "../checks/peers.ts";
 import type { Machine } from "./machine.ts";
@@ -92,7 +93,17 @@ export class Faults {
         return machine.forget(this.#machines.get(fault.other));
       case "forged":
         return this.#forge(machine);
+      default:
+        return this.#changeRing(machine, fault);
     }
+  }
+
+  #changeRing(machine: Machine, fault: Extract<PlannedFault, { readonly kind: "retire" | "set-copies" }>): void {
+    this.#world.coverage.count(fault.kind);
+    if (fault.kind === "set-copies") return machine.operate({ type: "set-copies", copies: fault.copies });
+    this.#machines.delete(machine.name);
+    machine.retire();
+    this.#world.events.after(fault.forgetAfterMs, () => [...this.#machines.values()].find(({ isRunning }) => isRunning)?.forgetRetired());
   }
 
   /** Ends all faults: links and disks work, and every node runs. Wrong clocks stay wrong. */
@@ -105,7 +116,7 @@ export class Faults {
       machine.slow(0, 0);
       const failed = machine.disk.state !== "well";
       machine.disk.state = "well";
-      if (machine.store !== undefined && !failed && !machine.isLeaving) continue;
+      if (machine.isRunning && !failed && !machine.isLeaving) continue;
       machine.crash();
       machine.start();
     }
@@ -175,13 +186,18 @@ export class Faults {
   /** Pretends that a copy of this node has kept writing elsewhere under the same incarnation. */
   #forge(machine: Machine): void {
     machine.whenAwake(() => {
-      const { store, running } = machine;
+      const { running } = machine;
+      const store = machine.stores.find(({ incarnation }) => incarnation !== undefined);
       if (store?.incarnation === undefined || running === undefined) return;
       const { incarnation, counter } = store;
       this.#world.coverage.count("forged");
       running.view.expectRotation(incarnation);
       const seen = Context.of([{ incarnation, counter: counter + FORGED_AHEAD }]);
-      running.node.receive("n0", { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0 }, () => undefined);
+      const message = { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0 } as const;
+      const ring = ringOf(running.node.replica);
+      const parts = (ring?.copies ?? []).filter((copy) => copy.store === store).map(({ partition }) => ({ partition, message }));
+      const bundle = { kind: "bundle", exchange: 0, origin: ring?.origin ?? "", partitions: ring?.stores.partitions ?? 0, parts } as const;
+      running.node.receive("n0", ring === undefined ? message : bundle, () => undefined);
     });
   }
 }

@@ -8,7 +8,9 @@ import { newIncarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { LeaveResult } from "../../core/interface/output.ts";
 import type { Message } from "../../core/wire/message.ts";
-import { openStore, type Opened } from "../../core/store/store-open.ts";
+import { keyToBytes } from "../../core/data/layout.ts";
+import { partitionOf } from "../../core/partitions/slots.ts";
+import { ringOf } from "../../cluster/ring/ring.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/node/kv.ts";
 import { Node, type NodeDeps } from "../../cluster/node/node.ts";
@@ -22,8 +24,10 @@ import type { Network, Receiver } from "./network.ts";
 import { checkOpening } from "../checks/opening.ts";
 import type { DiskFate, PlannedNode } from "../plan.ts";
 import type { Prng } from "../prng.ts";
-import { AddressAliases } from "./address-aliases.ts";
-import { StoreObserver } from "../checks/store-observer.ts";
+import { AddressAliases, machineAt } from "./address-aliases.ts";
+import type { Observer } from "../checks/store-observer.ts";
+import { openRingData } from "../ring/ring-data.ts";
+import { openSingleStore, type NodeData } from "./node-data.ts";
 import { SIM_POLICIES } from "../checks/merging.ts";
 import { createReversePolls, receiveMessage, receiveReversePoll, type PollCallback } from "./reverse-poll.ts";
 import { replicaLimits } from "./replica-limits.ts";
@@ -33,7 +37,7 @@ import type { World } from "./world.ts";
 export interface RunningNode {
   readonly node: Node;
   readonly kv: NodeKv;
-  readonly view: StoreObserver;
+  readonly view: Observer;
   readonly clock: NodeClock;
   /** Reverse polling; only present in plans with one-way links. */
   readonly reversePolling: ReversePolling | undefined;
@@ -77,7 +81,8 @@ export class Machine implements Receiver {
     const diskPrng = this.#prng.fork("disk");
     const delayMs = () => diskPrng.skewed(1, world.plan.settings.diskMs) + (world.events.nowMs < this.#slowUntilMs ? this.#slowMs : 0);
     const after = (delay: number, callback: () => void) => world.events.after(delay, () => this.whenAwake(callback));
-    this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates() });
+    const ring = world.plan.ring && { partitions: world.plan.ring.partitions, onMoved: () => (world.lastMoveMs = world.events.nowMs) };
+    this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates(), ...ring });
     world.disks.set(this.name, this.disk);
   }
 
@@ -91,9 +96,39 @@ export class Machine implements Receiver {
     return this.#openFailed || this.#running?.node.stopped !== undefined;
   }
 
-  /** The store of a running node. Undefined for a failed node, whose store may hold changes that never became durable. */
+  get isRunning(): boolean {
+    return this.#running !== undefined && !this.hasFailed;
+  }
+
+  /** The stores of a running node. A failed node has none, because they may hold changes that never became durable. */
+  get stores(): Store[] {
+    return this.isRunning ? Array.from(this.#running!.node.replica.placement.copies, ({ store }) => store) : [];
+  }
+
+  /** The only store of an unpartitioned node. */
   get store(): Store | undefined {
-    return this.hasFailed ? undefined : this.#running?.node.replica.store;
+    return this.stores[0];
+  }
+
+  /** The most copies that a read or a write may request here. */
+  get quorumMax(): number {
+    const replica = this.#running?.node.replica;
+    return replica === undefined ? 0 : (ringOf(replica)?.table?.holders[0]!.length ?? 1 + replica.membership.members().length);
+  }
+
+  serves(key: string): boolean {
+    return this.#running?.kv.stores.isHere(keyToBytes(key)) === true;
+  }
+
+  /** Whether the disk has a copy from which its node may answer a peer's read. */
+  mayAnswer(key: string): boolean {
+    const { ring } = this.#world.plan;
+    return ring === undefined || this.disk.stateOf(partitionOf(keyToBytes(key), ring.partitions)) === "ready";
+  }
+
+  operate(input: Parameters<Node["operate"]>[0]): void {
+    const running = this.#running;
+    this.whenAwake(() => running === this.#running && running?.node.operate(input));
   }
 
   /** Schedules the first start at the planned time. */
@@ -124,7 +159,8 @@ export class Machine implements Receiver {
     };
     this.#world.hasPromisesToRun = true;
     this.#world.log(() => `${this.name} starts`);
-    openStore(storage, options).then(
+    const { ring } = this.#world.plan;
+    (ring === undefined ? openSingleStore(this.#world, storage, options) : openRingData(this.#world, ring, storage, options)).then(
       (opened) => {
         if (generation === this.#generation) this.#begin(opened, storage, random, fate);
       },
@@ -151,6 +187,7 @@ export class Machine implements Receiver {
   /** Changes the data directory of a node that is down. */
   alter(fate: DiskFate, other: Machine | undefined): void {
     if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
+    if (fate === "empty" || fate === "twin") for (const id of [this.id, other?.id].slice(0, fate === "twin" ? 2 : 1)) this.#mayGo(id);
     if (fate === "empty") this.disk.empty();
     if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
     if (fate === "twin") this.disk.copyFrom(other!.disk);
@@ -200,7 +237,8 @@ export class Machine implements Receiver {
     const running = this.#running;
     if (running === undefined || this.isLeaving) return;
     this.#onLeft = onLeft;
-    this.whenAwake(() => running === this.#running && running.node.operate({ type: "leave", timeoutMs }));
+    this.#mayGo(this.id);
+    this.operate({ type: "leave", timeoutMs });
   }
 
   #onLeaveEnded(result: LeaveResult): void {
@@ -210,8 +248,26 @@ export class Machine implements Receiver {
   }
 
   sayGoodbye(): void {
-    const running = this.#running;
-    this.whenAwake(() => running === this.#running && running?.node.operate({ type: "leave", withoutProof: true }));
+    this.#mayGo(this.id);
+    this.operate({ type: "leave", withoutProof: true });
+  }
+
+  /** The machine is destroyed. */
+  retire(): void {
+    this.crash();
+    this.#mayGo(this.id);
+    this.disk.isRetired = true;
+    this.#world.recomputeFates();
+  }
+
+  /** Forgets the members whose machines are gone for good, if this node has noticed that they are down. */
+  forgetRetired(): void {
+    for (const { id, address, isUp } of this.#running?.node.replica.membership.members() ?? [])
+      if (!isUp && this.#world.disks.get(machineAt(address))?.isRetired === true) this.operate({ type: "forget", id, address });
+  }
+
+  #mayGo(id: string | undefined): void {
+    if (id !== undefined) this.#world.moves.mayGo.add(id);
   }
 
   get #address(): string {
@@ -225,6 +281,7 @@ export class Machine implements Receiver {
       const member = this.#running?.node.replica.membership.members().find((one) => one.id === id);
       if (id === undefined || member?.isUp !== false) return;
       this.#world.coverage.count("forgotten");
+      this.#mayGo(id);
       this.#running!.node.operate({ type: "forget", id, address: member.address });
     });
   }
@@ -281,9 +338,10 @@ export class Machine implements Receiver {
     this.whenAwake(() => (this.#running?.reversePolling ?? this.#running?.node)?.unreachable(this.#spelling.lastOf(to), why));
   }
 
-  #begin({ store, rebuilt, healed }: Opened, storage: ReturnType<Disk["open"]>, random: Prng, fate: DiskFate): void {
+  #begin(data: NodeData, storage: ReturnType<Disk["open"]>, random: Prng, fate: DiskFate): void {
     const { name } = this;
-    const clock = this.clock.startTime(store.count === 0, (isLost) => this.#world.lifetimes.start(name, isLost));
+    const { count, rebuilt, healed, partitions } = data;
+    const clock = this.clock.startTime(count === 0, (isLost) => this.#world.lifetimes.start(name, isLost));
     checkOpening(this.#world, this, { rebuilt, healed }, fate, this.#hitWhileOpening);
     const lostSomething = this.disk.damaged;
     this.disk.damaged = false;
@@ -291,15 +349,14 @@ export class Machine implements Receiver {
       name,
       address: this.#address,
       peers: this.#planned.peers,
+      joins: this.#planned.joins,
       id: (this.id ??= newIncarnation(random)),
       remembered: this.remembered,
       cluster: this.#world.clusterName,
     };
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
-    const replica = new Replica(store, options, random, clock.now(), clock.time);
-    const view = new StoreObserver(this.#world, name, clock, store);
-    view.watch(replica);
-    this.#world.leaves.watch(name, replica);
+    const replica = new Replica(data.forReplica, options, random, clock.now(), clock.time);
+    const view = data.observe(replica, clock);
     const generation = this.#generation;
     const transport = {
       send: (to: string, message: Message) => {
@@ -332,10 +389,10 @@ export class Machine implements Receiver {
         onFailure: (error) => this.#onFailure(error),
       },
     );
-    const kv: NodeKv = createKv({ node, storage, clock, name, address: name });
+    const kv: NodeKv = createKv({ node, storage, partitions, clock, name, address: name });
     this.#running = { node, kv, view, reversePolling, clock };
     if (lostSomething) this.#world.recomputeFates();
-    this.#world.log(() => `${name} runs, with ${store.count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
+    this.#world.log(() => `${name} runs, with ${count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.checkStore();
   }
 
@@ -358,17 +415,18 @@ export class Machine implements Receiver {
 
   /** Checks that every seen dot is live or superseded, and that the digests match the entries. */
   checkStore(): void {
-    const { store } = this;
-    if (store === undefined) return;
+    if (!this.isRunning) return;
     this.#running?.view.checkSeen();
     if (this.disk.damage.size > 0 || this.#running?.node.replica.scrubber.isRunning === true) return;
-    const finding = new Scrub(store).runToEnd();
-    if (finding.kind !== "sound") this.#world.fail("digest-wrong", `at ${this.name}: ${finding.problem}`);
+    for (const store of this.stores) {
+      const finding = new Scrub(store).runToEnd();
+      if (finding.kind !== "sound") this.#world.fail("digest-wrong", `at ${this.name}: ${finding.problem}`);
+    }
   }
 
   /** Checks that the incrementally updated sketch matches the entries. */
   checkSketch(): void {
-    if (this.#running?.node.replica.copy.isSketchSound === false)
+    if ([...(this.#running?.node.replica.placement.copies ?? [])].some(({ isSketchSound }) => !isSketchSound))
       this.#world.fail("sketch-wrong", `the sketch of ${this.name} does not match its entries`);
   }
 

@@ -7,7 +7,7 @@
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX } from "../../core/wire/frame.ts";
-import { rowOf, type Message } from "../../core/wire/message.ts";
+import { rowOf, type CopyMessage, type Message } from "../../core/wire/message.ts";
 import { WAIT_MS } from "../../core/wire/transport.ts";
 import type { Disk } from "./disk.ts";
 import { StreamedRepairs } from "./streamed-repairs.ts";
@@ -122,6 +122,7 @@ export class Network {
     // A request was checked when the node handed it over. It may have waited for a reverse poll since, which is only another delay.
     if (rowOf(message.kind).answer === undefined) this.checkDurable(from, message);
     this.#world.leaves.onSend(from, message);
+    this.#world.moves.onSend(from, message);
     const onward = arrive === undefined ? this.#onward : undefined;
     const streamed = isRequest ? onward?.request(from, to, message) : onward?.reply(from, to, message);
     const frame = encodeFrame(this.#withStaleSketch(this.#linkOf(from, to), streamed ?? message));
@@ -139,6 +140,10 @@ export class Network {
 
   /** Simulates a wrong sketch: replaces it with the sender's previous one, which decodes but does not match the rest of the message. */
   #withStaleSketch(link: Link, message: Message): Message {
+    if ("parts" in message) {
+      const stale = (part: CopyMessage | undefined) => part && (this.#withStaleSketch(link, part) as CopyMessage);
+      return { ...message, parts: message.parts.map((part) => ({ ...part, message: stale(part.message) })) };
+    }
     if ((message.kind !== "repair-request" && message.kind !== "repair-answer") || message.sketch === undefined) return message;
     const name = `${link.from} ${message.sketch.length}`;
     const before = this.#sketches.get(name);
@@ -181,6 +186,7 @@ export class Network {
 
   /** Fails the run if the message reveals a write that is not durable at its sender. */
   checkDurable(from: string, message: Message): void {
+    for (const part of "parts" in message ? message.parts : []) if (part.message !== undefined) this.checkDurable(from, part.message);
     if (message.kind !== "push" && message.kind !== "repair-answer" && message.kind !== "read-answer") return;
     const disk = this.#receivers.get(from)!.disk;
     const isBare = message.kind === "read-answer";
@@ -232,6 +238,9 @@ function describe(message: Message): string {
       const keys = message.entries.length > 6 ? `${message.entries.length} keys` : message.entries.map(({ key }) => key).join(" ");
       return `repair-answer with ${keys || "nothing"}${message.more ? " and more to come" : ""} (${message.exchange})`;
     }
+    case "bundle":
+    case "bundle-answer":
+      return message.parts.map((part) => `partition ${part.partition}: ${part.message ? describe(part.message) : "no copy"}`).join("; ");
     default:
       return `${message.kind} (${message.exchange})`;
   }

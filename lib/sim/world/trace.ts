@@ -1,7 +1,7 @@
 /** Turns a node's events into coverage counts, and runs the checks that each event calls for. */
 import type { ReplicaEvent, RepairReceipt } from "../../core/interface/output.ts";
 import type { Disk } from "./disk.ts";
-import type { StoreObserver } from "../checks/store-observer.ts";
+import type { Observer } from "../checks/store-observer.ts";
 import type { World } from "./world.ts";
 
 /** The machine that reported the event. */
@@ -10,7 +10,7 @@ interface Reporter {
   readonly disk: Disk;
 }
 
-export function traceEvent(world: World, { name, disk }: Reporter, view: StoreObserver, event: ReplicaEvent): void {
+export function traceEvent(world: World, { name, disk }: Reporter, view: Observer, event: ReplicaEvent): void {
   world.log(() => `${name} reports ${describe(event)}`);
   switch (event.kind) {
     case "sibling-created":
@@ -41,7 +41,7 @@ export function traceEvent(world: World, { name, disk }: Reporter, view: StoreOb
   }
 }
 
-function onRepairEnded(world: World, name: string, view: StoreObserver, receipt: RepairReceipt): void {
+function onRepairEnded(world: World, name: string, view: Observer, receipt: RepairReceipt): void {
   const { coverage } = world;
   view.checkSeen();
   if (receipt.result === "joined") coverage.count(`${receipt.kind}-joined`);

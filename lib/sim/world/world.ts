@@ -8,6 +8,7 @@ import { Lifetimes } from "../checks/lifetimes.ts";
 import { Merging } from "../checks/merging.ts";
 import type { Plan } from "../plan.ts";
 import { Prng } from "../prng.ts";
+import { MoveChecks } from "../ring/moves.ts";
 
 /** A violated invariant. The shrinker treats two failures as the same if their `check` is equal. */
 export interface Failure {
@@ -25,6 +26,7 @@ export class World {
   readonly merging = new Merging();
   readonly lifetimes: Lifetimes;
   readonly leaves: Leaves = new Leaves(this);
+  readonly moves: MoveChecks = new MoveChecks(this);
   readonly disks = new Map<string, Disk>();
   /** The current addresses of machines that have moved. */
   readonly addresses = new Map<string, string>();
@@ -36,6 +38,8 @@ export class World {
   lastChangeMs = 0;
   /** When a disk last lost something. */
   lastLossMs = -Infinity;
+  /** When the state of a copy last changed on a disk. */
+  lastMoveMs = -Infinity;
   /** The `--cluster` of every node that starts from now on. */
   clusterName: string;
   /** Called when a node refuses a peer as a member of another cluster. */
@@ -48,7 +52,7 @@ export class World {
     this.plan = plan;
     // If several nodes lose their folders, no node may remember the cluster. The manual recommends a name for that case.
     const losses = plan.faults.filter((fault) => fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin"));
-    this.clusterName = losses.length > 1 ? "sim" : "";
+    this.clusterName = losses.length > (plan.ring === undefined ? 1 : 0) ? "sim" : "";
     this.prng = new Prng(`run ${plan.seed}`);
     this.lifetimes = new Lifetimes(this);
     this.transcript = withTranscript ? [] : undefined;

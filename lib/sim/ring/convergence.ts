@@ -1,0 +1,72 @@
+/**
+ * Convergence of a ring. After the faults stop, all nodes must use one table that seats exactly them. Each must hold its seats and nothing
+ * else, and the holders of each partition must agree with each other and with the ledger.
+ */
+import { ringOf, type Ring } from "../../cluster/ring/ring.ts";
+import { isHolder, type Table } from "../../cluster/ring/table.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
+import { sameSummary } from "../../core/wire/message.ts";
+import { checkHolders } from "../checks/convergence.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+
+/** What is not settled yet; undefined if the ring has converged. */
+export function whyUnsettled(machines: readonly Machine[]): string | undefined {
+  const busy = machines.find((machine) => !machine.isRunning || !machine.disk.isIdle || ringAt(machine).stores.pendingRows > 0);
+  if (busy !== undefined) return `${busy.name} is down or still writing`;
+  const first = ringAt(machines[0]!);
+  const { table } = first;
+  if (table === undefined) return `${machines[0]!.name} has no table`;
+  const other = machines.find((machine) => ringAt(machine).table?.hash !== table.hash || ringAt(machine).origin !== first.origin);
+  if (other !== undefined) return `${other.name} and ${machines[0]!.name} have different tables`;
+  const seatsAll = table.nodes.length === machines.length && table.nodes.every(({ id }) => machines.some((machine) => machine.id === id));
+  if (!seatsAll) return `the table's ${table.nodes.length} nodes are not the ${machines.length} that run`;
+  for (const partition of allPartitions(table.partitions)) {
+    const holders = holdersOf(machines, table, partition);
+    for (const machine of machines) {
+      const state = ringAt(machine).stores.stateOf(partition);
+      if (state !== (holders.includes(machine) ? "ready" : undefined)) return `partition ${partition} is ${state ?? "missing"} at ${machine.name}`;
+    }
+    const summaries = holders.map((machine) => ringAt(machine).stores.get(partition)!.summary());
+    if (!summaries.every((summary) => sameSummary(summary, summaries[0]!))) return `the holders of partition ${partition} differ`;
+  }
+  return undefined;
+}
+
+export function checkRing(world: World, machines: readonly Machine[]): void {
+  const table = ringAt(machines[0]!).table!;
+  const groups = allPartitions(table.partitions).map((partition) => holdersOf(machines, table, partition));
+  for (const [partition, holders] of groups.entries()) {
+    const left = machines.find((machine) => !holders.includes(machine) && machine.disk.rowsOf(partition).length > 0);
+    if (left !== undefined) world.fail("copy-left-over", `${left.name} still has rows of partition ${partition}`);
+  }
+  checkHolders(world, groups, (key) => partitionOf(key, table.partitions));
+  const wanted = [world.plan.ring!.copies, ...world.plan.faults.flatMap((fault) => (fault.kind === "set-copies" ? fault.copies : []))];
+  if (!wanted.includes(table.copies)) world.fail("wrong-copies", `the ring keeps ${table.copies} copies, which no operator asked for`);
+}
+
+/**
+ * The operator's duties once the faults have ended: forget the members that are gone for good, and declare a partition lost if no disk has
+ * a complete copy of it. Only the loss of a disk may make that necessary.
+ */
+export function operateRing(world: World, machines: readonly Machine[]): void {
+  const running = machines.filter(({ isRunning }) => isRunning);
+  for (const machine of running) machine.forgetRetired();
+  if (running.length < machines.length || running.some((machine) => ringAt(machine).table === undefined)) return;
+  const isLost = (partition: Partition) => !machines.some(({ disk }) => disk.isComplete(partition));
+  const lost = machines.every(({ disk }) => disk.isIdle) ? allPartitions(world.plan.ring!.partitions).filter(isLost) : [];
+  if (lost.length === 0) return;
+  if (world.lastLossMs === -Infinity) return world.fail("no-complete-copy", `no node has partition ${lost[0]}, although no disk was lost`);
+  world.coverage.count("declared-lost");
+  for (const partition of lost) world.moves.declaredLost.add(partition);
+  for (const machine of running) machine.operate({ type: "declare-lost", partitions: lost });
+}
+
+function holdersOf(machines: readonly Machine[], table: Table, partition: Partition): Machine[] {
+  return machines.filter(({ id }) => isHolder(table, partition, id!));
+}
+
+function ringAt({ running }: Machine): Ring {
+  return ringOf(running!.node.replica)!;
+}

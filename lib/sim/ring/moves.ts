@@ -1,0 +1,173 @@
+/**
+ * Checks the rules by which a ring moves its copies. The evidence comes from the disks and the wire, not from the nodes' own bookkeeping.
+ *
+ *   founded    no node founds a ring while one of its configured peers has had one all along
+ *   created    a new copy starts on an empty prefix
+ *   ready      a filled copy holds everything that some complete copy held when the filling began
+ *   frozen     a closed copy takes nothing in
+ *   receipt    when a receipt is sent, the sender's disk knows every write of the frozen copy
+ *   dropped    each holder has sent a receipt for this freeze, under the giver's table
+ *   seated     a node loses its seats only if it left, was forgotten, or lost its identity
+ *
+ * `ready` and `receipt` are waived if a disk lost something meanwhile.
+ */
+import type { Replica } from "../../cluster/replica/replica.ts";
+import type { RingCopy } from "../../cluster/ring/copies.ts";
+import type { Ring } from "../../cluster/ring/ring.ts";
+import type { Context } from "../../core/data/context.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { TABLE } from "../../core/partitions/partition-rows.ts";
+import type { Message } from "../../core/wire/message.ts";
+import type { WorldView } from "../checks/leaves.ts";
+import type { Plan } from "../plan.ts";
+import { machineAt } from "../world/address-aliases.ts";
+
+interface Frozen {
+  readonly node: string;
+  readonly partition: Partition;
+  readonly mark: string;
+  readonly atMs: number;
+  readonly context: Context;
+  /** The id of each sender, followed by the hash of its table. */
+  readonly receipts: Set<string>;
+}
+
+interface Filling {
+  readonly partition: Partition;
+  readonly sinceMs: number;
+  /** What each possible source held when the filling began, or when that source became complete. */
+  readonly sources: Context[];
+}
+
+export class MoveChecks {
+  /** The ids that may lose their seats. */
+  readonly mayGo = new Set<string>();
+  /** The partitions that the operator has declared lost. */
+  readonly declaredLost = new Set<Partition>();
+  readonly #world: WorldView & { readonly plan: Plan };
+  readonly #byMark = new Map<string, Frozen>();
+  /** By node and partition. */
+  readonly #filling = new Map<string, Filling>();
+
+  constructor(world: WorldView & { readonly plan: Plan }) {
+    this.#world = world;
+  }
+
+  /** Call this each time a node starts. */
+  watch(node: string, replica: Replica, ring: Ring): void {
+    const { stores } = ring;
+    const frozen = new Map<Partition, Frozen>();
+    const startedMs = this.#world.events.nowMs;
+    const { peers } = this.#world.plan.nodes.find(({ name }) => name === node)!;
+    const established = peers.map(machineAt).find((peer) => peer !== node && this.#world.disks.get(peer)?.get(TABLE) !== undefined);
+    for (const { partition } of ring.copies) if (stores.stateOf(partition) === "filling") this.#beginFilling(node, partition);
+    if (stores.isDropping) this.#world.coverage.count("restart-dropping");
+    const [create, setState, drop, step] = [
+      stores.create.bind(stores),
+      stores.setState.bind(stores),
+      stores.drop.bind(stores),
+      replica.step.bind(replica),
+    ];
+    stores.create = (partition, state) => {
+      const store = create(partition, state);
+      if (this.#world.disks.get(node)!.rowsOf(partition).length > 0) this.#fail("reopened-half-dropped", node, partition, "its old rows remain");
+      if (state === "filling") this.#beginFilling(node, partition);
+      else this.#onFounded(node, partition, store.context, this.#world.lastLossMs < startedMs + 1 ? established : undefined);
+      return store;
+    };
+    stores.setState = (partition, state) => {
+      const before = stores.stateOf(partition);
+      setState(partition, state);
+      if (before === "filling" && state !== "filling") this.#checkFilled(node, partition, stores.get(partition)!.context);
+      if (before !== "filling" && state === "filling") this.#beginFilling(node, partition);
+      if (before !== state) this.#world.coverage.count(before === "closed" && state === "ready" ? "reseated" : COUNTED[state]);
+    };
+    stores.drop = (partition) => {
+      this.#checkDrop(node, ring, partition, frozen.get(partition));
+      drop(partition);
+    };
+    replica.step = (input, now) => {
+      const outputs = step(input, now);
+      for (const copy of ring.copies) this.#checkFrozen(node, copy, frozen);
+      const absent = ring.table?.removed.find((id) => !this.mayGo.has(id));
+      if (absent !== undefined) this.#world.fail("unseated-for-absence", `${node} has unseated a node that has not left`);
+      return outputs;
+    };
+  }
+
+  onSend(holder: string, { extras }: Message): void {
+    const { disks, lastLossMs } = this.#world;
+    for (const mark of extras?.ring?.receipts ?? []) {
+      const { node, partition, atMs, context, receipts } = this.#byMark.get(mark)!;
+      receipts.add(`${extras!.id}${extras!.ring!.layout?.hash}`);
+      if (lastLossMs >= atMs || disks.get(holder)!.knewAllUntilNow(context)) continue;
+      this.#fail("receipt-unfounded", holder, partition, `it sends a receipt for the copy of ${node}, and does not hold all of it durably`);
+    }
+  }
+
+  #onFounded(node: string, partition: Partition, context: Context, established: string | undefined): void {
+    const isForgotten = this.#world.plan.faults.some(({ kind }) => ["forgotten", "retire", "leave", "left"].includes(kind));
+    if (established !== undefined && !isForgotten) this.#fail("founded-twice", node, partition, `${established} already has a ring`);
+    this.#world.coverage.count("founded");
+    this.#addSource(partition, context);
+  }
+
+  #beginFilling(node: string, partition: Partition): void {
+    const others = [...this.#world.disks].flatMap(([name, disk]) => (name !== node && disk.isComplete(partition) ? disk : []));
+    // A copy that was filled a moment ago may not be durable yet.
+    const sources = [...others.map((disk) => disk.contextOf(partition)), ...(this.#recent.get(partition) ?? [])];
+    this.#filling.set(`${node} ${partition}`, { partition, sinceMs: this.#world.events.nowMs, sources });
+  }
+
+  /** By partition: what the copy that became complete last held then. */
+  readonly #recent = new Map<Partition, Context[]>();
+
+  #addSource(partition: Partition, context: Context): void {
+    const snapshot = context.clone();
+    for (const filling of this.#filling.values()) if (filling.partition === partition) filling.sources.push(snapshot);
+    const recent = [...(this.#recent.get(partition) ?? []), snapshot];
+    this.#recent.set(partition, recent);
+    this.#world.events.after(DURABLE_WITHIN_MS, () => this.#recent.set(partition, this.#recent.get(partition)!.slice(1)));
+  }
+
+  #checkFilled(node: string, partition: Partition, context: Context): void {
+    const { sinceMs, sources } = this.#filling.get(`${node} ${partition}`)!;
+    this.#filling.delete(`${node} ${partition}`);
+    const isWaived = this.#world.lastLossMs >= sinceMs || this.declaredLost.has(partition);
+    if (!isWaived && !sources.some((source) => context.covers(source)))
+      this.#fail("ready-too-soon", node, partition, "it counts as complete, and lacks writes of every complete copy");
+    this.#addSource(partition, context);
+  }
+
+  #checkFrozen(node: string, { partition, freeze: { mark }, store: { context } }: RingCopy, all: Map<Partition, Frozen>): void {
+    const frozen = all.get(partition);
+    if (mark === undefined) all.delete(partition);
+    else if (frozen?.mark !== mark) {
+      if (frozen !== undefined) this.#world.coverage.count("mark-voided");
+      const begun = { node, partition, mark, atMs: this.#world.events.nowMs, context: context.clone(), receipts: new Set<string>() };
+      all.set(partition, begun);
+      this.#byMark.set(mark, begun);
+    } else if (!frozen.context.covers(context)) this.#fail("changed-while-frozen", node, partition, "it took in a write after it closed");
+  }
+
+  #checkDrop(node: string, { stores, table }: Ring, partition: Partition, frozen: Frozen | undefined): void {
+    const world = this.#world;
+    const isFilling = stores.stateOf(partition) === "filling";
+    this.#filling.delete(`${node} ${partition}`);
+    if (isFilling && stores.get(partition)!.context.isEmpty) return;
+    world.coverage.count(isFilling ? "dropped-unfilled" : "dropped-copy");
+    const missing = table!.holders[partition]!.filter((id) => frozen?.receipts.has(id + table!.hash) !== true);
+    if (missing.length > 0) this.#fail("dropped-without-receipts", node, partition, `${missing.length} holders have sent none for this table`);
+    // No protocol can help a holder that loses its disk after its receipt.
+    world.disks.get(node)!.onDropped(partition, () => world.lastLossMs >= (frozen?.atMs ?? Infinity) && world.recomputeFates());
+  }
+
+  #fail(check: string, node: string, partition: Partition, detail: string): void {
+    this.#world.fail(check, `partition ${partition} at ${node}: ${detail}`);
+  }
+}
+
+const COUNTED = { filling: "demoted", ready: "filled", closed: "closed" } as const;
+
+/** The slowest disk, and the longest pause. */
+const DURABLE_WITHIN_MS = 40_000;

@@ -1,0 +1,92 @@
+/** Opens the copies of a simulated ring node, and gives each of them the checks of a single store (checks/store-observer.ts). */
+import type { Replica } from "../../cluster/replica/replica.ts";
+import { onRing, ringOf } from "../../cluster/ring/ring.ts";
+import type { Incarnation } from "../../core/data/dot.ts";
+import type { Output } from "../../core/interface/output.ts";
+import { openPartitions } from "../../core/partitions/open-partitions.ts";
+import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import type { Storage } from "../../core/ports.ts";
+import type { Store, StoreOptions } from "../../core/store/store.ts";
+import { checkWrite, StoreObserver, type Observer, type Submitted } from "../checks/store-observer.ts";
+import type { PlannedRing } from "../plan.ts";
+import type { NodeClock } from "../world/clock.ts";
+import type { BatchFate } from "../world/disk.ts";
+import type { NodeData } from "../world/node-data.ts";
+import type { World } from "../world/world.ts";
+
+export async function openRingData(world: World, ring: PlannedRing, storage: Storage, options: StoreOptions): Promise<NodeData> {
+  const { stores, rebuilt, healed } = await openPartitions(storage, options, ring.partitions, ring.copies);
+  return {
+    forReplica: onRing(stores, { copies: ring.copies, dropRowsMax: ring.dropRowsMax }),
+    partitions: stores,
+    count: stores.durableTotals().count,
+    rebuilt: [...rebuilt.values()][0],
+    healed: [...healed.values()][0],
+    observe(replica, clock) {
+      world.moves.watch(options.name, replica, ringOf(replica)!);
+      return new RingObserver(world, options.name, clock, stores, replica);
+    },
+  };
+}
+
+class RingObserver implements Observer {
+  readonly #world: World;
+  readonly #node: string;
+  readonly #clock: NodeClock;
+  readonly #stores: PartitionStores;
+  readonly #replica: Replica;
+  readonly #observers = new Map<Store, StoreObserver>();
+  readonly #submitted: Submitted[] = [];
+  #shunned: Incarnation | undefined;
+
+  constructor(world: World, node: string, clock: NodeClock, stores: PartitionStores, replica: Replica) {
+    [this.#world, this.#node, this.#clock, this.#stores, this.#replica] = [world, node, clock, stores, replica];
+    for (const { store } of replica.placement.copies) this.#observe(store);
+    const create = stores.create.bind(stores);
+    stores.create = (partition, state) => this.#observe(create(partition, state));
+    const step = replica.step.bind(replica);
+    replica.step = (input, now) =>
+      input.type === "write" ? this.#onWrite(input.ticket, input.operations.length, () => step(input, now)) : step(input, now);
+  }
+
+  recordMetPeers(): void {
+    this.#world.lifetimes.meet(this.#node, this.#clock.time.isGuessed, this.#replica.membership.members());
+  }
+
+  submit(submitted: readonly Submitted[]): void {
+    for (const operation of submitted) operation.retiredIncarnation = this.#shunned;
+    this.#submitted.push(...submitted);
+  }
+
+  expectRotation(incarnation: Incarnation): void {
+    this.#shunned = incarnation;
+  }
+
+  endBatch(): BatchFate {
+    const fates = Array.from(this.#observers.values(), (observer) => observer.endBatch());
+    const open = new Set(Array.from(this.#replica.placement.copies, ({ store }) => store));
+    for (const store of this.#observers.keys()) if (!open.has(store)) this.#observers.delete(store);
+    return { durable: () => fates.forEach((fate) => fate.durable()), lost: () => fates.forEach((fate) => fate.lost()) };
+  }
+
+  checkSeen(): void {
+    for (const { store } of this.#replica.placement.copies) this.#observers.get(store)!.checkSeen();
+  }
+
+  #observe(store: Store): Store {
+    this.#observers.set(store, new StoreObserver(this.#world, this.#node, this.#clock, store, this.#replica));
+    return store;
+  }
+
+  /** A copy may come or go while a write is queued, so the operations are given to their observers only now. */
+  #onWrite(ticket: number, count: number, step: () => Output[]): Output[] {
+    const parts = new Map<StoreObserver, Submitted[]>();
+    for (const operation of this.#submitted.splice(0, count)) {
+      const store = this.#stores.get(this.#stores.partitionOf(operation.key));
+      const observer = store && this.#observers.get(store);
+      if (observer !== undefined) parts.set(observer, [...(parts.get(observer) ?? []), operation]);
+    }
+    for (const [observer, operations] of parts) observer.enqueue(operations);
+    return checkWrite(this.#world, this.#node, parts, ticket, step);
+  }
+}
