@@ -76,7 +76,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: world.transcript ?? [] };
 }
 
-async function run(world: World, untilMs: number): Promise<void> {
+export async function run(world: World, untilMs: number): Promise<void> {
   if (world.hasPromisesToRun) await drain();
   while (world.failure === undefined && world.events.next(untilMs)) {
     if (world.events.isStalled) world.fail("spins", "an event keeps repeating while no time passes");
@@ -116,7 +116,7 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
 }
 
 /** Ticks once a second, with a random phase for each machine. */
-function keepTicking(world: World, machine: Machine): void {
+export function keepTicking(world: World, machine: Machine): void {
   let ticks = 0;
   const tick = () => {
     world.events.after(1_000, tick);

@@ -36,7 +36,7 @@ export interface ReadPeers {
   readable(): readonly Member[];
   /** The largest possible quorum, including this node. */
   nodeCount(): number;
-  /** That number with its reason, to be followed by the word "nodes". */
+  /** A clause for error messages that ends with that number. */
   describeNodes(): string;
 }
 

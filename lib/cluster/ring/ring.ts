@@ -354,12 +354,8 @@ export class Ring implements Placement {
         return [];
       case "compare":
         return this.#comparisons.begin(input.peer, peerAt(input.peer), input.ticket);
-      case "forget": {
-        // A holder that the member list does not know has no row from which seating.ts could derive this edit.
-        const gone = table?.nodes.find(({ id, address }) => this.#node.members.stateOf(id) === undefined && address === input.address);
-        if (gone !== undefined && gone.id !== this.#node.self.id && table!.nodes.length > 1) this.#edit(withoutNode(table!, gone.id));
-        return this.#node.pings.forget(input.id, input.address, now);
-      }
+      case "forget":
+        return this.#forget(input.id, input.address, now);
       case "leave":
         return input.withoutProof === true
           ? this.#node.pings.leave(now)
@@ -370,6 +366,17 @@ export class Ring implements Placement {
       case "declare-lost":
         return [{ type: "event", event: { kind: "declared-lost", partitions: this.#moves.declareLost(input.partitions, this.#live) } }];
     }
+  }
+
+  #forget(id: string, address: string, now: Now): Output[] {
+    const { self, members, pings } = this.#node;
+    const { table } = this;
+    // A holder that the member list does not know has no row from which seating.ts could derive this edit.
+    const gone = table?.nodes.find((node) => node.id !== self.id && members.stateOf(node.id) === undefined && node.address === address);
+    if (gone !== undefined && table!.nodes.length > 1) this.#edit(withoutNode(table!, gone.id));
+    // A member that has never answered here has no id, although the others may list it, and it may have seats.
+    const rows = id === "" ? members.rows.filter((row) => row.id !== self.id && row.addresses.includes(address)) : [];
+    return [id, ...rows.map((row) => row.id)].flatMap((one) => pings.forget(one, address, now));
   }
 
   /** Turns an output of a copy into outputs of the node. */

@@ -40,11 +40,11 @@ export class Seating {
     return withCopies(next, copies);
   }
 
-  /** The seated nodes that the member list does not know, as after the loss of its file. */
+  /** The seated nodes that this node has no contact with, as after the loss of its member list. */
   unknown({ nodes }: Table): TableNode[] {
-    const { self, membership, members } = this.#node;
-    const known = new Set(members.rows.map(({ id }) => id));
-    return nodes.filter(({ id, address }) => !known.has(id) && address !== self.address && membership.find(address) === undefined);
+    const { self, membership } = this.#node;
+    const isKnown = ({ id, address }: TableNode) => (membership.findNode({ id, instance: "" }) ?? membership.find(address)) !== undefined;
+    return nodes.filter((node) => node.id !== self.id && node.address !== self.address && !isKnown(node) && this.#standingOf(node) === "member");
   }
 
   #withSelf(table: Table, { monotonicMs }: Now): Table {

@@ -8,6 +8,7 @@ import type { Partition } from "../../core/data/placement.ts";
 import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
 import { sameSummary } from "../../core/wire/message.ts";
 import { checkHolders } from "../checks/convergence.ts";
+import { machineAt } from "../world/address-aliases.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
@@ -42,8 +43,7 @@ export function checkRing(world: World, machines: readonly Machine[]): void {
     if (left !== undefined) world.fail("copy-left-over", `${left.name} still has rows of partition ${partition}`);
   }
   checkHolders(world, groups, (key) => partitionOf(key, table.partitions));
-  const wanted = [world.plan.ring!.copies, ...world.plan.faults.flatMap((fault) => (fault.kind === "set-copies" ? fault.copies : []))];
-  if (!wanted.includes(table.copies)) world.fail("wrong-copies", `the ring keeps ${table.copies} copies, which no operator asked for`);
+  if (table.copies !== world.plan.ring!.copies && !world.moves.askedCopies.has(table.copies)) world.fail("wrong-copies", `the ring keeps ${table.copies} copies, which no operator asked for`);
 }
 
 /**
@@ -52,7 +52,10 @@ export function checkRing(world: World, machines: readonly Machine[]): void {
  */
 export function operateRing(world: World, machines: readonly Machine[]): void {
   const running = machines.filter(({ isRunning }) => isRunning);
-  for (const machine of running) machine.forgetRetired();
+  // A node that has both moved and lost its folder does not replace its former self.
+  const isGone = (id: string, address: string) =>
+    machines.every((machine) => machine.id !== id) && (world.addresses.get(machineAt(address)) ?? address) !== address;
+  for (const machine of running) machine.forgetRetired(isGone);
   if (running.length < machines.length || running.some((machine) => ringAt(machine).table === undefined)) return;
   const isLost = (partition: Partition) => !machines.some(({ disk }) => disk.isComplete(partition));
   const lost = machines.every(({ disk }) => disk.isIdle) ? allPartitions(world.plan.ring!.partitions).filter(isLost) : [];

@@ -42,12 +42,16 @@ interface Filling {
 export class MoveChecks {
   /** The ids that may lose their seats. */
   readonly mayGo = new Set<string>();
+  /** The numbers of copies that the operator has asked for. */
+  readonly askedCopies = new Set<number>();
   /** The partitions that the operator has declared lost. */
   readonly declaredLost = new Set<Partition>();
   readonly #world: WorldView & { readonly plan: Plan };
   readonly #byMark = new Map<string, Frozen>();
   /** By node and partition. */
   readonly #filling = new Map<string, Filling>();
+  /** By partition: what the copies that have recently become complete held then. */
+  readonly #recent = new Map<Partition, Context[]>();
 
   constructor(world: WorldView & { readonly plan: Plan }) {
     this.#world = world;
@@ -87,6 +91,7 @@ export class MoveChecks {
       drop(partition);
     };
     replica.step = (input, now) => {
+      if (input.type === "set-copies") this.askedCopies.add(input.copies);
       const outputs = step(input, now);
       for (const copy of ring.copies) this.#checkFrozen(node, copy, frozen);
       const absent = ring.table?.removed.find((id) => !this.mayGo.has(id));
@@ -118,9 +123,6 @@ export class MoveChecks {
     const sources = [...others.map((disk) => disk.contextOf(partition)), ...(this.#recent.get(partition) ?? [])];
     this.#filling.set(`${node} ${partition}`, { partition, sinceMs: this.#world.events.nowMs, sources });
   }
-
-  /** By partition: what the copy that became complete last held then. */
-  readonly #recent = new Map<Partition, Context[]>();
 
   #addSource(partition: Partition, context: Context): void {
     const snapshot = context.clone();

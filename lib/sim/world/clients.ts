@@ -30,14 +30,24 @@ export class Clients {
   }
 
   perform(operation: PlannedOperation): void {
-    const machine = this.#world.plan.ring === undefined ? this.#machines.get(operation.node) : this.#serverOf(operation);
-    machine?.whenAwake(() => this.#perform({ ...operation, parts: operation.parts.filter(({ key }) => machine.serves(key)) }, machine));
+    if (this.#world.plan.ring !== undefined) return this.#performInRing(operation);
+    const machine = this.#machines.get(operation.node);
+    machine?.whenAwake(() => this.#perform(operation, machine));
   }
 
-  /** In a ring, the client goes to a node that serves its first key, and leaves out the keys that are stored elsewhere. */
-  #serverOf({ id, node, parts }: PlannedOperation): Machine | undefined {
-    const servers = [...this.#machines.values()].filter((machine) => machine.serves(parts[0]!.key));
-    return servers.find(({ name }) => name === node) ?? servers[id % servers.length];
+  /**
+   * The client goes to a node that serves its first key, and leaves out the keys that are stored elsewhere. Some clients have outdated
+   * routes, and prefer a node whose copy does not serve clients.
+   */
+  #performInRing(operation: PlannedOperation): void {
+    const { id, node, parts } = operation;
+    const first = parts[0]!.key;
+    const machines = [...this.#machines.values()];
+    const servers = machines.filter((machine) => machine.serves(first));
+    const wrong = id % 4 === 0 ? machines.findLast((machine) => machine.hasCopyOf(first) && !servers.includes(machine)) : undefined;
+    const machine = wrong ?? servers.find(({ name }) => name === node) ?? servers[id % servers.length];
+    const isSent = ({ key }: PlannedPart) => machine === wrong || machine!.serves(key);
+    machine?.whenAwake(() => this.#perform({ ...operation, parts: parts.filter(isSent) }, machine));
   }
 
   #perform(operation: PlannedOperation, machine: Machine): void {
@@ -156,7 +166,7 @@ export class Clients {
       return this.#world.coverage.count("demand-refused");
     if (code === "damaged" && (machine.disk.damage.happened || wasMarked)) return this.#world.coverage.count("refused-damaged");
     const isRing = this.#world.plan.ring !== undefined;
-    // The copy has closed, or the table has changed, while the request was queued.
+    // The route was outdated, or the table has changed while the request was queued.
     if (isRing && (code === "elsewhere" || (code === "invalid" && operation.copies > 1))) return this.#world.coverage.count("elsewhere");
     // The other node may just have left or been forgotten.
     if (

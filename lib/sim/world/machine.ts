@@ -120,6 +120,11 @@ export class Machine implements Receiver {
     return this.#running?.kv.stores.isHere(keyToBytes(key)) === true;
   }
 
+  hasCopyOf(key: string): boolean {
+    const stores = this.#running && ringOf(this.#running.node.replica)?.stores;
+    return stores?.get(stores.partitionOf(keyToBytes(key))) !== undefined;
+  }
+
   /** Whether the disk has a copy from which its node may answer a peer's read. */
   mayAnswer(key: string): boolean {
     const { ring } = this.#world.plan;
@@ -261,9 +266,11 @@ export class Machine implements Receiver {
   }
 
   /** Forgets the members whose machines are gone for good, if this node has noticed that they are down. */
-  forgetRetired(): void {
-    for (const { id, address, isUp } of this.#running?.node.replica.membership.members() ?? [])
-      if (!isUp && this.#world.disks.get(machineAt(address))?.isRetired === true) this.operate({ type: "forget", id, address });
+  forgetRetired(isGone: (id: string, address: string) => boolean = () => false): void {
+    for (const { id, address, isUp } of this.#running?.node.replica.membership.members() ?? []) {
+      const isRetired = this.#world.disks.get(machineAt(address))?.isRetired === true;
+      if (!isUp && (isRetired || isGone(id, address))) this.operate({ type: "forget", id, address });
+    }
   }
 
   #mayGo(id: string | undefined): void {

@@ -66,6 +66,7 @@ function describe(event: ReplicaEvent): string {
     return `repair from ${peer} ended: ${kind} ${result}, ${requests} requests, ${entriesIn} entries, ${dropped} dropped`;
   }
   if (event.kind === "scrub-ended") return `scrub ${event.report.number} ended: ${event.report.damaged} damaged, ${event.report.lost} lost`;
+  if (event.kind === "compared" && typeof event.comparison === "object") return `compared: ${event.comparison.atLeast} differences`;
   const { kind, ...rest } = event;
   return [kind, ...Object.values<unknown>(rest).map(String)].join(" ");
 }

@@ -1,0 +1,22 @@
+/** A sample of simulated rings. `concord simulate --ring` runs more. */
+import test from "ava";
+import { runSeeds } from "../../lib/sim/campaign.ts";
+import { generatePlan } from "../../lib/sim/generate/generate.ts";
+import { simulate } from "../../lib/sim/simulate.ts";
+
+test("a sample of rings passes all checks while copies move", async (t) => {
+  const { failed, coverage } = await runSeeds({ from: 1, count: 5, limits: { ring: true } });
+  t.is(failed?.outcome.failure, undefined);
+  for (const name of ["filled", "closed", "dropped-copy", "split-batch"] as const) t.true(coverage.of(name) > 0, name);
+});
+
+test("the same seed gives the same ring", async (t) => {
+  const plan = generatePlan(2, { ring: true, nodes: 3 });
+  t.deepEqual((await simulate(plan, { transcript: true })).transcript, (await simulate(plan, { transcript: true })).transcript);
+});
+
+test("the seeds plan rings of 3 to 20 nodes", (t) => {
+  const sizes = Array.from({ length: 500 }, (_, seed) => generatePlan(seed, { ring: true, operations: 0 }).nodes.length);
+  t.is(Math.min(...sizes), 3);
+  t.true(Math.max(...sizes) > 16 && Math.max(...sizes) <= 20);
+});
