@@ -118,7 +118,12 @@ interface Showing {
   readonly quiet: boolean;
 }
 
-function showSuccess({ seeds, coverage, rounds }: Campaign, perSecond: number, { isRing, mustCover, quiet }: Showing, stdout: Output): number {
+function showSuccess(
+  { seeds, coverage, rounds }: Campaign,
+  perSecond: number,
+  { isRing, mustCover, quiet }: Showing,
+  stdout: Output,
+): number {
   const missing = mustCover ? coverage.missing(isRing) : [];
   const slowest = Math.max(0, ...rounds.keys());
   if (!quiet) stdout.write(`${coverage.lines(isRing).join("\n")}\n`);

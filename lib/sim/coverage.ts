@@ -80,6 +80,8 @@ export class Coverage {
 
   /** One line for each group. */
   lines(isRing = false): string[] {
-    return Object.entries(isRing ? { ...GROUPS, moves: MOVES } : GROUPS).map(([group, names]) => `${group}: ${names.map((name) => `${name} ${this.of(name)}`).join(", ")}`);
+    return Object.entries(isRing ? { ...GROUPS, moves: MOVES } : GROUPS).map(
+      ([group, names]) => `${group}: ${names.map((name) => `${name} ${this.of(name)}`).join(", ")}`,
+    );
   }
 }

@@ -167,7 +167,11 @@ export type FaultName = (typeof FAULT_NAMES)[number] | "retire" | "set-copies";
 /** A ring needs nodes that reach each other without a broker, and plans their peers and start times itself. */
 const NOT_IN_RINGS: readonly FaultName[] = ["one-side", "sighted", "different-peers", "late-start"];
 
-export const RING_FAULT_NAMES: readonly FaultName[] = [...FAULT_NAMES.filter((name) => !NOT_IN_RINGS.includes(name)), "retire", "set-copies"];
+export const RING_FAULT_NAMES: readonly FaultName[] = [
+  ...FAULT_NAMES.filter((name) => !NOT_IN_RINGS.includes(name)),
+  "retire",
+  "set-copies",
+];
 
 export function formatFault(fault: PlannedFault): string {
   const { kind, atMs, ...rest } = fault;

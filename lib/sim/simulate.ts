@@ -111,7 +111,10 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
     }
     if (rounds > (isRing ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;
   }
-  world.fail("not-equal-in-time", `${whyDifferent() ?? "a disk is still damaged"} ${rounds} rounds after the last fault and the last write`);
+  world.fail(
+    "not-equal-in-time",
+    `${whyDifferent() ?? "a disk is still damaged"} ${rounds} rounds after the last fault and the last write`,
+  );
   return rounds;
 }
 

@@ -44,7 +44,9 @@ export class Seating {
   unknown({ nodes }: Table): TableNode[] {
     const { self, membership } = this.#node;
     const isKnown = ({ id, address }: TableNode) => (membership.findNode({ id, instance: "" }) ?? membership.find(address)) !== undefined;
-    return nodes.filter((node) => node.id !== self.id && node.address !== self.address && !isKnown(node) && this.#standingOf(node) === "member");
+    return nodes.filter(
+      (node) => node.id !== self.id && node.address !== self.address && !isKnown(node) && this.#standingOf(node) === "member",
+    );
   }
 
   #withSelf(table: Table, { monotonicMs }: Now): Table {

@@ -125,8 +125,8 @@ export type ReplicaEvent =
   | { readonly kind: "peer-gone"; readonly peer: string; readonly name: string; readonly how: "left" | "forgotten" | "replaced" }
   /** The member list or the cluster identity has changed, and should be saved for the next start. */
   | { readonly kind: "members-changed" }
-  /** This node has frozen its data, and waits for a receipt. */
-  | { readonly kind: "leave-started" }
+  /** This node has frozen its data, and waits for a receipt. In a ring it has given up its seats instead. */
+  | { readonly kind: "leave-started"; readonly isRing?: boolean }
   /** `holder`: the member that sent the receipt; missing in a ring, where many do. */
   | { readonly kind: "leave-ended"; readonly result: LeaveResult; readonly holder?: string }
   | { readonly kind: "all-peers-up" }

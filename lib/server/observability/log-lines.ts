@@ -37,6 +37,7 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
         ? undefined
         : warn(`Declared lost, and served as they are: partitions ${event.partitions.join(", ")}`);
     case "leave-started":
+      if (event.isRing === true) return info("Leaving the cluster: each partition is served until other members have taken it over");
       return info("Leaving the cluster: writes are refused while another member takes over the data");
     case "leave-ended":
       return event.result === "left"

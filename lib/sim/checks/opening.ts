@@ -18,7 +18,8 @@ export function checkOpening(
   if (healed !== undefined) world.coverage.count("healed-at-open");
   if (healed !== undefined && !isExcused) world.fail("needless-healing", `${name}: ${healed}`);
   // A ring node rewrites a damaged table once it has a new one, and does not read a copy that it is dropping.
-  if (disk.damage.size > 0 && !wasHit && world.plan.ring === undefined) world.fail("damage-left", `${name} opened its store and left damaged records in it`);
+  if (disk.damage.size > 0 && !wasHit && world.plan.ring === undefined)
+    world.fail("damage-left", `${name} opened its store and left damaged records in it`);
   if (rebuilt === undefined && healed === undefined && fate === "lost-entries")
     world.fail("loss-unnoticed", `${name} opened a folder that lost entries`);
 }

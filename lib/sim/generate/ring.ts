@@ -35,7 +35,11 @@ export function generateRing(prng: Prng, fixed: number | undefined, endMs: numbe
     const startMs = founders.includes(name) ? 0 : lateMs;
     return joins ? { name, peers: name === "n1" ? [] : ["n1"], startMs, joins: name !== "n1" } : { name, peers: founders, startMs };
   });
-  const ring = { copies: prng.pick([1, 2, 2, 2, 3, 3]), partitions: prng.pick(count > 9 ? [8, 16] : [2, 4, 4, 8]), dropRowsMax: prng.pick([1, 8, 512]) };
+  const ring = {
+    copies: prng.pick([1, 2, 2, 2, 3, 3]),
+    partitions: prng.pick(count > 9 ? [8, 16] : [2, 4, 4, 8]),
+    dropRowsMax: prng.pick([1, 8, 512]),
+  };
   return { ring, nodes };
 }
 

@@ -27,7 +27,8 @@ export function whyUnsettled(machines: readonly Machine[]): string | undefined {
     const holders = holdersOf(machines, table, partition);
     for (const machine of machines) {
       const state = ringAt(machine).stores.stateOf(partition);
-      if (state !== (holders.includes(machine) ? "ready" : undefined)) return `partition ${partition} is ${state ?? "missing"} at ${machine.name}`;
+      if (state !== (holders.includes(machine) ? "ready" : undefined))
+        return `partition ${partition} is ${state ?? "missing"} at ${machine.name}`;
     }
     const summaries = holders.map((machine) => ringAt(machine).stores.get(partition)!.summary());
     if (!summaries.every((summary) => sameSummary(summary, summaries[0]!))) return `the holders of partition ${partition} differ`;
@@ -43,7 +44,8 @@ export function checkRing(world: World, machines: readonly Machine[]): void {
     if (left !== undefined) world.fail("copy-left-over", `${left.name} still has rows of partition ${partition}`);
   }
   checkHolders(world, groups, (key) => partitionOf(key, table.partitions));
-  if (table.copies !== world.plan.ring!.copies && !world.moves.askedCopies.has(table.copies)) world.fail("wrong-copies", `the ring keeps ${table.copies} copies, which no operator asked for`);
+  if (table.copies !== world.plan.ring!.copies && !world.moves.askedCopies.has(table.copies))
+    world.fail("wrong-copies", `the ring keeps ${table.copies} copies, which no operator asked for`);
 }
 
 /**

@@ -74,7 +74,8 @@ export class MoveChecks {
     ];
     stores.create = (partition, state) => {
       const store = create(partition, state);
-      if (this.#world.disks.get(node)!.rowsOf(partition).length > 0) this.#fail("reopened-half-dropped", node, partition, "its old rows remain");
+      if (this.#world.disks.get(node)!.rowsOf(partition).length > 0)
+        this.#fail("reopened-half-dropped", node, partition, "its old rows remain");
       if (state === "filling") this.#beginFilling(node, partition);
       else this.#onFounded(node, partition, store.context, this.#world.lastLossMs < startedMs + 1 ? established : undefined);
       return store;
@@ -159,7 +160,8 @@ export class MoveChecks {
     if (isFilling && stores.get(partition)!.context.isEmpty) return;
     world.coverage.count(isFilling ? "dropped-unfilled" : "dropped-copy");
     const missing = table!.holders[partition]!.filter((id) => frozen?.receipts.has(id + table!.hash) !== true);
-    if (missing.length > 0) this.#fail("dropped-without-receipts", node, partition, `${missing.length} holders have sent none for this table`);
+    if (missing.length > 0)
+      this.#fail("dropped-without-receipts", node, partition, `${missing.length} holders have sent none for this table`);
     // No protocol can help a holder that loses its disk after its receipt.
     world.disks.get(node)!.onDropped(partition, () => world.lastLossMs >= (frozen?.atMs ?? Infinity) && world.recomputeFates());
   }

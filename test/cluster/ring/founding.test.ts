@@ -90,7 +90,11 @@ test("if it is cut off, its own ring gives way later, and the writes of both sur
 });
 
 test("layouts are totally ordered, and an edit never makes one lose", (t) => {
-  const rank = fc.record({ origin: fc.constantFrom("a", "b", "c"), version: fc.integer({ min: 1, max: 3 }), hash: fc.constantFrom("x", "y") });
+  const rank = fc.record({
+    origin: fc.constantFrom("a", "b", "c"),
+    version: fc.integer({ min: 1, max: 3 }),
+    hash: fc.constantFrom("x", "y"),
+  });
   holds(
     t,
     fc.property(rank, rank, rank, (a, b, c) => {

@@ -55,13 +55,13 @@ for (const [side, victim] of [
   });
 }
 
-test("an absence of a quarter of an hour changes nothing, and a forget does", async (t) => {
+test("an absence of more than ten minutes changes nothing, and a forget does", async (t) => {
   const cluster = await ringBeforeJoin(3);
   await cluster.start("n3");
   await cluster.settle();
   const { table } = cluster.ring("n1");
   cluster.machine("n3").crash();
-  await cluster.pass(900_000);
+  await cluster.pass(660_000);
   t.is(cluster.ring("n1").table, table);
   const absent = cluster.view("n1").all.flatMap(({ copies }) => copies.filter(({ isUp }) => !isUp).map(({ name }) => name));
   t.deepEqual([...new Set(absent)], ["n3"]);

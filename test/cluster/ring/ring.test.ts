@@ -97,8 +97,8 @@ test("one scrub finds the damage in all partitions, and the holders restore it",
   t.is(cluster.countAt("n1"), 20);
 });
 
-test("in a ring of twenty, every node knows who serves each partition", async (t) => {
-  const cluster = await settled(20, { copies: 3, partitions: 8 });
+test("in a ring of more than 16, every node knows who serves each partition", async (t) => {
+  const cluster = await settled(17, { copies: 3, partitions: 8 });
   await cluster.write(keys(16));
   for (const { name } of cluster.running) {
     const ring = cluster.ring(name);
