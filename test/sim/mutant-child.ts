@@ -25,7 +25,9 @@ async function search({ bug, from, count, faults, ring }: Search): Promise<void>
   Object.assign(globalThis, { plantedBug: bug });
   const onSeed = (done: number): void => void (current = { seeds: done + 1, seed: from + done });
   onSeed(0);
-  const { seeds, failed } = await runSeeds({ from, count, limits: { faults, ring }, onSeed });
+  // Four nodes are enough for every move, and keep a run short.
+  const limits = ring === true ? { faults, ring, nodes: 4 } : { faults };
+  const { seeds, failed } = await runSeeds({ from, count, limits, onSeed });
   // Deferred, so that a pending unhandled rejection is reported first.
   setImmediate(report, { seeds, seed: failed?.plan.seed, check: failed?.outcome.failure?.check, detail: failed?.outcome.failure?.detail });
 }

@@ -7,7 +7,6 @@
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
-import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
 import { PEER_MUTANTS } from "./mutants-of-peers.ts";
 import { REPAIR_MUTANTS, type Mutant } from "./mutants-of-repair.ts";
@@ -342,7 +341,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...REVERSE_POLL_MUTANTS,
   ...PEER_MUTANTS,
   ...LEAVING_MUTANTS,
-  ...MOVING_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,
   ...EXPIRY_MUTANTS,

@@ -19,11 +19,11 @@ const bugs: readonly Mutant[] = [
     faults: ["set-copies", "delay"],
   },
   {
-    name: "the table of a receipt is ignored",
-    file: "lib/cluster/ring/layout.ts",
-    find: " && compareTables(theirs, this.#table!) === 0",
-    replace: "",
-    faults: ["set-copies", "delay"],
+    name: "the table is ignored, so the receipts of the former holders suffice",
+    file: MOVES,
+    find: "if (table !== this.#table) for",
+    replace: "if (copies.all.some(({ isFrozen }) => isFrozen)) table = this.#table;\n    if (table !== this.#table) for",
+    faults: ["set-copies"],
   },
   {
     name: "a receipt for any mark is accepted",

@@ -94,8 +94,8 @@ export class VirtualRing {
   }
 
   /** Writes or deletes each key at a node that serves it, preferably at `node`, and gives the pushes time to arrive. */
-  async write(keys: readonly string[], kind: PlannedPart["kind"] = "put", node = "n1"): Promise<void> {
-    for (const key of keys) this.perform({ node, parts: [{ key, kind }] });
+  async write(names: readonly string[], kind: PlannedPart["kind"] = "put", node = "n1"): Promise<void> {
+    for (const key of names) this.perform({ node, parts: [{ key, kind }] });
     await this.pass(500);
   }
 
