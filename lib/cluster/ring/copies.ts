@@ -179,7 +179,15 @@ export class Copies {
       const { store, isFrozen, freeze } = copy;
       const summary = store.summary();
       const tag = freeze.mark ?? fingerprintOf(summary);
-      return { partition, state: this.stateOf(copy)!, isFrozen, tag, root: summary.root, count: summary.count, keyCount: store.keyCount };
+      return {
+        partition,
+        state: this.stateOf(copy)!,
+        isFrozen,
+        tag,
+        root: summary.root,
+        count: summary.count,
+        keyCount: store.visibleKeyCount,
+      };
     });
   }
 

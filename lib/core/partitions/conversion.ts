@@ -7,6 +7,7 @@
  * The old rows stay untouched until one batch commits the new ones. A crash before that batch leaves the old store and some rows that the
  * next start removes. A crash after it leaves the partitions, and the next start removes the rest of the old store.
  */
+import { CLEARING } from "../collections/rows.ts";
 import { decodeSiblings } from "../data/codec.ts";
 import { contextAt, DELETED, ENTRY, EXPIRY, INDEX, keyOfRow, MARK, META, prefixEnd, SEVERAL, type EntryKey } from "../data/layout.ts";
 import { Tally } from "../data/tally.ts";
@@ -34,7 +35,7 @@ type Row = StoragePage["rows"][number];
 
 /** The kinds of rows that belong to one key, and where they name it. Rows of other kinds are derived, and rebuilt when a store opens. */
 const KEYED_ROWS: readonly (readonly [kind: string, keyOf: (row: Row) => EntryKey])[] = [
-  ...[DELETED, ENTRY, MARK, SEVERAL, "kx"].map((kind) => [kind, ({ key }: Row) => key.slice(kind.length)] as const),
+  ...[DELETED, ENTRY, MARK, SEVERAL, CLEARING].map((kind) => [kind, ({ key }: Row) => key.slice(kind.length)] as const),
   ...[INDEX, EXPIRY].map((kind) => [kind, ({ value }: Row) => keyOfRow(value)] as const),
 ];
 

@@ -65,3 +65,18 @@ test("kills during a conversion lose nothing", async (t) => {
   await after.ready;
   t.is(after.kv.count({ prefix: "7/" }).count, 1_000);
 });
+
+test("collections convert with their members, and count as one key each", async (t) => {
+  const folder = await temporaryFolder(t);
+  const before = await startTestNode(t, { folder });
+  const keys = keysUpTo(10);
+  const changes = ["a", "b", "c"].map((name) => ({ kind: "set" as const, name: Buffer.from(name), value: ONE }));
+  await before.kv.write(keys.map((key) => ({ key, value: undefined, collection: { type: "hash", changes } })));
+  const valuesAt = ({ kv }: TestNode) =>
+    kv.list({ limit: 100 }).entries.map(({ key, value }) => [key, Buffer.from(value.value).toString()]);
+  const [values, hash] = [valuesAt(before), before.kv.hash()];
+  t.is(before.kv.status().count, 30);
+  await before.stop();
+  const after = await startTestNode(t, { ...RING, folder });
+  t.deepEqual([valuesAt(after), await hashAt(after), (await ringReport(after)).keys], [values, hash, 10]);
+});
