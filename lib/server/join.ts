@@ -13,8 +13,9 @@ export interface JoinDeps {
   readonly agreement?: Pick<Agreement, "nameAt" | "seatOf"> | undefined;
 }
 
+/** Together below the deadline of a request. */
 const MEET_MS = 4_000;
-const SEAT_MS = 20_000;
+const SEAT_MS = 4_000;
 const POLL_MS = 50;
 
 /** `given`: the node's address, or that of its etcd member if the node is known already. Resolves with its name; rejects with ConcordError. */
@@ -24,8 +25,8 @@ export async function joinNode(given: string, deps: JoinDeps): Promise<string> {
   const name = deps.agreement?.nameAt(address) ?? (await meet(address, deps));
   const seat = () => deps.agreement?.seatOf(name) ?? "has";
   if (await within(SEAT_MS, () => seat() === "has")) return name;
-  const advice = seat() === "apart" ? "it keeps agreed keys in another etcd group" : "it has no seat in the etcd group yet";
-  throw new ConcordError("unavailable", `${name} is a member, but ${advice}: see concord doctor`);
+  const advice = seat() === "apart" ? "it is still in another etcd group" : "it has no seat in the etcd group yet";
+  throw new ConcordError("unavailable", `${name} is a member, but ${advice}: repeat the request, or see concord doctor`);
 }
 
 async function meet(address: string, { name, replica, node }: JoinDeps): Promise<string> {

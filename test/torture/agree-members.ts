@@ -118,10 +118,12 @@ async function joinByRequest(t: Teardown): Promise<void> {
   await Promise.all([group.settled([empty]), group.settled([used])]);
   await waitFor("a write", async () => (await used.send("POST", "/key", { "lock:own": 1 })).status !== 503);
   const request = (node: AgreeNode) => first.send("POST", "/join", { node_id: node.name, address: `127.0.0.1:${node.port}` });
-  assert.deepEqual(await request(empty), { status: 200, text: `{"message":"node ${empty.name} joined successfully"}` });
+  const joined = await waitFor("the join", () => request(empty).then((answer) => answer.status !== 503 && answer));
+  assert.deepEqual(joined, { status: 200, text: `{"message":"node ${empty.name} joined successfully"}` });
   await group.settled([first, empty]);
   await group.check([empty, first]);
-  assert.match((await request(used)).text, /another etcd group|belongs to cluster/);
+  assert.notEqual((await request(used)).status, 200);
+  await waitFor("the finding", async () => /different etcd groups|belongs to cluster/.test(await first.attention()), { nodes: [first, used] });
   assert.notEqual((await used.view())?.group, (await first.view())?.group);
 }
 
