@@ -112,7 +112,7 @@ export class AgreeGroup {
 
   #create(port: number, etcdPort: number, peers: readonly string[]): AgreeNode {
     const name = `n${++this.#created}`;
-    const node = new AgreeNode(this.#t, port, { name, folder: join(this.#home, name), peers });
+    const node = new AgreeNode(this.#t, port, { name, folder: join(this.#home, name), peers, timeout: 15 });
     // Otherwise etcd may still be writing while its folder is removed.
     this.#t.teardown(() => (node.pid === 0 ? undefined : node.kill()));
     return Object.assign(node, { etcdPort, moreFlags: this.#flags });

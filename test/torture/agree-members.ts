@@ -123,7 +123,9 @@ async function joinByRequest(t: Teardown): Promise<void> {
   await group.settled([first, empty]);
   await group.check([empty, first]);
   assert.notEqual((await request(used)).status, 200);
-  await waitFor("the finding", async () => /different etcd groups|belongs to cluster/.test(await first.attention()), { nodes: [first, used] });
+  await waitFor("the finding", async () => /different etcd groups|belongs to cluster/.test(await first.attention()), {
+    nodes: [first, used],
+  });
   assert.notEqual((await used.view())?.group, (await first.view())?.group);
 }
 

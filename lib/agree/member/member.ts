@@ -127,6 +127,7 @@ export class Member implements Backend {
       isUp: this.#isUp(member, nodes),
       ...(member.name === name && { isSelf: true }),
     }));
+    members.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
     const why = this.#whyUnavailable(members, nodes);
     const { pid, restarts, isRelaying } = this.#runner;
     const about = status && { version: status.version, bytes: status.dbSize, isFull: hasSpaceAlarm(status) };
@@ -152,8 +153,11 @@ export class Member implements Backend {
     if (this.#status?.leader !== undefined) return this.#status.isLearner ? "it is joining the etcd group" : undefined;
     const { failure } = this.#runner;
     if (failure !== undefined) return `its etcd member has ended (${failure}). It is restarted; remove the cause if it fails again`;
+    const isVoter = members.some(({ isSelf, role }) => isSelf === true && role !== "learner");
+    const isLed = this.#fellows(nodes).some((report) => report.members !== undefined);
+    if (isLed && !isVoter && !this.#runner.isRelaying) return "it is joining the etcd group";
     // The report of a leader that has just died or lost its majority stays for a moment.
-    const isAlone = performance.now() - this.#servedMs > BUSY_MS && this.#fellows(nodes).some((report) => report.members !== undefined);
+    const isAlone = performance.now() - this.#servedMs > BUSY_MS && isLed;
     return isAlone ? "the other members have a leader, but this node's etcd is halted or cannot reach it" : whyNoMajority(members);
   }
 
