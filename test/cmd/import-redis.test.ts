@@ -1,15 +1,19 @@
 /** `concord import --from` against a real redis-server. */
 import { spawn } from "node:child_process";
 import { tmpdir } from "node:os";
+import { join } from "node:path";
 import test from "ava";
 import { createClient } from "redis";
+import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { needTool } from "../torture/tools.ts";
+import { secretFolder } from "../support/secrets.ts";
 import { runWithStreams } from "./terminal.ts";
 
-test("one database is copied; other databases, converted types and unsupported types are reported", async (t) => {
+test("databases are copied one by one or all together, and unsupported types are reported", async (t) => {
   needTool("redis-server");
   const [port] = await freePorts(1);
   const server = spawn("redis-server", ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--dir", tmpdir()], {
@@ -25,11 +29,32 @@ test("one database is copied; other databases, converted types and unsupported t
   for (const command of commands) await redis.sendCommand(command.split(" "));
   redis.destroy();
   const node = await startTestNode(t, {});
-  const { exitCode, stderr } = await runWithStreams(importCommand, [`--from=${url}`, `--node=${node.url}`]);
-  const held = node.kv.list({ limit: 10 }).entries.map(({ key, value }) => `${key} ${Buffer.from(value.value).toString()}`);
-  t.deepEqual([exitCode, held], [1, ['queue ["a","007"]', 'ranks {"low":1.5,"top":"inf"}', "version 1.10"]]);
+  const send = await connectLines(t, node.port);
+  const run = (...flags: string[]) => runWithStreams(importCommand, [...flags, `--node=${node.url}`]);
+  const { exitCode, stderr } = await run(`--from=${url}/0`);
+  const reads = ["GET version", "LRANGE queue 0 -1", "ZRANGE ranks 0 -1 WITHSCORES", "SELECT 2", "DBSIZE"];
+  t.deepEqual(await Promise.all(reads.map(send)), ["$1.10", "[$a $007]", "[$low $1.5 $top $inf]", "+OK", ":0"]);
+  t.is(exitCode, 1);
   t.regex(stderr, /warning: keys in database 2 were not imported; end the URL with \/2 for them \(2\)/);
-  t.regex(stderr, /warning: lists were imported as JSON arrays \(1\)/);
   t.regex(stderr, /refused: key "events": the Redis type stream is not supported/);
   t.notRegex(stderr, /database 0/);
+
+  t.regex((await run(`--from=${url}`)).stdout, /^2 new, 0 changed, 3 equal, 1 refused/);
+  await run(`--from=${url}/2`, "--database=5", "--under=old:");
+  t.deepEqual(await Promise.all(["KEYS *", "SELECT 5", "KEYS *"].map(send)), ["[$x $y]", "+OK", "[$old:x $old:y]"]);
+});
+
+test("an export keeps the databases apart", async (t) => {
+  const [source, target] = [await startTestNode(t), await startTestNode(t)];
+  const [from, to] = [await connectLines(t, source.port), await connectLines(t, target.port)];
+  for (const line of ["SET k zero", "SELECT 11", "SET k eleven"]) await from(line);
+  for (const line of ["SELECT 4", "SET k kept", "SELECT 11", "SET extra 1"]) await to(line);
+  const exported = (...flags: string[]) => runWithStreams(exportCommand, [...flags, `--node=${source.url}`]);
+  const file = join(await secretFolder(t), "all.jsonl");
+  await exported(`--out=${file}`);
+  t.regex((await runWithStreams(importCommand, [file, "--replace", `--node=${target.url}`])).stdout, /^2 new, .* 1 deleted/);
+  const replies = await Promise.all(["MGET k extra", "SELECT 4", "GET k", "SELECT 0", "GET k"].map(to));
+  t.deepEqual(replies, ["[$eleven nil $]", "+OK", "$kept", "+OK", "$zero"]);
+  t.deepEqual(JSON.parse((await exported("--json", "--database=11")).stdout), { k: "eleven" });
+  t.regex((await exported("--json")).stderr, /the databases 1 to 15 were left out \(1\)/);
 });

@@ -16,6 +16,11 @@ const UNITS = [
   "unit/type/incr",
   "unit/type/hash",
   "unit/type/set",
+  "unit/type/list",
+  "unit/type/list-2",
+  "unit/type/list-3",
+  "unit/type/zset",
+  "unit/sort",
   "unit/expire",
   "unit/scan",
   "unit/keyspace",
@@ -24,7 +29,7 @@ const UNITS = [
 const FOLDER = join(FETCHED, "redis-source");
 
 /** The suite's tags to skip for an external server. Ordinary clients do not use DEBUG or Redis replication. */
-const OPTIONS = ["--singledb", "--ignore-encoding", "--ignore-digest", "--durable", "--tags", "-needs:debug -needs:repl"];
+const OPTIONS = ["--ignore-encoding", "--ignore-digest", "--durable", "--tags", "-needs:debug -needs:repl"];
 
 /** The timeout for one unit. The set unit takes minutes on a slow machine, because it adds thousands of elements one by one. */
 const UNIT_MS_MAX = 900_000;
@@ -99,13 +104,14 @@ async function fetchSuite(): Promise<void> {
 }
 
 /**
- * Patches out two setup steps that do not affect the tests: flushing functions, which a node does not have, and configuring the memory
- * encoding of small values.
+ * Patches out two setup steps that do not affect the tests: flushing functions, which a node does not have, and configuring snapshots
+ * and the memory encoding of small values.
  */
 async function skipSetupSteps(folder: string): Promise<void> {
   const [server, helper] = [join(folder, "tests/support/server.tcl"), join(folder, "tests/test_helper.tcl")];
   await writeFile(server, readFileSync(server, "latin1").replace("    r function flush\n", ""), "latin1");
-  const layout = "    if {[lindex $args 0] eq {config} && [regexp {ziplist|listpack|intset} $args]} { return {layout 0} }\n";
+  const layout =
+    "    if {[lindex $args 0] eq {config} && [regexp {ziplist|listpack|intset|list-compress|set save} $args]} { return {layout 0} }\n";
   const text = readFileSync(helper, "latin1");
   if (!text.includes(layout))
     await writeFile(

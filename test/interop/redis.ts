@@ -277,11 +277,11 @@ interface Queue {
   close(): Promise<void>;
 }
 
-/** BullMQ stores its jobs in lists, sorted sets and streams. */
+/** BullMQ reports the events of its jobs in a stream. */
 async function checkQueueIsRejected(port: number): Promise<void> {
   const { Queue } = await load<{ readonly Queue: new (name: string, options: object) => Queue }>("bullmq");
   const queue = new Queue("mail", { connection: { host: "127.0.0.1", port } });
   queue.on("error", () => undefined);
-  await assert.rejects(queue.add("send", { to: "ann" }), /is not supported: (lists|sorted sets|there are no streams)/);
+  await assert.rejects(queue.add("send", { to: "ann" }), /is not supported: there are no streams/);
   await queue.close();
 }

@@ -82,6 +82,7 @@ const layers: Readonly<Record<string, Layer>> = {
       ...["lib/core/errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
       ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts"],
+      ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       // Backup files are read and written on the machine that runs the command.
       ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
       // Settings are checked against the data folder and the installed etcd before a node starts.

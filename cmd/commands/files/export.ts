@@ -2,11 +2,13 @@
 import { NativeWriter } from "../../../lib/client/formats/native-format.ts";
 import { LOSSY_FORMATS, LossyWriter } from "../../../lib/client/formats/writers.ts";
 import type { Client } from "../../../lib/client/sdk/client.ts";
+import { databasePrefix, OTHER_DATABASES } from "../../../lib/core/data/reserved-keys.ts";
 import { SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, usageFailure } from "../../cli/exit.ts";
+import { databaseIn } from "./databases.ts";
 import { exportedLines, type ExportedLines } from "./export-lines.ts";
-import { createProgress } from "./progress.ts";
+import { createProgress, type Progress } from "./progress.ts";
 import { toFile, toOutput } from "./target.ts";
 
 const LOSSY_NAMES = Object.keys(LOSSY_FORMATS).join(", ");
@@ -22,6 +24,7 @@ export const exportCommand = createCommand({
   ],
   args: {
     prefix: { type: "string", valueHint: "user/", default: "", description: "Exports only keys that start with this." },
+    database: { type: "string", valueHint: "3", description: "Exports only this Redis database, with its keys as its clients spell them." },
     out: {
       type: "string",
       valueHint: "FILE",
@@ -38,22 +41,30 @@ export const exportCommand = createCommand({
     ["concord export --prefix=user/ --format=csv --out=users.csv", "for a spreadsheet"],
     ["concord export --prefix=app/ --format=env --out=.env", "app/PORT as PORT"],
   ],
-  async run({ prefix, out, format = "lines", json, ...connection }, { stdout, stderr }) {
+  async run({ prefix, database, out, format = "lines", json, ...connection }, { stdout, stderr }) {
+    const stored = databasePrefix(databaseIn(database) ?? 0);
+    const isWhole = database === undefined && prefix === "";
     const writer = createWriter(json ? "json" : format, prefix);
     const progress = createProgress("export", stderr);
     const target = out === undefined ? toOutput(stdout) : await toFile(out);
     let [keys, lost] = [0, 0];
     try {
       await withFailoverClient(connection, async (client) => {
-        const total = stderr.isTTY === true ? await countKeys(client, prefix) : undefined;
+        const total = stderr.isTTY === true ? await countKeys(client, stored + prefix) : undefined;
         await target.write(writer.begin);
-        for await (const received of exportedLines(client, prefix, progress.logWait)) {
-          const lines = withoutLostKeys(received);
+        for await (const received of linesUnder(
+          client,
+          [stored + prefix, ...(isWhole && writer.keepsDatabases ? [OTHER_DATABASES] : [])],
+          progress,
+        )) {
+          const lines = withoutPrefix(withoutLostKeys(received), stored);
           lost += received.count - lines.count;
           await target.write(writer.add(lines));
           progress.show("export", (keys += lines.count), total);
         }
         await target.write(writer.end(lost));
+        const others = isWhole && !writer.keepsDatabases ? await countKeys(client, OTHER_DATABASES) : 0;
+        if (others) progress.log(`warning: the databases 1 to 15 were left out (${others}); export each with --database`);
       });
       await target.finish();
     } catch (error) {
@@ -72,6 +83,8 @@ export const exportCommand = createCommand({
 });
 
 interface Writer {
+  /** Keys keep the prefix of their database, from which an import restores it. */
+  readonly keepsDatabases: boolean;
   readonly begin: string;
   add(lines: ExportedLines): string | Uint8Array;
   end(lostKeys: number): string;
@@ -82,6 +95,7 @@ function createWriter(name: string, prefix: string): Writer {
   if (name === "lines" || name === "jsonl") {
     const native = new NativeWriter();
     return {
+      keepsDatabases: true,
       begin: native.begin(prefix),
       add({ bytes, count }) {
         native.add(bytes, count);
@@ -95,11 +109,23 @@ function createWriter(name: string, prefix: string): Writer {
   if (format === undefined) throw usageFailure(`--format=${name} is unknown; the formats are ${LOSSY_NAMES} and lines`);
   const lossy = new LossyWriter(format, prefix);
   return {
+    keepsDatabases: false,
     begin: format.begin,
     add: ({ bytes }) => splitLines(bytes).reduce((text, line) => text + lossy.write(line), ""),
     end: () => format.end,
     warnings: () => [...lossy.warnings].map(([message, { count, key }]) => `${message} (${count}, such as ${JSON.stringify(key)})`),
   };
+}
+
+async function* linesUnder(client: Client, prefixes: readonly string[], progress: Progress): AsyncGenerator<ExportedLines> {
+  for (const prefix of prefixes) yield* exportedLines(client, prefix, progress.logWait);
+}
+
+/** Every line starts with its key, and a database's prefix has no character that JSON escapes. */
+function withoutPrefix(lines: ExportedLines, prefix: string): ExportedLines {
+  if (prefix === "") return lines;
+  const stripped = splitLines(lines.bytes).map((line) => `${line.replace(prefix, "")}\n`);
+  return { bytes: Buffer.from(stripped.join("")), count: lines.count };
 }
 
 function splitLines(bytes: Buffer): string[] {

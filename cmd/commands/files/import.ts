@@ -3,10 +3,12 @@ import { FORMATS, FORMAT_NAMES } from "../../../lib/client/formats/formats.ts";
 import { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { isRecord, type Parsed, type Rejection } from "../../../lib/client/formats/records.ts";
 import type { Client } from "../../../lib/client/sdk/client.ts";
+import { databasePrefix, splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import { environmentName } from "../../cli/environment.ts";
 import { SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { databaseIn } from "./databases.ts";
 import { openFileInput, type Input } from "./input.ts";
 import { createLoader, type Tally } from "./load.ts";
 import { createProgress, type Progress } from "./progress.ts";
@@ -21,8 +23,9 @@ const args = {
   from: {
     type: "string",
     valueHint: "redis://localhost:6379/0",
-    description: "Copies the keys of a Redis database instead of a file. Needs the package redis.",
+    description: "Copies the keys of a Redis server instead of a file: the database in the URL, or all. Needs the package redis.",
   },
+  database: { type: "string", valueHint: "3", description: "Imports into this Redis database. The input must hold only one." },
   key: { type: "string", valueHint: "COLUMN", description: "The column that holds a table's keys, or its number if there is no header." },
   text: { type: "boolean", description: "Keeps every cell of a CSV file as a string, exactly as it is." },
   prefix: { type: "string", valueHint: "user/", default: "", description: "Imports and replaces only keys that start with this." },
@@ -53,7 +56,7 @@ export const importCommand = createCommand({
   args,
   conflicts: [["only-new", "replace"]],
   // A variable that was meant for another command must not make this one delete keys.
-  typed: ["prefix", "under", "replace"],
+  typed: ["database", "prefix", "under", "replace"],
   examples: [
     ["concord import all.jsonl", "a file from concord export"],
     ["concord import users.csv --key=email --under=user/ --dry-run", "see what a table would change"],
@@ -68,6 +71,7 @@ async function run(flags: Flags, terminal: Terminal): Promise<number> {
   const { prefix, under } = flags;
   if (!prefix.startsWith(under) && !under.startsWith(prefix))
     throw usageFailure(`no key can start with both --under=${under} and --prefix=${prefix}`);
+  databaseIn(flags.database);
   const progress = createProgress("import", terminal.stderr);
   let input: Input | undefined;
   try {
@@ -83,8 +87,8 @@ async function run(flags: Flags, terminal: Terminal): Promise<number> {
   }
 }
 
-function openInput({ file, from, format, encoding, key, text }: Flags, terminal: Terminal, progress: Progress): Promise<Input> {
-  if (file === undefined && from !== undefined) return openRedis(from);
+function openInput({ file, from, database, format, encoding, key, text }: Flags, terminal: Terminal, progress: Progress): Promise<Input> {
+  if (file === undefined && from !== undefined) return openRedis(from, database !== undefined);
   // A typed file wins over CONCORD_FROM.
   if (from !== undefined && from !== terminal.env[environmentName("from")]) throw usageFailure("give either a FILE or --from, not both");
   const options = { format, encoding, keyColumn: key, asText: text };
@@ -107,11 +111,13 @@ async function load(input: Input, client: Client, flags: Flags, progress: Progre
   const warnings = new Map<string, number>();
   let incomplete: string | undefined;
   let records = 0;
+  const target = databaseIn(flags.database);
+  const databases = new Set([target ?? input.database ?? 0]);
   for await (const batch of input.read({
     warn: (message, count = 1) => void warnings.set(message, (warnings.get(message) ?? 0) + count),
     incomplete: (reason) => void (incomplete ??= reason),
   })) {
-    await loader.add(batch.flatMap((parsed) => applyPrefixes(parsed, flags) ?? []));
+    await loader.add(batch.flatMap((parsed) => applyPrefixes(parsed, flags, target, databases) ?? []));
     records += batch.length;
     progress.show("import", records, input.records);
   }
@@ -122,14 +128,22 @@ async function load(input: Input, client: Client, flags: Flags, progress: Progre
     throw new Failure(EXIT.usage, "there are no keys to import, so --replace would delete all; use concord del --prefix for that");
   // Every imported key starts with both prefixes, so the longer one is the narrower scope.
   const [scope = ""] = [flags.prefix, flags.under + input.prefix].sort((a, b) => b.length - a.length);
-  return { ...result, deleted: await deleteOthers(client, keys!, scope, dryRun) };
+  let deleted = 0;
+  for (const database of databases) deleted += await deleteOthers(client, keys!, databasePrefix(database) + scope, dryRun);
+  return { ...result, deleted };
 }
 
-/** Undefined for a key outside --prefix. */
-function applyPrefixes(parsed: Parsed, { prefix, under }: Flags): Parsed | undefined {
-  if (!isRecord(parsed) || (prefix === "" && under === "")) return parsed;
-  const key = under + parsed.key;
-  return key.startsWith(prefix) ? { ...parsed, key } : undefined;
+/** Undefined for a key outside --prefix. Adds the key's database to `databases`. */
+function applyPrefixes(parsed: Parsed, { prefix, under }: Flags, target: number | undefined, databases: Set<number>): Parsed | undefined {
+  if (!isRecord(parsed)) return parsed;
+  const { database, key: name } = splitDatabase(parsed.key);
+  if (database === 0 && target === undefined && prefix === "" && under === "") return parsed;
+  if (database !== 0 && target !== undefined)
+    return { line: parsed.line, key: name, why: `the key belongs to database ${database}; import without --database` };
+  const key = under + name;
+  if (!key.startsWith(prefix)) return undefined;
+  databases.add(target ?? database);
+  return { ...parsed, key: databasePrefix(target ?? database) + key };
 }
 
 function print(result: Result, { format }: Input, flags: Flags, { stdout }: Terminal, { log }: Progress): void {

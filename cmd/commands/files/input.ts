@@ -6,6 +6,8 @@ import { EXIT, Failure } from "../../cli/exit.ts";
 import { openSource } from "./source.ts";
 
 export interface Input {
+  /** The database that the input stands for even if it has no keys; 0 by default. */
+  readonly database?: number | undefined;
   readonly format: string;
   readonly description: string;
   /** The input covers only keys that start with it. */

@@ -33,6 +33,7 @@ export interface Store {
   readonly replication: Replication | undefined;
   readonly changes: Changes;
   readonly groups: Groups;
+  readonly blocking: Blocking;
   readonly counters: Counters;
   readonly cursors: Cursors;
   readonly channels: Channels;
@@ -57,6 +58,34 @@ export interface Groups {
   run(store: Store, keys: readonly Buffer[], body: Body): Promise<Reply>;
   /** Returns the handle for another client. */
   forClient(): Groups;
+}
+
+/** The clients that wait in a pop (collections/blocking.ts). */
+export interface Blocking {
+  /** The number of clients that have found nothing and wait. */
+  readonly clients: number;
+  /**
+   * Waits until a key has members, the time is up or `store.signal` aborts. Without a signal it does not wait, and resolves with `otherwise`:
+   * a transaction cannot wait, and any other caller could leave unnoticed and lose the element.
+   */
+  pop(store: Store, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;
+  /** Ends every wait with an error, now and from now on. */
+  stop(): void;
+}
+
+export interface Pop {
+  readonly type: "list" | "zset";
+  /** The keys to pop from, in order of preference. */
+  readonly keys: readonly Buffer[];
+  readonly destination?: Buffer;
+  /** Pops from a key that has members. */
+  take(draft: Store, key: Buffer): Promise<Taken>;
+}
+
+export interface Taken {
+  readonly reply: Reply;
+  /** Returns the members to their key, if the reply is their only copy and cannot be delivered. */
+  readonly putBack?: (store: Store) => Promise<unknown>;
 }
 
 /** Runs commands where their keys are stored (routing/routed-commands.ts). */

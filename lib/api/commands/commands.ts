@@ -1,10 +1,17 @@
 /** The command table that Redis, gRPC and the console share. */
 import type { Command } from "./command.ts";
 import { PUBLISH } from "./pubsub/commands.ts";
-import { FIELD_EXPIRY_COMMANDS } from "./field-expiry.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { NUMBER_COMMANDS } from "./numbers.ts";
-import { HASH_COMMANDS, SET_COMMANDS } from "./collections.ts";
+import { COMBINATION_COMMANDS } from "./collections/combinations.ts";
+import { FIELD_EXPIRY_COMMANDS } from "./collections/field-expiry.ts";
+import { HASH_COMMANDS } from "./collections/hashes.ts";
+import { LIST_COMMANDS } from "./collections/lists.ts";
+import { POP_COMMANDS } from "./collections/pops.ts";
+import { RANGE_COMMANDS } from "./collections/ranges.ts";
+import { SET_COMMANDS } from "./collections/sets.ts";
+import { SORT_COMMANDS } from "./collections/sort.ts";
+import { SORTED_SET_COMMANDS } from "./collections/sorted-sets.ts";
 import { scriptCommands } from "./scripting/commands.ts";
 import { MULTI_KEY_COMMANDS } from "./multi-key.ts";
 import { STRING_COMMANDS } from "./strings.ts";
@@ -18,6 +25,12 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...HASH_COMMANDS,
     ...FIELD_EXPIRY_COMMANDS,
     ...SET_COMMANDS,
+    ...SORTED_SET_COMMANDS,
+    ...RANGE_COMMANDS,
+    ...COMBINATION_COMMANDS,
+    ...LIST_COMMANDS,
+    ...POP_COMMANDS,
+    ...SORT_COMMANDS,
     ...MULTI_KEY_COMMANDS,
     PUBLISH,
     ...scriptCommands(() => COMMANDS),

@@ -5,30 +5,23 @@
  * includes every increment.
  */
 import { ConcordError } from "../../core/errors.ts";
-import type { Kv, KvValue } from "../../core/interface/kv.ts";
-import { membersOf } from "../../core/json/json-parts.ts";
+import type { Kv } from "../../core/interface/kv.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "../../core/policy/decimal.ts";
 import { readAfterWrite } from "../../core/routing/spread.ts";
 import { CommandError } from "./reply.ts";
-import { unquoteJson, textOf } from "./values.ts";
+import { textOf } from "./values.ts";
 
 export interface Counters {
   /** Resolves with the new value. Rejects with CommandError if the key does not hold an integer. */
   add(key: string, by: number): Promise<number>;
   /** Like `add`, for decimal numbers. */
   addDecimal(key: string, by: Decimal): Promise<Decimal>;
-  /** Like `addDecimal`, for a field of a hash. */
-  addToField(key: string, field: string, by: Decimal): Promise<Decimal>;
 }
 
 interface Addition<By> {
   readonly by: By;
   readonly resolve: (sum: By) => void;
   readonly reject: (error: unknown) => void;
-}
-
-interface FieldAddition extends Addition<Decimal> {
-  readonly field: string;
 }
 
 export function createCounters(kv: Kv): Counters {
@@ -47,25 +40,11 @@ export function createCounters(kv: Kv): Counters {
     resolveRunningSums(value === undefined ? all : numberOf(textOf(value.value)), all, additions);
   };
 
-  const addToFields = async (key: string, additions: readonly FieldAddition[]): Promise<void> => {
-    const fields = new Map<string, FieldAddition[]>();
-    for (const addition of additions) fields.set(addition.field, [...(fields.get(addition.field) ?? []), addition]);
-    const sums = new Map([...fields].map(([field, fieldAdditions]) => [field, fieldAdditions.map(({ by }) => by).reduce(addDecimals)]));
-    await kv.write([{ key, value: undefined, increments: new Map([...sums].map(([field, sum]) => [field, textOfDecimal(sum)])) }]);
-    const stored = fieldsOf(readAfterWrite(kv, key));
-    for (const [field, fieldAdditions] of fields) {
-      const json = stored.get(field);
-      resolveRunningSums(json === undefined ? sums.get(field)! : numberOf(unquoteJson(json)), sums.get(field)!, fieldAdditions);
-    }
-  };
-
   const addInteger = batchByKey(addAll, NO_INTEGER);
   const addDecimal = batchByKey(addExactly, NO_FLOAT);
-  const addToField = batchByKey(addToFields, NO_FLOAT);
   return {
     add: (key, by) => new Promise((resolve, reject) => addInteger(key, { by, resolve, reject })),
     addDecimal: (key, by) => new Promise((resolve, reject) => addDecimal(key, { by, resolve, reject })),
-    addToField: (key, field, by) => new Promise((resolve, reject) => addToField(key, { field, by, resolve, reject })),
   };
 }
 
@@ -111,10 +90,6 @@ function resolveRunningSums(after: Decimal, all: Decimal, additions: readonly Ad
 
 function numberOf(text: string): Decimal {
   return decimalOf(text) ?? ZERO;
-}
-
-function fieldsOf(value: KvValue | undefined): ReadonlyMap<string, string> {
-  return (value && membersOf(textOf(value.value))) ?? new Map<string, string>();
 }
 
 /** Clients match on these Redis error texts. */

@@ -14,8 +14,8 @@ export const ALL_DATABASES: readonly string[] = ["", OTHER_DATABASES];
 /** Throws CommandError. */
 export function parseDatabase(arg: Buffer): number {
   const database = parseInteger(arg);
-  if (database === 0) return database;
-  throw new CommandError("ERR DB index is out of range: only database 0 exists; use a key prefix instead");
+  if (database >= 0 && database < DATABASES) return database;
+  throw new CommandError(`ERR DB index is out of range: the databases are 0 to ${DATABASES - 1}`);
 }
 
 /** An empty key stays empty, so that it is refused as in database 0. */

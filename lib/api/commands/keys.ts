@@ -1,5 +1,5 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
-import { databasePrefix } from "../../core/data/reserved-keys.ts";
+import { databasePrefix, OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import {
@@ -15,6 +15,8 @@ import {
   type Command,
   type Store,
 } from "./command.ts";
+import { take } from "./collections/members.ts";
+import { ALL_DATABASES } from "./databases.ts";
 import { parseGlob, type Glob } from "./glob.ts";
 import { OK, CommandError, Status, type Reply } from "./reply.ts";
 import { keyOf } from "./values.ts";
@@ -30,7 +32,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
-    about: "Returns the type of a key: string, hash, set or none",
+    about: "Returns the type of a key: string, hash, set, zset, list or none",
     run({ values }, [key]) {
       const current = values.get(key!);
       return new Status(current === undefined ? "none" : values.kindOf(keyOf(key!), current));
@@ -111,16 +113,32 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [2, 4],
     effect: "read",
     keys: [2, 2, 1],
-    about: "Returns the size of a key and its value in bytes",
+    about: "Returns the size of a key and its value in bytes; for a collection an estimate",
     run({ values }, [what, key, ...options]) {
       if (optionName(what) !== "USAGE" || (options.length > 0 && (optionName(options[0]) !== "SAMPLES" || options.length !== 2)))
         throw syntaxError("MEMORY takes USAGE key [SAMPLES count]");
       const current = values.get(key!);
-      return current === undefined ? null : key!.length + current.value.length;
+      return current === undefined ? null : key!.length + sizeOf(current);
     },
   },
-  flushCommand("FLUSHDB"),
-  flushCommand("FLUSHALL"),
+  {
+    name: "OBJECT",
+    usage: "ENCODING key | REFCOUNT key",
+    count: [2, 2],
+    effect: "read",
+    keys: [2, 2, 1],
+    about: "Returns the name of Redis's general encoding for the key's type; each type has only one here",
+    run({ values }, [what, key]) {
+      const word = optionName(what);
+      if (word !== "ENCODING" && word !== "REFCOUNT")
+        throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': OBJECT takes ENCODING and REFCOUNT; reads are not tracked`);
+      const current = values.get(key!);
+      if (current === undefined) return null;
+      return word === "REFCOUNT" ? 1 : ENCODINGS[values.kindOf(keyOf(key!), current)];
+    },
+  },
+  flushCommand("FLUSHDB", "this database", ({ database }) => [databasePrefix(database)]),
+  flushCommand("FLUSHALL", "all databases", () => ALL_DATABASES),
 ];
 
 /** Keys read at a time, before yielding to other clients. */
@@ -128,6 +146,18 @@ const PAGE_KEYS = 1_000;
 
 /** Larger results need SCAN. */
 const KEYS_MAX = 100_000;
+
+const ENCODINGS = { string: "raw", hash: "hashtable", set: "hashtable", zset: "skiplist", list: "quicklist" } as const;
+
+/** The members from which the size of a collection is estimated. */
+const SAMPLES = 16;
+
+function sizeOf(stored: KvValue): number {
+  const { collection } = stored;
+  if (collection === undefined) return stored.value.length;
+  const sizes = take(collection.members(), SAMPLES).map(({ name, value }) => name.length + value.length);
+  return Math.round((sizes.reduce((sum, size) => sum + size, 0) * collection.count) / (sizes.length || 1));
+}
 
 function existsCommand(name: string): Command {
   return {
@@ -156,7 +186,7 @@ function deleteCommand(name: string): Command {
   };
 }
 
-function flushCommand(name: string): Command {
+function flushCommand(name: string, what: string, prefixesOf: (store: Store) => readonly string[]): Command {
   return {
     name,
     usage: "[ASYNC | SYNC]",
@@ -164,17 +194,22 @@ function flushCommand(name: string): Command {
     effect: "change",
     keys: NO_KEYS,
     readsAllKeys: true,
-    about: "Deletes all keys that this node can see; the deletions replicate",
-    async run({ keyspace }, [mode]) {
+    about: `Deletes the keys of ${what} that this node can see; the deletions replicate`,
+    async run(store, [mode]) {
       if (!["", "ASYNC", "SYNC"].includes(optionName(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
-      for (const nextPage = keyspace.pager({ limit: PAGE_KEYS }); ;) {
-        const { entries, cursor } = await nextPage();
-        const deletes = entries.map(({ key }) => ({ key, value: undefined }));
-        if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true });
-        if (cursor === undefined) return OK;
-      }
+      for (const prefix of prefixesOf(store)) await deleteAll(store.keyspace, prefix);
+      return OK;
     },
   };
+}
+
+async function deleteAll(keyspace: Keyspace, prefix: string): Promise<void> {
+  for (const nextPage = keyspace.pager({ prefix, limit: PAGE_KEYS }); ;) {
+    const { entries, cursor } = await nextPage();
+    const deletes = entries.map(({ key }) => ({ key, value: undefined }));
+    if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true });
+    if (cursor === undefined) return;
+  }
 }
 
 function ttlCommand(name: string, about: string, convert: (value: KvValue) => number): Command {
@@ -218,13 +253,15 @@ function expireCommand(name: string, time: string, unit: string): Command {
   };
 }
 
-export function countKeys(kv: Kv, keyspace: Keyspace, database: number): number | Promise<number> {
-  if (keyspace.router === undefined && database === 0) return kv.status().keys;
-  const counted = keyspace.count({ prefix: databasePrefix(database) }, () => new Promise((resolve) => setImmediate(resolve, true)));
-  return counted.then(({ count }) => count);
+export async function countKeys(kv: Kv, keyspace: Keyspace, database: number): Promise<number> {
+  const between = (): Promise<boolean> => new Promise((resolve) => setImmediate(resolve, true));
+  if (keyspace.router !== undefined || database !== 0) return (await keyspace.count({ prefix: databasePrefix(database) }, between)).count;
+  // The node knows the total of all databases without reading any keys.
+  const { keys } = kv.status();
+  return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);
 }
 
-function scan({ values, keyspace, cursors }: Store, [cursor, ...options]: readonly Buffer[]): Reply | Promise<Reply> {
+function scan({ values, keyspace, cursors, database }: Store, [cursor, ...options]: readonly Buffer[]): Reply | Promise<Reply> {
   let glob: Glob | undefined;
   let limit = 10;
   let kind: string | undefined;
@@ -238,27 +275,29 @@ function scan({ values, keyspace, cursors }: Store, [cursor, ...options]: readon
   }
   if (limit < 1) throw syntaxError("COUNT must be at least 1");
   const after = cursors.resolve(cursor!.toString("latin1"));
+  const prefix = databasePrefix(database);
   const listed = keyspace.list({
     limit: Math.min(limit, PAGE_KEYS),
-    ...(after === undefined ? {} : { after }),
-    ...(glob === undefined ? {} : { prefix: glob.prefix }),
+    ...(after === undefined ? {} : { after: prefix + after }),
+    prefix: prefix + (glob?.prefix ?? ""),
   });
   return andThen(listed, (page) => {
     const wanted = page.entries.filter(({ key, value }) => {
-      return glob?.matches(key) !== false && (kind === undefined || values.kindOf(key, value) === kind);
+      return glob?.matches(key.slice(prefix.length)) !== false && (kind === undefined || values.kindOf(key, value) === kind);
     });
-    return [cursors.issue(page.cursor), wanted.map(({ key }) => key)];
+    return [cursors.issue(page.cursor?.slice(prefix.length)), wanted.map(({ key }) => key.slice(prefix.length))];
   });
 }
 
-async function allKeys({ keyspace }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
+async function allKeys({ keyspace, database }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
   const glob = parseGlob(pattern!.toString("utf8"));
   const keys: string[] = [];
-  const nextPage = keyspace.pager({ prefix: glob.prefix, limit: PAGE_KEYS });
+  const prefix = databasePrefix(database);
+  const nextPage = keyspace.pager({ prefix: prefix + glob.prefix, limit: PAGE_KEYS });
   let after: string | undefined;
   do {
     const page = await nextPage();
-    for (const { key } of page.entries) if (glob.matches(key)) keys.push(key);
+    keys.push(...page.entries.map(({ key }) => key.slice(prefix.length)).filter(glob.matches));
     if (keys.length > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
     after = page.cursor;
     if (after !== undefined) await new Promise((resolve) => setImmediate(resolve));
@@ -267,15 +306,16 @@ async function allKeys({ keyspace }: Store, [pattern]: readonly Buffer[]): Promi
 }
 
 /** Picks a random position between the first and the last key, then one of the keys that follow it. */
-async function randomKey({ keyspace }: Store): Promise<Reply> {
-  const first = (await keyspace.list({ limit: 1 })).entries[0]?.key;
-  const last = (await keyspace.list({ limit: 1, reverse: true })).entries[0]?.key;
+async function randomKey({ keyspace, database }: Store): Promise<Reply> {
+  const prefix = databasePrefix(database);
+  const first = (await keyspace.list({ prefix, limit: 1 })).entries[0]?.key;
+  const last = (await keyspace.list({ prefix, limit: 1, reverse: true })).entries[0]?.key;
   if (first === undefined || last === undefined) return null;
   let shared = 0;
   while (shared < first.length && first[shared] === last[shared]) shared++;
   const [from, to] = [first, last].map((key) => key.charCodeAt(shared) || 0) as [number, number];
   const place = String.fromCharCode(from + Math.floor(Math.random() * (to - from + 1)));
   const start = shared === first.length ? first : first.slice(0, shared) + place;
-  const { entries } = await keyspace.list({ start, limit: 100 });
-  return entries[Math.floor(Math.random() * entries.length)]?.key ?? first;
+  const { entries } = await keyspace.list({ prefix, start, limit: 100 });
+  return (entries[Math.floor(Math.random() * entries.length)]?.key ?? first).slice(prefix.length);
 }

@@ -3,10 +3,9 @@
  * merge.
  */
 import { decimalOf, PLACES_MAX, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
-import { membersOf } from "../../core/json/json-parts.ts";
 import { ONE_KEY, parseInteger, type Command, type Store } from "./command.ts";
-import { CommandError } from "./reply.ts";
-import { keyOf, unquoteJson, textOf, textOfPart, type Kind } from "./values.ts";
+import { CommandError, wrongType } from "./reply.ts";
+import { keyOf } from "./values.ts";
 
 export const NUMBER_COMMANDS: readonly Command[] = [
   incrementCommand("INCR", 1),
@@ -20,38 +19,10 @@ export const NUMBER_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: ONE_KEY,
     about: "Adds a decimal number, without rounding",
-    run: (store, [key, by]) =>
-      runIfKind("string", store, key!, async () => textOfDecimal(await store.counters.addDecimal(keyOf(key!), floatOf(by!)))),
-  },
-  {
-    name: "HINCRBY",
-    usage: "key field increment",
-    count: [3, 3],
-    effect: "change",
-    keys: ONE_KEY,
-    about: "Increments a field; increments from all nodes add up",
-    run(store, [key, field, by]) {
-      const added = { units: BigInt(parseInteger(by!)), places: 0 };
-      return runIfKind("hash", store, key!, async () => {
-        const current = fieldIn(store, key!, field!);
-        if (current !== undefined && decimalOf(current)?.places !== 0) throw new CommandError("ERR hash value is not an integer");
-        return Number(textOfDecimal(await store.counters.addToField(keyOf(key!), textOfPart(field!), added)));
-      });
+    run(store, [key, by]) {
+      checkString(store, key!);
+      return store.counters.addDecimal(keyOf(key!), floatOf(by!)).then(textOfDecimal);
     },
-  },
-  {
-    name: "HINCRBYFLOAT",
-    usage: "key field increment",
-    count: [3, 3],
-    effect: "change",
-    keys: ONE_KEY,
-    about: "Adds a decimal number to a field",
-    run: (store, [key, field, by]) =>
-      runIfKind("hash", store, key!, async () => {
-        const current = fieldIn(store, key!, field!);
-        if (current !== undefined && decimalOf(current) === undefined) throw new CommandError("ERR hash value is not a float");
-        return textOfDecimal(await store.counters.addToField(keyOf(key!), textOfPart(field!), floatOf(by!)));
-      }),
   },
 ];
 
@@ -66,33 +37,21 @@ function incrementCommand(name: string, sign: 1 | -1, by?: string): Command {
     run: (store, [key, amount]) => {
       const added = sign * (amount === undefined ? 1 : parseInteger(amount));
       return store.counters.add(keyOf(key!), added).catch((error: unknown) => {
-        if (error instanceof CommandError) checkKind("string", store, key!);
+        if (error instanceof CommandError) checkString(store, key!);
         throw error;
       });
     },
   };
 }
 
-async function runIfKind<T>(kind: Kind, store: Store, key: Buffer, run: () => Promise<T>): Promise<T> {
-  checkKind(kind, store, key);
-  return run();
+/** Throws CommandError. */
+function checkString({ values }: Store, key: Buffer): void {
+  const current = values.get(key);
+  if (current !== undefined && values.kindOf(keyOf(key), current) !== "string") throw wrongType();
 }
 
 /** Throws CommandError. */
-function checkKind(kind: Kind, { values }: Store, key: Buffer): void {
-  const current = values.get(key);
-  if (current !== undefined && values.kindOf(keyOf(key), current) !== kind)
-    throw new CommandError("WRONGTYPE Operation against a key holding the wrong kind of value");
-}
-
-function fieldIn({ values }: Store, key: Buffer, field: Buffer): string | undefined {
-  const current = values.get(key);
-  const json = current && membersOf(textOf(current.value))?.get(textOfPart(field));
-  return json === undefined ? undefined : unquoteJson(json);
-}
-
-/** Throws CommandError. */
-function floatOf(arg: Buffer): Decimal {
+export function floatOf(arg: Buffer): Decimal {
   // Redis accepts `.5`, `+5` and `5.` as numbers.
   const text = arg
     .toString("latin1")

@@ -10,6 +10,7 @@ import type { Reserve } from "../../core/interface/reserve.ts";
 import type { KeyRouter } from "../../core/interface/remote.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
+import { WaitingClients } from "./collections/blocking.ts";
 import { createGroups } from "./transactions/group-commit.ts";
 import { createChanges } from "./transactions/changes.ts";
 import { createChannels, type CountSubscribers, type Publication } from "./pubsub/channels.ts";
@@ -69,7 +70,7 @@ export function createCommandRunner({
   const keyspace = new Keyspace(kv, router);
   const store: Store = {
     ...{ keyspace, replication, routed: router && new RoutedCommands(router) },
-    ...{ groups: createGroups(), database: 0, signal: undefined },
+    ...{ groups: createGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
     ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },
   };

@@ -15,7 +15,7 @@ import {
   type Command,
   type Store,
 } from "./command.ts";
-import { OK, CommandError, type Reply } from "./reply.ts";
+import { OK, CommandError, wrongType, type Reply } from "./reply.ts";
 import { bytesOf, keyOf } from "./values.ts";
 
 const EMPTY = new Uint8Array(0);
@@ -90,7 +90,7 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: ALL_KEYS,
     about: "Returns the values of several keys",
-    run: ({ values }, keys) => keys.map((key) => read(values.kv.get(keyOf(key)))),
+    run: ({ values }, keys) => keys.map((key) => values.kv.get(keyOf(key))).map((value) => (isOrdered(value) ? null : read(value))),
   },
   {
     name: "MSET",
@@ -181,7 +181,13 @@ const RANGE_END_MAX = 8 * 1024 * 1024;
 const ABSENT: Condition = { kind: "absent" };
 const PRESENT: Condition = { kind: "present" };
 
+function isOrdered(value: KvValue | undefined): boolean {
+  return value?.collection?.type === "list" || value?.collection?.type === "zset";
+}
+
+/** A hash or a set reads as its JSON text, as over HTTP. */
 function read(value: KvValue | undefined): Uint8Array | null {
+  if (isOrdered(value)) throw wrongType();
   return value === undefined ? null : bytesOf(value);
 }
 
@@ -190,7 +196,7 @@ function read(value: KvValue | undefined): Uint8Array | null {
  */
 function readToChange(values: Store["values"], key: string, value: KvValue | undefined): Uint8Array | null {
   if (value !== undefined && values.kindOf(key, value) !== "string" && !["fields", "union"].includes(values.policyOf(key)))
-    throw new CommandError("WRONGTYPE Operation against a key holding the wrong kind of value");
+    throw wrongType();
   return read(value);
 }
 

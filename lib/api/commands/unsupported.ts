@@ -1,15 +1,15 @@
 /** Redis commands that Concord does not support, with the reason and an alternative for each group. */
 
-const LISTS = "lists cannot be merged without losing their order: use a set, or one key per element with SCAN";
-const SORTED_SETS = "sorted sets have no merge rule: put the rank in the key, and list the keys in order with GET /v1/kv";
+const PLACES = "there is no index of places: keep geohashes as scores in a sorted set";
+const SWAP = "a database is a key prefix: use MOVE for each key";
 const STREAMS = "there are no streams: write one key per event, and follow them with GET /v1/watch";
 const SHARDS = "channels are not sharded: use the command without the S";
 const FUNCTIONS = "functions are not stored: send the script with EVAL";
 const BITS = "bitmaps have no merge rule: use a set";
 
 const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
-  [/^(?:[LR]PUSHX?|[LR]POP|B[LR]POP|B?LMOVE|B?RPOPLPUSH|B?LMPOP|L(?:RANGE|LEN|INDEX|INSERT|POS|REM|SET|TRIM)|SORT(?:_RO)?)$/, LISTS],
-  [/^(?:Z[A-Z]+|BZ[A-Z]+|GEO[A-Z_]+)$/, SORTED_SETS],
+  [/^GEO[A-Z_]+$/, PLACES],
+  [/^SWAPDB$/, SWAP],
   [/^X[A-Z]+$/, STREAMS],
   [/^S(?:SUBSCRIBE|UNSUBSCRIBE|PUBLISH)$/, SHARDS],
   [/^(?:FUNCTION|FCALL(?:_RO)?)$/, FUNCTIONS],

@@ -5,6 +5,8 @@
  * GET returns the content of a JSON string, the text of other JSON, and bytes unchanged.
  */
 import { isUtf8 } from "node:buffer";
+import { collectionOf, collectionTypeOf } from "../../core/collections/whole.ts";
+import type { Collection, CollectionType } from "../../core/interface/collections.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
 import { validateJson } from "../../core/json/json.ts";
@@ -14,18 +16,19 @@ import { CommandError } from "./reply.ts";
 const TEXT = "text/plain; charset=utf-8";
 const BYTES = "application/octet-stream";
 
-/** Hashes and sets are entries that merge by field or by element. */
-export type Kind = "string" | "hash" | "set";
+export type Kind = "string" | CollectionType;
 
 export interface Values {
   readonly kv: Kv;
   /** Returns the same view over another Kv, such as a draft. */
   on(kv: Kv): Values;
-  /** Returns undefined if the key is absent or holds an empty hash or set. */
+  /** Returns undefined if the key is absent or holds an empty hash or set as a whole value. */
   get(key: Buffer): KvValue | undefined;
   /** Like `get`, for a value that was already read. */
   unlessEmpty(key: string, value: KvValue | undefined): KvValue | undefined;
   kindOf(key: string, value: KvValue): Kind;
+  /** Undefined for a string. */
+  collectionIn(key: string, value: KvValue): Collection | undefined;
   policyOf(key: string): PolicyName;
   /** Builds the write that stores a string. */
   stringWrite(key: Buffer, bytes: Buffer): StringWrite;
@@ -36,15 +39,11 @@ export type StringWrite = Pick<KvOperation, "key" | "value" | "contentType" | "v
 export function createValues(kv: Kv, policies: Policies): Values {
   const policyOf = (key: string): PolicyName => (policies.rules.length === 0 ? "latest" : policies.of(keyToBytes(key)));
 
-  const kindOf = (key: string, { contentType, value, rule }: KvValue): Kind => {
-    if (contentType !== "" || (value[0] !== OPEN_OBJECT && value[0] !== OPEN_ARRAY)) return "string";
-    const policy = rule === "latest" ? policyOf(key) : rule;
-    if (policy === "fields" && value[0] === OPEN_OBJECT) return "hash";
-    return policy === "union" && value[0] === OPEN_ARRAY ? "set" : "string";
-  };
+  const kindOf = (key: string, value: KvValue): Kind => collectionTypeOf(value, policyOf(key)) ?? "string";
 
   const unlessEmpty = (key: string, value: KvValue | undefined): KvValue | undefined => {
-    const isEmpty = value !== undefined && value.value.length === 2 && value.contentType === "" && kindOf(key, value) !== "string";
+    if (value === undefined || value.collection !== undefined) return value;
+    const isEmpty = value.value.length === 2 && value.contentType === "" && kindOf(key, value) !== "string";
     return isEmpty ? undefined : value;
   };
 
@@ -53,7 +52,7 @@ export function createValues(kv: Kv, policies: Policies): Values {
     if (!isUtf8(bytes)) return { key, value: bytes, contentType: BYTES };
     const policy = policyOf(key);
     // The other policies only accept JSON, and report their own error for plain text.
-    const isJson = policy !== "latest" && policy !== "siblings" && policy !== "agreed" && validateJson(bytes.toString("utf8")).ok;
+    const isJson = policy !== "latest" && policy !== "siblings" && validateJson(bytes.toString("utf8")).ok;
     return { key, value: bytes, contentType: isJson ? "" : TEXT };
   };
 
@@ -63,6 +62,7 @@ export function createValues(kv: Kv, policies: Policies): Values {
     on: (other) => createValues(other, policies),
     policyOf,
     kindOf,
+    collectionIn: (key, value) => collectionOf(value, policyOf(key)),
     unlessEmpty,
     get(arg) {
       const key = keyOf(arg);
@@ -71,7 +71,7 @@ export function createValues(kv: Kv, policies: Policies): Values {
   };
 }
 
-const [QUOTE, OPEN_OBJECT, OPEN_ARRAY] = [0x22, 0x7b, 0x5b];
+const QUOTE = 0x22;
 
 /** Keys must be UTF-8. Throws CommandError. */
 export function keyOf(arg: Buffer): string {
@@ -94,21 +94,6 @@ export function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
 export function unquoteJson(json: string): string {
   if (!json.startsWith('"')) return json;
   return json.endsWith('"') && !json.includes("\\") ? json.slice(1, -1) : (JSON.parse(json) as string);
-}
-
-/** Encodes a field value or set element as JSON: a number if it round-trips exactly, otherwise a string. Throws CommandError. */
-export function partOf(arg: Buffer): string {
-  if (isWholeNumber(arg)) return arg.toString("latin1");
-  if (!isUtf8(arg))
-    throw new CommandError(
-      "ERR hashes and sets can only hold UTF-8 text: encode other bytes as hex or base64, or store them in their own key",
-    );
-  return JSON.stringify(arg.toString("utf8"));
-}
-
-/** Decodes a field name or set element. Throws CommandError if it is not UTF-8. */
-export function textOfPart(arg: Buffer): string {
-  return unquoteJson(partOf(arg));
 }
 
 /** 2^53 has sixteen digits. */

@@ -424,7 +424,7 @@ export class Connection implements Session, Subscriber {
       this.#checkRole(needed);
       checkArity(command, args);
       if (this.#hasNoDatabase && this.#queuedDatabase === undefined && !WITHOUT_DATABASE.has(command.name))
-        throw new CommandError("ERR no database is selected, because the last SELECT failed: there is only database 0; send SELECT 0");
+        throw new CommandError("ERR no database is selected, because the last SELECT failed: send SELECT with a number from 0 to 15");
     } catch (error) {
       this.#deps.about.statistics.of(command.name).rejected++;
       throw error;

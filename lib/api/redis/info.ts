@@ -1,4 +1,5 @@
 /** INFO, CONFIG, SLOWLOG and LATENCY: the node's state under Redis's names, for monitoring programs. */
+import { DATABASES } from "../../core/data/reserved-keys.ts";
 import { MANY, NO_KEYS, optionName, parseInteger } from "../commands/command.ts";
 import { parseGlob } from "../commands/glob.ts";
 import { CommandError, OK, type Reply } from "../commands/reply.ts";
@@ -51,9 +52,10 @@ const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<F
     uptime_in_seconds: Math.floor(about.uptimeMs() / 1000),
     uptime_in_days: Math.floor(about.uptimeMs() / 86_400_000),
   }),
-  Clients: ({ about }) => ({
+  Clients: ({ about, store }) => ({
     connected_clients: about.clients().length,
     maxclients: about.clientsMax,
+    blocked_clients: store.blocking.clients,
     pubsub_clients: about.clients().filter(({ subscriptions }) => subscriptions.count > 0).length,
   }),
   Memory: memory,
@@ -132,7 +134,7 @@ function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Rep
     save: "",
     appendonly: isDurable ? "yes" : "no",
     appendfsync: isDurable ? "always" : "no",
-    databases: 1,
+    databases: DATABASES,
     maxclients: clientsMax,
     maxmemory: 0,
     "maxmemory-policy": "noeviction",

@@ -60,6 +60,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   let lastId = 0;
 
   stopping.addEventListener("abort", () => {
+    store.blocking.stop();
     for (const connection of sockets.values()) connection.end();
     setTimeout(() => destroyAll(sockets), SHUTDOWN_GRACE_MS).unref();
   });

@@ -49,7 +49,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     usage: "database",
     count: [1, 1],
     keys: NO_KEYS,
-    about: "Selects a database; only 0 exists",
+    about: "Selects one of the databases 0 to 15",
     run(session, [database]) {
       session.select(database!);
       return OK;

@@ -86,7 +86,7 @@ test("commands run in unary and streaming calls, and report their errors", async
   t.true((node.kv.get("s")?.expiresInMs ?? 0) > 900_000, "seconds");
   t.is((await run("DEL", "s")).number, "1");
   t.is((await run("GET", "s")).result, undefined);
-  t.regex((await run("LPUSH", "l", "x")).error_message, /^ERR /);
+  t.regex((await run("XADD", "l", "x")).error_message, /^ERR /);
 
   await run("HSET", "session", "user", "Ann");
   await run("HSET", "session", "code", "1234", "2");

@@ -179,7 +179,7 @@ test("ioredis: hashes and sets, and how they appear over HTTP", async (t) => {
   await redis.set("h:a", "text");
   t.is(await redis.type("h:a"), "string");
   await t.throwsAsync(redis.hget("s:a", "x"), { message: /^WRONGTYPE/ });
-  await t.throwsAsync(redis.lpush("l", "x"), { message: /LPUSH is not supported: lists cannot be merged/ });
+  await t.throwsAsync(redis.xadd("x", "*", "a", "1"), { message: /XADD is not supported: there are no streams/ });
 });
 
 test("ioredis: commands that read some keys and write another", async (t) => {
@@ -425,7 +425,8 @@ test("two nodes: writes made before they met end up on both, and WAIT counts the
     await until(t, "both increments of the field are here", async () => (await redis.hget("h:n", "n")) === "5", nodes);
   }
   await one.set("last", "word");
-  t.is(await one.wait(1, 30_000), 1);
+  // The first writes were not pushed, so only a ping can confirm them.
+  await until(t, "the other node has all writes", async () => (await one.wait(1, 20)) === 1, nodes);
   t.is(await other.get("last"), "word");
   t.is(await one.wait(5, 10), 1, "nothing was written since, and there is one other node");
 });

@@ -46,7 +46,15 @@ const RUN_ALL = `
 /** Reads all state, to catch a wrong write that the program itself did not read back. */
 const READ_BACK: Step = {
   kind: "plain",
-  commands: KEYS.flatMap((key) => ["TYPE", "TTL", "GET", "HGETALL", "SMEMBERS"].map((name) => [name, key])),
+  commands: [
+    ...KEYS.flatMap((key) => ["TYPE", "TTL", "GET", "HGETALL", "SMEMBERS"].map((name) => [name, key])),
+    ...["l", "m"].map((key) => ["LRANGE", key, "0", "-1"]),
+    ...["z", "y"].map((key) => ["ZRANGE", key, "0", "-1", "WITHSCORES"]),
+    ...["15", "1", "0"].flatMap((database) => [
+      ["SELECT", database],
+      ["KEYS", "*"],
+    ]),
+  ],
 };
 
 type Exchange = readonly [words: Words, reply: Resp];
@@ -62,6 +70,7 @@ export async function runProgram(send: Send, program: readonly Step[]): Promise<
     ];
     answers.push(send(...words).then(unpack));
   };
+  run(["SELECT", "0"]);
   run(["FLUSHALL"]);
   for (const step of [...program, READ_BACK]) {
     const { commands } = step;
@@ -93,7 +102,7 @@ function isSame(name: string, redis: Resp, node: Resp): boolean {
   return isDeepStrictEqual(normalize(name, redis), normalize(name, node));
 }
 
-const UNORDERED = /^(?:KEYS|HKEYS|HVALS|HRANDFIELD|SPOP|SRANDMEMBER|SMEMBERS|SUNION|SINTER|SDIFF|SSCAN)$/;
+const UNORDERED = /^(?:KEYS|HKEYS|HVALS|HRANDFIELD|SPOP|SRANDMEMBER|ZRANDMEMBER|SMEMBERS|SUNION|SINTER|SDIFF|SSCAN)$/;
 const UNORDERED_PAIRS = /^(?:HGETALL|HSCAN)$/;
 
 /** Removes what Redis itself leaves unspecified: the order within a collection. */

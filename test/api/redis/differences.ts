@@ -20,21 +20,6 @@ const errorCode = (reply: Resp): string | undefined => (typeof reply === "string
 const numberIn = (reply: Resp): number => (typeof reply === "string" ? Number(reply.slice(1)) : NaN);
 const isClientError = (reply: Resp): boolean => matches(reply, /^-(?:ERR|WRONGTYPE) (?!internal error)/);
 
-/** Commands that treat an emptied hash or set as absent. */
-const IGNORES_EMPTIED = /^(?:TYPE|EXISTS|TTL|EXPIRE.*|PERSIST|RENAME.*|COPY|H(?!INCR).*|S(?!ET|TRLEN).*)$/;
-
-function mayBeEmptied({ words: [name, ...rest], earlier }: Mismatch): boolean {
-  const emptied = earlier
-    .filter(([[command], reply]) => /^(?:HDEL|SREM|SMOVE|SPOP)$/.test(command!) && (matches(reply, /^:[1-9]/) || itemsOf(reply).length > 0))
-    .map(([[, key]]) => key!);
-  if (name === "KEYS" || name === "DBSIZE") return emptied.length > 0;
-  // A counter in an emptied hash inherits its expiry.
-  const wasCounted = (key: string): boolean => earlier.some(([words]) => words[0]!.startsWith("HINCR") && words[1] === key);
-  return rest.some(
-    (key) => emptied.includes(key) && (!IGNORES_EMPTIED.test(name!) || (/TTL|EXPIRE|PERSIST/.test(name!) && wasCounted(key))),
-  );
-}
-
 /** Numbers that only one of JSON and Redis accepts, or accepts as an integer. */
 const ODD_NUMBER = /^(?:-0|007|\+5|1\.0|\.5|5\.|1e\d+)$/i;
 
@@ -43,8 +28,9 @@ function mayStoreOddNumber([name, ...rest]: Words): boolean {
   return name === "APPEND" || name === "SETRANGE" || (/SET/.test(name!) && rest.some((word) => ODD_NUMBER.test(word)));
 }
 
+/** One side counts these as a write even if they change nothing, and the other does not. */
 function mayChangeNothing([name, , ...rest]: Words): boolean {
-  return name === "HSET" || name === "HMSET" || (/INCR|DECR/.test(name!) && rest.at(-1) === "0");
+  return /^(?:SADD|ZADD|ZINCRBY|LTRIM)$/.test(name!) || (/INCR|DECR/.test(name!) && rest.at(-1) === "0");
 }
 
 export const DIFFERENCES: Readonly<Record<string, Difference>> = {
@@ -68,13 +54,8 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
       return /^(?:GET|STRLEN|GETRANGE)$/.test(words[0]!) && errorCode(redis) === "WRONGTYPE" && errorCode(node) === undefined;
     },
   },
-  "emptied collections": { example: "SADD s 1; SREM s 1; DBSIZE", explains: mayBeEmptied, changesState: true },
-  "UTF-8": {
-    example: "SADD s \xff",
-    explains: ({ words, node }) =>
-      words.some((word) => Buffer.from(word, "latin1").toString().includes("\ufffd")) && matches(node, /^-ERR .*UTF-8/),
-    changesState: true,
-  },
+  "UTF-8": { example: "SET \xff 1" },
+  "member order": {},
   patterns: {
     example: "SET \xc3\xbc 1; KEYS ?",
     explains: ({ words, node }) => words.includes("?") && /[\x80-\xff]/.test(JSON.stringify(node)),
@@ -99,33 +80,20 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
     },
     changesState: true,
   },
-  "counted fields": {
-    example: "HINCRBY h f 1; HSET h f 1.0; HGET h f",
-    explains: ({ words, earlier }) => {
-      const counted = earlier.filter(([[name]]) => name!.startsWith("HINCR")).map(([[, , field]]) => field);
-      const respells = (set: Words): boolean =>
-        /^HM?SET$/.test(set[0]!) && set.some((word, i) => counted.includes(set[i - 1]) && ODD_NUMBER.test(word));
-      return words[0]!.startsWith("H") && earlier.some(([before]) => respells(before));
-    },
-    changesState: true,
-  },
   "unchanged writes": {
-    example: "HSET h f 1; WATCH h; HSET h f 1; MULTI; EXEC",
+    example: "SADD s 1; WATCH s; SADD s 1; MULTI; EXEC",
     explains: ({ words, redis, node, earlier }) => {
       const between = earlier[earlier.findLastIndex(([[name]]) => name === "WATCH") + 1];
-      return (
-        words[0] === "EXEC" &&
-        matches(redis, /^nil/) &&
-        !matches(node, /^(?:nil|-)/) &&
-        between !== undefined &&
-        mayChangeNothing(between[0])
-      );
+      const isOneAborted = matches(redis, /^nil/) !== matches(node, /^nil/) && !matches(node, /^-/);
+      return words[0] === "EXEC" && isOneAborted && between !== undefined && mayChangeNothing(between[0]);
     },
     changesState: true,
   },
   "ranges in transactions": { example: "MULTI; DBSIZE; EXEC" },
   "refused commit": { example: `MULTI; SET a ${"x".repeat(1024 * 1024 + 1)}; EXEC` },
-  "one database": { example: "SELECT 1" },
+  "failed select": { example: "SELECT 16; GET a" },
+  "score digits": { example: "ZADD z 0.1 a; ZSCORE z a" },
+  encodings: { example: "SET a 1; OBJECT ENCODING a" },
   "scan cursors": { example: "SCAN 12345" },
   "script protocol": { example: "EVAL redis.setresp(3) 0" },
   "script integers": { example: "EVAL return(struct.pack('i8',1)) 0" },
@@ -139,4 +107,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "partial transactions": {},
   "concurrent field increments": {},
   "replica count": {},
+  "blocked clients": {},
+  "large changes": {},
+  "whole values": {},
 };

@@ -7,7 +7,7 @@ import { startTestNode } from "../../support/nodes.ts";
 import { SEED, holdsAsync } from "../../support/property.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
 import { DIFFERENCES } from "./differences.ts";
-import { anyProgram, type Step } from "./random-commands.ts";
+import { anyOrderedProgram, anyProgram, type Step } from "./random-commands.ts";
 import { connectResp, type Send } from "./resp-client.ts";
 
 const RUNS = Number(process.env["RUNS"] ?? 100);
@@ -40,6 +40,12 @@ for (const protocol of ["2", "3"]) {
     const property = fc.asyncProperty(anyProgram, (program) => assertSame(redis, node, program));
     await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
   });
+
+  test(`random programs with lists, sorted sets and databases get the same replies in RESP${protocol}`, async (t) => {
+    const [redis, node] = await (await startBoth(t))(protocol);
+    const property = fc.asyncProperty(anyOrderedProgram, (program) => assertSame(redis, node, program));
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+  });
 }
 
 const CORNER_CASES = [
@@ -51,6 +57,13 @@ const CORNER_CASES = [
   "SET a 1; SADD s 1; WATCH a s; GETEX a PERSIST; SMOVE s s 1; MULTI; EXEC",
   "SET a 9007199254740991; MULTI; DECRBY a 9007199254740991; DECRBY a 9007199254740990; EXEC",
   "SADD s 1; SPOP s -1; SPOP s 2; SADD s 2",
+  "ZADD z 0 a 0 b 0 c 0 \xff; ZRANGEBYLEX z (a +; ZREVRANGEBYLEX z [c - LIMIT 1 1; ZRANGE z + - BYLEX; ZLEXCOUNT z [b [b; ZRANGEBYLEX z a b",
+  "ZADD z 0 a 0 b 0 c; ZRANGESTORE y z + (a BYLEX REV; ZREMRANGEBYLEX z - (c; ZRANDMEMBER z -2 WITHSCORES; ZPOPMIN z 0",
+  "RPUSH l a b c d; BLPOP m l 0; BRPOP l 0; BLMPOP 0 2 m l RIGHT; BLMOVE l l LEFT LEFT 0; BRPOPLPUSH l m 0; BLPOP l 0.01; BLPOP l -1",
+  "ZADD z 1 a 2 b 3 c; BZPOPMIN y z 0; BZPOPMAX z 0; BZMPOP 0 1 z MIN COUNT 5; BRPOPLPUSH l m 0.01; SET a 1; BZPOPMIN a 0",
+  "RPUSH l 3 1 2; MSET w1 9 w2 8 w3 7; HSET h2 f x; SORT l; SORT l BY w* GET h*->f GET #; SORT_RO l BY nosort DESC; SORT l LIMIT 1",
+  "SELECT 1; WATCH a; SELECT 0; SET a 1; MULTI; SELECT 15; SET a 2; EXEC; GET a; SELECT 1; WATCH a; SET a 1; DEL a; MULTI; SELECT 0; EXEC; GET a",
+  "SELECT 1; RPUSH l x y; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('LMPOP',1,'l','LEFT')} 1 l; SET a 1; RANDOMKEY; SCAN 0",
   "AUTH default secret; AUTH secret",
   "HMSET h f 1; APPEND h x; SETRANGE h 0 x; GETSET h x; GETDEL h; GETEX h; SET h x GET",
   "SET a 1 NX NX; GETEX a EX 0; SET a 2 EXAT 0; EXPIRE a 100000 NX NX; COPY a b REPLACE DB 0; SMOVE s a x",

@@ -5,11 +5,16 @@ import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
 
+function asText(reply: unknown): unknown {
+  if (reply instanceof Map) return new Map([...reply].map((pair) => pair.map(asText) as [unknown, unknown]));
+  return Array.isArray(reply) ? reply.map(asText) : Buffer.isBuffer(reply) ? reply.toString() : reply;
+}
+
 test("field expiry: HSETEX, HEXPIRE, HTTL, HPERSIST and related commands", async (t) => {
   const clock = createClock();
   const { kv } = await createTestNode("a", { clock });
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
-  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1));
+  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1)).then(asText);
   t.is(await send("HSETEX h EX 10 FIELDS 2 a 1 b 2"), 1);
   await send("HSET h c 3");
   t.deepEqual(await send("HTTL h FIELDS 4 a b c d"), [10, 10, -1, -2]);
@@ -49,7 +54,7 @@ test("a script sees the field expiries that it has set, and commits them in one 
   t.deepEqual(await runner.run("HTTL", ["h", "FIELDS", "3", "a", "b", "c"]), [10, -1, 5]);
   clock.advance(5_100);
   t.deepEqual(
-    await runner.run("HGETALL", ["h"]),
+    asText(await runner.run("HGETALL", ["h"])),
     new Map([
       ["a", "2"],
       ["b", "3"],
@@ -57,11 +62,11 @@ test("a script sees the field expiries that it has set, and commits them in one 
   );
 });
 
-test("the parse cache of a large hash reflects field expiry, but not rejected changes or changes to an equal hash", async (t) => {
+test("a large hash reflects field expiry, but not rejected changes or changes to an equal hash", async (t) => {
   const clock = createClock();
   const { kv } = await createTestNode("a", { clock });
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
-  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1));
+  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1)).then(asText);
   const fields = Array.from({ length: 300 }, (_, i) => `f${i} v${i}`).join(" ");
   for (const key of ["h", "twin"]) await send(`HSET ${key} ${fields}`);
   t.is(await send("HDEL twin f1"), 1);

@@ -1,21 +1,22 @@
-/** INFO, SLOWLOG, LATENCY and WAIT. */
+/** INFO, SLOWLOG, LATENCY, WAIT, and what the databases keep apart besides their keys. */
 import test from "ava";
+import { Redis } from "ioredis";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connectLines } from "./resp-client.ts";
 
 test("INFO counts keys, expiries and commands", async (t) => {
   const send = await connectLines(t, (await startTestNode(t)).port);
-  const lines = ["SET a 1", "SET b 1 EX 1000", "HSET h f 1 g 2", "INCR h", "GET"];
+  const lines = ["SET a 1", "SET b 1 EX 1000", "HSET h f 1 g 2", "INCR h", "GET", "SELECT 7", "RPUSH l x y", "EXPIRE l 1000"];
   for (const line of lines) await send(line);
   const info = await send("INFO all");
-  t.regex(info, /^db0:keys=3,expires=1,avg_ttl=\d{6,7}/m);
+  t.regex(info, /^db0:keys=3,expires=1,avg_ttl=\d{6,7}\r\ndb7:keys=1,expires=1,/m);
   t.regex(info, /^cmdstat_set:calls=2,usec=[1-9]\d*,usec_per_call=[\d.]+,rejected_calls=0,failed_calls=0\r$/m);
   t.regex(info, /^cmdstat_incr:calls=1,.*failed_calls=1\r$/m);
   t.regex(info, /^cmdstat_get:calls=0,.*rejected_calls=1,/m);
   t.regex(info, /^used_memory:\d{7,}\r$/m);
   t.regex(await send("INFO clients"), /^\$# Clients\r\nconnected_clients:1\r\n[^#]*$/);
   t.regex(await send("LATENCY HISTOGRAM set"), /^\[\$set \[\$calls :2 \$histogram_usec \[.* :2\]\]\]$/);
-  t.regex(await send("CLIENT LIST"), /^\$id=1 addr=127\.0\.0\.1:\d+ name= db=0 /);
+  t.regex(await send("CLIENT LIST"), /^\$id=1 addr=127\.0\.0\.1:\d+ name= db=7 /);
 });
 
 test("INFO counts the expiries of a large database in the background", async (t) => {
@@ -32,6 +33,38 @@ test("the slow log has data commands, and never a token", async (t) => {
   for (const line of ["CONFIG SET slowlog-log-slower-than 0", "AUTH name secret", `SET a ${"x".repeat(200)}`]) await send(line);
   t.regex(await send("SLOWLOG GET"), /^\[\[:0 :\d+ :\d+ \[\$SET \$a \$x{128}\] \$127\S+ \$\]\]$/);
   t.deepEqual([await send("SLOWLOG RESET"), await send("SLOWLOG LEN")], ["+OK", ":0"]);
+});
+
+test("keyspace events name the database, and HTTP's lists show only database 0", async (t) => {
+  const { port, kv } = await startTestNode(t);
+  const send = await connectLines(t, port);
+  const listener = new Redis({ port, host: "127.0.0.1" });
+  t.teardown(() => listener.disconnect());
+  const events: string[] = [];
+  listener.on("pmessage", (_, channel, message) => events.push(`${channel} ${message}`));
+  await listener.psubscribe("__keyspace@*");
+  for (const line of ["CONFIG SET notify-keyspace-events KA", "SET k 1", "SELECT 12", "ZADD k 1 m", "FLUSHDB", "SET other 1"])
+    await send(line);
+  await until(t, "all events have arrived", () => events.length >= 4);
+  t.deepEqual(events, ["__keyspace@0__:k set", "__keyspace@12__:k zadd", "__keyspace@12__:k del", "__keyspace@12__:other set"]);
+  t.deepEqual(
+    kv.list({ limit: 10 }).entries.map(({ key }) => key),
+    ["k"],
+  );
+});
+
+test("HSCAN returns every field once, in pages, while others are deleted", async (t) => {
+  const redis = new Redis({ port: (await startTestNode(t)).port, host: "127.0.0.1" });
+  t.teardown(() => redis.disconnect());
+  const names = Array.from({ length: 300 }, (_, i) => (i % 10 === 0 ? "long".repeat(200) : "f") + i);
+  await redis.hset("h", Object.fromEntries(names.map((name) => [name, 1])));
+  const pages: string[][] = [];
+  for await (const page of redis.hscanStream("h", { count: 50 })) {
+    pages.push((page as string[]).filter((_, i) => i % 2 === 0));
+    if (pages.length === 1) await redis.hdel("h", ...pages[0]!);
+  }
+  t.true(pages.length >= 6);
+  t.deepEqual(pages.flat().sort(), names.sort());
 });
 
 test("WAIT and WAITAOF return once a peer has any number of writes, and time out for a node that does not exist", async (t) => {

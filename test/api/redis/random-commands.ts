@@ -10,7 +10,7 @@ export type Step =
 
 const utf8 = (text: string): string => Buffer.from(text).toString("latin1");
 
-export const KEYS = ["a", "b", "h", "s", utf8("{ü} *")];
+export const KEYS = ["a", "b", "h", "s", utf8("{ü} *"), "l", "m", "z", "y"];
 
 const JSON_LIKE = ['{"a": 1}', '{"f":1}', "{abc}", "{", "{}", "[]", "[1,2]", "[", '"quoted"', '"', "null", "true", "__proto__"];
 const NUMBERS = ["0", "1", "-1", "7", "10", "-0", "007", "+5", " 1", "1.0", "1.5", "-0.25", ".5", "5.", "1e3", "1E2"];
@@ -32,6 +32,20 @@ const PLACEHOLDERS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   string: mostly(of("a", "b"), key),
   hash: mostly(of("h"), key),
   set: mostly(of("s", KEYS[4]!), key),
+  list: mostly(of("l", "l", "m"), key),
+  zset: mostly(of("z", "z", "y"), key),
+  item: mostly(of("f", "g", "1", "2"), value),
+  // Sums and products of these are exact, so Redis 7.0 prints them as later versions do.
+  score: mostly(of("0", "1", "1", "2", "-3", "1.5", "-0.25", "1e2"), of("inf", "-inf", "+inf", "nan", "x", "", " 1", "1e400")),
+  weight: mostly(of("1", "2", "0.5", "3"), of("x", "nan")),
+  bound: mostly(of("-inf", "+inf", "0", "1", "(1", "2", "(2", "1.5", "(-3"), of("x", "[1", "nan")),
+  index: mostly(of("0", "0", "1", "2", "-1", "-1", "-2", "5", "-7"), of("x", "9223372036854775807")),
+  some: mostly(of("1", "2", "3", "100"), of("0", "-1", "x")),
+  end: mostly(of("LEFT", "RIGHT"), of("MIN")),
+  extreme: mostly(of("MIN", "MAX"), of("LEFT")),
+  side: of("BEFORE", "AFTER"),
+  aggregate: of("SUM", "MIN", "MAX"),
+  database: of("0", "0", "1", "15"),
   value,
   field: mostly(of("f", "g", "1"), value),
   element: fc.oneof(of("f", "1"), value),
@@ -67,26 +81,63 @@ const TEMPLATES = `
   SUNIONSTORE key set set; SINTERSTORE key set set; SDIFFSTORE key set set; SINTERCARD 2 set set; SINTERCARD 1 set LIMIT integer; SSCAN set 0
   GET; NONSENSE key`;
 
-const command: fc.Arbitrary<Words> = fc.oneof(
-  ...TEMPLATES.trim()
-    .split(/[;\n]\s*/)
-    .map((template) => fc.tuple(...template.split(" ").map((word) => PLACEHOLDERS[word] ?? fc.constant(word)))),
-);
+/** Agreed keys hold no lists or sorted sets. Ranges by name are left out, because Redis defines them only if all scores are equal. */
+const ORDERED_TEMPLATES = `
+  LPUSH list item; RPUSH list item item item; RPUSH list f g f 1 g; LPUSH list item item; LPUSHX list item; RPUSHX list item item; LLEN list
+  LPOP list; RPOP list; LPOP list some; RPOP list some; LRANGE list index index; LINDEX list index; LSET list index item
+  LINSERT list side item item; LREM list index item; LTRIM list index index; LPOS list item; LPOS list item RANK index COUNT some
+  LPOS list item COUNT 0 MAXLEN some; LMOVE list list end end; RPOPLPUSH list list; LMPOP 2 list list end; LMPOP 1 list end COUNT some
+  BLPOP list list 0.001; BRPOP list 0.001; BLMOVE list list end end 0.001; BRPOPLPUSH list list 0.001; BLMPOP 0.001 2 list list end COUNT some
+  SORT list ALPHA; SORT zset ALPHA DESC LIMIT index some; SORT list ALPHA GET # GET * STORE list
+  ZADD zset score item; ZADD zset score item score item score item; ZADD zset 1 f 2 g 1 1 0 2; ZADD zset when score item; ZADD zset when when CH score item score item
+  ZADD zset INCR score item; ZADD zset when INCR score item; ZADD zset score; ZINCRBY zset score item; ZREM zset item item; ZCARD zset
+  ZSCORE zset item; ZMSCORE zset item item; ZRANK zset item; ZREVRANK zset item; ZCOUNT zset bound bound; ZRANDMEMBER zset all
+  ZRANGE zset index index; ZRANGE zset index index REV WITHSCORES; ZRANGE zset bound bound BYSCORE LIMIT index index WITHSCORES
+  ZRANGE zset bound bound BYSCORE REV; ZREVRANGE zset index index WITHSCORES; ZRANGEBYSCORE zset bound bound WITHSCORES
+  ZREVRANGEBYSCORE zset bound bound LIMIT index some; ZRANGESTORE zset zset index index; ZRANGESTORE key zset bound bound BYSCORE LIMIT 0 some
+  ZREMRANGEBYRANK zset index index; ZREMRANGEBYSCORE zset bound bound; ZPOPMIN zset; ZPOPMAX zset some; ZMPOP 2 zset zset extreme COUNT some
+  BZPOPMIN zset zset 0.001; BZPOPMAX zset 0.001; BZMPOP 0.001 1 zset extreme; ZSCAN zset 0 MATCH pattern
+  ZUNION 2 zset zset WITHSCORES; ZUNION 2 zset set WEIGHTS weight weight AGGREGATE aggregate WITHSCORES; ZINTER 2 zset zset AGGREGATE aggregate WITHSCORES
+  ZDIFF 2 zset zset WITHSCORES; ZUNIONSTORE zset 2 zset set; ZINTERSTORE key 2 zset zset WEIGHTS weight weight; ZDIFFSTORE zset 2 zset zset
+  ZINTERCARD 2 zset zset LIMIT some; ZUNION some zset zset`;
+
+const DATABASE_TEMPLATES =
+  "SELECT database; SELECT database; SELECT database; MOVE key database; COPY key key DB database REPLACE; FLUSHDB";
 
 const listOf = (one: fc.Arbitrary<Words>): fc.Arbitrary<Words[]> => fc.array(one, { minLength: 1, maxLength: 8 });
 
-/** Range reads are rejected in transactions, which would end the comparison early. */
-const commands = listOf(command.filter(([name]) => name !== "KEYS" && name !== "DBSIZE"));
+function programsOf(...templates: readonly string[]): fc.Arbitrary<readonly Step[]> {
+  const command: fc.Arbitrary<Words> = fc.oneof(
+    ...templates
+      .flatMap((text) => text.trim().split(/[;\n]\s*/))
+      .map((template) => fc.tuple(...template.split(" ").map((word) => PLACEHOLDERS[word] ?? fc.constant(word)))),
+  );
+  // Range reads are rejected in transactions, which would end the comparison early.
+  const commands = listOf(command.filter(([name]) => !["KEYS", "DBSIZE", "FLUSHDB"].includes(name!)));
+  // Blocking commands run only in MULTI. Redis checks its timeouts only ten times a second, and 7.0 refuses them in scripts.
+  const plain = listOf(command.filter(([name]) => !name!.startsWith("B")));
+  const isAwaited = (step: Step): boolean => step.kind === "multi" && step.watch !== undefined && step.commands[0]![0]!.startsWith("B");
+  const step: fc.Arbitrary<Step> = fc.oneof(
+    fc.record({ kind: fc.constant("plain" as const), commands: plain }),
+    fc.record({ kind: fc.constant("script" as const), commands: commands.map((all) => all.filter(([name]) => !name!.startsWith("B"))) }),
+    fc.record({ kind: fc.constant("multi" as const), commands, watch: fc.option(key, { nil: undefined, freq: 2 }) }),
+  );
+  return fc
+    .array(
+      step.filter((one) => !isAwaited(one)),
+      { minLength: 1, maxLength: 12, size: "max" },
+    )
+    .map(withDistinctTimes);
+}
 
-const step: fc.Arbitrary<Step> = fc.oneof(
-  fc.record({ kind: fc.constant("plain" as const), commands: listOf(command) }),
-  fc.record({ kind: fc.constant("script" as const), commands }),
-  fc.record({ kind: fc.constant("multi" as const), commands, watch: fc.option(key, { nil: undefined, freq: 2 }) }),
+/** Strings, hashes and sets in one database. */
+export const anyProgram = programsOf(TEMPLATES);
+
+/** Mostly lists and sorted sets, and sometimes all commands, in several databases. */
+export const anyOrderedProgram = fc.oneof(
+  programsOf(ORDERED_TEMPLATES, "DEL key; EXPIRE key time; RENAME key key; SADD set element element"),
+  programsOf(ORDERED_TEMPLATES, TEMPLATES, DATABASE_TEMPLATES, DATABASE_TEMPLATES),
 );
-
-export const anyProgram: fc.Arbitrary<readonly Step[]> = fc
-  .array(step, { minLength: 1, maxLength: 12, size: "max" })
-  .map(withDistinctTimes);
 
 /** Any two times of a program are at least this many seconds apart, so that no result depends on how fast it runs. */
 export const TIME_STEP_S = 10_000;

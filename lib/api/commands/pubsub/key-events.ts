@@ -1,12 +1,14 @@
 /**
- * Redis keyspace notifications. `__keyspace@0__:KEY` carries the event name, and `__keyevent@0__:EVENT` carries the key.
+ * Redis keyspace notifications. `__keyspace@0__:KEY` carries the event name, and `__keyevent@0__:EVENT` carries the key; 0 is the database.
  *
  * They come from the node's watch, which reports every durable change, including replicated ones. An event therefore names the key's new
- * type (`set`, `hset`, `sadd`) or its removal (`del`, `expired`), not the command. Changes in one batch may be reported as one event. Each
+ * type (`set`, `hset`, `sadd`, `zadd`, `rpush`) or its removal (`del`, `expired`), not the command. Changes in one batch may be reported as one event. Each
  * node notifies its own subscribers, and only watches while it has any.
  */
+import { splitDatabase } from "../../../core/data/reserved-keys.ts";
 import type { KvEvent } from "../../../core/interface/kv.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
+import { ALL_DATABASES } from "../databases.ts";
 import type { Channels } from "./channels.ts";
 import { CommandError } from "../reply.ts";
 import type { Values } from "../values.ts";
@@ -18,34 +20,41 @@ export interface KeyEvents {
 
 const [TO_KEYSPACE, TO_KEYEVENT] = ["K", "E"];
 
-/** The event classes that `A` stands for. Lists, sorted sets, streams and modules never produce events. */
+/** The event classes that `A` stands for. Streams and modules never produce events. */
 const CLASSES = "g$lshzxetd";
 const OTHERS = "KEnm";
 
 const SET = { event: "set", flag: "$" };
-const EVENTS = { string: SET, hash: { event: "hset", flag: "h" }, set: { event: "sadd", flag: "s" } } as const;
+const EVENTS = {
+  string: SET,
+  hash: { event: "hset", flag: "h" },
+  set: { event: "sadd", flag: "s" },
+  zset: { event: "zadd", flag: "z" },
+  list: { event: "rpush", flag: "l" },
+} as const;
 const REMOVALS = { delete: { event: "del", flag: "g" }, expire: { event: "expired", flag: "x" } } as const;
 
 export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Channels): KeyEvents {
   let flags = "";
-  let stop: (() => void) | undefined;
+  let stops: readonly (() => void)[] | undefined;
 
-  const onEvent = ({ kind, key, value }: KvEvent): void => {
-    const { event, flag } = kind === "put" ? EVENTS[value === undefined ? "string" : values.kindOf(key, value)] : REMOVALS[kind];
+  const onEvent = ({ kind, key: stored, value }: KvEvent): void => {
+    const { event, flag } = kind === "put" ? EVENTS[value === undefined ? "string" : values.kindOf(stored, value)] : REMOVALS[kind];
     if (!flags.includes(flag)) return;
+    const { database, key } = splitDatabase(stored);
     const notify = (channel: string, message: string): void =>
       void channels.deliver({ channel: Buffer.from(channel, "utf8"), message: Buffer.from(message, "utf8") });
-    if (flags.includes(TO_KEYSPACE)) notify(`__keyspace@0__:${key}`, event);
-    if (flags.includes(TO_KEYEVENT)) notify(`__keyevent@0__:${event}`, key);
+    if (flags.includes(TO_KEYSPACE)) notify(`__keyspace@${database}__:${key}`, event);
+    if (flags.includes(TO_KEYEVENT)) notify(`__keyevent@${database}__:${event}`, key);
   };
 
   const updateWatch = (): void => {
     const isWanted = /[KE]/.test(flags) && channels.hasSubscribersFor("__key");
     // Redis has no event for a gap: its notifications are delivered at most once.
-    if (isWanted) stop ??= keyspace.watch("", { onEvent, onGap: () => undefined });
+    if (isWanted) stops ??= ALL_DATABASES.map((prefix) => keyspace.watch(prefix, { onEvent, onGap: () => undefined }));
     else {
-      stop?.();
-      stop = undefined;
+      stops?.forEach((stop) => stop());
+      stops = undefined;
     }
   };
   channels.onChange(updateWatch);

@@ -2,6 +2,7 @@
 import { ConcordError } from "../../../core/errors.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
 import { checkArity, countedKeys, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type Store } from "../command.ts";
+import { argumentsIn, clientKey, parseDatabase } from "../databases.ts";
 import { OK, CommandError, toCommandError, Status, type Reply } from "../reply.ts";
 import { runAtomically, withOwnQueues } from "../transactions/atomic.ts";
 import { unknownCommandMessage } from "../unsupported.ts";
@@ -74,7 +75,7 @@ async function evaluate(
   const keyCount = parseInteger(count!);
   if (keyCount < 0) throw new CommandError("ERR Number of keys can't be negative");
   if (keyCount > args.length) throw new CommandError("ERR Number of keys can't be greater than number of args");
-  const words = args.map((word) => word.toString("latin1"));
+  const words = args.map((word, at) => (at < keyCount ? clientKey(word) : word).toString("latin1"));
   if (sizeOf(words) > MESSAGE_BYTES_MAX)
     throw new CommandError(`ERR the keys and arguments of a script are limited to ${MESSAGE_BYTES_MAX} bytes`);
 
@@ -102,7 +103,8 @@ async function evaluate(
 }
 
 interface CallContext {
-  readonly draft: Store;
+  /** SELECT replaces it, until the script ends. */
+  draft: Store;
   readonly commands: CommandTable;
   readonly mayWrite: boolean;
   readonly budget: Budget;
@@ -120,12 +122,16 @@ async function runCall(context: CallContext, words: readonly string[]): Promise<
   if (isWrite && mayWrite) charge(budget, words);
   try {
     if (first === undefined) throw new CommandError("ERR Please specify at least one argument for this redis lib call");
+    if (name === "SELECT" && args.length === 1) {
+      context.draft = { ...draft, database: parseDatabase(args[0]!) };
+      return toValue(OK);
+    }
     if (command === undefined) throw new CommandError(unknownCommandMessage(name));
     if (command.readsAllKeys === true || name.startsWith("EVAL") || name === "SCRIPT")
       throw new CommandError(`ERR ${name} is not allowed in a script`);
     if (isWrite && !mayWrite) throw new CommandError("ERR Write commands are not allowed from read-only scripts.");
     checkArity(command, args);
-    return toValue(await command.run(draft, args));
+    return toValue(await command.run(draft, argumentsIn(draft.database, command, args)));
   } catch (error) {
     if (isElsewhere(error)) context.elsewhere ??= error;
     // The draft is full.

@@ -1,5 +1,6 @@
 /** The keys that one connection has named in WATCH, and whether any writer has changed them since. */
 import type { Kv } from "../../../core/interface/kv.ts";
+import { ALL_DATABASES } from "../databases.ts";
 import { CommandError } from "../reply.ts";
 
 const WATCHED_MAX = 100_000;
@@ -10,7 +11,7 @@ export class WatchedKeys {
   readonly #tags = new Map<string, string | undefined>();
   /** Deleted keys leave no trace, so an absent key that is created and deleted again only shows in the change events. */
   #wasCreated = false;
-  #unsubscribe: (() => void) | undefined;
+  #stops: readonly (() => void)[] | undefined;
 
   constructor(kv: Kv) {
     this.#kv = kv;
@@ -30,15 +31,17 @@ export class WatchedKeys {
     if (this.#tags.size >= WATCHED_MAX) throw new CommandError(`ERR a connection can watch ${WATCHED_MAX} keys at most`);
     this.#tags.set(key, tag);
     if (tag !== undefined) return;
-    this.#unsubscribe ??= this.#kv.watch("", (event) => {
-      if (event.kind === "put" && this.#tags.has(event.key) && this.#tags.get(event.key) === undefined) this.#wasCreated = true;
-    });
+    this.#stops ??= ALL_DATABASES.map((prefix) =>
+      this.#kv.watch(prefix, (event) => {
+        if (event.kind === "put" && this.#tags.has(event.key) && this.#tags.get(event.key) === undefined) this.#wasCreated = true;
+      }),
+    );
   }
 
   clear(): void {
     this.#tags.clear();
     this.#wasCreated = false;
-    this.#unsubscribe?.();
-    this.#unsubscribe = undefined;
+    this.#stops?.forEach((stop) => stop());
+    this.#stops = undefined;
   }
 }

@@ -1,0 +1,167 @@
+/**
+ * The clients that wait in a blocking pop on this node.
+ *
+ * The node's watch wakes them, so it does not matter which node or protocol accepted the push. A woken client tries an ordinary pop, and
+ * waits again if another was faster. Clients are served in the order of their arrival: none takes from a key while an earlier one waits.
+ */
+import type { Kv, KvValue } from "../../../core/interface/kv.ts";
+import type { Blocking, Pop, Store, Taken } from "../command.ts";
+import { ALL_DATABASES } from "../databases.ts";
+import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
+import { keyOf } from "../values.ts";
+import { readCollection } from "./members.ts";
+
+interface Waiter {
+  readonly pop: Pop;
+  readonly names: readonly string[];
+  /** What its latest attempt took. That attempt may not be committed yet. */
+  taken: Taken | undefined;
+  /** Its first attempt found nothing. */
+  isBlocked: boolean;
+  isWoken: boolean;
+  resume: (() => void) | undefined;
+}
+
+/** A key that moves to another node causes no event here, so a waiting client checks its keys now and then. */
+const RECHECK_MS = 5_000;
+
+/** Pops without waiting. Resolves with `otherwise` if no key has members. */
+export function popFirst(store: Store, pop: Pop, otherwise: Reply): Promise<Reply> {
+  return store.groups.run(store, keysUsedBy(pop), async (draft) => {
+    const key = pop.keys.find((one) => readCollection(draft, pop.type, one).count > 0);
+    return key === undefined ? otherwise : (await pop.take(draft, key)).reply;
+  });
+}
+
+function keysUsedBy({ keys, destination }: Pop): readonly Buffer[] {
+  return destination === undefined ? keys : [...keys, destination];
+}
+
+export class WaitingClients implements Blocking {
+  readonly #kv: Kv;
+  /** The waiters of each key, earliest first. */
+  readonly #queues = new Map<string, Set<Waiter>>();
+  readonly #waiters = new Set<Waiter>();
+  #unwatch: readonly (() => void)[] = [];
+  #isStopped = false;
+
+  constructor(kv: Kv) {
+    this.#kv = kv;
+  }
+
+  get clients(): number {
+    return [...this.#waiters].filter(({ isBlocked }) => isBlocked).length;
+  }
+
+  async pop(store: Store, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply> {
+    const { signal } = store;
+    if (signal === undefined) return popFirst(store, pop, otherwise);
+    const waiter: Waiter = { pop, names: pop.keys.map(keyOf), taken: undefined, isBlocked: false, isWoken: false, resume: undefined };
+    const onAbort = (): void => wake(waiter);
+    signal.addEventListener("abort", onAbort);
+    this.#add(waiter);
+    try {
+      const taken = await this.#wait(store, waiter, performance.now() + timeoutMs, signal);
+      if (taken === undefined) return NULL_ARRAY;
+      if (!signal.aborted || taken.putBack === undefined) return taken.reply;
+      await taken.putBack(store);
+      return NULL_ARRAY;
+    } finally {
+      signal.removeEventListener("abort", onAbort);
+      this.#remove(waiter);
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const waiter of this.#waiters) wake(waiter);
+  }
+
+  async #wait(store: Store, waiter: Waiter, untilMs: number, signal: AbortSignal): Promise<Taken | undefined> {
+    while (!signal.aborted) {
+      if (this.#isStopped) throw new CommandError("UNBLOCKED this node is stopping; try another node");
+      waiter.isWoken = false;
+      await store.groups.run(store, keysUsedBy(waiter.pop), async (draft) => {
+        waiter.taken = undefined;
+        const key = signal.aborted ? undefined : waiter.pop.keys.find((one, i) => this.#mayTake(draft, waiter, one, waiter.names[i]!));
+        if (key !== undefined) waiter.taken = await waiter.pop.take(draft, key);
+        return null;
+      });
+      if (waiter.taken !== undefined) return waiter.taken;
+      waiter.isBlocked = true;
+      if (!waiter.isWoken) await sleep(waiter, Math.min(RECHECK_MS, untilMs - performance.now()));
+      if (performance.now() >= untilMs) break;
+    }
+    return undefined;
+  }
+
+  /** As in Redis, a key of another type is an error only when the command arrives. */
+  #mayTake(draft: Store, waiter: Waiter, key: Buffer, name: string): boolean {
+    const { type } = waiter.pop;
+    const collection = waiter.isBlocked ? draft.values.get(key)?.collection : readCollection(draft, type, key);
+    if (collection?.type !== type || collection.count === 0) return false;
+    for (const earlier of this.#queues.get(name)!) {
+      if (earlier === waiter) break;
+      if (earlier.pop.type === type && earlier.taken === undefined) return false;
+    }
+    return true;
+  }
+
+  /** Wakes as many waiters as the key has members. */
+  #offer(name: string, value: KvValue | undefined): void {
+    const queue = this.#queues.get(name);
+    if (queue === undefined || value?.collection === undefined) return;
+    const { type } = value.collection;
+    let { count } = value.collection;
+    for (const waiter of queue) {
+      if (waiter.pop.type !== type || waiter.taken !== undefined) continue;
+      if (count-- === 0) return;
+      wake(waiter);
+    }
+  }
+
+  #add(waiter: Waiter): void {
+    if (this.#waiters.size === 0)
+      this.#unwatch = ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, ({ key, value }) => this.#offer(key, value)));
+    this.#waiters.add(waiter);
+    for (const name of waiter.names) this.#queues.set(name, (this.#queues.get(name) ?? new Set<Waiter>()).add(waiter));
+  }
+
+  #remove(waiter: Waiter): void {
+    this.#waiters.delete(waiter);
+    if (this.#waiters.size === 0) for (const unwatch of this.#unwatch) unwatch();
+    for (const name of waiter.names) {
+      const queue = this.#queues.get(name);
+      queue?.delete(waiter);
+      if (queue?.size === 0) this.#queues.delete(name);
+      else if (queue !== undefined) this.#passOn(name, queue);
+    }
+  }
+
+  /** Those behind a waiter that has left may have been waiting only for it. */
+  #passOn(name: string, queue: ReadonlySet<Waiter>): void {
+    try {
+      this.#offer(name, this.#kv.get(name));
+    } catch {
+      // Each of them gets the error from its own attempt.
+      for (const waiter of queue) wake(waiter);
+    }
+  }
+}
+
+function wake(waiter: Waiter): void {
+  waiter.isWoken = true;
+  waiter.resume?.();
+}
+
+function sleep(waiter: Waiter, ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    const resume = (): void => {
+      clearTimeout(timer);
+      waiter.resume = undefined;
+      resolve();
+    };
+    const timer = setTimeout(resume, Math.max(0, Math.ceil(ms)));
+    waiter.resume = resume;
+  });
+}

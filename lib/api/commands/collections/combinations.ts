@@ -1,0 +1,156 @@
+/** Unions, intersections and differences of sorted sets. An input may be a plain set, whose elements have the score 1. */
+import type { Collection, Member } from "../../../core/interface/collections.ts";
+import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type Store } from "../command.ts";
+import { CommandError } from "../reply.ts";
+import { keyOf } from "../values.ts";
+import { parseLimit, readCollection, replaceMembers, splitKeys, take, type Args } from "./members.ts";
+import { additionsOf, parseScore, replyWith, type Scored } from "./sorted-sets.ts";
+
+interface Input {
+  readonly collection: Collection;
+  readonly weight: number;
+}
+
+type Aggregate = (a: number, b: number) => number;
+type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Iterable<Scored>;
+
+/** As in Redis, the sum of both infinities is 0. */
+const sum: Aggregate = (a, b) => a + b || 0;
+
+const AGGREGATES: ReadonlyMap<string, Aggregate> = new Map([
+  ["SUM", sum],
+  ["MIN", Math.min],
+  ["MAX", Math.max],
+]);
+
+const WEIGHTED = " [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX]";
+
+export const COMBINATION_COMMANDS: readonly Command[] = [
+  ...combinationCommands("ZUNION", WEIGHTED, "the union of sorted sets", union),
+  ...combinationCommands("ZINTER", WEIGHTED, "the intersection of sorted sets", intersection),
+  ...combinationCommands("ZDIFF", "", "the members that are only in the first sorted set", difference),
+  {
+    name: "ZINTERCARD",
+    usage: "count key [key ...] [LIMIT limit]",
+    count: [2, MANY],
+    effect: "read",
+    keys: NO_KEYS,
+    keyPositions: countedKeys(0),
+    about: "Counts the members in the intersection of sorted sets",
+    run(store, args) {
+      const [keys, options] = splitInputs("ZINTERCARD", args);
+      return take(intersection(inputsAt(store, keys, []), sum), parseLimit(options)).length;
+    },
+  },
+];
+
+function combinationCommands(name: string, options: string, result: string, combine: Combine): Command[] {
+  const isWeighted = options !== "";
+  return [
+    {
+      name,
+      usage: `count key [key ...]${options} [WITHSCORES]`,
+      count: [2, MANY],
+      effect: "read",
+      keys: NO_KEYS,
+      keyPositions: countedKeys(0),
+      about: `Returns ${result}`,
+      run(store, args) {
+        const { keys, weights, aggregate, withScores } = parseOptions(name, args, isWeighted);
+        const members = [...combine(inputsAt(store, keys, weights), aggregate)];
+        return replyWith(members.sort(byScore), withScores);
+      },
+    },
+    {
+      name: `${name}STORE`,
+      usage: `destination count key [key ...]${options}`,
+      count: [3, MANY],
+      effect: "grouped",
+      keys: ONE_KEY,
+      keyPositions: (args) => [0, ...countedKeys(1)(args)],
+      about: `Stores ${result}, and returns their number`,
+      run(store, [destination, ...args]) {
+        const { keys, weights, aggregate, withScores } = parseOptions(`${name}STORE`, args, isWeighted);
+        if (withScores) throw syntaxError(`${name}STORE always stores the scores`);
+        return store.groups.run(store, [destination!, ...keys], (draft) =>
+          replaceMembers(draft, "zset", destination!, additionsOf([...combine(inputsAt(draft, keys, weights), aggregate)])),
+        );
+      },
+    },
+  ];
+}
+
+function splitInputs(name: string, args: Args): ReturnType<typeof splitKeys> {
+  if (args[0]!.toString("latin1") === "0") throw new CommandError(`ERR at least 1 input key is needed for '${name.toLowerCase()}' command`);
+  return splitKeys(args);
+}
+
+function parseOptions(name: string, args: Args, isWeighted: boolean) {
+  const [keys, options] = splitInputs(name, args);
+  let weights: readonly number[] = [];
+  let aggregate = sum;
+  let withScores = false;
+  for (let at = 0; at < options.length; at++) {
+    const word = optionName(options[at]);
+    if (word === "WITHSCORES") withScores = true;
+    else if (isWeighted && word === "WEIGHTS" && at + keys.length < options.length)
+      weights = keys.map(() => parseScore(options[++at]!, "weight value is not a float"));
+    else if (isWeighted && word === "AGGREGATE" && AGGREGATES.has(optionName(options[at + 1])))
+      aggregate = AGGREGATES.get(optionName(options[++at]))!;
+    else throw syntaxError(`the option ${JSON.stringify(word.slice(0, 40))} is unknown or incomplete`);
+  }
+  return { keys, weights, aggregate, withScores };
+}
+
+function inputsAt(store: Store, keys: Args, weights: readonly number[]): Input[] {
+  return keys.map((key, i) => {
+    const value = store.values.get(key);
+    const isSet = value !== undefined && store.values.kindOf(keyOf(key), value) === "set";
+    return { collection: readCollection(store, isSet ? "set" : "zset", key), weight: weights[i] ?? 1 };
+  });
+}
+
+function weighted({ collection, weight }: Input, { score }: Member): number {
+  return weight * (collection.type === "set" ? 1 : score) || 0;
+}
+
+function byScore(a: Scored, b: Scored): number {
+  return a.score === b.score ? a.name.compare(b.name) : a.score - b.score;
+}
+
+/** Redis's order, on which the rounding of a sum depends. */
+function smallestFirst(inputs: readonly Input[]): Input[] {
+  return inputs.toSorted((a, b) => a.collection.count - b.collection.count);
+}
+
+function union(inputs: readonly Input[], aggregate: Aggregate): Iterable<Scored> {
+  const members = new Map<string, Scored>();
+  for (const input of smallestFirst(inputs)) {
+    for (const member of input.collection.members()) {
+      const id = member.name.toString("latin1");
+      const [before, score] = [members.get(id), weighted(input, member)];
+      members.set(id, { name: member.name, score: before === undefined ? score : aggregate(before.score, score) });
+    }
+  }
+  return members.values();
+}
+
+function* intersection(inputs: readonly Input[], aggregate: Aggregate): Iterable<Scored> {
+  const [smallest, ...others] = smallestFirst(inputs);
+  for (const member of smallest!.collection.members()) {
+    let score = weighted(smallest!, member);
+    const isShared = others.every((input) => {
+      const same = input.collection.get(member.name);
+      if (same !== undefined) score = aggregate(score, weighted(input, same));
+      return same !== undefined;
+    });
+    if (isShared) yield { name: member.name, score };
+  }
+}
+
+function* difference([first, ...others]: readonly Input[]): Iterable<Scored> {
+  for (const member of first!.collection.members()) {
+    if (others.every(({ collection }) => collection.get(member.name) === undefined))
+      yield { name: member.name, score: weighted(first!, member) };
+  }
+}

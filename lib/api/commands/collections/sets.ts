@@ -1,0 +1,125 @@
+/** Set commands. An element that is added on one node while another removes it stays. */
+import type { Collection, MemberChange } from "../../../core/interface/collections.ts";
+import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type Store } from "../command.ts";
+import { changeCommand, countAdded, parseCount, parseLimit, randomCommand, readCollection, readCommand } from "./members.ts";
+import {
+  removalsOf,
+  removeCommand,
+  replaceMembers,
+  scanCommand,
+  splitKeys,
+  take,
+  writeCommand,
+  writeMembers,
+  type Args,
+} from "./members.ts";
+
+export const SET_COMMANDS: readonly Command[] = [
+  writeCommand("set", ["SADD", "key element [element ...]", [2, MANY], "Adds elements"], additionsOf, countAdded),
+  removeCommand("set", ["SREM", "key element [element ...]", [2, MANY], "Removes elements"]),
+  changeCommand("set", ["SPOP", "key [count]", [1, 2], "Removes and returns random elements"], (set, [count]) => {
+    const picked = set.random(count === undefined ? 1 : parseCount(count), false, Math.random);
+    const names = picked.map(({ name }) => name);
+    return { changes: removalsOf(picked), reply: count === undefined ? (names[0] ?? null) : new Set(names) };
+  }),
+  randomCommand("set", "SRANDMEMBER"),
+  readCommand("set", ["SMEMBERS", "key", [1, 1], "Returns all elements"], (set) => new Set(union([set]))),
+  readCommand("set", ["SCARD", "key", [1, 1], "Counts the elements"], (set) => set.count),
+  readCommand("set", ["SISMEMBER", "key element", [2, 2], "Checks whether an element is in the set"], (set, [element]) =>
+    Number(set.get(element!) !== undefined),
+  ),
+  readCommand("set", ["SMISMEMBER", "key element [element ...]", [2, MANY], "Checks which elements are in the set"], (set, elements) =>
+    elements.map((element) => Number(set.get(element) !== undefined)),
+  ),
+  ...operationCommands("SUNION", "the union of the sets", union),
+  ...operationCommands("SINTER", "the intersection of the sets", intersection),
+  ...operationCommands("SDIFF", "the elements that are only in the first set", difference),
+  {
+    name: "SINTERCARD",
+    usage: "count key [key ...] [LIMIT limit]",
+    count: [2, MANY],
+    effect: "read",
+    keys: NO_KEYS,
+    keyPositions: countedKeys(0),
+    about: "Counts the elements in the intersection of the sets",
+    run(store, args) {
+      const [keys, options] = splitKeys(args);
+      const limit = parseLimit(options);
+      return take(intersection(setsAt(store, keys)), limit).length;
+    },
+  },
+  {
+    name: "SMOVE",
+    usage: "source destination element",
+    count: [3, 3],
+    effect: "grouped",
+    keys: TWO_KEYS,
+    about: "Moves an element from one set to another",
+    run: (store, args) => store.groups.run(store, args.slice(0, 2), (draft) => move(draft, args)),
+  },
+  scanCommand("set", "SSCAN", ({ name }) => [name]),
+];
+
+function additionsOf(names: Iterable<Buffer>): MemberChange[] {
+  return Array.from(names, (name) => ({ kind: "set", name }));
+}
+
+function setsAt(store: Store, keys: Args): Collection[] {
+  return keys.map((key) => readCollection(store, "set", key));
+}
+
+async function move(draft: Store, [source, destination, name]: Args): Promise<number> {
+  const from = readCollection(draft, "set", source!);
+  if (from.count === 0) return 0;
+  readCollection(draft, "set", destination!);
+  if (from.get(name!) === undefined) return 0;
+  if (source!.equals(destination!)) return 1;
+  await writeMembers(draft, "set", destination!, additionsOf([name!]));
+  await writeMembers(draft, "set", source!, [{ kind: "remove", name: name! }]);
+  return 1;
+}
+
+function operationCommands(name: string, result: string, combine: (sets: readonly Collection[]) => Iterable<Buffer>): Command[] {
+  return [
+    {
+      name,
+      usage: "key [key ...]",
+      count: [1, MANY],
+      effect: "read",
+      keys: ALL_KEYS,
+      about: `Returns ${result}`,
+      run: (store, keys) => new Set(combine(setsAt(store, keys))),
+    },
+    {
+      name: `${name}STORE`,
+      usage: "destination key [key ...]",
+      count: [2, MANY],
+      effect: "grouped",
+      keys: ALL_KEYS,
+      about: `Stores ${result}, and returns their number`,
+      run: (store, keys) =>
+        store.groups.run(store, keys, (draft) =>
+          replaceMembers(draft, "set", keys[0]!, additionsOf(combine(setsAt(draft, keys.slice(1))))),
+        ),
+    },
+  ];
+}
+
+function* union(sets: readonly Collection[]): Iterable<Buffer> {
+  const seen = new Set<string>();
+  for (const set of sets) {
+    for (const { name } of set.members()) {
+      if (sets.length === 1 || seen.size < seen.add(name.toString("latin1")).size) yield name;
+    }
+  }
+}
+
+/** Reads only the smallest set whole. */
+function* intersection(sets: readonly Collection[]): Iterable<Buffer> {
+  const [smallest, ...others] = sets.toSorted((a, b) => a.count - b.count);
+  for (const { name } of smallest!.members()) if (others.every((set) => set.get(name) !== undefined)) yield name;
+}
+
+function* difference([first, ...others]: readonly Collection[]): Iterable<Buffer> {
+  for (const { name } of first!.members()) if (others.every((set) => set.get(name) === undefined)) yield name;
+}

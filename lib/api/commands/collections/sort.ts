@@ -1,0 +1,114 @@
+/** SORT and SORT_RO: the elements of a list, set or sorted set, ordered by themselves or by the values of other keys. */
+import { MANY, ONE_KEY, optionName, syntaxError, type Command, type Store } from "../command.ts";
+import { databaseOf, storedKey } from "../databases.ts";
+import { wrongType, type Reply } from "../reply.ts";
+import { bytesOf, keyOf } from "../values.ts";
+import { pushesOf } from "./lists.ts";
+import { parseIndex, readCollection, replaceMembers, type Args } from "./members.ts";
+import { parseScore } from "./sorted-sets.ts";
+
+const USAGE = "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]";
+
+/** The number of arguments of each option. */
+const OPTIONS: ReadonlyMap<string, number> = new Map(Object.entries({ ASC: 0, DESC: 0, ALPHA: 0, BY: 1, GET: 1, STORE: 1, LIMIT: 2 }));
+
+export const SORT_COMMANDS: readonly Command[] = [
+  {
+    name: "SORT",
+    usage: `${USAGE} [STORE destination]`,
+    count: [1, MANY],
+    effect: "grouped",
+    keys: ONE_KEY,
+    keyPositions: (args) => [0, ...positionsOf(args, "STORE").slice(-1)],
+    about: "Returns or stores the sorted elements of a list, set or sorted set",
+    run(store, args) {
+      const destination = valuesOf(args, "STORE").at(-1);
+      return store.groups.run(store, destination === undefined ? [args[0]!] : [args[0]!, destination], async (draft) => {
+        const sorted = sort(draft, args);
+        if (destination === undefined) return sorted;
+        const elements = sorted.map((value) => value ?? EMPTY);
+        return replaceMembers(draft, "list", destination, pushesOf("right", elements));
+      });
+    },
+  },
+  {
+    name: "SORT_RO",
+    usage: USAGE,
+    count: [1, MANY],
+    effect: "read",
+    keys: ONE_KEY,
+    about: "Returns the sorted elements of a list, set or sorted set",
+    run(store, args): Reply {
+      if (positionsOf(args, "STORE").length > 0) throw syntaxError("SORT_RO cannot store its result");
+      return sort(store, args);
+    },
+  },
+];
+
+const EMPTY = Buffer.alloc(0);
+
+/** Each option with the position after its name. An unknown or incomplete one has the name "". */
+function optionsIn(args: Args): { readonly name: string; readonly at: number }[] {
+  const options = [];
+  for (let at = 1; at < args.length;) {
+    const name = optionName(args[at++]);
+    const end = at + (OPTIONS.get(name) ?? Infinity);
+    options.push({ name: end > args.length ? "" : name, at });
+    at = end;
+  }
+  return options;
+}
+
+function positionsOf(args: Args, option: string): number[] {
+  return optionsIn(args).flatMap(({ name, at }) => (name === option ? at : []));
+}
+
+function valuesOf(args: Args, option: string): Buffer[] {
+  return positionsOf(args, option).map((at) => args[at]!);
+}
+
+function sort(store: Store, args: Args): (Buffer | null)[] {
+  const names = optionsIn(args).map(({ name }) => name);
+  if (names.includes("")) throw syntaxError(`SORT takes ${USAGE}`);
+  const limit = positionsOf(args, "LIMIT").at(-1);
+  const [offset, count] = limit === undefined ? [0, -1] : [Math.max(0, parseIndex(args[limit]!)), parseIndex(args[limit + 1]!)];
+  const key = args[0]!;
+  const value = store.values.get(key);
+  const type = value === undefined ? "list" : store.values.kindOf(keyOf(key), value);
+  if (type === "string" || type === "hash") throw wrongType();
+  const by = valuesOf(args, "BY").at(-1);
+  let elements = Array.from(readCollection(store, type, key).members(), (member) => (type === "list" ? member.value : member.name));
+  const isSorted = by?.includes("*") !== false;
+  if (isSorted)
+    elements = ordered(elements, names.includes("ALPHA"), (one) => (by === undefined ? one : lookUp(store, databaseOf(key), by, one)));
+  if (names.lastIndexOf("DESC") > names.lastIndexOf("ASC")) elements.reverse();
+  const page = elements.slice(offset, count < 0 ? undefined : offset + count);
+  const gets = valuesOf(args, "GET");
+  return gets.length === 0 ? page : page.flatMap((element) => gets.map((pattern) => lookUp(store, databaseOf(key), pattern, element)));
+}
+
+function ordered(elements: readonly Buffer[], isAlpha: boolean, weightOf: (element: Buffer) => Buffer | null): Buffer[] {
+  const weighted = elements.map((element) => {
+    const weight = weightOf(element) ?? EMPTY;
+    const score = isAlpha || weight.length === 0 ? 0 : parseScore(weight, "One or more scores can't be converted into double");
+    return { element, score, text: isAlpha ? weight : EMPTY };
+  });
+  weighted.sort((a, b) => (a.score === b.score ? a.text.compare(b.text) || a.element.compare(b.element) : a.score - b.score));
+  return weighted.map(({ element }) => element);
+}
+
+/** `#` is the element itself. In any other pattern the element replaces the first `*`, and `->` names a field. */
+function lookUp(store: Store, database: number, pattern: Buffer, element: Buffer): Buffer | null {
+  if (pattern.toString("latin1") === "#") return element;
+  const star = pattern.indexOf("*");
+  if (star < 0) return null;
+  const arrow = pattern.indexOf("->", star);
+  const hasField = arrow >= 0 && arrow + 2 < pattern.length;
+  const key = storedKey(
+    database,
+    Buffer.concat([pattern.subarray(0, star), element, pattern.subarray(star + 1, hasField ? arrow : undefined)]),
+  );
+  const value = key.length === 0 ? undefined : store.values.get(key);
+  if (value === undefined || store.values.kindOf(keyOf(key), value) !== (hasField ? "hash" : "string")) return null;
+  return hasField ? (readCollection(store, "hash", key).get(pattern.subarray(arrow + 2))?.value ?? null) : Buffer.from(bytesOf(value));
+}

@@ -1,0 +1,130 @@
+/** Blocking pops over real sockets, and the group commit of pops. */
+import { once } from "node:events";
+import { connect } from "node:net";
+import test, { type ExecutionContext } from "ava";
+import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
+import { NULL_ARRAY } from "../../../lib/api/commands/reply.ts";
+import { COMMANDS } from "../../../lib/api/commands/commands.ts";
+import { Policies } from "../../../lib/core/policy/names.ts";
+import { createHeldStorage, createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { createDouble, routerOver } from "../../support/remote-double.ts";
+import { connectLines, type SendLine } from "./resp-client.ts";
+
+async function untilBlocked(t: ExecutionContext, send: SendLine, clients: number): Promise<void> {
+  await until(t, `${clients} clients wait`, async () => (await send("INFO clients")).includes(`blocked_clients:${clients}\r`));
+}
+
+/** Each line is sent by its own client, once the one before it waits. */
+async function block(t: ExecutionContext, { port }: TestNode, lines: readonly string[]): Promise<{ readonly replies: Promise<string>[] }> {
+  const watcher = await connectLines(t, port);
+  const replies: Promise<string>[] = [];
+  for (const line of lines) {
+    replies.push((await connectLines(t, port))(line));
+    await untilBlocked(t, watcher, replies.length);
+  }
+  return { replies };
+}
+
+test("waiting clients are served in order, before one that arrives with the push", async (t) => {
+  const node = await startTestNode(t);
+  const { replies } = await block(t, node, ["BZPOPMIN q 0", "BLPOP q 0", "BLPOP other q 0", "BLMOVE q done LEFT LEFT 0", "BLPOP done 0"]);
+  const send = await connectLines(t, node.port);
+  t.deepEqual(await Promise.all([send("RPUSH q a b c d"), send("BLPOP q 0")]), [":4", "[$q $d]"]);
+  t.deepEqual(await Promise.all(replies.slice(1)), ["[$q $a]", "[$q $b]", "$c", "[$done $c]"]);
+  await send("ZADD q 1.5 m");
+  t.is(await replies[0], "[$q $m $1.5]");
+});
+
+test("a push on another node wakes a client, in its own database only", async (t) => {
+  const nodes = await startCluster(t, 2);
+  const [popper, watcher, pusher] = await Promise.all([0, 0, 1].map((at) => connectLines(t, nodes[at]!.port)));
+  await until(t, "the other node stores lists", async () => (await pusher!("RPUSH q zero")) === ":1", nodes);
+  await until(t, "the list has arrived", async () => (await popper!("LLEN q")) === ":1", nodes);
+  await Promise.all([popper!("SELECT 3"), pusher!("SELECT 3")]);
+  const popped = popper!("BRPOP q 0");
+  await untilBlocked(t, watcher!, 1);
+  await pusher!("RPUSH q three");
+  t.is(await popped, "[$q $three]");
+  t.is(await watcher!("LLEN q"), ":1");
+});
+
+test("a client that has gone takes nothing, also with commands behind its pop", async (t) => {
+  const { port } = await startTestNode(t);
+  const send = await connectLines(t, port);
+  const socket = connect(port, "127.0.0.1").resume();
+  socket.write("BLPOP q 0\r\n");
+  await untilBlocked(t, send, 1);
+  socket.end("PING\r\n".repeat(50_000));
+  await untilBlocked(t, send, 0);
+  t.deepEqual([await send("RPUSH q a"), await send("LRANGE q 0 -1")], [":1", "[$a]"]);
+  if (!socket.closed) await once(socket, "close");
+});
+
+test("a pop whose client leaves during the commit is put back", async (t) => {
+  const storage = createHeldStorage();
+  const node = createTestNode("a", { storage });
+  await flushMicrotasks();
+  while (storage.waiting > 0) await storage.release();
+  const runner = createCommandRunner({ kv: (await node).kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  const pushed = runner.run("RPUSH", ["q", "a", "b", "c"]);
+  await flushMicrotasks();
+  await storage.release();
+  await pushed;
+  const gone = new AbortController();
+  const args = "0 1 q LEFT COUNT 2".split(" ").map((word) => Buffer.from(word));
+  const popped = COMMANDS.get("BLMPOP")!.run({ ...runner.store, signal: gone.signal }, args);
+  await flushMicrotasks();
+  t.is(storage.waiting, 1);
+  gone.abort();
+  await storage.stopHolding();
+  t.is(await popped, NULL_ARRAY);
+  t.is(((await runner.run("LRANGE", ["q", "0", "-1"])) as Buffer[]).join(), "a,b,c");
+});
+
+test("each element goes to exactly one of many clients, while pushes go on", async (t) => {
+  const { port } = await startTestNode(t);
+  const [pusher, ...poppers] = await Promise.all(Array.from({ length: 9 }, () => connectLines(t, port)));
+  const popped = poppers.map(async (send, at) => {
+    const got: string[] = [];
+    while (got.length < 25) got.push(await send(at % 2 === 0 ? "BLPOP q 0" : "BRPOP q 0"));
+    return got;
+  });
+  const elements = Array.from({ length: 200 }, (_, i) => `e${i}`);
+  for (const element of elements) await pusher!(`LPUSH q ${element}`);
+  t.deepEqual((await Promise.all(popped)).flat().sort(), elements.map((element) => `[$q $${element}]`).sort());
+  t.is(await pusher!("EXISTS q"), ":0");
+});
+
+test("pipelined pops share one write, and a refused command fails alone", async (t) => {
+  const { port, kv } = await startTestNode(t);
+  const send = await connectLines(t, port);
+  await Promise.all([send("RPUSH q a b c d"), send("SET text x")]);
+  const events: string[] = [];
+  kv.watch("", ({ key }) => events.push(key));
+  const replies = await Promise.all(["LPOP q", "LPOP text", "RPOP q", "LPOP q"].map(send));
+  t.deepEqual([replies.map((reply) => reply.split(" ")[0]), events], [["$a", "-WRONGTYPE", "$d", "$b"], ["q"]]);
+  const [set, large, read] = await Promise.all(["LSET q 0 new", `RPUSHX q ${"x".repeat(2 ** 21)}`, "RPUSHX q last"].map(send));
+  t.deepEqual([set, large!.slice(0, 4), read, await send("LRANGE q 0 -1")], ["+OK", "-ERR", ":2", "[$new $last]"]);
+});
+
+test("a wait ends with an error when the node stops", async (t) => {
+  const node = await startTestNode(t);
+  const { replies } = await block(t, node, ["BLPOP q 0"]);
+  await node.stop();
+  t.regex(await replies[0]!, /^-UNBLOCKED this node is stopping/);
+});
+
+test("a forwarded pop waits at the holder, and ends there when its client leaves", async (t) => {
+  const double = createDouble((await startTestNode(t)).kv, "ring");
+  const { port } = await startTestNode(t, { router: routerOver([double], () => double) });
+  const [popper, pusher] = [await connectLines(t, port), await connectLines(t, port)];
+  const leaver = connect(port, "127.0.0.1").resume();
+  leaver.write("BLPOP q 0\r\n");
+  await until(t, "the first pop is forwarded", () => double.calls.length === 1);
+  await once(leaver.end(), "close");
+  const popped = popper("BLPOP q 0");
+  await until(t, "the second pop is forwarded", () => double.calls.length === 2);
+  await pusher("RPUSH q a");
+  t.is(await popped, "[$q $a]");
+});
