@@ -55,7 +55,8 @@ async function growToNine(t: Teardown): Promise<void> {
   const [lost, ...rest] = nodes as [AgreeNode, ...AgreeNode[]];
   await lost.kill();
   await forget(clients[0]!, lost);
-  await group.settled(rest, 7);
+  const { members } = await group.settled(rest, 7);
+  for (const { name, url } of members) assert.equal(url, `https://127.0.0.1:${rest.find((node) => node.name === name)!.etcdPort}`);
   await group.check(rest);
 }
 

@@ -211,6 +211,8 @@ export class Member implements Backend {
         }
         return this.#runner.run();
       case "join":
+        // The last status may have come through the relay, and then describes another member.
+        this.#status = undefined;
         await this.#folder.save({ peerUrl });
         log.write(this.#runner.failure === undefined ? "info" : "debug", `joins the etcd group, with its member on ${peerUrl}`);
         return this.#runner.run(step.members);
@@ -237,7 +239,7 @@ export class Member implements Backend {
     if (status.isLearner) return true;
     const { members } = this.#folder.state;
     const others = this.#fellows(nodes);
-    const seat = members.find(({ id }) => id === status.header.memberId);
+    const seat = members.find(({ id, name }) => id === status.header.memberId && name === own.name);
     if (seat?.peerUrl === own.peerUrl) await this.#folder.save({ peerUrl: own.peerUrl });
     else if (seat !== undefined) await this.client.memberUpdate(seat.id, [own.peerUrl]);
     if (own.voters >= VOTERS_MAX && others.some(({ state }) => state === "empty")) await this.#runner.openExit();
