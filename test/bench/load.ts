@@ -9,10 +9,11 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import autocannon from "autocannon";
 
 const CONNECTIONS = 50;
-const SECONDS = 2;
+
+/** The duration of one load. */
+export const SECONDS = 2;
 
 /** Request numbers start here, so that all have seven digits. */
 export const FIRST = 1_000_000;
@@ -48,9 +49,10 @@ export function chooseGenerator(folder: string): Generator {
 }
 
 async function runAutocannon(url: string, { method, path, body, stride, of }: Calls): Promise<Figures> {
+  const { default: autocannon } = await import("autocannon");
   let sent = 0;
   const headers = { "content-type": "application/json" };
-  const setupRequest = (earlier: autocannon.Request): autocannon.Request => {
+  const setupRequest = (earlier: object): object => {
     const number = String(FIRST + ((sent++ * stride) % of));
     const made = { ...earlier, method, path: path.replace("%d", number), headers };
     return body === undefined ? made : { ...made, body: body.replace("%d", number) };

@@ -3,15 +3,14 @@
  * 80-byte values and 100,000 keys, with pipeline depths 1 and 16. The CPU time of each server's main thread is more reliable than the rates
  * on a busy machine.
  */
-import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { mkdir, mkdtemp, rm } from "node:fs/promises";
-import { connect } from "node:net";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { line, median, perSecondText } from "./measure.ts";
-import { build, keep, killAll, startNode, stop, takePort, until, type Server } from "./servers.ts";
+import { redisBenchmark, startRedis } from "./cluster/redis-programs.ts";
+import { build, killAll, startNode, stop, takePort, type Server } from "./servers.ts";
 
 const ROUNDS = 15;
 const KEYS = 100_000;
@@ -50,7 +49,7 @@ export async function run(): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), "concord-bench-"));
   build();
   try {
-    const redis = await startRedis(join(folder, "redis"));
+    const redis = await startRedis("redis-server", takePort(), join(folder, "redis"));
     const node = await startNode([], [`--data=${join(folder, "node")}`]);
     // Create the keys, and let the node's WAL reach its full size.
     for (const server of [redis, node]) await load(server, { ...MEASURED[3]!, requests: 6 * KEYS });
@@ -66,27 +65,6 @@ export async function run(): Promise<void> {
   }
 }
 
-async function startRedis(folder: string): Promise<Server> {
-  await mkdir(folder);
-  const port = takePort();
-  const durable = ["--appendonly", "yes", "--appendfsync", "always", "--save", ""];
-  const child = spawn("redis-server", ["--port", String(port), "--bind", "127.0.0.1", "--dir", folder, ...durable], { stdio: "ignore" });
-  keep(child);
-  await until(() => respondsToPing(port), "redis-server to listen");
-  return { url: `redis://127.0.0.1:${port}`, child };
-}
-
-function respondsToPing(port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(port, "127.0.0.1", () => socket.write("PING\r\n"));
-    socket.once("data", (bytes) => {
-      socket.destroy();
-      resolve(String(bytes).startsWith("+PONG"));
-    });
-    socket.once("error", () => resolve(false));
-  });
-}
-
 /** The two sides alternate in going first. */
 async function rounds(measured: Measured, redis: Server, node: Server): Promise<readonly (readonly [Figures, Figures])[]> {
   const found: (readonly [Figures, Figures])[] = [];
@@ -98,20 +76,10 @@ async function rounds(measured: Measured, redis: Server, node: Server): Promise<
   return found;
 }
 
-async function load({ url, child: server }: Server, { command, pipeline, requests }: Measured): Promise<Figures> {
-  const where = ["-h", "127.0.0.1", "-p", new URL(url).port];
-  const what = ["-t", command, "-P", String(pipeline), "-n", String(requests), "-c", "50", "-d", "80", "-r", String(KEYS), "--csv"];
-  const beganUs = mainThreadUs(server.pid);
-  const child = spawn("redis-benchmark", [...where, ...what], { stdio: ["ignore", "pipe", "ignore"] });
-  keep(child);
-  let output = "";
-  child.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
-  await once(child, "close");
-  // Columns: command, rate, then the latencies average, min, p50, p95, p99 and max in milliseconds.
-  const row = output.split("\n").find((text) => text.startsWith(`"${command.toUpperCase()}"`));
-  const [, rate, , , p50, , p99] = (row ?? "").replaceAll('"', "").split(",").map(Number);
-  if (!rate || p50 === undefined || p99 === undefined) throw new Error(`unexpected output from redis-benchmark:\n${output}`);
-  return { rate, p50, p99, cpuUs: (mainThreadUs(server.pid) - beganUs) / requests };
+async function load({ url, child }: Server, { command, pipeline, requests }: Measured): Promise<Figures> {
+  const beganUs = mainThreadUs(child.pid);
+  const figures = await redisBenchmark(url, requests, ["-P", String(pipeline), "-r", String(KEYS), "-d", "80", "-t", command]);
+  return { ...figures, cpuUs: (mainThreadUs(child.pid) - beganUs) / requests };
 }
 
 /** How long the main thread of a process has run. */

@@ -47,7 +47,8 @@ export function start(script: readonly string[], more: readonly string[] = []): 
   return launch([...script, String(port), ...more], { port });
 }
 
-async function launch(script: readonly string[], { port, path = "/store/key?key=none", imports = [] }: StartOptions): Promise<Server> {
+/** Runs a script with Node.js, and resolves when it responds on its port. */
+export async function launch(script: readonly string[], { port, path = "/store/key?key=none", imports = [] }: StartOptions): Promise<Server> {
   // Nodes run the compiled program, as in production. Only TypeScript files need tsx.
   const needsTsx = imports.length > 0 || script[0]!.endsWith(".ts");
   const flags = [...(needsTsx ? ["tsx"] : []), ...imports].map((module) => `--import=${module}`);
@@ -70,12 +71,12 @@ export async function status(url: string): Promise<{ readonly peers: readonly { 
   return JSON.parse(await text(`${url}/status`)) as { peers: { status: string }[] };
 }
 
-export async function until(condition: () => Promise<boolean>, what: string): Promise<void> {
-  for (let i = 0; i < 150; i++) {
+export async function until(condition: () => Promise<boolean>, what: string, seconds = 30): Promise<void> {
+  for (let i = 0; i < 10 * seconds; i++) {
     if (await condition()) return;
     await pause(100);
   }
-  throw new Error(`waited 15 s for ${what}`);
+  throw new Error(`waited ${seconds} s for ${what}`);
 }
 
 export function pause(ms: number): Promise<void> {

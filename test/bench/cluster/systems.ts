@@ -1,0 +1,114 @@
+/** Starts the systems that the cluster benchmark compares: Concord, Valkey or Redis with replicas, and etcd. All have default settings. */
+import { spawn, spawnSync } from "node:child_process";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { freePorts } from "../../support/ports.ts";
+import { keep, launch, post, status, stop, text, until, type Server } from "../servers.ts";
+import { infoField, startRedis } from "./redis-programs.ts";
+
+export interface System {
+  readonly name: string;
+  /** The first one receives the load. */
+  readonly servers: readonly Server[];
+  /** Contains a folder for each server. */
+  readonly folder: string;
+  /** Whether every server holds every write, and no rewrite of a log is running. */
+  readonly isSettled: () => Promise<boolean>;
+}
+
+export interface RedisProgram {
+  readonly program: string;
+  readonly name: string;
+  /** WAITAOF exists since version 7.2. */
+  readonly hasWaitAof: boolean;
+}
+
+/** The program in VALKEY_SERVER, else valkey-server, else redis-server. */
+export function findRedis(): RedisProgram | undefined {
+  const chosen = process.env["VALKEY_SERVER"];
+  for (const program of chosen ? [chosen] : ["valkey-server", "redis-server"]) {
+    const [, name, major, minor] = /^(\w*) ?server v=(\d+)\.(\d+)/i.exec(versionOf(program)) ?? [];
+    if (major === undefined) continue;
+    return { program, name: `${name || "Valkey"} ${major}.${minor}`, hasWaitAof: 100 * Number(major) + Number(minor) >= 702 };
+  }
+  return undefined;
+}
+
+/** The output of `--version`; empty if the program is missing. */
+export function versionOf(program: string): string {
+  return spawnSync(program, ["--version"], { encoding: "utf8" }).stdout ?? "";
+}
+
+/** `program`: the arguments for Node.js that run the compiled command line. */
+export async function startConcord(program: readonly string[], parent: string, count: number): Promise<System> {
+  const folder = join(parent, "concord");
+  const ports = await freePorts(count);
+  const servers = await Promise.all(
+    ports.map((port) => {
+      const peers = ports.filter((other) => other !== port).map((other) => `http://localhost:${other}`);
+      return launch([...program, "serve", `--port=${port}`, `--peers=${peers.join(",")}`, `--data=${join(folder, String(port))}`], { port });
+    }),
+  );
+  for (const { url } of servers)
+    await until(async () => (await status(url)).peers.every((peer) => peer.status === "alive"), "the nodes to see each other");
+  return { name: "Concord", servers, folder, isSettled: () => agree(servers, (url) => text(`${url}/store/hash`)) };
+}
+
+export async function startReplicated({ program, name }: RedisProgram, parent: string, count: number): Promise<System> {
+  const folder = join(parent, "redis");
+  const ports = await freePorts(count);
+  const servers: Server[] = [];
+  for (const port of ports) {
+    const flags = port === ports[0] ? ["--repl-diskless-sync-delay", "0"] : ["--replicaof", "127.0.0.1", String(ports[0])];
+    servers.push(await startRedis(program, port, join(folder, String(port)), flags));
+  }
+  for (const { url } of servers.slice(1))
+    await until(async () => (await infoField(url, "master_link_status")) === "up", "the replicas to connect");
+  const isSettled = async (): Promise<boolean> => {
+    for (const { url } of servers) if ((await infoField(url, "aof_rewrite_in_progress")) !== "0") return false;
+    return agree(servers, (url) => infoField(url, "master_repl_offset"));
+  };
+  return { name, servers, folder, isSettled };
+}
+
+interface EtcdStatus {
+  readonly header: { readonly member_id: string; readonly revision: string };
+  readonly leader?: string;
+  readonly version: string;
+}
+
+/** Three members. The leader receives the load, which saves etcd a hop. */
+export async function startEtcd(parent: string): Promise<System> {
+  const folder = join(parent, "etcd");
+  const urls = (await freePorts(6)).map((port) => `http://127.0.0.1:${port}`);
+  const peerUrls = urls.splice(3);
+  const cluster = peerUrls.map((peer, i) => `m${i}=${peer}`).join(",");
+  const members = urls.map((url, i): Server => {
+    const clients = ["--listen-client-urls", url, "--advertise-client-urls", url];
+    const peers = ["--listen-peer-urls", peerUrls[i]!, "--initial-advertise-peer-urls", peerUrls[i]!, "--initial-cluster", cluster];
+    const child = spawn("etcd", ["--name", `m${i}`, "--data-dir", join(folder, `m${i}`), ...clients, ...peers], { stdio: "ignore" });
+    keep(child);
+    return { url, child };
+  });
+  for (const url of urls) await until(async () => (await text(`${url}/health`).catch(() => "")).includes("true"), "etcd to be healthy");
+  const statusAt = async (url: string) => JSON.parse(await post(`${url}/v3/maintenance/status`, "{}")) as EtcdStatus;
+  const statuses = await Promise.all(urls.map(statusAt));
+  const leader = statuses.findIndex((one) => one.header.member_id === one.leader);
+  const servers = [...members.splice(leader, 1), ...members];
+  const isSettled = () => agree(servers, async (url) => (await statusAt(url)).header.revision);
+  return { name: `etcd ${statuses[0]!.version}`, servers, folder, isSettled };
+}
+
+export function settle({ name, isSettled }: System): Promise<void> {
+  return until(isSettled, `all servers of ${name} to hold all writes`, 300);
+}
+
+/** Stops the servers and deletes their data. */
+export async function remove({ servers, folder }: System): Promise<void> {
+  await stop(...[...servers].reverse());
+  await rm(folder, { recursive: true, force: true });
+}
+
+async function agree(servers: readonly Server[], read: (url: string) => Promise<string | undefined>): Promise<boolean> {
+  return new Set(await Promise.all(servers.map(({ url }) => read(url)))).size === 1;
+}
