@@ -3,6 +3,7 @@
  *
  * Each key is merged independently. A damaged local record of one key does not block the others.
  */
+import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
@@ -69,10 +70,12 @@ export class MergeReports {
         if (arrived.push(outcome.key) === 1) outputs.push({ type: "arrived", keys: arrived });
         continue;
       }
-      const { key, before, after } = outcome;
-      if (before === after) continue;
+      // Reading the siblings of an arrival would decode them. It always changes its key, and leaves one value.
+      const isArrival = outcome instanceof Arrival;
+      if (!isArrival && outcome.before === outcome.after) continue;
       if (changes.push(outcome) === 1) outputs.push({ type: "changed", changes });
-      if (after.length > 1 && after.length > before.length) outputs.push({ type: "event", event: { kind: "sibling-created", key } });
+      if (!isArrival && outcome.after.length > Math.max(1, outcome.before.length))
+        outputs.push({ type: "event", event: { kind: "sibling-created", key: outcome.key } });
     }
     if (farAhead === 0) return outputs;
     const isFirst = !this.#reportedFarAhead.has(from) && this.#reportedFarAhead.size < REPORTED_PEERS_MAX;

@@ -8,6 +8,7 @@ import { isMemberKey, MEMBERS, membersPrefix } from "../data/reserved-keys.ts";
 import type { StorageKey } from "../ports.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
+import type { Arrival } from "../store/arrival.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
 import { additionsIn, deadlineIn, memberIn, placeOf, type Place } from "./entries.ts";
 import { endsWith, scoreChars } from "./ids.ts";
@@ -127,10 +128,10 @@ export class DerivedRows {
     });
   }
 
-  /** Like `onChange` for a new key, whose value is decoded only if it is a member. */
-  onArrival(arrival: { readonly key: EntryKey; readonly after: Siblings }): void {
-    if (isMemberKey(arrival.key)) this.onChange(arrival.key, NO_SIBLINGS, arrival.after);
-    else this.onOwnEntry(arrival.key);
+  /** Like `onChange` for the fast path. The values are decoded only if the entry is a member. */
+  onArrival(arrival: Arrival): void {
+    if (isMemberKey(arrival.key)) this.onChange(arrival.key, arrival.before, arrival.after);
+    else if (arrival.old === undefined) this.onOwnEntry(arrival.key);
   }
 
   dropRow(at: StorageKey): void {

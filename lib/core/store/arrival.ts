@@ -1,34 +1,44 @@
 /**
- * Fast path for merging the most common entry from a peer: a key that is new here and has one value.
+ * Fast path for merging the most common entries from a peer: one value without a TTL, whose key is new here or holds just the value that
+ * the entry names as replaced.
  *
- * There is nothing to compare such a value with, so only its dot and hash are checked, and its bytes are stored as received. All other
- * entries, including those that must be rejected, take the general path (Store.merge).
+ * Nothing has to be compared, so only the new value's dot and hash are checked, and its bytes are stored as received. All other entries,
+ * including those that must be rejected, take the general path (Store.merge).
  */
 import type { MergeOutcome } from "./change.ts";
-import { decodeSiblings, INCARNATIONS_MAX, singleSibling, RANGES_MAX } from "../data/codec.ts";
+import { decodeSiblings, INCARNATIONS_MAX, siblingsIn, singleSibling, RANGES_MAX } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { contentHashIn, type DigestKey, type Hash128 } from "../data/digest.ts";
-import type { Dot, Incarnation } from "../data/dot.ts";
-import { NO_SIBLINGS, type Siblings } from "../data/entry.ts";
+import { sameDot, type Dot, type Incarnation } from "../data/dot.ts";
+import type { Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { WireEntry } from "../wire/message.ts";
 import { MERGED_BYTES_MAX } from "./capacity.ts";
+import { lastingValueIn, type StoredValue } from "./fast-write.ts";
 import { isFarAhead, type Stamp } from "../data/time.ts";
 
 export class Arrival implements MergeOutcome {
   readonly key: EntryKey;
   readonly record: Uint8Array;
-  readonly arrived: Dot;
+  readonly dot: Dot;
+  /** The value that it replaces; undefined if the key is new. */
+  readonly old: StoredValue | undefined;
+  #before: Siblings | undefined;
   #siblings: Siblings | undefined;
 
-  constructor(key: EntryKey, record: Uint8Array, arrived: Dot) {
+  constructor(key: EntryKey, record: Uint8Array, dot: Dot, old: StoredValue | undefined) {
     this.key = key;
     this.record = record;
-    this.arrived = arrived;
+    this.dot = dot;
+    this.old = old;
+  }
+
+  get arrived(): Dot | undefined {
+    return this.old === undefined ? this.dot : undefined;
   }
 
   get before(): Siblings {
-    return NO_SIBLINGS;
+    return (this.#before ??= siblingsIn(this.old?.record));
   }
 
   get after(): Siblings {
@@ -59,17 +69,19 @@ export interface ArrivalParts {
   readonly digest: Hash128;
 }
 
-/** Returns undefined if the entry does not qualify for the fast path. Throws `malformed`. */
-export function arrivalOf({ key, record, gone }: WireEntry, store: ArrivalStore, nowMs: number): ArrivalParts | undefined {
-  if (gone.length > 0 || record.length === 0 || record.length > MERGED_BYTES_MAX) return undefined;
+/** `held`: the key's stored record. Returns undefined if the entry does not qualify for the fast path. Throws `malformed`. */
+export function arrivalOf({ key, record, gone }: WireEntry, store: ArrivalStore, nowMs: number, held?: Uint8Array): ArrivalParts | undefined {
+  if (gone.length !== (held === undefined ? 0 : 1) || record.length === 0 || record.length > MERGED_BYTES_MAX) return undefined;
+  const old = held && lastingValueIn(held);
+  if (held !== undefined && (old === undefined || !sameDot(old.dot, gone[0]!))) return undefined;
   const single = singleSibling(record);
   if (single === undefined) return undefined;
   const { dot, stamp, expiresAtMs, contentType, touched } = single.head;
   if (touched !== undefined || expiresAtMs !== 0 || isFarAhead(stamp, nowMs)) return undefined;
   const { context, incarnation } = store;
   if (context.has(dot) || dot.incarnation === incarnation) return undefined;
-  if (context.incarnationCount >= INCARNATIONS_MAX || context.incarnationCount + context.exceptionCount >= RANGES_MAX) return undefined;
+  if (context.incarnationCount >= INCARNATIONS_MAX || context.incarnationCount + context.exceptionCount + gone.length >= RANGES_MAX) return undefined;
   const digest = contentHashIn(store.options.digestKey, key, contentType, record, single.valueAt);
   for (let i = 0; i < 16; i++) if (digest.charCodeAt(i) !== record[single.digestAt + i]) return undefined;
-  return { arrival: new Arrival(key, record, dot), stamp, digest };
+  return { arrival: new Arrival(key, record, dot, old), stamp, digest };
 }

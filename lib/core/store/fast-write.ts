@@ -6,7 +6,7 @@
  */
 import { Memory } from "../data/byte-views.ts";
 import { ByteWriter, putChars } from "../data/bytes.ts";
-import { DIGEST_BYTES, siblingsIn, STAMP_AT, TICK_AT } from "../data/codec.ts";
+import { DIGEST_BYTES, digestAfter, firstDotIn, lastingTypeAt, siblingsIn, STAMP_AT, TICK_AT } from "../data/codec.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import type { Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
@@ -25,7 +25,7 @@ export function qualifiesForFastPath(input: LocalWrite): boolean {
 }
 
 /** Whether the media type at `typeAt` belongs to a merge policy. */
-export function isMergingType(record: Uint8Array, typeAt: number): boolean {
+function isMergingType(record: Uint8Array, typeAt: number): boolean {
   if (record[typeAt]! < CONTENT_TYPE_PREFIX.length) return false;
   for (let i = 0; i < CONTENT_TYPE_PREFIX.length; i++) if (record[typeAt + 1 + i] !== CONTENT_TYPE_PREFIX.charCodeAt(i)) return false;
   return true;
@@ -37,6 +37,13 @@ export interface StoredValue {
   readonly record: Uint8Array;
   /** Offset of the content hash in the record. */
   readonly digestAt: number;
+}
+
+/** The only value of a stored record, if it has no TTL and belongs to no merge policy. */
+export function lastingValueIn(record: Uint8Array): StoredValue | undefined {
+  const typeAt = lastingTypeAt(record);
+  if (typeAt < 0 || isMergingType(record, typeAt)) return undefined;
+  return { dot: firstDotIn(record), record, digestAt: digestAfter(record, typeAt) };
 }
 
 /** A newly encoded value. Its record is the first `length` bytes of a buffer that the next write overwrites. */

@@ -74,26 +74,29 @@ export class LiveSet {
     return record;
   }
 
-  /** Fast path of `replace` for a new key from a peer (arrival.ts). */
+  /** Fast path of `replace` for a value from a peer (arrival.ts). */
   add(arrival: Arrival, digest: Hash128): void {
-    const { key, record, arrived } = arrival;
+    const { key, record, dot, old } = arrival;
     this.#overlay.set(entryAt(key), record);
-    this.#overlay.setIndex(arrived, key);
-    this.#tally.add(arrived, digest);
-    for (const listener of this.#dotListeners) listener(arrived, true, key);
-    for (const listener of this.#siblingListeners) listener(arrived, true, key, arrival.after[0]);
-    this.#countNew(key);
+    if (old !== undefined) this.#removeStored(key, old, dot);
+    this.#overlay.setIndex(dot, key);
+    this.#tally.add(dot, digest);
+    for (const listener of this.#dotListeners) listener(dot, true, key);
+    for (const listener of this.#siblingListeners) listener(dot, true, key, arrival.after[0]);
+    if (old === undefined) this.#countNew(key);
   }
 
   /** Fast path of `replace` for a local write (fast-write.ts). */
   replaceFast(key: EntryKey, old: StoredValue | undefined, written: EncodedValue): void {
     this.#overlay.setFrom(entryAt(key), written.memory, written.length);
-    if (old !== undefined) {
-      this.#setStoredLive(key, old, false);
-      this.recentRemovals.addStored(old, key, written.dot);
-    }
+    if (old !== undefined) this.#removeStored(key, old, written.dot);
     this.#setStoredLive(key, written, true);
     if (old === undefined) this.#countNew(key);
+  }
+
+  #removeStored(key: EntryKey, old: StoredValue, by: Dot): void {
+    this.#setStoredLive(key, old, false);
+    this.recentRemovals.addStored(old, key, by);
   }
 
   /** Call this after notifying the listeners: a running scrub tracks how the key count changes after the notification. */

@@ -12,7 +12,7 @@ import { DerivedRows } from "../collections/derived.ts";
 import { rebuildAfterFix } from "../collections/rebuild.ts";
 import { arrivalOf, type Arrival, type ArrivalParts } from "./arrival.ts";
 import { shareOf, type StoreBudget } from "./budget.ts";
-import { digestAfter, firstDotIn, lastingTypeAt, NO_RECORD, siblingsIn } from "../data/codec.ts";
+import { NO_RECORD, siblingsIn } from "../data/codec.ts";
 import { withOriginals, TouchState, resolveTouches, touchesIn } from "./touches.ts";
 import type { ScrubFix, Change, DotListener, LocalWrite, MergeOutcome, SiblingListener } from "./change.ts";
 import type { Context } from "../data/context.ts";
@@ -21,7 +21,7 @@ import { contextRecord, hashOfContext, encodeMeta, metaOf, type Meta } from "../
 import { contentOf, replacedBy, withExpiry, type PlannedWrite } from "./local-write.ts";
 import { Policies } from "../policy/names.ts";
 import { mergesValues } from "../policy/policy.ts";
-import { isMergingType, qualifiesForFastPath, FastChange, FastRecordEncoder, type StoredValue } from "./fast-write.ts";
+import { lastingValueIn, qualifiesForFastPath, FastChange, FastRecordEncoder } from "./fast-write.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RemovalGuard, RotationGuard } from "./guards.ts";
 import { checkJoinCapacity } from "./capacity.ts";
@@ -177,12 +177,8 @@ export class Store {
   putFast(key: EntryKey, input: LocalWrite, nowMs: number): FastChange | undefined {
     if (!qualifiesForFastPath(input) || mergesValues(this.policies.of(key))) return undefined;
     const record = this.#live.recordOf(key);
-    let old: StoredValue | undefined;
-    if (record !== undefined) {
-      const typeAt = lastingTypeAt(record);
-      if (typeAt < 0 || isMergingType(record, typeAt)) return undefined;
-      old = { dot: firstDotIn(record), record, digestAt: digestAfter(record, typeAt) };
-    }
+    const old = record && lastingValueIn(record);
+    if (record !== undefined && old === undefined) return undefined;
     const digest = contentHashIn(this.options.digestKey, key, input.contentType, input.value, 0);
     const dot = this.#issueDot(old === undefined ? [] : [old.dot], nowMs);
     const change = new FastChange(key, old, dot, this.#stamps.latest, this.options.name, input, digest);
@@ -214,7 +210,7 @@ export class Store {
    */
   merge(incoming: WireEntry, theirContext: Context, nowMs: number, why: "told" | "asked" = "told"): MergeOutcome {
     const held = this.#live.recordOf(incoming.key);
-    const arrived = held === undefined ? arrivalOf(incoming, this, nowMs) : undefined;
+    const arrived = arrivalOf(incoming, this, nowMs, held);
     if (arrived !== undefined) return this.#addArrival(arrived, nowMs);
     const before = siblingsIn(held);
     const theirs = siblingsIn(incoming.record);
@@ -234,7 +230,7 @@ export class Store {
 
   #addArrival({ arrival, stamp, digest }: ArrivalParts, nowMs: number): Arrival {
     this.#stamps.follow(stamp, nowMs);
-    this.#see(arrival.arrived);
+    this.#see(arrival.dot);
     this.#live.add(arrival, digest);
     this.quarantine.onChange(arrival.key, true);
     this.collections.onArrival(arrival);

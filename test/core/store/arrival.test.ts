@@ -1,10 +1,13 @@
 /** The fast path for merges: it applies only to simple entries, and gives the same result as the general path. */
+import assert from "node:assert/strict";
 import test from "ava";
-import { arrivalOf } from "../../../lib/core/store/arrival.ts";
+import fc from "fast-check";
+import { Arrival, arrivalOf } from "../../../lib/core/store/arrival.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { WireEntry } from "../../../lib/core/wire/message.ts";
 import { STAMP_AHEAD_MAX_MS } from "../../../lib/core/data/time.ts";
 import { START_MS } from "../../support/deterministic.ts";
+import { holdsAsync } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;
@@ -41,6 +44,76 @@ test("all other entries take the general path", async (t) => {
   t.false(isPlain(a.remove("k", undefined, NOW)!.entry), "nothing is left");
   b.merge(a.put("s", json("1"), NOW).entry, a.context, NOW);
   t.false(isPlain(a.wireEntry("s", [])), "it was seen before");
+});
+
+test("a replacement takes the fast path only if it names exactly the one plain value that is held", async (t) => {
+  const { store: a } = await openTestStore("a");
+  const { store: b } = await openTestStore("b");
+  const [first, second, third] = ["1", "2", "3"].map((text) => a.put("k", json(text), NOW).entry);
+  const isPlain = (entry: WireEntry, held: WireEntry): boolean => arrivalOf(entry, b, NOW, held.record) !== undefined;
+  t.true(isPlain(second!, first!));
+  t.false(isPlain(third!, first!), "it replaces another value");
+  t.false(isPlain({ ...second!, gone: [] }, first!), "it may be concurrent");
+  t.false(isPlain({ ...third!, gone: [...second!.gone, ...third!.gone] }, first!), "it replaces more");
+  const expiring = a.put("k", json("4", { expiresAtMs: NOW + 1000 }), NOW).entry;
+  t.false(isPlain(a.put("k", json("5"), NOW).entry, expiring), "the held value expires");
+});
+
+const KEYS = ["a", "b"];
+const step = fc.record({
+  writer: fc.nat(1),
+  key: fc.constantFrom(...KEYS),
+  what: fc.constantFrom("put", "put", "put", "long", "concurrent", "expiring", "increment", "remove"),
+  /** Otherwise the entry is lost. */
+  reachesOther: fc.boolean(),
+  reachesFollowers: fc.constantFrom(true, true, true, false),
+  withContext: fc.boolean(),
+});
+
+const INPUTS = {
+  put: json("1"),
+  long: json(`"${"x".repeat(100)}"`),
+  concurrent: json("2", { observed: [] }),
+  expiring: json("3", { expiresAtMs: NOW + 1000 }),
+  increment: json("0", { increment: 1 }),
+};
+
+test("both paths produce identical outcomes, rows, notifications and recent removals", async (t) => {
+  let replaced = 0;
+  await holdsAsync(
+    t,
+    fc.asyncProperty(fc.array(step, { maxLength: 25, size: "max" }), async (steps) => {
+      const writers = [(await openTestStore("a")).store, (await openTestStore("b")).store];
+      const [fast, general] = [await openTestStore("f"), await openTestStore("f")];
+      const calls = [fast, general].map(({ store }) => {
+        const seen: unknown[] = [];
+        store.listenToSiblings((...args) => seen.push([...args, store.keyCount]));
+        return seen;
+      });
+      for (const { writer, key, what, reachesOther, reachesFollowers, withContext } of steps) {
+        const store = writers[writer]!;
+        if (what === "increment" && store.read(key).length > 0) continue;
+        const entry = (what === "remove" ? store.remove(key, undefined, NOW) : store.put(key, INPUTS[what], NOW))?.entry;
+        if (entry === undefined) continue;
+        if (reachesOther) writers[1 - writer]!.merge(entry, store.context, NOW);
+        if (!reachesFollowers) continue;
+        const context = withContext ? store.context : NOTHING_SEEN;
+        const got = fast.store.merge(entry, context, NOW);
+        // Naming each dot twice changes nothing, but rules out the fast path for a replacement.
+        const expected = general.store.merge({ ...entry, gone: [...entry.gone, ...entry.gone] }, context, NOW);
+        assert.deepEqual([got.before, got.after, got.theirs, got.arrived], [expected.before, expected.after, expected.theirs, expected.arrived]);
+        if (!(got instanceof Arrival) || got.old === undefined) continue;
+        assert(!(expected instanceof Arrival));
+        assert.deepEqual(fast.store.recentRemovals.of(key).at(-1), general.store.recentRemovals.of(key).at(-1));
+        replaced++;
+      }
+      await Promise.all([fast.persist(), general.persist()]);
+      assert.deepEqual(fast.storage.range("", "\xff", 1_000), general.storage.range("", "\xff", 1_000));
+      assert.deepEqual(calls[0], calls[1]);
+      assert.deepEqual(inconsistencies(fast.store), []);
+    }),
+  );
+  t.true(replaced > 20, `${replaced} replaced`);
 });
 
 test("a stale peer does not resurrect a value that was removed here", async (t) => {
