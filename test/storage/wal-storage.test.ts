@@ -43,6 +43,8 @@ class SimulatedDisk {
   lengthens = 1;
   /** The number of disk writes that complete before the crash. */
   stepsLeft = Infinity;
+  /** Each LMDB write waits for this. */
+  beforeTreeWrite = (): Promise<void> | void => undefined;
   /** Called at the crash. */
   onCrash = (): void => undefined;
   /** Counts openings, and serves as the salt. */
@@ -85,6 +87,7 @@ class SimulatedDisk {
       range: (from, to, limit) => tree.range(from, to, limit),
       rangeBack: (from, to, limit) => tree.rangeBack!(from, to, limit),
       write: async (batch) => {
+        await this.beforeTreeWrite();
         // LMDB is slower than the WAL.
         for (let turn = this.#prng.below(6); turn > 0; turn--) await new Promise(setImmediate);
         const isWhole = await this.#isWhole(life);
@@ -360,6 +363,54 @@ test("a burst is checkpointed at its time limit, and a large batch does not wait
   await lasting.write([put("large", "v".repeat(2 * LIMITS.recordBytesMax))]);
   t.deepEqual(rowsOf(disk.tree, "l", "t"), []);
   t.is((await disk.open()).get("large")?.length, 2 * LIMITS.recordBytesMax);
+});
+
+/** Ten rows that no other batch has. */
+const newRows = (batch: number): StorageChange[] => Array.from({ length: 10 }, (_, i) => put(`k${batch} ${i}`, "v"));
+
+test("writers that outrun the checkpoints wait for a few parts at a time, never for a whole checkpoint", async (t) => {
+  const disk = new SimulatedDisk(1);
+  const storage = await disk.open({ ...BURSTS, burst: { ...BURSTS.burst!, stretchesMax: 16, memoryBytesMax: 1e6 } });
+  let parts = 0;
+  disk.beforeTreeWrite = () => void parts++;
+  const waited: number[] = [];
+  for (let batch = 0; batch < 300; batch++) {
+    const before = parts;
+    await storage.write(newRows(batch));
+    waited.push(parts - before);
+  }
+  // A segment holds 64 batches, and its checkpoint has over 128 parts.
+  t.true(parts > 3 * 128 && Math.max(...waited) <= 12, `${parts} parts, at most ${Math.max(...waited)} for one write`);
+  t.is((await disk.open()).range("k", "l", 5_000).rows.length, 3_000);
+});
+
+test("a burst outlasts its time limit while the previous checkpoint runs, so writes continue", async (t) => {
+  const disk = new SimulatedDisk(1);
+  const storage = await disk.open({ ...BURSTS, burst: { ...BURSTS.burst!, forMs: 1, stretchesMax: 16 } });
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  const reached = new Promise<void>((resolve) => (disk.beforeTreeWrite = () => (resolve(), released)));
+  await storage.write(manyRows(30));
+  await reached;
+  for (let batch = 0; batch < 10; batch++) {
+    await storage.write(newRows(batch));
+    // Timers fire in order, so the burst's has fired too.
+    await new Promise((resolve) => setTimeout(resolve, 2));
+  }
+  t.deepEqual(rowsOf(disk.tree, "k", "l"), []);
+  release();
+  while (disk.tree.get("k9 9") === undefined) await new Promise(setImmediate);
+});
+
+test("the WAL is truncated after a rest, and keeps the records that are not checkpointed", async (t) => {
+  const disk = new SimulatedDisk(1);
+  const storage = await disk.open({ ...BURSTS, burst: { ...BURSTS.burst!, restMs: 1 } });
+  // The twelve records of a burst, and one in the next segment.
+  for (let batch = 0; batch < 13; batch++) await storage.write(newRows(batch));
+  while (disk.journal!.length > 2 * LIMITS.segmentBytes) await new Promise(setImmediate);
+  t.true(disk.longest > 4 * LIMITS.segmentBytes);
+  t.is(disk.tree.get("k12 0"), undefined);
+  t.is(rowsOf(await disk.open(), "k", "l").length, 130);
 });
 
 test("a large batch bypasses the WAL only if its keys are in order", async (t) => {

@@ -24,8 +24,10 @@ export interface WalLimits {
 export interface BurstLimits {
   /** A burst starts when a segment fills within this time and has at least a third of `rowsMax` rows. */
   readonly withinMs: number;
-  /** The longest duration of a burst. */
+  /** A burst ends after this time, as soon as the previous checkpoint is done. */
   readonly forMs: number;
+  /** The file is truncated after this time without a burst. Without it, only when the storage is flushed or closed. */
+  readonly restMs?: number;
   readonly stretchesMax: number;
   /** The memory limit of its memtable. */
   readonly memoryBytesMax: number;
@@ -36,7 +38,7 @@ export const WAL_LIMITS = {
   recordBytesMax: 256 * 1024,
   segmentBytes: 4 * 1024 * 1024,
   rowsMax: 48_000,
-  burst: { withinMs: 2_000, forMs: 10_000, stretchesMax: 16, memoryBytesMax: 32 * 1024 * 1024 },
+  burst: { withinMs: 2_000, forMs: 10_000, restMs: 20_000, stretchesMax: 16, memoryBytesMax: 32 * 1024 * 1024 },
 } as const satisfies WalLimits;
 
 /** The largest file size without a burst, and with one. */
@@ -94,11 +96,18 @@ export class WalSegment {
     return this.isBurst ? rows.removals >= this.#limits.rowsMax / 3 : rows.size >= this.#rowsEnough;
   }
 
-  /** Call when the segment is due or full. */
-  mayBecomeBurst(rows: Memtable, nowMs: number): boolean {
+  /** How much of a burst's space is used, from 0 to 1. 0 outside a burst. */
+  fullness(rows: Memtable): number {
+    const { segmentBytes, burst } = this.#limits;
+    return this.isBurst ? Math.max(this.bytes / (burst!.stretchesMax * segmentBytes), rows.bytes / burst!.memoryBytesMax) : 0;
+  }
+
+  /** Call when the segment is due or full. `isAfterBurst`: the checkpoint of a burst is still running, and writes should not wait for it. */
+  mayBecomeBurst(rows: Memtable, nowMs: number, isAfterBurst = false): boolean {
     const { burst, rowsMax } = this.#limits;
     if (burst === undefined || this.isBurst || this.#begunMs === undefined) return false;
-    return nowMs - this.#begunMs <= burst.withinMs && rows.size >= rowsMax / 3 && rows.removals < rowsMax / 12;
+    const isFast = nowMs - this.#begunMs <= burst.withinMs && rows.size >= rowsMax / 3;
+    return (isFast || isAfterBurst) && rows.removals < rowsMax / 12;
   }
 
   /** A record never spans two stretches. */

@@ -18,6 +18,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { packedBytes, RowPack } from "../../core/rows/row-pack.ts";
 import { checkpoint, type CheckpointTarget } from "./checkpoint.ts";
+import { CheckpointPace } from "./checkpoint-pace.ts";
 import { WAL_LIMITS, WalSegment, type WalLimits } from "./wal-segment.ts";
 import { encodeMark, MARKS, readMark, type Mark } from "./checkpoint-mark.ts";
 import { encodeWalRecord, findWalRecords, WAL_HEADER_BYTES, type Salt } from "./wal-record.ts";
@@ -39,7 +40,7 @@ export interface WalMedium {
   write(bytes: Buffer, at: number): Promise<void>;
   /** Asks whether more than two stretches (wal-segment.ts) may be written from now on. Default: no. */
   lengthen?(): Promise<boolean>;
-  /** Everything is checkpointed, so the file may be truncated to two stretches. */
+  /** All records behind the first two stretches are checkpointed, so the file may be truncated. */
   shorten?(): Promise<void>;
   close(): Promise<void>;
 }
@@ -116,6 +117,13 @@ class LoggedStorage implements WalStorage {
   #burstEnd: NodeJS.Timeout | undefined;
   /** The burst has reached its time limit. */
   #isOverdue = false;
+  /** Runs from the end of a burst until the next one. */
+  #rest: NodeJS.Timeout | undefined;
+  /** That timer has fired, so the file should be truncated. */
+  #hasRested = false;
+  /** The other segment was a burst. */
+  #wasBurst = false;
+  readonly #pace = new CheckpointPace();
   /** The rows of the active segment. */
   #fresh = new Memtable();
   /** The rows of the other segment, until their checkpoint is done. */
@@ -148,10 +156,7 @@ class LoggedStorage implements WalStorage {
   /** If the value does not fit, starts a checkpoint, because pending deletions may free space. The caller may ask again after the next write. */
   hasSpace(valueBytes: number): boolean {
     const hasSpace = this.#target.hasSpaceFor?.(valueBytes, this.#segment.bytes + this.#olderBytes + this.#waitingBytes) ?? true;
-    if (!hasSpace && this.#closing === undefined && this.#failure === undefined) {
-      this.#mustReclaim = true;
-      this.#draining ??= this.#drain();
-    }
+    if (!hasSpace) this.#request(() => (this.#mustReclaim = true));
     return hasSpace;
   }
 
@@ -222,12 +227,13 @@ class LoggedStorage implements WalStorage {
 
   /** Writes records until no batch is waiting. */
   async #drain(): Promise<void> {
-    while (this.#waiting.length > 0 || this.#mustReclaim || this.#isOverdue) {
-      const [group, mustReclaim, isOverdue] = [this.#waiting, this.#mustReclaim, this.#isOverdue];
+    while (this.#waiting.length > 0 || this.#mustReclaim || this.#isOverdue || this.#hasRested) {
+      const [group, mustReclaim, isOverdue, hasRested] = [this.#waiting, this.#mustReclaim, this.#isOverdue, this.#hasRested];
       this.#waiting = [];
-      this.#mustReclaim = this.#isOverdue = false;
+      this.#mustReclaim = this.#isOverdue = this.#hasRested = false;
       try {
         if (isOverdue) await this.#switchWhenReady();
+        if (hasRested) await this.#medium.shorten?.();
         await this.#writeGroup(group);
         if (mustReclaim) await this.#reclaimSpace();
         for (const { resolve } of group) resolve();
@@ -254,6 +260,7 @@ class LoggedStorage implements WalStorage {
     const bytes = WAL_HEADER_BYTES + rowsBytes;
     const { recordBytesMax, segmentBytes } = this.#limits;
     if (this.#bypassesWal(batches, bytes)) return this.#writeToLmdb(batches);
+    while (this.#pace.isAhead(this.#segment.fullness(this.#fresh))) await this.#pace.nextPart();
     if (!this.#segment.hasSpaceFor(bytes, this.#fresh) && !(await this.#beginBurst())) await this.#switchWhenReady(true);
     if (this.#medium.hasSpaceUpTo?.(this.#segment.offsetFor(bytes) + bytes) === false) await this.#rewind();
     if (bytes > recordBytesMax) batches.forEach(checkRows);
@@ -292,13 +299,30 @@ class LoggedStorage implements WalStorage {
 
   /** Resolves with whether a burst has started. */
   async #beginBurst(): Promise<boolean> {
-    if (!this.#segment.mayBecomeBurst(this.#fresh, performance.now()) || (await this.#medium.lengthen?.()) !== true) return false;
-    this.#segment.isBurst = true;
-    this.#burstEnd = setTimeout(() => {
-      this.#isOverdue = true;
-      this.#draining ??= this.#drain();
-    }, this.#limits.burst!.forMs).unref();
+    const mayBegin = this.#segment.mayBecomeBurst(this.#fresh, performance.now(), this.#wasBurst && this.#pace.isRunning);
+    if (!mayBegin || (await this.#medium.lengthen?.()) !== true) return false;
+    const segment = this.#segment;
+    segment.isBurst = true;
+    clearTimeout(this.#rest);
+    this.#hasRested = false;
+    // Writes continue until the other segment is free.
+    const end = () => void this.#checkpointDone.then(() => this.#segment === segment && this.#request(() => (this.#isOverdue = true)));
+    this.#burstEnd = setTimeout(end, this.#limits.burst!.forMs).unref();
     return true;
+  }
+
+  /** Call this when a burst is checkpointed. The long part of the file then holds nothing, unless the next burst has begun. */
+  #beginRest(): void {
+    const restMs = this.#limits.burst?.restMs;
+    if (restMs === undefined || this.#segment.isBurst) return;
+    this.#rest = setTimeout(() => this.#request(() => (this.#hasRested = true)), restMs).unref();
+  }
+
+  /** Sets a flag for `#drain`, which is the only writer of the file. */
+  #request(setFlag: () => void): void {
+    if (this.#closing !== undefined || this.#failure !== undefined) return;
+    setFlag();
+    this.#draining ??= this.#drain();
   }
 
   /**
@@ -309,18 +333,27 @@ class LoggedStorage implements WalStorage {
     // Reuse the large memtable only while bursts continue.
     [this.#older, this.#fresh] = [this.#fresh, isFull ? this.#older : new Memtable()];
     this.#olderBytes = this.#segment.bytes;
+    this.#wasBurst = this.#segment.isBurst;
     this.#segment = this.#segment.next();
     clearTimeout(this.#burstEnd);
     this.#isOverdue = false;
     const mark = encodeMark({ number: this.#number, salt: this.#salt });
-    this.#checkpointDone = checkpoint(this.#target, this.#older, mark, (part) => this.#recent.change(part, ENTRY)).then(
+    const onWritten = (part: StorageBatch): void => {
+      this.#recent.change(part, ENTRY);
+      this.#pace.advance(part.length);
+    };
+    this.#pace.begin(this.#older.size);
+    this.#checkpointDone = checkpoint(this.#target, this.#older, mark, onWritten).then(
       () => {
         if (this.#segment.isBurst) this.#older.clear();
         else this.#older = new Memtable();
         this.#olderBytes = 0;
+        this.#pace.end();
+        if (this.#wasBurst) this.#beginRest();
       },
       (error: unknown) => {
         this.#failure ??= this.#toFailure(error);
+        this.#pace.end();
       },
     );
   }
@@ -348,6 +381,7 @@ class LoggedStorage implements WalStorage {
   async #release(): Promise<void> {
     await this.#draining;
     clearTimeout(this.#burstEnd);
+    clearTimeout(this.#rest);
     // If the checkpoint fails, the next opening replays the WAL.
     await this.#checkpointAll()
       .then(() => this.#medium.shorten?.())
