@@ -48,7 +48,10 @@ export function start(script: readonly string[], more: readonly string[] = []): 
 }
 
 /** Runs a script with Node.js, and resolves when it responds on its port. */
-export async function launch(script: readonly string[], { port, path = "/store/key?key=none", imports = [] }: StartOptions): Promise<Server> {
+export async function launch(
+  script: readonly string[],
+  { port, path = "/store/key?key=none", imports = [] }: StartOptions,
+): Promise<Server> {
   // Nodes run the compiled program, as in production. Only TypeScript files need tsx.
   const needsTsx = imports.length > 0 || script[0]!.endsWith(".ts");
   const flags = [...(needsTsx ? ["tsx"] : []), ...imports].map((module) => `--import=${module}`);

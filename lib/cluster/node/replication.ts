@@ -20,10 +20,10 @@ export class NodeReplication implements Replication {
     return this.#clock.now().monotonicMs;
   }
 
-  barrier(sinceMs: number): () => number {
+  barrier(sinceMs: number, peers?: number): () => number {
     const { placement, membership } = this.#replica;
     const nowMs = this.now();
-    const counts = [...placement.copies].flatMap(({ pusher }) => pusher.barrier(sinceMs, nowMs) ?? []);
+    const counts = [...placement.copies].flatMap(({ pusher }) => pusher.barrier(sinceMs, nowMs, peers) ?? []);
     if (counts.length === 0) return () => membership.members().filter(({ isUp }) => isUp).length;
     this.#wake();
     // Partitions have different holders.

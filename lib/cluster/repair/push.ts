@@ -3,7 +3,8 @@
  *
  * The queue holds keys, not values. Values are read when the batch is built, so ten writes to one key are sent once. Large values have a
  * separate queue, so that they do not block small ones on a slow link. Under load, a batch waits a few milliseconds to collect more keys,
- * because each batch costs both nodes a request.
+ * because each batch costs both nodes a request and a sync. A client that waits for one more copy therefore hurries only the batch for the
+ * fastest peer. If that peer stalls, the batch for the next one follows after the usual pause.
  *
  * The queue is bounded. On overflow it is cleared, and the next repair delivers those writes. Pushing only reduces latency: anti-entropy is
  * what guarantees convergence.
@@ -80,7 +81,11 @@ export class PushQueue {
   #waiting = new Map<EntryKey, QueuedKey>();
   /** A client is waiting for one of the queued keys. */
   #urgent = false;
+  /** The most peers that such a client needs; 0 if that is not known. */
+  #peersWanted = 0;
   #inFlight: InFlight | undefined;
+  /** How long the last batch took. Infinity if the peer did not accept it. */
+  #roundTripMs = 0;
   #sentMs = -Infinity;
   /** Number of keys in the last batch. */
   #sentKeys = 0;
@@ -124,13 +129,30 @@ export class PushQueue {
     return droppedKeys;
   }
 
+  /** The clients that wait for the queued keys need this many peers. */
+  want(peers: number): void {
+    if (this.#urgent) this.#peersWanted = Math.max(this.#peersWanted, peers);
+  }
+
+  /** How long the peer is expected to take for a batch. */
+  latencyMs(monotonicMs: number): number {
+    return Math.max(this.#roundTripMs, this.#inFlight === undefined ? 0 : monotonicMs - this.#sentMs);
+  }
+
+  /** Call this when a batch has ended. */
+  noteRoundTrip(isAccepted: boolean, monotonicMs: number): void {
+    this.#roundTripMs = isAccepted ? monotonicMs - this.#sentMs : Infinity;
+  }
+
   /**
-   * When the next batch is due: immediately if a client is waiting or the batch is large. Otherwise the delay grows with the size of the
-   * previous batch, and reaches `everyMs` at about 1,000 keys per second. Undefined if a batch is in flight or the queue is empty.
+   * When the next batch is due: immediately if it is large, or if a client needs more peers than `fasterPeers` counts. Otherwise the delay
+   * grows with the size of the previous batch, and reaches `everyMs` at about 1,000 keys per second. Undefined if a batch is in flight or
+   * the queue is empty.
    */
-  dueMs(everyMs: number): number | undefined {
+  dueMs(everyMs: number, fasterPeers = () => 0): number | undefined {
     if (this.#inFlight !== undefined || this.#waiting.size === 0) return undefined;
-    if (this.#urgent || this.#waiting.size >= KEYS_AT_ONCE) return -Infinity;
+    const isAwaited = this.#urgent && (this.#peersWanted === 0 || fasterPeers() < this.#peersWanted);
+    if (isAwaited || this.#waiting.size >= KEYS_AT_ONCE) return -Infinity;
     return this.#sentMs + Math.min(everyMs, Math.max(PAUSE_MS_MIN, this.#sentKeys * PAUSE_MS_PER_KEY));
   }
 
@@ -157,7 +179,7 @@ export class PushQueue {
       batchKeys.set(key, waiting);
       if (waiting.tickets !== undefined) tickets.push(...waiting.tickets);
     }
-    if (this.#waiting.size === 0) this.#urgent = false;
+    if (this.#waiting.size === 0) [this.#urgent, this.#peersWanted] = [false, 0];
     this.#settled = settled;
     if (entries.length === 0) return undefined;
     const exchange = nextExchange();
@@ -175,9 +197,10 @@ export class PushQueue {
   }
 
   /** Makes the queued keys urgent. Returns a test for whether they and the batch in flight have all been acknowledged or lost. */
-  barrier(): () => boolean {
+  barrier(peers = Infinity): () => boolean {
     const entered = this.#entered;
     if (this.#waiting.size > 0) this.#urgent = true;
+    this.want(peers);
     let large: (() => boolean) | undefined;
     return () => {
       if ((this.#inFlight === undefined ? this.#entered - this.#waiting.size : this.#settled) < entered) return false;
@@ -212,6 +235,7 @@ export class PushQueue {
     this.#large?.clear();
     this.#waiting = new Map();
     this.#urgent = false;
+    this.#peersWanted = 0;
     return keys;
   }
 }

@@ -126,6 +126,7 @@ export class Pusher {
       const error = new ConcordError("overloaded", "too many writes are waiting for copies; the write is stored on this node");
       return { type: "answer-client", ticket, result: { ok: false, error, copies: 1, dots } };
     }
+    for (const queue of this.#queues.values()) queue.want(copies - 1);
     const deadlineMs = now.monotonicMs + this.#options.copiesTimeoutMs;
     this.#waiting.set(ticket, { dots, needed: copies, holders: new Set(), parts, acked: new Map(), deadlineMs });
     return undefined;
@@ -148,7 +149,7 @@ export class Pusher {
     this.#recentMax = members.length + 2;
     for (const { address, isUp, takesDeltas } of members) {
       for (const queue of isUp && mayPush?.(address) !== false ? this.#lanesOf(address) : NO_LANES) {
-        const dueMs = queue.dueMs(this.#options.pushEveryMs) ?? Infinity;
+        const dueMs = queue.dueMs(this.#options.pushEveryMs, () => this.#fasterThan(address, now)) ?? Infinity;
         if (dueMs > now.monotonicMs) nextMs = Math.min(nextMs, dueMs);
         const push =
           dueMs > now.monotonicMs
@@ -165,11 +166,11 @@ export class Pusher {
 
   /**
    * Returns a function that counts the peers which hold all local changes from `sinceMs` until now; undefined if there were none. A peer
-   * that has missed a push counts again once its summary has equalled this copy's.
+   * that has missed a push counts again once its summary has equalled this copy's. `peers`: how many the caller waits for.
    */
-  barrier(sinceMs: number, nowMs: number): (() => number) | undefined {
+  barrier(sinceMs: number, nowMs: number, peers?: number): (() => number) | undefined {
     if (this.#changedMs < sinceMs) return undefined;
-    const barriers = new Map([...this.#queues.values()].map((queue) => [queue, queue.barrier()]));
+    const barriers = new Map([...this.#queues.values()].map((queue) => [queue, queue.barrier(peers)]));
     const holds = ({ address, isUp, agreedMs = -Infinity }: PushPeer): boolean => {
       const queue = this.#queues.get(address);
       const lostMs = queue?.lostMs ?? this.#changedMs;
@@ -180,7 +181,9 @@ export class Pusher {
   }
 
   onAck(from: string, ack: PushAck, now: Now): Output[] {
+    const lane = this.#lanesOf(from).find(({ inFlight }) => inFlight?.exchange === ack.exchange);
     const [finished] = this.#lanesOf(from).flatMap((queue) => queue.finish(ack.exchange) ?? []);
+    lane?.noteRoundTrip(ack.accepted, now.monotonicMs);
     if (finished !== undefined && !ack.accepted) this.#queue(from).retryInFull(finished);
     if (finished !== undefined && !ack.accepted) this.#noteLoss(from, now.monotonicMs);
     if (finished === undefined || !ack.accepted) return [];
@@ -214,10 +217,21 @@ export class Pusher {
         const batch = queue.inFlight;
         if (batch === undefined || now.monotonicMs - batch.lastProgressMs < this.#options.pushTimeoutMs) continue;
         queue.finish(batch.exchange);
+        queue.noteRoundTrip(false, now.monotonicMs);
         this.#noteLoss(peer, batch.lastProgressMs);
       }
     }
     return this.#failTimedOutWrites(now);
+  }
+
+  /** The number of other peers that are expected to acknowledge a batch sooner. Ties go by address. */
+  #fasterThan(peer: string, { monotonicMs }: Now): number {
+    const ownMs = this.#queue(peer).latencyMs(monotonicMs);
+    const isFaster = ({ address, isUp }: PushPeer): boolean => {
+      const otherMs = this.#queues.get(address)?.latencyMs(monotonicMs) ?? Infinity;
+      return isUp && otherMs !== Infinity && (otherMs < ownMs || (otherMs === ownMs && address < peer));
+    };
+    return this.#peers.members().filter(isFaster).length;
   }
 
   /** A peer without a queue counts as having missed every change so far. */

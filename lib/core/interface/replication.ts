@@ -4,10 +4,10 @@ export interface Replication {
   /** The node's monotonic time in milliseconds, to be read before a write. */
   now(): number;
   /**
-   * Has the queued pushes sent at once. Returns a function that counts the peers which durably hold everything that this node accepted
-   * from `sinceMs` until this call.
+   * Has the queued pushes sent at once, to the fastest `peers` or else to all. Returns a function that counts the peers which durably hold
+   * everything that this node accepted from `sinceMs` until this call.
    */
-  barrier(sinceMs: number): () => number;
+  barrier(sinceMs: number, peers?: number): () => number;
   /** Calls `listener` whenever such a count may have changed. Returns a function that stops it. */
   onProgress(listener: () => void): () => void;
 }

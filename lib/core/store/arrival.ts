@@ -70,7 +70,12 @@ export interface ArrivalParts {
 }
 
 /** `held`: the key's stored record. Returns undefined if the entry does not qualify for the fast path. Throws `malformed`. */
-export function arrivalOf({ key, record, gone }: WireEntry, store: ArrivalStore, nowMs: number, held?: Uint8Array): ArrivalParts | undefined {
+export function arrivalOf(
+  { key, record, gone }: WireEntry,
+  store: ArrivalStore,
+  nowMs: number,
+  held?: Uint8Array,
+): ArrivalParts | undefined {
   if (gone.length !== (held === undefined ? 0 : 1) || record.length === 0 || record.length > MERGED_BYTES_MAX) return undefined;
   const old = held && lastingValueIn(held);
   if (held !== undefined && (old === undefined || !sameDot(old.dot, gone[0]!))) return undefined;
@@ -80,7 +85,8 @@ export function arrivalOf({ key, record, gone }: WireEntry, store: ArrivalStore,
   if (touched !== undefined || expiresAtMs !== 0 || isFarAhead(stamp, nowMs)) return undefined;
   const { context, incarnation } = store;
   if (context.has(dot) || dot.incarnation === incarnation) return undefined;
-  if (context.incarnationCount >= INCARNATIONS_MAX || context.incarnationCount + context.exceptionCount + gone.length >= RANGES_MAX) return undefined;
+  if (context.incarnationCount >= INCARNATIONS_MAX || context.incarnationCount + context.exceptionCount + gone.length >= RANGES_MAX)
+    return undefined;
   const digest = contentHashIn(store.options.digestKey, key, contentType, record, single.valueAt);
   for (let i = 0; i < 16; i++) if (digest.charCodeAt(i) !== record[single.digestAt + i]) return undefined;
   return { arrival: new Arrival(key, record, dot, old), stamp, digest };

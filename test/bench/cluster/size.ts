@@ -32,7 +32,12 @@ async function compactNode(url: string): Promise<void> {
 }
 
 /** Compacts only after the last size, because a compacted file would change the figures of the next. */
-async function measure(system: System, sizes: readonly number[], restMs: number, compact: (url: string) => Promise<unknown>): Promise<void> {
+async function measure(
+  system: System,
+  sizes: readonly number[],
+  restMs: number,
+  compact: (url: string) => Promise<unknown>,
+): Promise<void> {
   const server = system.servers[0]!;
   const perKey = (bytes: number, keys: number) => `${megabytes(bytes)}, ${Math.round(bytes / keys)} bytes per key`;
   let written = 0;

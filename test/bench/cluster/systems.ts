@@ -46,7 +46,9 @@ export async function startConcord(program: readonly string[], parent: string, c
   const servers = await Promise.all(
     ports.map((port) => {
       const peers = ports.filter((other) => other !== port).map((other) => `http://localhost:${other}`);
-      return launch([...program, "serve", `--port=${port}`, `--peers=${peers.join(",")}`, `--data=${join(folder, String(port))}`], { port });
+      return launch([...program, "serve", `--port=${port}`, `--peers=${peers.join(",")}`, `--data=${join(folder, String(port))}`], {
+        port,
+      });
     }),
   );
   for (const { url } of servers)

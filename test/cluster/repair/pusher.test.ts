@@ -218,6 +218,52 @@ test("a batch is not delayed if a client waits for it or it is already large", a
   t.is(sent(pusher.flush(at(2))).length, 1);
 });
 
+/** Both peers have acknowledged a batch from time 0: b after 3 ms and c after 1 ms. */
+async function createMeasuredBench(): Promise<Bench> {
+  const bench = await createBench({ pushEveryMs: 10 });
+  bench.write(1, ["k"], 1);
+  bench.pusher.flush(at(0));
+  bench.pusher.onAck("c", ack(2), at(1));
+  bench.pusher.onAck("b", ack(1), at(3));
+  return bench;
+}
+
+const receivers = (outputs: readonly Output[]): string[] => sent(outputs).map(([to]) => to);
+
+test("a waiting client hurries the batches for as many peers as it needs, the fastest first", async (t) => {
+  for (const [peers, expected] of [["c"], ["b", "c"]].entries()) {
+    const quorum = await createMeasuredBench();
+    quorum.write(2, ["l"], peers + 2);
+    t.deepEqual(receivers(quorum.pusher.flush(at(3))), expected);
+    const { pusher, write } = await createMeasuredBench();
+    write(2, ["l"], 1);
+    pusher.barrier(at(3).monotonicMs, at(3).monotonicMs, peers + 1);
+    t.deepEqual(receivers(pusher.flush(at(3))), expected);
+  }
+});
+
+test("if the fastest peer stalls, the next one completes the quorum and gets the following batches at once", async (t) => {
+  const { pusher, write } = await createMeasuredBench();
+  write(2, ["l"], 2);
+  t.deepEqual(wakes(pusher.flush(at(3))), [7]);
+  t.deepEqual(receivers(pusher.flush(at(10))), ["b"]);
+  t.deepEqual(settled(pusher.onAck("b", ack(4), at(13))), ["2 ok 2"]);
+  write(3, ["m"], 2);
+  t.deepEqual(receivers(pusher.flush(at(13))), ["b"]);
+});
+
+test("a peer that rejects batches or is down does not count as the fastest", async (t) => {
+  const rejecting = await createMeasuredBench();
+  rejecting.write(2, ["l"], 2);
+  rejecting.pusher.flush(at(3));
+  rejecting.pusher.onAck("c", ack(3, false), at(3));
+  t.deepEqual(receivers(rejecting.pusher.flush(at(3))), ["b"]);
+  const { pusher, peers, write } = await createMeasuredBench();
+  peers[1]!.isUp = false;
+  write(2, ["l"], 2);
+  t.deepEqual(receivers(pusher.flush(at(3))), ["b"]);
+});
+
 test("an overflowing queue is dropped with an event, and its clients wait until the timeout", async (t) => {
   const { pusher, peers, write } = await createBench({ pushKeysMax: 2 });
   peers.pop();

@@ -101,7 +101,10 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
         const got = fast.store.merge(entry, context, NOW);
         // Naming each dot twice changes nothing, but rules out the fast path for a replacement.
         const expected = general.store.merge({ ...entry, gone: [...entry.gone, ...entry.gone] }, context, NOW);
-        assert.deepEqual([got.before, got.after, got.theirs, got.arrived], [expected.before, expected.after, expected.theirs, expected.arrived]);
+        assert.deepEqual(
+          [got.before, got.after, got.theirs, got.arrived],
+          [expected.before, expected.after, expected.theirs, expected.arrived],
+        );
         if (!(got instanceof Arrival) || got.old === undefined) continue;
         assert(!(expected instanceof Arrival));
         assert.deepEqual(fast.store.recentRemovals.of(key).at(-1), general.store.recentRemovals.of(key).at(-1));

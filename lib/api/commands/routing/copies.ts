@@ -13,7 +13,7 @@ const NETWORK_MS = 1_000;
  */
 export function awaitCopies({ replication, signal }: Store, sinceMs: number, peers: number, timeoutMs: number): number | Promise<number> {
   if (replication === undefined) return 0;
-  const count = replication.barrier(sinceMs);
+  const count = replication.barrier(sinceMs, peers);
   if (count() >= peers || signal?.aborted === true) return count();
   return new Promise((resolve) => {
     const finish = (): void => {
