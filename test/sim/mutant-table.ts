@@ -72,8 +72,8 @@ const visibility: readonly Mutant[] = [
   {
     name: "lost entries are detected, but the context is kept",
     file: "lib/core/store/store-open.ts",
-    find: "for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL]) await clear(storage, prefix);",
-    replace: "for (const prefix of [INDEX, EXPIRY, SEVERAL]) await clear(storage, prefix);",
+    find: "for (const prefix of [CONTEXT, INDEX, EXPIRY, SEVERAL, TOTALS]) await clear(storage, prefix);",
+    replace: "for (const prefix of [INDEX, EXPIRY, SEVERAL, TOTALS]) await clear(storage, prefix);",
   },
   {
     name: "a write batch does not see its own writes",

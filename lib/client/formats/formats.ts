@@ -117,7 +117,7 @@ export const FORMATS: readonly Format[] = [
 
 export const FORMAT_NAMES: readonly string[] = FORMATS.map(({ name }) => name);
 
-const PAIR_MEMBERS = ["key", "value", "contentType", "encoding", "ttl", "expiresIn", "merge", "fieldTtls", "siblings"];
+const PAIR_MEMBERS = ["key", "value", "contentType", "encoding", "ttl", "expiresIn", "merge", "collection", "fieldTtls", "siblings"];
 
 async function matchPairs({ json, text }: Probe, { format }: FileOptions): Promise<Match | undefined> {
   if (json === undefined) return undefined;

@@ -19,6 +19,7 @@ import type {
   IncrementOptions,
   ManyCalls,
   RangeOptions,
+  PutOptions,
   ReadOptions,
   Receipt,
   WriteOptions,
@@ -27,6 +28,9 @@ import { encodeKey, needsKeyInBody, jsonOf } from "./value.ts";
 import { createWatch } from "./watch.ts";
 
 type Headers = Record<string, string>;
+
+/** For calls that are built on `put`. */
+export type PutWithHeaders = PutOptions & { readonly headers?: Headers };
 
 export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Calls<Record<string, unknown>> & ManyCalls {
   const unconfirmed = createUnconfirmed();
@@ -103,7 +107,7 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
       const request = (headers: Headers): NodeRequest => ({
         method: "PUT",
         path,
-        headers: { ...headers, "content-type": contentType },
+        headers: { ...headers, ...(options as PutWithHeaders).headers, "content-type": contentType },
         body,
         signal: options.signal,
         accepted: [200],

@@ -5,7 +5,7 @@
  * read, so concurrent changes on any node are preserved. Keys with another policy are rejected: a conditional write with retries would
  * protect two writers on the same node, but would silently lose an update made on another node.
  */
-import { createCalls } from "./calls.ts";
+import { createCalls, type PutWithHeaders } from "./calls.ts";
 import { ClientError } from "./error.ts";
 import { nameIn, slicesOf } from "./json-text.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
@@ -49,7 +49,8 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
       // A binary value becomes "", which is rejected as neither an array nor an object.
       const text = next(current === undefined ? undefined : typeof current.value === "string" ? current.value : "");
       if (text === undefined) return false;
-      const options = { signal, copies, ttlMs: ttlMs ?? timeLeft(current?.expiresInMs, requestedMs) };
+      const headers = { "concord-changed": changedPositions(String(current?.value ?? "[]"), text) };
+      const options: PutWithHeaders = { signal, copies, headers, ttlMs: ttlMs ?? timeLeft(current?.expiresInMs, requestedMs) };
       const precondition = current === undefined ? { ifAbsent: true } : { token: current.token };
       try {
         await store.put(key, text, { ...options, ...precondition });
@@ -91,6 +92,16 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
         return isSame ? undefined : `{${[...current.values()].join(",")}}`;
       }),
   };
+}
+
+/** More would not fit into a header. */
+const POSITIONS_MAX = 1_000;
+
+/** Tells the node which parts to write, so that the others are not restored if they have been deleted since the read. */
+function changedPositions(before: string, after: string): string {
+  const old = new Set(slicesOf(before));
+  const positions = slicesOf(after).flatMap((slice, at) => (old.has(slice) ? [] : at));
+  return positions.length === 0 ? "none" : positions.length > POSITIONS_MAX ? "any" : positions.join(",");
 }
 
 function policyError(merge: NodeState["merge"], key: string, needed: string): ClientError | undefined {

@@ -33,6 +33,8 @@ export interface CollectionRequest {
   readonly expiresAtMs?: number | undefined;
   /** The version vector in a collection's token. */
   readonly seen?: readonly Dot[] | undefined;
+  /** The positions of the members that the client has changed in the value that it writes. */
+  readonly changed?: readonly number[] | undefined;
   /** Only runs the next step of a deletion. */
   readonly continuesClearing?: boolean;
 }

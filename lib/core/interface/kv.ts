@@ -78,6 +78,8 @@ export interface KvOperation {
    * or the same policy.
    */
   readonly parts?: PartsPolicy | undefined;
+  /** With `parts`: the positions of the members in `value` that the client has added or changed. No others are written. */
+  readonly changedParts?: readonly number[] | undefined;
   /**
    * With `parts: "fields"`: the time to live of individual properties in milliseconds, by name; undefined means no expiry. Other properties
    * keep their expiry as long as their value is unchanged.

@@ -19,6 +19,9 @@ export const FEED_LIMITS: FeedLimits = {
   valueBytesMax: 1024 * 1024,
 };
 
+/** A larger collection is left out of its event: building it would make each change cost all members. */
+const COLLECTION_BYTES_MAX = 4_096;
+
 export interface FeedEvent extends LoggedEvent {
   /** Undefined for a `reset`, which every reader gets. */
   readonly key: string | undefined;
@@ -42,9 +45,10 @@ function render({ kind, key, value, token }: KvEvent, id: string, valueBytesMax:
   let data = JSON.stringify(about);
   if (value !== undefined) {
     const siblings = value.siblings > 1 ? value.siblings : undefined;
-    const bytes = value.value.length;
+    const isLeftOut = (value.approximateBytes ?? 0) > COLLECTION_BYTES_MAX;
+    const bytes = isLeftOut ? value.approximateBytes! : value.value.length;
     data = `${data.slice(0, -1)},${JSON.stringify({ siblings, bytes, expiresIn: expiresIn(value) }).slice(1)}`;
-    if (bytes <= valueBytesMax) data = `${data.slice(0, -1)},${valueField(value)}}`;
+    if (!isLeftOut && bytes <= valueBytesMax) data = `${data.slice(0, -1)},${valueField(value)}}`;
   }
   return renderEvent(id, kind, data);
 }

@@ -2,6 +2,7 @@
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
 import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
+import { isLargeCollection, streamCollection } from "./collection-body.ts";
 import { etagOf, matchesTag } from "./conditions.ts";
 import { ApiError } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -73,7 +74,8 @@ export function createRead({ keyspace }: OperationDeps): Operation {
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
         return siblingsResponse(key, kv.siblings(key), metadata);
       }
-      return httpResponse(value.value, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
+      const body = isLargeCollection(value) ? streamCollection(value.collection!) : value.value;
+      return httpResponse(body, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
     },
   });
 }

@@ -24,6 +24,21 @@ const stored = {
 };
 const deleted = { ...stored, headers: { "concord-token": schemas.responseHeaders.token } };
 
+const changedParts = v.pipe(
+  v.string(),
+  v.regex(/^(?:any|none|\d{1,9}(?:,\d{1,9})*)$/, "any, none, or positions such as 0,3"),
+  v.description(
+    "Stores a JSON object as a hash, or an array as a set. Lists the positions, from 0, of the members that the client has added or " +
+      "changed: only these are written, and members that the body lacks are removed. With any, the node compares.",
+  ),
+);
+
+function partsOf(changed: string | undefined, value: Uint8Array): Pick<KvOperation, "parts" | "changedParts"> | undefined {
+  if (changed === undefined) return undefined;
+  const parts = value.find((byte) => byte > 0x20) === 0x5b ? "union" : "fields";
+  return { parts, changedParts: changed === "any" ? undefined : changed === "none" ? [] : changed.split(",").map(Number) };
+}
+
 export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
   const put = createOperation({
     summary: "Writes a value",
@@ -33,6 +48,7 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     query: { ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
     headers: {
       ...writeHeaders,
+      "concord-changed": v.optional(changedParts),
       "content-type": v.optional(v.pipe(v.string(), v.description("The value's media type; application/octet-stream by default."))),
     },
     body: { "*/*": undefined },
@@ -47,7 +63,8 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
       const value = contentType === "" ? withoutBom(sent) : sent;
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
-      return write(keyspace, { key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
+      const parts = partsOf(headers["concord-changed"], value);
+      return write(keyspace, { ...parts, key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
     },
   });
 

@@ -36,6 +36,7 @@ const members = {
   encoding: v.optional(v.pipe(v.literal("base64"), v.description("Absent for JSON and for text."))),
   ttl: v.optional(v.pipe(v.number(), v.description("Seconds until the value expires."))),
   merge: v.optional(v.pipe(v.picklist(MERGES), v.description("The merge policy under which the value is merged with other writes."))),
+  collection: v.optional(v.pipe(v.picklist(["zset", "list"]), v.description("The value is a sorted set (an object of scores) or a list."))),
   fieldTtls: v.optional(
     v.pipe(v.record(v.string(), v.number()), v.description("With merge=fields: seconds until each property expires, by name.")),
   ),
@@ -117,12 +118,14 @@ function membersOf(value: KvValue, depthMax?: number): string {
   const { rule } = value;
   const ttl = expiresIn(value);
   const fields = rule === "fields" ? value.partsExpireInMs : undefined;
-  if (ttl === undefined && !isMerge(rule)) return valueMember(value, depthMax);
+  const collection = isMerge(rule) ? undefined : value.collection?.type;
+  if (ttl === undefined && !isMerge(rule) && collection === undefined) return valueMember(value, depthMax);
   const fieldTtls =
     fields === undefined || fields.size === 0 ? undefined : Object.fromEntries([...fields].map(([name, ms]) => [name, secondsOf(ms)]));
   const metadata = JSON.stringify({
     ttl: ttl === undefined ? undefined : secondsOf(ttl * 1_000),
     merge: isMerge(rule) ? rule : undefined,
+    collection,
     fieldTtls,
   });
   return metadata === "{}" ? valueMember(value, depthMax) : `${valueMember(value, depthMax)},${metadata.slice(1, -1)}`;

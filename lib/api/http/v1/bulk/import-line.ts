@@ -4,6 +4,8 @@
  * An invalid line is rejected rather than guessed at, so that one bad line in a million is found.
  */
 import { isUtf8 } from "node:buffer";
+import { membersInJson } from "../../../../core/collections/member-json.ts";
+import type { CollectionType } from "../../../../core/interface/collections.ts";
 import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
 import { parsePair, plainPair, validateJson } from "../../../../core/json/json.ts";
 import { bytesOver, notUtf8 } from "../../../../core/json/text.ts";
@@ -19,6 +21,8 @@ export interface WantedValue {
   readonly value: Uint8Array;
   readonly ttlMs?: number | undefined;
   readonly merge?: Merge | undefined;
+  /** Set if the value must be written member by member. */
+  readonly collection?: CollectionType | undefined;
   /** The time to live of each expiring property, keyed by its name. */
   readonly fieldTtlsMs?: ReadonlyMap<string, number> | undefined;
 }
@@ -40,6 +44,7 @@ const KNOWN: ReadonlySet<string> = new Set([
   "ttl",
   "expiresIn",
   "merge",
+  "collection",
   "fieldTtls",
   "siblings",
 ]);
@@ -79,12 +84,13 @@ function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): W
   for (const name of members.keys()) if (!KNOWN.has(name)) onIgnored(name);
   const { contentType, value } = bytesIn(members);
   const bytes = bytesOver(value, contentType === "", valueBytesMax);
-  if (bytes !== undefined) throw new HttpError(413, `the value has ${bytes} bytes; the limit is ${valueBytesMax}`);
+  const collection = collectionIn(members, { contentType, value }, bytes !== undefined);
+  if (bytes !== undefined && collection === undefined) throw new HttpError(413, `the value has ${bytes} bytes; the limit is ${valueBytesMax}`);
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
   const ttlMs = seconds === "null" ? undefined : millisecondsOf(JSON.parse(seconds));
   const merge = mergeIn(members, { contentType, value });
   if (merge !== "fields" && members.has("fieldTtls")) onIgnored("fieldTtls");
-  return { contentType, value, ttlMs, merge, fieldTtlsMs: merge === "fields" ? fieldTtlsIn(members) : undefined };
+  return { contentType, value, ttlMs, merge, collection, fieldTtlsMs: merge === "fields" ? fieldTtlsIn(members) : undefined };
 }
 
 function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {
@@ -127,6 +133,17 @@ function mergeIn(members: Members, value: Pick<WantedValue, "contentType" | "val
   if (problem !== undefined) throw new HttpError(400, problem);
   return merge;
 }
+
+/** The size limit applies to each member of a collection, so a hash or a set that is over it is no error. */
+function collectionIn(members: Members, { contentType, value }: Pick<WantedValue, "contentType" | "value">, isLarge: boolean): CollectionType | undefined {
+  const type = stringIn(members, "collection");
+  if (type === undefined) return isLarge ? TYPES_BY_MERGE.get(stringIn(members, "merge")) : undefined;
+  if (type !== "zset" && type !== "list") throw new HttpError(400, `"collection" is ${JSON.stringify(type.slice(0, 60))}; use zset or list`);
+  if (contentType === "" && membersInJson(type, Buffer.from(value).toString("utf8")) !== undefined) return type;
+  throw new HttpError(400, `"collection" is ${type}, so "value" must be ${type === "list" ? "an array" : "an object of numbers"}`);
+}
+
+const TYPES_BY_MERGE = new Map<string | undefined, CollectionType>([["fields", "hash"], ["union", "set"]]);
 
 function fieldTtlsIn(members: Members): ReadonlyMap<string, number> | undefined {
   const ttls = members.get("fieldTtls");

@@ -4,7 +4,10 @@
  *
  * All writes get new dots, so an import restores keys that were deleted by mistake, on all nodes.
  */
+import { additionOf } from "../../../../core/collections/changes.ts";
+import { membersInJson, textOfBytes } from "../../../../core/collections/member-json.ts";
 import type { Condition } from "../../../../core/data/condition.ts";
+import { MEMBER_CHANGES_MAX, type CollectionType } from "../../../../core/interface/collections.ts";
 import type { KvOperation, KvValue } from "../../../../core/interface/kv.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { ConcordError } from "../../../../core/errors.ts";
@@ -50,6 +53,9 @@ function isUpToDate(kv: KeyReader, key: string, current: KvValue, wanted: readon
 function isSame(current: KvValue, wanted: WantedValue): boolean {
   if (current.contentType !== wanted.contentType || (current.expiresInMs === undefined) !== (wanted.ttlMs === undefined)) return false;
   if (wanted.merge !== undefined && wanted.merge !== current.rule) return false;
+  const type = isMerge(current.rule) ? undefined : current.collection?.type;
+  if (wanted.merge === undefined && wanted.collection !== type) return false;
+  if (type === "zset") return canonicalText(current.value) === canonicalText(wanted.value);
   if (!isMerge(current.rule)) return Buffer.compare(current.value, wanted.value) === 0;
   const fields = [...(current.partsExpireInMs?.keys() ?? [])].sort();
   const wantedFields = [...(wanted.fieldTtlsMs?.keys() ?? [])].sort();
@@ -83,7 +89,23 @@ function operationsFor(
 }
 
 function writesOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition: Condition | undefined): KvOperation[] {
+  if (wanted.collection !== undefined) return replaceCollection(key, wanted.collection, wanted, condition);
   return wanted.merge === "counter" ? setCounter(key, wanted, current, condition) : [putOf(key, wanted, current, condition)];
+}
+
+/** Each write takes the node a few tens of milliseconds. */
+const MEMBERS_PER_WRITE = 4_096;
+
+function replaceCollection(key: string, type: CollectionType, { value, ttlMs, fieldTtlsMs }: WantedValue, condition: Condition | undefined): KvOperation[] {
+  const changes = membersInJson(type, textOf(value))!.map((member) =>
+    additionOf(type, { ...member, expiresAtMs: fieldTtlsMs?.get(textOfBytes(member.name)) ?? 0 }, 0),
+  );
+  // A condition would guard only the first of several writes.
+  const size = condition === undefined ? MEMBERS_PER_WRITE : MEMBER_CHANGES_MAX + 1;
+  return Array.from({ length: Math.max(1, Math.ceil(changes.length / size)) }, (_, at) => {
+    const collection = { type, changes: changes.slice(at * size, (at + 1) * size), replaces: at === 0 };
+    return { key, value: undefined, collection, ...(at === 0 && { ttlMs, condition }) };
+  });
 }
 
 function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): KvOperation {

@@ -1,0 +1,157 @@
+/** What concurrent changes of a collection leave once the nodes have exchanged them. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+import { add, change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
+
+type Act = (node: TestNode) => Promise<unknown>;
+
+const hash = (...changes: Parameters<typeof change>[2][]): Act => (node) => change(node, "hash", ...changes);
+const zset = (...changes: Parameters<typeof change>[2][]): Act => (node) => change(node, "zset", ...changes);
+const sadd = (name: string): Act => (node) => change(node, "set", set(name));
+const expire = (ttlMs?: number): Act => (node) => write(node, { touch: true, ttlMs });
+const both = (first: Act, second: Act): Act => (node) => first(node).then(() => second(node));
+const SESSION = hash(set("user", "ann"), set("role", "admin"));
+const LONG = "n".repeat(2_000);
+
+/** The last column is the JSON, and the seconds that the key has left, if it expires. */
+const CASES: Record<string, readonly [before: Act, atA: Act, atB: Act, json: unknown, seconds?: number]> = {
+  "a write to one field does not undo a deletion": [SESSION, write, hash(set("seen", "now")), { seen: "now" }],
+  "a field that outlives a deletion still expires": [both(SESSION, expire(1e6)), write, hash(set("seen", "now")), { seen: "now" }, 1e3],
+  "adding a present element wins over its removal": [sadd("x"), (node) => change(node, "set", remove("x")), sadd("x"), ["x"]],
+  "one of two types wins": [write, sadd("x"), hash(set("f", "1")), { f: 1 }],
+  "a value wins over members": [SESSION, (node) => write(node, { value: Buffer.from("7") }), hash(set("f", "1")), 7],
+  "increments of a field add up": [hash(set("n", "100")), hash(add("n", 1)), hash(add("n", 5)), { n: 106 }],
+  "increments of a field with a long name add up": [hash(set(LONG, "100")), hash(add(LONG, 1)), hash(add(LONG, 5)), { [LONG]: 106 }],
+  "a field that is counted again adds to a concurrent write": [hash(add("n", 5), set("f", "1")), hash(remove("n"), add("n", 1)), hash(set("n", "10")), { f: 1, n: 11 }],
+  "a write after an increment keeps concurrent increments": [hash(add("n", 5)), hash(add("n", 1), set("n", "0")), hash(add("n", 2)), { n: 2 }],
+  "the latest score wins": [zset(scored("m", 1)), zset(scored("m", 9)), zset(scored("m", 2)), { m: 2 }],
+  "increments of a score add up": [zset(scored("m", 1.5)), zset(add("m", 0.1)), zset(add("m", 0.2)), { m: 1.8 }],
+  "pushes keep the order of their times": [(node) => change(node, "list", push("1")), (node) => change(node, "list", push("2")), (node) => change(node, "list", push("3"), push("0", "left")), [0, 1, 2, 3]],
+  "a TTL applies to a concurrent write": [hash(set("f", "1")), expire(1e6), hash(set("g", "2")), { f: 1, g: 2 }, 1e3],
+  "the later deadline wins": [hash(set("f", "1")), expire(2e6), expire(1e6), { f: 1 }, 2e3],
+  "a write does not restore a TTL that was cleared": [both(hash(set("f", "1")), expire(1e6)), expire(), hash(set("g", "2")), { f: 1, g: 2 }],
+  "a TTL does not undo a deletion": [SESSION, write, expire(1e6), undefined],
+};
+
+for (const [title, [before, atA, atB, json, seconds]] of Object.entries(CASES)) {
+  test(title, async (t) => {
+    const { nodes, cut, heal, tick } = await startNodes(2);
+    await before(nodes[0]!);
+    await heal();
+    cut();
+    await atA(nodes[0]!);
+    await tick(1);
+    await atB(nodes[1]!);
+    await heal();
+    t.deepEqual(nodes.map(jsonAt), [json, json]);
+    const leftMs = nodes[0]!.kv.get("k")?.expiresInMs;
+    t.is(leftMs && Math.round(leftMs / 1e6) * 1e3, seconds);
+    t.is(nodes[0]!.kv.get("k")?.tag, nodes[1]!.kv.get("k")?.tag);
+    for (let i = 0; i < 20 && json === undefined; i++) await tick();
+    if (json === undefined) t.deepEqual(nodes.flatMap((node) => [...rowKeys(node, "e"), ...rowKeys(node, "k")]), []);
+  });
+}
+
+test("a TTL that is extended during a cut saves the collection, and then it expires everywhere", async (t) => {
+  const { nodes, cut, heal, tick } = await startNodes(2);
+  const [a, b] = nodes as [TestNode, TestNode];
+  await both(SESSION, expire(5_000))(a);
+  await heal();
+  cut();
+  await expire(100_000)(b);
+  for (let i = 0; i < 40; i++) await tick();
+  t.is(jsonAt(a), undefined);
+  await heal();
+  t.deepEqual(jsonAt(a), { role: "admin", user: "ann" });
+  const events: string[] = [];
+  for (const { kv } of nodes) kv.watch("", ({ kind, key }) => events.push(`${kind} ${key}`));
+  for (let i = 0; i < 80; i++) await tick();
+  t.deepEqual(events, ["expire k", "expire k"]);
+  t.deepEqual(nodes.flatMap((node) => [...rowKeys(node, "e"), ...rowKeys(node, "k")]), []);
+});
+
+test("a deletion of 17,000 members is at once, survives a crash, and spares concurrent additions", async (t) => {
+  const { nodes, cut, heal } = await startNodes(2);
+  const [a, b] = nodes as [TestNode, TestNode];
+  await change(a, "set", ...Array.from({ length: 17_000 }, (_, i) => set(`m${i}`)));
+  await heal();
+  t.is(b.kv.get("k")?.collection?.count, 17_000);
+  cut();
+  await sadd("other")(b);
+  // The node's own write applies only the first step, as if it crashed then.
+  await a.node.write([{ key: "k", write: undefined }], 1);
+  t.true(rowKeys(a, "e").length > 15_000);
+  const again = await restarted(a);
+  t.is(jsonAt(again), undefined);
+  await sadd("m9")(again);
+  t.deepEqual(jsonAt(again), ["m9"]);
+  again.node.tick();
+  await flushMicrotasks();
+  t.is(rowKeys(again, "e").length, 1);
+  await heal();
+  t.deepEqual(nodes.map(jsonAt), [["other"], ["other"]]);
+});
+
+const step = fc.record({
+  at: fc.nat(2),
+  kind: fc.constantFrom("add", "add", "add", "remove", "delete", "meet"),
+  name: fc.constantFrom("p", "q", "r", LONG),
+});
+
+test("sets, hashes and sorted sets are observed-remove sets, and their derived rows can be rebuilt", async (t) => {
+  const property = fc.asyncProperty(fc.constantFrom("set", "hash", "zset"), fc.array(step, { maxLength: 20, size: "max" }), async (type, steps) => {
+    const { nodes, cut, heal } = await startNodes(3);
+    /** The model: each node's additions, by number. An addition is gone once any node that had it removes it. */
+    let held = nodes.map(() => new Map<number, string>());
+    const removed = new Set<number>();
+    const check = (at: number): void => {
+      const { collection } = nodes[at]!.kv.get("k") ?? {};
+      const names = [...new Set(held[at]!.values())].sort();
+      assert.deepEqual([...(collection?.members() ?? [])].map(({ name }) => String(name)).sort(), names);
+      assert.deepEqual([collection?.count ?? 0, nodes[at]!.kv.status().keys], [names.length, Math.sign(names.length)]);
+    };
+    cut();
+    for (const [i, { at, kind, name }] of [...steps, { at: 0, kind: "meet", name: "" }].entries()) {
+      if (kind === "meet") {
+        await heal();
+        cut();
+        const all = held.flatMap((own) => [...own]).filter(([number]) => !removed.has(number));
+        held = nodes.map(() => new Map(all));
+      } else if (kind === "add") {
+        await change(nodes[at]!, type, type === "zset" ? scored(name, i) : set(name, String(i)));
+        held[at]!.set(i, name);
+      } else {
+        await (kind === "delete" ? write(nodes[at]!) : change(nodes[at]!, type, remove(name)));
+        for (const [number, one] of held[at]!) if ((kind === "delete" || one === name) && held[at]!.delete(number)) removed.add(number);
+      }
+      for (const each of nodes.keys()) check(each);
+    }
+    const rebuilt = await restarted(nodes[1]!, (row) => !row.startsWith("k"));
+    assert.deepEqual(rowKeys(rebuilt, "k"), rowKeys(nodes[1]!, "k"));
+    assert.equal(new Set([...nodes, rebuilt].map(({ kv }) => kv.get("k")?.tag)).size, 1);
+    if (held[0]!.size === 0) assert.deepEqual([...rowKeys(rebuilt, "e"), ...rowKeys(nodes[0]!, "k")], []);
+  });
+  await holdsAsync(t, property, { numRuns: 30 });
+});
+
+test("a whole value of an older version stays as the base, and its deletion is not undone", async (t) => {
+  const { nodes, cut, heal } = await startNodes(2);
+  const [a, b] = nodes as [TestNode, TestNode];
+  const value = Buffer.from('{"n":100,"role":"admin","user":"ann"}');
+  await a.node.write([{ key: "k", write: { contentType: "", value, expiresAtMs: 0, parts: "fields" } }], 1);
+  await heal();
+  cut();
+  t.is((await change(a, "hash", add("n", 1), remove("role"))).count, 2);
+  await change(b, "hash", add("n", 5), set("new", "1"));
+  await heal();
+  t.deepEqual(jsonAt(a), { n: 106, new: 1, user: "ann" });
+  t.is(b.kv.get("k")?.collection?.count, 3);
+  cut();
+  await write(a);
+  await change(b, "hash", remove("new"), set("seen", "now"));
+  await heal();
+  t.deepEqual(nodes.map(jsonAt), [{ seen: "now" }, { seen: "now" }]);
+});

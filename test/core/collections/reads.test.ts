@@ -1,0 +1,113 @@
+/** Collections on one node: their order, and how they appear among the other keys. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
+import { databasePrefix, inDatabase, membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
+import { keyFromBytes } from "../../../lib/core/data/layout.ts";
+import type { MemberChange } from "../../../lib/core/interface/collections.ts";
+import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { createTestNode } from "../../support/driven-nodes.ts";
+import { holdsAsync } from "../../support/property.ts";
+import { damage } from "../../support/stores.ts";
+import { change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
+
+const name = fc.uint8Array({ maxLength: 2 }).map((bytes) => Buffer.from(bytes));
+const score = fc.oneof(fc.integer({ min: -2, max: 2 }), fc.double({ noNaN: true }).map((number) => number + 0));
+const changes = fc.array(fc.tuple(name, fc.option(score)), { maxLength: 30, size: "max" });
+
+test("a sorted set is ordered by score and name, in the store and in a draft", async (t) => {
+  const property = fc.asyncProperty(changes, changes, score, async (stored, drafted, min) => {
+    const node = await createTestNode("a");
+    const asChanges = (list: typeof stored): MemberChange[] => list.map(([one, at]) => (at === null ? remove(one) : scored(one, at)));
+    await change(node, "zset", ...asChanges(stored));
+    const draft = createDraft(node.kv, () => 0);
+    for (const one of asChanges(drafted)) await change({ ...node, kv: { ...node.kv, write: draft.kv.write } }, "zset", one);
+    const model = [...new Map([...stored, ...drafted].map(([one, at]) => [one.toString("hex"), at]))]
+      .flatMap(([hex, at]) => (at === null ? [] : [{ hex, at }]))
+      .sort((a, b) => (a.at === b.at ? (a.hex < b.hex ? -1 : 1) : a.at < b.at ? -1 : 1));
+    for (const kv of [draft.kv, node.kv]) {
+      const zset = kv.get("k")?.collection;
+      const hexes = (members: Iterable<{ name: Buffer }> = []): string[] => [...members].map((member) => member.name.toString("hex"));
+      assert.deepEqual(hexes(zset?.members()), model.map(({ hex }) => hex));
+      assert.deepEqual(hexes(zset?.slice(-3, -1, true)), model.slice(0, 3).map(({ hex }) => hex).reverse());
+      assert.equal(zset?.countIn({ by: "score", min: { at: min, isExclusive: true } }) ?? 0, model.filter(({ at }) => at > min).length);
+      for (const [rank, { hex }] of model.entries()) assert.equal(zset!.rank(Buffer.from(hex, "hex")), rank);
+      if (kv === draft.kv) await node.kv.write(draft.writes());
+    }
+  });
+  await holdsAsync(t, property, { numRuns: 40 });
+});
+
+test("elements can be inserted into one gap of a list again and again", async (t) => {
+  const node = await createTestNode("a");
+  await change(node, "list", push("0"), push("201"));
+  for (let i = 1; i <= 200; i++) {
+    const [left, right] = node.kv.get("k")!.collection!.slice(-2, -1);
+    await change(node, "list", { kind: "insert", left: left!.name, right: right!.name, value: Buffer.from(String(i)) });
+  }
+  t.deepEqual(jsonAt(node), Array.from({ length: 202 }, (_, i) => i));
+});
+
+test("random members of a large set are distinct members", async (t) => {
+  const node = await createTestNode("a");
+  await change(node, "set", ...Array.from({ length: 1_000 }, (_, i) => set(String(i))));
+  const { collection } = node.kv.get("k")!;
+  for (const draw of [0, 0.37, 0.999]) t.is(new Set(collection!.random(20, false, () => draw).map((member) => String(member.name))).size, 20);
+});
+
+test("lists, counts and watches show keys of one database, and never members", async (t) => {
+  const node = await createTestNode("a");
+  const { kv } = node;
+  const events: string[] = [];
+  kv.watch("", ({ kind, key }) => events.push(`${kind} ${key}`));
+  const keys = ["a", "k", "\u{10FFFF}x", "\u{10FFFF}\u{10FFFF}"];
+  for (const key of [...keys, inDatabase(3, "a")]) await write(node, key === "k" ? { collection: { type: "set", changes: [set("1"), set("2")] } } : { key, value: Buffer.from("1") });
+  t.deepEqual(events, keys.map((key) => `put ${key}`));
+  for (const reverse of [false, true]) {
+    const first = kv.list({ limit: 3, reverse });
+    const listed = [...first.entries, ...kv.list({ limit: 3, reverse, after: first.cursor! }).entries].map(({ key }) => key);
+    t.deepEqual(listed, reverse ? keys.toReversed() : keys);
+  }
+  t.deepEqual([kv.count({}).count, kv.count({ prefix: databasePrefix(3) }).count, kv.status().keys], [4, 1, 5]);
+  await t.throwsAsync(write(node, { key: `${keyFromBytes(membersPrefix("k"))}s1` }), { code: "invalid", message: /reserved/ });
+  await change(node, "set", remove("1"), remove("2"));
+  t.is(events.at(-1), "delete k");
+  t.false(await write(node));
+  t.true(await write(node, { value: Buffer.from("1"), condition: { kind: "absent" } }));
+});
+
+test("JSON shows any bytes without loss, and writing it back changes only what differs", async (t) => {
+  const node = await createTestNode("a");
+  const binary = Buffer.from([0xff, 0, 0xfe]);
+  await change(node, "hash", set(binary, binary), set("old", "1"), set("raced", "1"));
+  const { value, token } = node.kv.get("k")!;
+  const { origin } = node.kv.get("k")!.collection!.get(binary) as { origin?: unknown };
+  await change(node, "hash", set("unseen", "1"), remove("raced"));
+  await write(node, { value: Buffer.from(String(value).replace('"old"', '"new"')), token });
+  const hash = node.kv.get("k")!.collection!;
+  t.deepEqual([...hash.members()].map((member) => member.name), [Buffer.from("new"), Buffer.from("unseen"), binary]);
+  t.like(hash.get(binary), { value: binary, origin });
+});
+
+test("an expired field is not counted, and changes the tag", async (t) => {
+  const { nodes, tick } = await startNodes(1);
+  await change(nodes[0]!, "hash", set("f", "1"), set("g", "2"), { kind: "expire", name: Buffer.from("g"), ttlMs: 5 });
+  const { tag } = nodes[0]!.kv.get("k")!;
+  await tick(10);
+  t.deepEqual([jsonAt(nodes[0]!), nodes[0]!.kv.get("k")!.collection!.count], [{ f: 1 }, 1]);
+  t.not(nodes[0]!.kv.get("k")!.tag, tag);
+});
+
+test("a damaged summary or index row is rebuilt", async (t) => {
+  for (const kind of ["kh", "ko"]) {
+    const { nodes, tick } = await startNodes(1);
+    const node = nodes[0]!;
+    await change(node, "zset", scored("x", 2), scored("y", 1));
+    damage(node.storage as MemoryStorage, rowKeys(node, kind)[0]!);
+    t.throws(() => jsonAt(node) ?? [...node.kv.get("k")!.collection!.members()]);
+    node.kv.scrub();
+    for (let i = 0; i < 5; i++) await tick();
+    t.deepEqual([jsonAt(node), jsonAt(await restarted(node))], [{ x: 2, y: 1 }, { x: 2, y: 1 }]);
+  }
+});

@@ -1,0 +1,72 @@
+/** Nodes on an in-memory network whose links a test cuts, with short forms for changes of collections. */
+import assert from "node:assert/strict";
+import { prefixEnd } from "../../../lib/core/data/layout.ts";
+import type { CollectionResult, CollectionType, MemberChange } from "../../../lib/core/interface/collections.ts";
+import type { KvOperation } from "../../../lib/core/interface/kv.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { createCluster, createTestNode, type TestNode } from "../../support/driven-nodes.ts";
+import { rowsOf } from "../../support/stores.ts";
+
+const bytes = (text: string | Buffer): Buffer => Buffer.from(text);
+
+export const set = (name: string | Buffer, value: string | Buffer = ""): MemberChange => ({ kind: "set", name: bytes(name), value: bytes(value) });
+export const scored = (name: string | Buffer, score: number): MemberChange => ({ kind: "set", name: bytes(name), score });
+export const remove = (name: string | Buffer): MemberChange => ({ kind: "remove", name: bytes(name) });
+export const add = (name: string | Buffer, by: number): MemberChange => ({ kind: "increment", name: bytes(name), by });
+export const push = (value: string, end: "left" | "right" = "right"): MemberChange => ({ kind: "push", end, value: bytes(value) });
+
+export async function change({ kv }: TestNode, type: CollectionType, ...changes: MemberChange[]): Promise<CollectionResult> {
+  return (await kv.write([{ key: "k", value: undefined, collection: { type, changes } }])).collections![0]!;
+}
+
+/** Without further options, deletes the key. */
+export async function write({ kv }: TestNode, operation: Partial<KvOperation> = {}): Promise<boolean> {
+  return (await kv.write([{ key: "k", value: undefined, ...operation }])).changed[0]!;
+}
+
+export function jsonAt({ kv }: TestNode): unknown {
+  const found = kv.get("k");
+  return found && JSON.parse(Buffer.from(found.value).toString());
+}
+
+export function rowKeys({ storage }: TestNode, prefix: string): string[] {
+  return storage.range(prefix, prefixEnd(prefix), 100_000).rows.map(({ key }) => key);
+}
+
+/** Starts a node on a copy of the rows that `keeps` accepts. */
+export async function restarted(node: TestNode, keeps: (row: string) => boolean = () => true): Promise<TestNode> {
+  const storage = createMemoryStorage();
+  await storage.write([...rowsOf(node.storage, "")].filter(([key]) => keeps(key)).map(([key, value]) => ({ key, value })));
+  return createTestNode(node.kv.status().name, { storage });
+}
+
+export interface Cluster {
+  readonly nodes: readonly TestNode[];
+  tick(ms?: number): Promise<void>;
+  cut(): void;
+  /** Restores the links, and returns when all nodes hold the same entries. */
+  heal(): Promise<void>;
+}
+
+export async function startNodes(count: number): Promise<Cluster> {
+  const names = ["a", "b", "c"].slice(0, count);
+  const { nodes, network, tick } = await createCluster(names);
+  const isSettled = (): boolean => new Set(nodes.map(({ node }) => JSON.stringify(node.replica.store.summary()))).size === 1;
+  return {
+    nodes,
+    tick,
+    cut() {
+      for (const [at, name] of names.entries()) {
+        const receive = (from: string): void => nodes[names.indexOf(from)]!.node.unreachable(name, "the link is cut");
+        network.attach(name, { receive, unreachable: (to, why) => nodes[at]!.node.unreachable(to, why) });
+      }
+    },
+    async heal() {
+      for (const [at, name] of names.entries()) network.attach(name, nodes[at]!.node);
+      for (let seconds = 0; seconds === 0 || !isSettled(); seconds++) {
+        assert.ok(seconds < 100, "the nodes do not converge");
+        await tick();
+      }
+    },
+  };
+}
