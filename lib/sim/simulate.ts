@@ -5,6 +5,7 @@
  * completion before the next event starts.
  */
 import { Clients } from "./world/clients.ts";
+import { checkCollections, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
 import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
@@ -69,6 +70,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   expectMeeting(world, [...machines.values()]);
   for (const fault of plan.faults) world.events.at(fault.atMs, () => faults.perform(fault));
   for (const operation of plan.operations) world.events.at(operation.atMs, () => clients.perform(operation));
+  if (hasCollections(plan)) scheduleCollectionClients(world, [...machines.values()]);
   await drain();
   await run(world, plan.endMs);
   faults.heal();
@@ -101,6 +103,7 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
     rounds = Math.ceil((world.events.nowMs - sinceMs) / ROUND_MS);
     if (machines.every(({ isSound }) => isSound) && whyDifferent() === undefined) {
       (isRing ? checkRing : checkConvergence)(world, machines);
+      if (hasCollections(world.plan)) checkCollections(world, machines);
       checkPeers(world, machines);
       const equalMs = world.events.nowMs;
       await run(world, equalMs + NEXT_SWEEP_MS);

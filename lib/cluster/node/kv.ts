@@ -49,6 +49,8 @@ export interface KvDeps {
   readonly address: string;
   /** The largest value in bytes that a client may write here. Values from peers may be larger. */
   readonly valueBytesMax?: number;
+  /** Values written with `parts` or `increments` stay whole, as they do beside an older version. The simulator tests that format this way. */
+  readonly keepsValuesWhole?: boolean;
   /** Called when a watcher throws. By default the error is rethrown as an uncaught exception. */
   readonly onWatcherError?: (error: unknown) => void;
   /** Runs a task after a delay in milliseconds. Without it, `repair` waits until the repair ends. */
@@ -288,7 +290,7 @@ export function createKv(deps: KvDeps): NodeKv {
     const seen = token === undefined ? undefined : collections.seenIn(checkKey(operation.key), token);
     const translated = translate(seen === undefined ? operation : { ...operation, token: undefined }, at, nowMs);
     const isOrdinary = seen === undefined && parts === undefined && increments === undefined && touch !== true;
-    return isOrdinary ? translated : { ...translated, collection: { peers: collections.peers, seen, changed: operation.changedParts } };
+    return isOrdinary ? translated : { ...translated, collection: { peers: deps.keepsValuesWhole === true ? "older" : collections.peers, seen, changed: operation.changedParts } };
   }
 
   function translate(operation: KvOperation, at: number, nowMs: number): Operation {

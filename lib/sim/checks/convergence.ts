@@ -8,6 +8,7 @@ import { sharedRows } from "../world/disk.ts";
 import { SESSIONS_MAX } from "../generate/sessions.ts";
 import type { Machine } from "../world/machine.ts";
 import type { PlannedFault } from "../plan.ts";
+import { isOfCollection } from "./collections.ts";
 import { read } from "./reading.ts";
 import { checkTouches } from "./touches.ts";
 import type { World } from "../world/world.ts";
@@ -29,7 +30,7 @@ export function checkHolders(world: World, groups: readonly (readonly Machine[])
   checkLedger(world, (key) => holdersOf(key)[0]!);
   checkTouches(world, (key) => holdersOf(key)[0]!);
   world.merging.checkEnd(world, (key) => holdersOf(keyToBytes(key)).map((machine) => textAt(machine, key)));
-  const keys = new Set(world.ledger.records.map(({ key }) => keyFromBytes(key)));
+  const keys = new Set(world.ledger.records.flatMap(({ key }) => (isOfCollection(key) ? [] : keyFromBytes(key))));
   for (const machine of new Set(groups.flat())) {
     machine.checkStore();
     machine.checkSketch();

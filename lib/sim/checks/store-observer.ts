@@ -20,6 +20,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { NodeClock } from "../world/clock.ts";
 import type { BatchFate } from "../world/disk.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
+import { checkCollectionStep, isOfCollection } from "./collections.ts";
 import type { WriteRecord } from "./ledger.ts";
 import { isMerging } from "./merging.ts";
 import type { World } from "../world/world.ts";
@@ -107,6 +108,8 @@ export class StoreObserver {
     const step = replica.step.bind(replica);
     replica.step = (input, now) => {
       if (input.type !== "write") return step(input, now);
+      const [first] = input.operations;
+      if (first !== undefined && isOfCollection(first.key)) return checkCollectionStep(this.#world, this.#store, first, () => step(input, now));
       const submitted = this.#submitted.slice(0, input.operations.length);
       return checkWrite(this.#world, this.#node, new Map([[this, submitted]]), input.ticket, () => step(input, now));
     };
@@ -193,7 +196,7 @@ export class StoreObserver {
 
   #onPut(change: Omit<Change, "entry">, input: LocalWrite): void {
     const { key } = change;
-    if (this.#merging) return this.#issue(change, { key, observed: input.observed, records: [] }, input.observed);
+    if (this.#merging || isOfCollection(key)) return this.#issue(change, { key, observed: input.observed, records: [] }, input.observed);
     const submitted = this.#dequeue(key);
     // A write under a merge policy replaces all of the node's siblings.
     const seen = isMerging(key) ? [...(submitted.observed ?? []), ...dotsOf(change.before)] : submitted.observed;
@@ -217,7 +220,7 @@ export class StoreObserver {
       return change;
     };
     store.remove = (key, observed, nowMs) => {
-      const submitted = this.#sweeping || this.#merging ? { key, observed, records: [] } : this.#dequeue(key);
+      const submitted = this.#sweeping || this.#merging || isOfCollection(key) ? { key, observed, records: [] } : this.#dequeue(key);
       const lost = observed === undefined ? store.quarantine.lostDots(key) : [];
       const change = remove(key, observed, nowMs);
       if (change !== undefined) this.#issue(change, submitted, submitted.observed, lost);

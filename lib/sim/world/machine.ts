@@ -396,7 +396,7 @@ export class Machine implements Receiver {
         onFailure: (error) => this.#onFailure(error),
       },
     );
-    const kv: NodeKv = createKv({ node, storage, partitions, clock, name, address: name });
+    const kv: NodeKv = createKv({ node, storage, partitions, clock, name, address: name, keepsValuesWhole: true });
     this.#running = { node, kv, view, reversePolling, clock };
     if (lostSomething) this.#world.recomputeFates();
     this.#world.log(() => `${name} runs, with ${count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);

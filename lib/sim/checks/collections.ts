@@ -1,0 +1,92 @@
+/**
+ * Clients that change one sorted set during the faults, and the checks of what they get.
+ *
+ * The ledger follows each member's entry like any other. Here, each operation must change exactly the entries that it names, and in the end
+ * all nodes must show exactly the members that their entries hold.
+ */
+import { memberKey } from "../../core/collections/entries.ts";
+import { COLLECTION_ROWS } from "../../core/collections/rows.ts";
+import { formatDot } from "../../core/data/dot.ts";
+import { prefixEnd, type EntryKey } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { MemberChange } from "../../core/interface/collections.ts";
+import type { Output } from "../../core/interface/output.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { Operation } from "../../cluster/replica/replica.ts";
+import type { Plan } from "../plan.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+
+const KEY = "members/scores";
+const NAMES = ["p", "q", "r", "s", "t"];
+
+/** One seed in twenty, chosen by remainder so that pinned seeds keep their schedules. */
+export function hasCollections({ seed, ring }: Plan): boolean {
+  return ring === undefined && seed >= 100 && seed % 20 === 0;
+}
+
+export function isOfCollection(key: EntryKey): boolean {
+  return ownerOf(key) === KEY;
+}
+
+export function scheduleCollectionClients(world: World, machines: readonly Machine[]): void {
+  const prng = world.prng.fork("collections");
+  for (let left = 60, atMs = 0; left > 0; left--) {
+    atMs = prng.chance(0.3) ? prng.between(0, world.plan.endMs - 1) : Math.min(world.plan.endMs - 1, atMs + prng.between(0, 40));
+    const [machine, name, score] = [prng.pick(machines), Buffer.from(prng.pick(NAMES)), prng.between(0, 3)];
+    const changes: MemberChange[] = [{ kind: "set", name, score }, { kind: "increment", name, by: 1 }, { kind: "remove", name }];
+    const collection = prng.chance(0.15) ? undefined : { type: "zset" as const, changes: [prng.pick(changes)] };
+    const perform = (): void => {
+      world.hasPromisesToRun = true;
+      machine.running?.kv.write([{ key: KEY, value: undefined, collection }]).catch((error: unknown) => {
+        if (!(error instanceof ConcordError) || error.code === "invalid") world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
+      });
+    };
+    world.events.at(atMs, () => machine.whenAwake(perform));
+  }
+}
+
+/** Runs the replica's step for one operation, and compares the entries before and after. */
+export function checkCollectionStep(world: World, store: Store, { collection }: Operation, step: () => Output[]): Output[] {
+  const before = dotsByMember(store);
+  const outputs = step();
+  const after = dotsByMember(store);
+  const isRejected = outputs.some((output) => output.type === "answer-client" && !output.result.ok);
+  if (isRejected || before === undefined || after === undefined) return outputs;
+  const change = collection?.write?.changes[0];
+  NAMES.forEach((name, at) => {
+    const isNamed = change === undefined || ("name" in change && String(change.name) === name);
+    const isAdded = change !== undefined && change.kind !== "remove";
+    const isRight = !isNamed ? after[at] === before[at] : isAdded ? after[at] !== "" && after[at] !== before[at] : after[at] === "";
+    if (!isRight) world.fail("wrong-members", `a ${change?.kind ?? "deletion"} changed member ${name} from [${before[at]}] to [${after[at]}]`);
+  });
+  return outputs;
+}
+
+/** Undefined if an entry is damaged. */
+function dotsByMember(store: Store): string[] | undefined {
+  try {
+    return NAMES.map((name) => store.read(memberKey(KEY, "zset", name)).map(({ dot }) => formatDot(dot)).join());
+  } catch (error) {
+    if (error instanceof DamagedRecordError) return undefined;
+    throw error;
+  }
+}
+
+/** Call this when the nodes have converged. */
+export function checkCollections(world: World, machines: readonly Machine[]): void {
+  const versions = machines.map(({ name, store, running }) => {
+    const stored = NAMES.filter((_, at) => dotsByMember(store!)?.[at] !== "");
+    const value = running!.kv.get(KEY);
+    const members = [...(value?.collection?.members() ?? [])].map((member) => `${String(member.name)}=${member.score}`);
+    const shown = members.map((member) => member.charAt(0)).sort();
+    if (shown.join() !== stored.join() || (value?.collection?.count ?? 0) !== stored.length)
+      world.fail("wrong-members", `${name} stores ${stored.join()}, but shows ${shown.join()} and counts ${value?.collection?.count}`);
+    if (stored.length === 0 && store!.reader.range(COLLECTION_ROWS, prefixEnd(COLLECTION_ROWS), 1).rows.length > 0)
+      world.fail("wrong-members", `${name} keeps rows of an empty collection`);
+    return `${value?.tag} ${members.join()}`;
+  });
+  if (new Set(versions).size > 1) world.fail("wrong-members", `the nodes show different collections: ${versions.join("; ")}`);
+}
