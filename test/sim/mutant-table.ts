@@ -4,6 +4,7 @@
  *
  * `find` must occur exactly once. Otherwise the command fails, which keeps this table in step with the code.
  */
+import { COLLECTION_MUTANTS } from "./mutants-of-collections.ts";
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
@@ -343,6 +344,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LEAVING_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,
+  ...COLLECTION_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...TIME_MUTANTS,
   ...[...operations, ...reads, ...merging],

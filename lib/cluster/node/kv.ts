@@ -290,7 +290,12 @@ export function createKv(deps: KvDeps): NodeKv {
     const seen = token === undefined ? undefined : collections.seenIn(checkKey(operation.key), token);
     const translated = translate(seen === undefined ? operation : { ...operation, token: undefined }, at, nowMs);
     const isOrdinary = seen === undefined && parts === undefined && increments === undefined && touch !== true;
-    return isOrdinary ? translated : { ...translated, collection: { peers: deps.keepsValuesWhole === true ? "older" : collections.peers, seen, changed: operation.changedParts } };
+    return isOrdinary
+      ? translated
+      : {
+          ...translated,
+          collection: { peers: deps.keepsValuesWhole === true ? "older" : collections.peers, seen, changed: operation.changedParts },
+        };
   }
 
   function translate(operation: KvOperation, at: number, nowMs: number): Operation {

@@ -172,7 +172,13 @@ export class CollectionOperation {
     const replaces = source?.type !== type || (seen === undefined && source.count > 2 * members.length + 10_000);
     const current = replaces ? emptySource(type) : source;
     if (seen !== undefined) checkChangeCount(current.count);
-    const wanted = { members, seen, changed: this.#operation.collection?.changed, expiries: write.expiries, wasOvertaken: this.#overtaken(type, seen) };
+    const wanted = {
+      members,
+      seen,
+      changed: this.#operation.collection?.changed,
+      expiries: write.expiries,
+      wasOvertaken: this.#overtaken(type, seen),
+    };
     const isTtlKept = !replaces && write.keptExpiryMs === ttl.expiresAtMs;
     return this.#planChanges(
       { type, replaces, changes: differenceTo(current, wanted, this.#nowMs) },

@@ -36,12 +36,17 @@ export function scheduleCollectionClients(world: World, machines: readonly Machi
   for (let left = 60, atMs = 0; left > 0; left--) {
     atMs = prng.chance(0.3) ? prng.between(0, world.plan.endMs - 1) : Math.min(world.plan.endMs - 1, atMs + prng.between(0, 40));
     const [machine, name, score] = [prng.pick(machines), Buffer.from(prng.pick(NAMES)), prng.between(0, 3)];
-    const changes: MemberChange[] = [{ kind: "set", name, score }, { kind: "increment", name, by: 1 }, { kind: "remove", name }];
+    const changes: MemberChange[] = [
+      { kind: "set", name, score },
+      { kind: "increment", name, by: 1 },
+      { kind: "remove", name },
+    ];
     const collection = prng.chance(0.15) ? undefined : { type: "zset" as const, changes: [prng.pick(changes)] };
     const perform = (): void => {
       world.hasPromisesToRun = true;
       machine.running?.kv.write([{ key: KEY, value: undefined, collection }]).catch((error: unknown) => {
-        if (!(error instanceof ConcordError) || error.code === "invalid") world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
+        if (!(error instanceof ConcordError) || error.code === "invalid")
+          world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
       });
     };
     world.events.at(atMs, () => machine.whenAwake(perform));
@@ -60,7 +65,8 @@ export function checkCollectionStep(world: World, store: Store, { collection }: 
     const isNamed = change === undefined || ("name" in change && String(change.name) === name);
     const isAdded = change !== undefined && change.kind !== "remove";
     const isRight = !isNamed ? after[at] === before[at] : isAdded ? after[at] !== "" && after[at] !== before[at] : after[at] === "";
-    if (!isRight) world.fail("wrong-members", `a ${change?.kind ?? "deletion"} changed member ${name} from [${before[at]}] to [${after[at]}]`);
+    if (!isRight)
+      world.fail("wrong-members", `a ${change?.kind ?? "deletion"} changed member ${name} from [${before[at]}] to [${after[at]}]`);
   });
   return outputs;
 }
@@ -68,7 +74,12 @@ export function checkCollectionStep(world: World, store: Store, { collection }: 
 /** Undefined if an entry is damaged. */
 function dotsByMember(store: Store): string[] | undefined {
   try {
-    return NAMES.map((name) => store.read(memberKey(KEY, "zset", name)).map(({ dot }) => formatDot(dot)).join());
+    return NAMES.map((name) =>
+      store
+        .read(memberKey(KEY, "zset", name))
+        .map(({ dot }) => formatDot(dot))
+        .join(),
+    );
   } catch (error) {
     if (error instanceof DamagedRecordError) return undefined;
     throw error;

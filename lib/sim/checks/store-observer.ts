@@ -109,7 +109,8 @@ export class StoreObserver {
     replica.step = (input, now) => {
       if (input.type !== "write") return step(input, now);
       const [first] = input.operations;
-      if (first !== undefined && isOfCollection(first.key)) return checkCollectionStep(this.#world, this.#store, first, () => step(input, now));
+      if (first !== undefined && isOfCollection(first.key))
+        return checkCollectionStep(this.#world, this.#store, first, () => step(input, now));
       const submitted = this.#submitted.slice(0, input.operations.length);
       return checkWrite(this.#world, this.#node, new Map([[this, submitted]]), input.ticket, () => step(input, now));
     };

@@ -8,11 +8,26 @@ import { add, change, jsonAt, push, remove, restarted, rowKeys, scored, set, sta
 
 type Act = (node: TestNode) => Promise<unknown>;
 
-const hash = (...changes: Parameters<typeof change>[2][]): Act => (node) => change(node, "hash", ...changes);
-const zset = (...changes: Parameters<typeof change>[2][]): Act => (node) => change(node, "zset", ...changes);
-const sadd = (name: string): Act => (node) => change(node, "set", set(name));
-const expire = (ttlMs?: number): Act => (node) => write(node, { touch: true, ttlMs });
-const both = (first: Act, second: Act): Act => (node) => first(node).then(() => second(node));
+const hash =
+  (...changes: Parameters<typeof change>[2][]): Act =>
+  (node) =>
+    change(node, "hash", ...changes);
+const zset =
+  (...changes: Parameters<typeof change>[2][]): Act =>
+  (node) =>
+    change(node, "zset", ...changes);
+const sadd =
+  (name: string): Act =>
+  (node) =>
+    change(node, "set", set(name));
+const expire =
+  (ttlMs?: number): Act =>
+  (node) =>
+    write(node, { touch: true, ttlMs });
+const both =
+  (first: Act, second: Act): Act =>
+  (node) =>
+    first(node).then(() => second(node));
 const SESSION = hash(set("user", "ann"), set("role", "admin"));
 const LONG = "n".repeat(2_000);
 
@@ -25,14 +40,34 @@ const CASES: Record<string, readonly [before: Act, atA: Act, atB: Act, json: unk
   "a value wins over members": [SESSION, (node) => write(node, { value: Buffer.from("7") }), hash(set("f", "1")), 7],
   "increments of a field add up": [hash(set("n", "100")), hash(add("n", 1)), hash(add("n", 5)), { n: 106 }],
   "increments of a field with a long name add up": [hash(set(LONG, "100")), hash(add(LONG, 1)), hash(add(LONG, 5)), { [LONG]: 106 }],
-  "a field that is counted again adds to a concurrent write": [hash(add("n", 5), set("f", "1")), hash(remove("n"), add("n", 1)), hash(set("n", "10")), { f: 1, n: 11 }],
-  "a write after an increment keeps concurrent increments": [hash(add("n", 5)), hash(add("n", 1), set("n", "0")), hash(add("n", 2)), { n: 2 }],
+  "a field that is counted again adds to a concurrent write": [
+    hash(add("n", 5), set("f", "1")),
+    hash(remove("n"), add("n", 1)),
+    hash(set("n", "10")),
+    { f: 1, n: 11 },
+  ],
+  "a write after an increment keeps concurrent increments": [
+    hash(add("n", 5)),
+    hash(add("n", 1), set("n", "0")),
+    hash(add("n", 2)),
+    { n: 2 },
+  ],
   "the latest score wins": [zset(scored("m", 1)), zset(scored("m", 9)), zset(scored("m", 2)), { m: 2 }],
   "increments of a score add up": [zset(scored("m", 1.5)), zset(add("m", 0.1)), zset(add("m", 0.2)), { m: 1.8 }],
-  "pushes keep the order of their times": [(node) => change(node, "list", push("1")), (node) => change(node, "list", push("2")), (node) => change(node, "list", push("3"), push("0", "left")), [0, 1, 2, 3]],
+  "pushes keep the order of their times": [
+    (node) => change(node, "list", push("1")),
+    (node) => change(node, "list", push("2")),
+    (node) => change(node, "list", push("3"), push("0", "left")),
+    [0, 1, 2, 3],
+  ],
   "a TTL applies to a concurrent write": [hash(set("f", "1")), expire(1e6), hash(set("g", "2")), { f: 1, g: 2 }, 1e3],
   "the later deadline wins": [hash(set("f", "1")), expire(2e6), expire(1e6), { f: 1 }, 2e3],
-  "a write does not restore a TTL that was cleared": [both(hash(set("f", "1")), expire(1e6)), expire(), hash(set("g", "2")), { f: 1, g: 2 }],
+  "a write does not restore a TTL that was cleared": [
+    both(hash(set("f", "1")), expire(1e6)),
+    expire(),
+    hash(set("g", "2")),
+    { f: 1, g: 2 },
+  ],
   "a TTL does not undo a deletion": [SESSION, write, expire(1e6), undefined],
 };
 
@@ -51,7 +86,11 @@ for (const [title, [before, atA, atB, json, seconds]] of Object.entries(CASES)) 
     t.is(leftMs && Math.round(leftMs / 1e6) * 1e3, seconds);
     t.is(nodes[0]!.kv.get("k")?.tag, nodes[1]!.kv.get("k")?.tag);
     for (let i = 0; i < 20 && json === undefined; i++) await tick();
-    if (json === undefined) t.deepEqual(nodes.flatMap((node) => [...rowKeys(node, "e"), ...rowKeys(node, "k")]), []);
+    if (json === undefined)
+      t.deepEqual(
+        nodes.flatMap((node) => [...rowKeys(node, "e"), ...rowKeys(node, "k")]),
+        [],
+      );
   });
 }
 
@@ -70,7 +109,10 @@ test("a TTL that is extended during a cut saves the collection, and then it expi
   for (const { kv } of nodes) kv.watch("", ({ kind, key }) => events.push(`${kind} ${key}`));
   for (let i = 0; i < 80; i++) await tick();
   t.deepEqual(events, ["expire k", "expire k"]);
-  t.deepEqual(nodes.flatMap((node) => [...rowKeys(node, "e"), ...rowKeys(node, "k")]), []);
+  t.deepEqual(
+    nodes.flatMap((node) => [...rowKeys(node, "e"), ...rowKeys(node, "k")]),
+    [],
+  );
 });
 
 test("a deletion of 17,000 members is at once, survives a crash, and spares concurrent additions", async (t) => {
@@ -102,38 +144,42 @@ const step = fc.record({
 });
 
 test("sets, hashes and sorted sets are observed-remove sets, and their derived rows can be rebuilt", async (t) => {
-  const property = fc.asyncProperty(fc.constantFrom("set", "hash", "zset"), fc.array(step, { maxLength: 20, size: "max" }), async (type, steps) => {
-    const { nodes, cut, heal } = await startNodes(3);
-    /** The model: each node's additions, by number. An addition is gone once any node that had it removes it. */
-    let held = nodes.map(() => new Map<number, string>());
-    const removed = new Set<number>();
-    const check = (at: number): void => {
-      const { collection } = nodes[at]!.kv.get("k") ?? {};
-      const names = [...new Set(held[at]!.values())].sort();
-      assert.deepEqual([...(collection?.members() ?? [])].map(({ name }) => String(name)).sort(), names);
-      assert.deepEqual([collection?.count ?? 0, nodes[at]!.kv.status().keys], [names.length, Math.sign(names.length)]);
-    };
-    cut();
-    for (const [i, { at, kind, name }] of [...steps, { at: 0, kind: "meet", name: "" }].entries()) {
-      if (kind === "meet") {
-        await heal();
-        cut();
-        const all = held.flatMap((own) => [...own]).filter(([number]) => !removed.has(number));
-        held = nodes.map(() => new Map(all));
-      } else if (kind === "add") {
-        await change(nodes[at]!, type, type === "zset" ? scored(name, i) : set(name, String(i)));
-        held[at]!.set(i, name);
-      } else {
-        await (kind === "delete" ? write(nodes[at]!) : change(nodes[at]!, type, remove(name)));
-        for (const [number, one] of held[at]!) if ((kind === "delete" || one === name) && held[at]!.delete(number)) removed.add(number);
+  const property = fc.asyncProperty(
+    fc.constantFrom("set", "hash", "zset"),
+    fc.array(step, { maxLength: 20, size: "max" }),
+    async (type, steps) => {
+      const { nodes, cut, heal } = await startNodes(3);
+      /** The model: each node's additions, by number. An addition is gone once any node that had it removes it. */
+      let held = nodes.map(() => new Map<number, string>());
+      const removed = new Set<number>();
+      const check = (at: number): void => {
+        const { collection } = nodes[at]!.kv.get("k") ?? {};
+        const names = [...new Set(held[at]!.values())].sort();
+        assert.deepEqual([...(collection?.members() ?? [])].map(({ name }) => String(name)).sort(), names);
+        assert.deepEqual([collection?.count ?? 0, nodes[at]!.kv.status().keys], [names.length, Math.sign(names.length)]);
+      };
+      cut();
+      for (const [i, { at, kind, name }] of [...steps, { at: 0, kind: "meet", name: "" }].entries()) {
+        if (kind === "meet") {
+          await heal();
+          cut();
+          const all = held.flatMap((own) => [...own]).filter(([number]) => !removed.has(number));
+          held = nodes.map(() => new Map(all));
+        } else if (kind === "add") {
+          await change(nodes[at]!, type, type === "zset" ? scored(name, i) : set(name, String(i)));
+          held[at]!.set(i, name);
+        } else {
+          await (kind === "delete" ? write(nodes[at]!) : change(nodes[at]!, type, remove(name)));
+          for (const [number, one] of held[at]!) if ((kind === "delete" || one === name) && held[at]!.delete(number)) removed.add(number);
+        }
+        for (const each of nodes.keys()) check(each);
       }
-      for (const each of nodes.keys()) check(each);
-    }
-    const rebuilt = await restarted(nodes[1]!, (row) => !row.startsWith("k"));
-    assert.deepEqual(rowKeys(rebuilt, "k"), rowKeys(nodes[1]!, "k"));
-    assert.equal(new Set([...nodes, rebuilt].map(({ kv }) => kv.get("k")?.tag)).size, 1);
-    if (held[0]!.size === 0) assert.deepEqual([...rowKeys(rebuilt, "e"), ...rowKeys(nodes[0]!, "k")], []);
-  });
+      const rebuilt = await restarted(nodes[1]!, (row) => !row.startsWith("k"));
+      assert.deepEqual(rowKeys(rebuilt, "k"), rowKeys(nodes[1]!, "k"));
+      assert.equal(new Set([...nodes, rebuilt].map(({ kv }) => kv.get("k")?.tag)).size, 1);
+      if (held[0]!.size === 0) assert.deepEqual([...rowKeys(rebuilt, "e"), ...rowKeys(nodes[0]!, "k")], []);
+    },
+  );
   await holdsAsync(t, property, { numRuns: 30 });
 });
 

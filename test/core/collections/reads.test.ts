@@ -13,7 +13,10 @@ import { damage } from "../../support/stores.ts";
 import { change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
 
 const name = fc.uint8Array({ maxLength: 2 }).map((bytes) => Buffer.from(bytes));
-const score = fc.oneof(fc.integer({ min: -2, max: 2 }), fc.double({ noNaN: true }).map((number) => number + 0));
+const score = fc.oneof(
+  fc.integer({ min: -2, max: 2 }),
+  fc.double({ noNaN: true }).map((number) => number + 0),
+);
 const changes = fc.array(fc.tuple(name, fc.option(score)), { maxLength: 30, size: "max" });
 
 test("a sorted set is ordered by score and name, in the store and in a draft", async (t) => {
@@ -29,8 +32,17 @@ test("a sorted set is ordered by score and name, in the store and in a draft", a
     for (const kv of [draft.kv, node.kv]) {
       const zset = kv.get("k")?.collection;
       const hexes = (members: Iterable<{ name: Buffer }> = []): string[] => [...members].map((member) => member.name.toString("hex"));
-      assert.deepEqual(hexes(zset?.members()), model.map(({ hex }) => hex));
-      assert.deepEqual(hexes(zset?.slice(-3, -1, true)), model.slice(0, 3).map(({ hex }) => hex).reverse());
+      assert.deepEqual(
+        hexes(zset?.members()),
+        model.map(({ hex }) => hex),
+      );
+      assert.deepEqual(
+        hexes(zset?.slice(-3, -1, true)),
+        model
+          .slice(0, 3)
+          .map(({ hex }) => hex)
+          .reverse(),
+      );
       assert.equal(zset?.countIn({ by: "score", min: { at: min, isExclusive: true } }) ?? 0, model.filter(({ at }) => at > min).length);
       for (const [rank, { hex }] of model.entries()) assert.equal(zset!.rank(Buffer.from(hex, "hex")), rank);
       if (kv === draft.kv) await node.kv.write(draft.writes());
@@ -46,14 +58,18 @@ test("elements can be inserted into one gap of a list again and again", async (t
     const [left, right] = node.kv.get("k")!.collection!.slice(-2, -1);
     await change(node, "list", { kind: "insert", left: left!.name, right: right!.name, value: Buffer.from(String(i)) });
   }
-  t.deepEqual(jsonAt(node), Array.from({ length: 202 }, (_, i) => i));
+  t.deepEqual(
+    jsonAt(node),
+    Array.from({ length: 202 }, (_, i) => i),
+  );
 });
 
 test("random members of a large set are distinct members", async (t) => {
   const node = await createTestNode("a");
   await change(node, "set", ...Array.from({ length: 1_000 }, (_, i) => set(String(i))));
   const { collection } = node.kv.get("k")!;
-  for (const draw of [0, 0.37, 0.999]) t.is(new Set(collection!.random(20, false, () => draw).map((member) => String(member.name))).size, 20);
+  for (const draw of [0, 0.37, 0.999])
+    t.is(new Set(collection!.random(20, false, () => draw).map((member) => String(member.name))).size, 20);
 });
 
 test("lists, counts and watches show keys of one database, and never members", async (t) => {
@@ -62,8 +78,12 @@ test("lists, counts and watches show keys of one database, and never members", a
   const events: string[] = [];
   kv.watch("", ({ kind, key }) => events.push(`${kind} ${key}`));
   const keys = ["a", "k", "\u{10FFFF}x", "\u{10FFFF}\u{10FFFF}"];
-  for (const key of [...keys, inDatabase(3, "a")]) await write(node, key === "k" ? { collection: { type: "set", changes: [set("1"), set("2")] } } : { key, value: Buffer.from("1") });
-  t.deepEqual(events, keys.map((key) => `put ${key}`));
+  for (const key of [...keys, inDatabase(3, "a")])
+    await write(node, key === "k" ? { collection: { type: "set", changes: [set("1"), set("2")] } } : { key, value: Buffer.from("1") });
+  t.deepEqual(
+    events,
+    keys.map((key) => `put ${key}`),
+  );
   for (const reverse of [false, true]) {
     const first = kv.list({ limit: 3, reverse });
     const listed = [...first.entries, ...kv.list({ limit: 3, reverse, after: first.cursor! }).entries].map(({ key }) => key);
@@ -86,7 +106,10 @@ test("JSON shows any bytes without loss, and writing it back changes only what d
   await change(node, "hash", set("unseen", "1"), remove("raced"));
   await write(node, { value: Buffer.from(String(value).replace('"old"', '"new"')), token });
   const hash = node.kv.get("k")!.collection!;
-  t.deepEqual([...hash.members()].map((member) => member.name), [Buffer.from("new"), Buffer.from("unseen"), binary]);
+  t.deepEqual(
+    [...hash.members()].map((member) => member.name),
+    [Buffer.from("new"), Buffer.from("unseen"), binary],
+  );
   t.like(hash.get(binary), { value: binary, origin });
 });
 
@@ -108,6 +131,12 @@ test("a damaged summary or index row is rebuilt", async (t) => {
     t.throws(() => jsonAt(node) ?? [...node.kv.get("k")!.collection!.members()]);
     node.kv.scrub();
     for (let i = 0; i < 5; i++) await tick();
-    t.deepEqual([jsonAt(node), jsonAt(await restarted(node))], [{ x: 2, y: 1 }, { x: 2, y: 1 }]);
+    t.deepEqual(
+      [jsonAt(node), jsonAt(await restarted(node))],
+      [
+        { x: 2, y: 1 },
+        { x: 2, y: 1 },
+      ],
+    );
   }
 });

@@ -9,7 +9,11 @@ import { rowsOf } from "../../support/stores.ts";
 
 const bytes = (text: string | Buffer): Buffer => Buffer.from(text);
 
-export const set = (name: string | Buffer, value: string | Buffer = ""): MemberChange => ({ kind: "set", name: bytes(name), value: bytes(value) });
+export const set = (name: string | Buffer, value: string | Buffer = ""): MemberChange => ({
+  kind: "set",
+  name: bytes(name),
+  value: bytes(value),
+});
 export const scored = (name: string | Buffer, score: number): MemberChange => ({ kind: "set", name: bytes(name), score });
 export const remove = (name: string | Buffer): MemberChange => ({ kind: "remove", name: bytes(name) });
 export const add = (name: string | Buffer, by: number): MemberChange => ({ kind: "increment", name: bytes(name), by });

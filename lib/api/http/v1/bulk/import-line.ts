@@ -85,7 +85,8 @@ function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): W
   const { contentType, value } = bytesIn(members);
   const bytes = bytesOver(value, contentType === "", valueBytesMax);
   const collection = collectionIn(members, { contentType, value }, bytes !== undefined);
-  if (bytes !== undefined && collection === undefined) throw new HttpError(413, `the value has ${bytes} bytes; the limit is ${valueBytesMax}`);
+  if (bytes !== undefined && collection === undefined)
+    throw new HttpError(413, `the value has ${bytes} bytes; the limit is ${valueBytesMax}`);
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
   const ttlMs = seconds === "null" ? undefined : millisecondsOf(JSON.parse(seconds));
   const merge = mergeIn(members, { contentType, value });
@@ -135,15 +136,23 @@ function mergeIn(members: Members, value: Pick<WantedValue, "contentType" | "val
 }
 
 /** The size limit applies to each member of a collection, so a hash or a set that is over it is no error. */
-function collectionIn(members: Members, { contentType, value }: Pick<WantedValue, "contentType" | "value">, isLarge: boolean): CollectionType | undefined {
+function collectionIn(
+  members: Members,
+  { contentType, value }: Pick<WantedValue, "contentType" | "value">,
+  isLarge: boolean,
+): CollectionType | undefined {
   const type = stringIn(members, "collection");
   if (type === undefined) return isLarge ? TYPES_BY_MERGE.get(stringIn(members, "merge")) : undefined;
-  if (type !== "zset" && type !== "list") throw new HttpError(400, `"collection" is ${JSON.stringify(type.slice(0, 60))}; use zset or list`);
+  if (type !== "zset" && type !== "list")
+    throw new HttpError(400, `"collection" is ${JSON.stringify(type.slice(0, 60))}; use zset or list`);
   if (contentType === "" && membersInJson(type, Buffer.from(value).toString("utf8")) !== undefined) return type;
   throw new HttpError(400, `"collection" is ${type}, so "value" must be ${type === "list" ? "an array" : "an object of numbers"}`);
 }
 
-const TYPES_BY_MERGE = new Map<string | undefined, CollectionType>([["fields", "hash"], ["union", "set"]]);
+const TYPES_BY_MERGE = new Map<string | undefined, CollectionType>([
+  ["fields", "hash"],
+  ["union", "set"],
+]);
 
 function fieldTtlsIn(members: Members): ReadonlyMap<string, number> | undefined {
   const ttls = members.get("fieldTtls");

@@ -96,7 +96,12 @@ function writesOf(key: string, wanted: WantedValue, current: KvValue | undefined
 /** Each write takes the node a few tens of milliseconds. */
 const MEMBERS_PER_WRITE = 4_096;
 
-function replaceCollection(key: string, type: CollectionType, { value, ttlMs, fieldTtlsMs }: WantedValue, condition: Condition | undefined): KvOperation[] {
+function replaceCollection(
+  key: string,
+  type: CollectionType,
+  { value, ttlMs, fieldTtlsMs }: WantedValue,
+  condition: Condition | undefined,
+): KvOperation[] {
   const changes = membersInJson(type, textOf(value))!.map((member) =>
     additionOf(type, { ...member, expiresAtMs: fieldTtlsMs?.get(textOfBytes(member.name)) ?? 0 }, 0),
   );
