@@ -9,6 +9,7 @@ import { formatDot, type Dot } from "../../core/data/dot.ts";
 import { latestOf, type Sibling } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { membersPrefix } from "../../core/data/reserved-keys.ts";
+import { compareStamps } from "../../core/data/time.ts";
 import { encodeToken } from "../../core/data/token.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
@@ -55,7 +56,14 @@ export class CollectionValue implements KvValue {
   }
 
   get value(): Uint8Array {
-    return (this.#json ??= Buffer.from(collectionJson(this.collection.type, this.collection.members()), "utf8"));
+    return (this.#json ??= Buffer.from(collectionJson(this.collection.type, this.#membersInOrder()), "utf8"));
+  }
+
+  /** A small hash or set keeps the order in which its members were written, as a whole value does. */
+  #membersInOrder(): Iterable<Held> {
+    const { collection } = this;
+    if (collection.count > EXAMINED_MAX || RULES[collection.type] === "latest") return collection.members();
+    return [...collection.members()].sort((a, b) => compareStamps(a.origin!.stamp, b.origin!.stamp));
   }
 
   get token(): string {

@@ -154,8 +154,9 @@ export class CollectionOperation {
     if (write.increment !== undefined && source !== undefined) throw new ConcordError("invalid", "the key does not hold a whole number");
     const isJson = write.contentType === "" && write.increment === undefined;
     const members = type !== undefined && isJson && this.#whyWhole(type) === undefined ? membersInJson(type, textOf(write)) : undefined;
-    // A collection cannot be empty, so `{}` and `[]` are stored as plain values unless the client asks for a collection.
-    if (members !== undefined && (members.length > 0 || parts !== undefined)) return this.#planDifference(type!, members, write);
+    // A collection cannot be empty, so `{}` and `[]` are stored as plain values unless the client has removed the last members.
+    if (members !== undefined && (members.length > 0 || this.#operation.collection?.changed !== undefined))
+      return this.#planDifference(type!, members, write);
     const own = { ...write, observed: this.#observedOwn };
     checkWrite(this.#store.planWrite(key, own, this.#nowMs));
     const removeMembers = this.#planRemoval();

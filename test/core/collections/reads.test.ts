@@ -25,7 +25,8 @@ test("a sorted set is ordered by score and name, in the store and in a draft", a
     const asChanges = (list: typeof stored): MemberChange[] => list.map(([one, at]) => (at === null ? remove(one) : scored(one, at)));
     await change(node, "zset", ...asChanges(stored));
     const draft = createDraft(node.kv, () => 0);
-    for (const one of asChanges(drafted)) await change({ ...node, kv: { ...node.kv, write: draft.kv.write } }, "zset", one);
+    for (const one of asChanges(drafted))
+      await draft.kv.write([{ key: "k", value: undefined, collection: { type: "zset", changes: [one] } }]);
     const model = [...new Map([...stored, ...drafted].map(([one, at]) => [one.toString("hex"), at]))]
       .flatMap(([hex, at]) => (at === null ? [] : [{ hex, at }]))
       .sort((a, b) => (a.at === b.at ? (a.hex < b.hex ? -1 : 1) : a.at < b.at ? -1 : 1));

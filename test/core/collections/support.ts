@@ -46,10 +46,10 @@ export async function restarted(node: TestNode, keeps: (row: string) => boolean 
 
 export interface Cluster {
   readonly nodes: readonly TestNode[];
-  tick(ms?: number): Promise<void>;
-  cut(): void;
+  readonly tick: (ms?: number) => Promise<void>;
+  readonly cut: () => void;
   /** Restores the links, and returns when all nodes hold the same entries. */
-  heal(): Promise<void>;
+  readonly heal: () => Promise<void>;
 }
 
 export async function startNodes(count: number): Promise<Cluster> {
