@@ -49,7 +49,7 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
       // A binary value becomes "", which is rejected as neither an array nor an object.
       const text = next(current === undefined ? undefined : typeof current.value === "string" ? current.value : "");
       if (text === undefined) return false;
-      const headers = { "concord-changed": changedPositions(String(current?.value ?? "[]"), text) };
+      const headers = { "concord-changed": changedPositions(typeof current?.value === "string" ? current.value : "[]", text) };
       const options: PutWithHeaders = { signal, copies, headers, ttlMs: ttlMs ?? timeLeft(current?.expiresInMs, requestedMs) };
       const precondition = current === undefined ? { ifAbsent: true } : { token: current.token };
       try {

@@ -63,7 +63,9 @@ export class CollectionValue implements KvValue {
   #membersInOrder(): Iterable<Held> {
     const { collection } = this;
     if (collection.count > EXAMINED_MAX || RULES[collection.type] === "latest") return collection.members();
-    return [...collection.members()].sort((a, b) => compareStamps(a.origin!.stamp, b.origin!.stamp));
+    return [...collection.members()].sort(
+      ({ origin: a }, { origin: b }) => compareStamps(a!.stamp, b!.stamp) || (a!.position ?? 0) - (b!.position ?? 0),
+    );
   }
 
   get token(): string {

@@ -155,8 +155,8 @@ export class CollectionOperation {
     const isJson = write.contentType === "" && write.increment === undefined;
     const members = type !== undefined && isJson && this.#whyWhole(type) === undefined ? membersInJson(type, textOf(write)) : undefined;
     // A collection cannot be empty, so `{}` and `[]` are stored as plain values unless the client has removed the last members.
-    if (members !== undefined && (members.length > 0 || this.#operation.collection?.changed !== undefined))
-      return this.#planDifference(type!, members, write);
+    const isRemoval = this.#operation.collection?.changed !== undefined && this.#seen !== undefined;
+    if (members !== undefined && (members.length > 0 || isRemoval)) return this.#planDifference(type!, members, write);
     const own = { ...write, observed: this.#observedOwn };
     checkWrite(this.#store.planWrite(key, own, this.#nowMs));
     const removeMembers = this.#planRemoval();

@@ -43,10 +43,10 @@ export function baseOf(type: WholeType, own: Siblings, nowMs: number): Source {
   return bases.get(version, () =>
     sourceOf(
       type,
-      partsShown(type === "hash" ? "fields" : "union", live, nowMs).map(({ name, value, dot, stamp, expiresAtMs = 0 }) => ({
+      partsShown(type === "hash" ? "fields" : "union", live, nowMs).map(({ name, value, dot, stamp, expiresAtMs = 0 }, position) => ({
         ...memberOfJson(type, name, value),
         expiresAtMs,
-        origin: { dots: [dot], stamp },
+        origin: { dots: [dot], stamp, position },
       })),
     ),
   );

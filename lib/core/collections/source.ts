@@ -10,8 +10,8 @@ import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./id
 
 export interface Held extends Member {
   readonly id: string;
-  /** The writes that added the member, and the time of the latest. Unknown for members that are not stored here. */
-  readonly origin?: { readonly dots: readonly Dot[]; readonly stamp: Stamp } | undefined;
+  /** The writes that added the member, the time of the latest, and its place in a whole value. Unknown for members that are not stored here. */
+  readonly origin?: { readonly dots: readonly Dot[]; readonly stamp: Stamp; readonly position?: number } | undefined;
 }
 
 export type Order = "name" | "score";
