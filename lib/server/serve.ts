@@ -16,6 +16,7 @@ import type { EntryKey } from "../core/data/layout.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { Kv, SeparateWrites } from "../core/interface/kv.ts";
 import type { ReplicaEvent } from "../core/interface/output.ts";
+import type { AsyncKv } from "../core/interface/remote.ts";
 import type { Log, Random, Storage } from "../core/ports.ts";
 import type { ClusterKv } from "../core/routing/cluster-kv.ts";
 import { Policies } from "../core/policy/names.ts";
@@ -29,6 +30,7 @@ import { Replica, type ReplicaOptions } from "../cluster/replica/replica.ts";
 import { rejectWhileLoading } from "../api/redis/listener.ts";
 import { createRedisServer } from "../api/redis/server.ts";
 import { runCommandLine } from "../api/commands/cli-syntax.ts";
+import type { CommandRunner } from "../api/commands/runner.ts";
 import { createSystemClock } from "../runtime/clock.ts";
 import { createCronSchedule, createCronTicker } from "../runtime/cron.ts";
 import { createLog } from "../runtime/log.ts";
@@ -43,6 +45,7 @@ import { agreementMetrics } from "./observability/agreement-metrics.ts";
 import { createCluster } from "./observability/cluster.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
+import { forwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
 import { refusedOf, notReadyReason } from "./observability/health.ts";
 import { createHistory, type History } from "./observability/history.ts";
 import { lineOf } from "./observability/log-lines.ts";
@@ -276,7 +279,7 @@ async function compose(parts: Parts, options: NodeOptions): Promise<RunningNode>
     left: members.left,
     leave: () => members.leave(undefined),
     tick: () => node.tick(),
-    stop: () => (stopping ??= stop(closing)),
+    stop: () => (stopping ??= stop({ ...closing, forwarding: core.forwarding })),
   };
 }
 
@@ -304,7 +307,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const onEvent = (event: ReplicaEvent): void => {
     const line = counters.add(event, performance.now()) ? lineOf(event) : undefined;
     if (line !== undefined) log.write(line.level, line.text);
-    for (const listener of [kv, pace, observer, history, members]) listener.onEvent(event);
+    for (const listener of [kv, pace, observer, history, members, forwarding]) listener?.onEvent(event);
     if (event.kind === "push-dropped") links.forget(event.peer);
     if (options.folder !== undefined) saveIdentity(options.folder, event, replica, log);
     if (event.kind !== "members-changed") round.check();
@@ -341,7 +344,9 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     sideOf: (peer) => links.sideOf(peer),
   });
   const agreed = createAgreedKeys({ ...parts, agreement, replica, kv, clock, valueBytesMax, fail: onFailure }, options);
-  const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router, agreed.router]);
+  const answering = { local: (): AsyncKv => routing.local, runner: (): CommandRunner => commands.runner };
+  const forwarding = forwardingOf({ ...parts, ...answering, node, kv, gate: round.gate });
+  const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router, agreed.router, forwarding?.router]);
   const clientsKv = routing.kv;
   const members = createMembers({ name, replica, clock, node: () => node, links, agreement });
   const { reserve } = node.reservations;
@@ -362,6 +367,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     agreed,
     clientsKv,
     routing,
+    forwarding,
     valueBytesMax,
     links,
     broker,
@@ -441,7 +447,16 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
   const inbox = core.agreed.isAlone ? REFUSING_INBOX : core.links.inbox;
   const clients = { kv: clientsKv, router: core.routing.router, policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
-  const app = createApp({ ...clients, ...reports, ...guards, meter: server.meter, inbox, takePairs, ring: core.ring });
+  const app = createApp({
+    ...clients,
+    ...reports,
+    ...guards,
+    meter: server.meter,
+    inbox,
+    takePairs,
+    ring: core.ring,
+    forwarded: core.forwarding,
+  });
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
   const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });
@@ -491,6 +506,7 @@ interface Closing {
   /** Saves the member list, which may have changed since the last tick. */
   readonly saveMembers: () => void;
   readonly agreement: { stop(): Promise<void> } | undefined;
+  readonly forwarding: Forwarding | undefined;
 }
 
 async function stop(closing: Closing): Promise<void> {
@@ -498,6 +514,7 @@ async function stop(closing: Closing): Promise<void> {
   const deadlineMs = performance.now() + STOP_DEADLINE_MS;
   round.end();
   shutdown.abort(new ConcordError("stopping", "the node is stopping"));
+  closing.forwarding?.stop();
   const closed = server.close(STOP_DEADLINE_MS + LAST_RESPONSE_MS);
   // Wait for writes that need more copies, and for writes that have not been pushed to the peers.
   const isBusy = () => node.backlog.writes > 0 || node.replica.load.pushKeys > 0 || links.isBusy;
@@ -510,7 +527,7 @@ async function stop(closing: Closing): Promise<void> {
   metrics.stop();
   await closed;
   await closing.agreement?.stop();
-  await links.close();
+  await Promise.all([links.close(), closing.forwarding?.close()]);
   await within(deadlineMs, storage.close());
 }
 

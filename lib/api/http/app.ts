@@ -22,7 +22,7 @@ import { respond, UnreadBudget } from "./exchange/response.ts";
 import { createOperatorRoutes, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
-import { createRingPeerRoutes, type RingAdmin } from "./peer/ring.ts";
+import { createRingPeerRoutes, type ForwardedInbox, type RingAdmin } from "./peer/ring.ts";
 import { createRouteMeters } from "./route-meters.ts";
 import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
 import { createJoinRoute } from "./store/join.ts";
@@ -49,6 +49,7 @@ export interface AppDeps {
   readonly members: MemberAdmin;
   /** Undefined unless the node is partitioned. */
   readonly ring?: RingAdmin | undefined;
+  readonly forwarded?: ForwardedInbox | undefined;
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
@@ -135,7 +136,7 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
     key: createKeyRoutes(keyspace, bodies),
     join: createJoinRoute(members, bodies),
     peer: createPeerRoute(inbox, bodies),
-    ring: createRingPeerRoutes(deps.ring),
+    ring: createRingPeerRoutes(deps.ring, deps.forwarded, bodies),
     operator: createOperatorRoutes(kv, health, maintenance, about),
     clientFile: createClientFileRoutes(log),
     page: createPageRoute(log),

@@ -71,6 +71,7 @@ export const ROUTES: readonly Route[] = [
   { method: "POST",   path: "/replicate",    who: "peer or writer", readsBeforeWriting: true, handle: ({ store }) => store.replicate },
   { method: "GET",    path: "/peer/ring/copies", who: "peer", urgent: true, handle: ({ ring }) => ring.copies },
   { method: "POST",   path: "/peer/ring/backup", who: "peer", handle: ({ ring }) => ring.backup },
+  { method: "POST",   path: "/peer/ring/forward", who: "peer", urgent: true, endless: true, handle: ({ ring }) => ring.forward },
   { method: "POST",   path: "/peer/ring/lost",   who: "peer", handle: ({ ring }) => ring.lost },
 
   // For operators.

@@ -1,5 +1,6 @@
-/** The routes through which the nodes of a partitioned cluster serve each other's operator commands. */
+/** The routes through which the nodes of a partitioned cluster serve each other's clients and operator commands. */
 import type { RingReport } from "../../../core/interface/ring-status.ts";
+import type { Bodies } from "../exchange/body.ts";
 import type { Handler } from "../exchange/call.ts";
 import { HttpError, httpResponse, json } from "../exchange/http-response.ts";
 
@@ -19,7 +20,17 @@ export interface RingAdmin {
   };
 }
 
+/** Answers the requests of clients that other nodes forward (lib/server/forwarding). */
+export interface ForwardedInbox {
+  readonly bytesMax: number;
+  /** `hangUp` aborts if the sender's connection closes. Rejects with `malformed`. */
+  answer(body: Uint8Array, hangUp: AbortSignal): Promise<Uint8Array>;
+}
+
+const BINARY = "application/octet-stream";
+
 export interface RingPeerRoutes {
+  readonly forward: Handler;
   readonly copies: Handler;
   readonly backup: Handler;
   readonly lost: Handler;
@@ -27,17 +38,27 @@ export interface RingPeerRoutes {
 
 export const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
 
-export function createRingPeerRoutes(ring: RingAdmin | undefined): RingPeerRoutes {
+export function createRingPeerRoutes(ring: RingAdmin | undefined, forwarded: ForwardedInbox | undefined, bodies: Bodies): RingPeerRoutes {
   const peers = (): RingAdmin["forPeers"] => {
     if (ring === undefined) throw new HttpError(404, NOT_PARTITIONED);
     return ring.forPeers;
   };
   return {
+    async forward({ incoming, outgoing }) {
+      if (forwarded === undefined) throw new HttpError(404, NOT_PARTITIONED);
+      // A web page cannot send this type to another origin without a preflight.
+      if (incoming.headers["content-type"] !== BINARY) throw new HttpError(415, `forwarded requests are sent as ${BINARY}`);
+      const hangUp = new AbortController();
+      outgoing.once("close", () => void (outgoing.writableEnded || hangUp.abort()));
+      return httpResponse(await forwarded.answer(await bodies.bytes(incoming, forwarded.bytesMax), hangUp.signal), {
+        "content-type": BINARY,
+      });
+    },
     copies: () => json(JSON.stringify(peers().copies())),
     async backup({ query }) {
       const [partition, part] = [numberIn(query.get("partition")), numberIn(query.get("part"))];
       const bytes = await peers().readPart({ session: query.get("session") ?? "", partition, part });
-      return httpResponse(bytes, { "content-type": "application/octet-stream" });
+      return httpResponse(bytes, { "content-type": BINARY });
     },
     async lost({ query }) {
       await peers().declareLost((query.get("partitions") ?? "").split(",").map(numberIn));

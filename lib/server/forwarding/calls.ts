@@ -1,0 +1,112 @@
+/** The calls that a node makes on a holder, and their results. README.md describes the protocol. */
+import type { Partition } from "../../core/data/placement.ts";
+import { ConcordError, type ErrorCode } from "../../core/errors.ts";
+import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
+import type { KvCount, KvCountOptions, KvHolder, KvOperation } from "../../core/interface/kv.ts";
+import type { RemoteRangeOptions, RemoteReadOptions, RemoteWriteOptions } from "../../core/interface/remote.ts";
+import type { SentEvent, SentListing, SentReceipt, SentSnapshot, SentWhy } from "./values.ts";
+
+export const FORWARD_PATH = "/peer/ring/forward";
+
+/** The largest request and the largest response. */
+export const MESSAGE_BYTES_MAX = 256 * 1024 * 1024;
+
+/** How long a holder keeps a poll that it has nothing for. */
+export const POLL_MS = 3_000;
+
+/** Some partitions of a ring that has `total`. */
+export interface Scope {
+  readonly partitions: readonly Partition[];
+  readonly total: number;
+}
+
+export type KeyCall =
+  | { readonly method: "read"; readonly keys: readonly string[]; readonly options: RemoteReadOptions }
+  | { readonly method: "write"; readonly operations: readonly KvOperation[]; readonly options: RemoteWriteOptions }
+  | { readonly method: "commands"; readonly request: Uint8Array; readonly isWrite: boolean; readonly mayBlock: boolean }
+  | { readonly method: "why"; readonly key: string }
+  | { readonly method: "holders"; readonly key: string }
+  | { readonly method: "list"; readonly scope: Scope; readonly options: RemoteRangeOptions }
+  | { readonly method: "conflicts"; readonly scope: Scope; readonly options: RemoteRangeOptions }
+  | { readonly method: "count"; readonly scope: Scope; readonly options: KvCountOptions };
+
+export interface WatchCall {
+  readonly method: "watch";
+  readonly scope: Scope;
+  readonly prefix: string;
+}
+
+/** A call that may take long runs as a task of a session. Its result, and a watch's events, come back through the session's polls. */
+export type SessionCall =
+  | { readonly method: "open" }
+  | { readonly method: "begin"; readonly session: string; readonly task: number; readonly call: KeyCall | WatchCall }
+  | { readonly method: "cancel"; readonly session: string; readonly task: number }
+  | { readonly method: "poll"; readonly session: string };
+
+export type Call = KeyCall | SessionCall;
+
+interface Results {
+  readonly read: SentSnapshot;
+  readonly write: SentReceipt;
+  readonly commands: Uint8Array;
+  readonly why: SentWhy;
+  readonly holders: KvHolder[];
+  readonly list: SentListing;
+  readonly conflicts: SentListing;
+  readonly count: KvCount;
+  readonly open: string;
+  readonly begin: undefined;
+  readonly cancel: undefined;
+  readonly poll: readonly Notice[];
+}
+
+export type ResultOf<C extends Call> = Results[C["method"]];
+
+export interface Request {
+  /** The id of the node that is meant. Another one may have taken its address. */
+  readonly to: string;
+  readonly calls: readonly Call[];
+}
+
+/** A response has one outcome for each call. The code `elsewhere` means that the holder did nothing, whatever its reason. */
+export interface Outcome {
+  readonly result?: unknown;
+  readonly error?: SentError;
+}
+
+export type Notice = { readonly task: number } & (
+  | { readonly kind: "end"; readonly outcome: Outcome }
+  | { readonly kind: "event"; readonly partition: Partition; readonly event: SentEvent }
+  /** The holder no longer serves these partitions of a watch. */
+  | { readonly kind: "moved"; readonly partitions: readonly Partition[] }
+);
+
+export interface SentError extends Pick<ConcordError, "message" | "operation" | "tokens"> {
+  readonly code: ErrorCode;
+  readonly reason: CollectionErrorReason | undefined;
+}
+
+export function sentError(error: ConcordError): SentError {
+  const { code, message, operation, tokens } = error;
+  return { code, message, operation, tokens, reason: error instanceof CollectionError ? error.reason : undefined };
+}
+
+/** Returns the result, or throws the error. */
+export function unwrap({ result, error }: Outcome): unknown {
+  if (error === undefined) return result;
+  const { code, message, operation, tokens, reason } = error;
+  const rebuilt = reason === undefined ? new ConcordError(code, message) : new CollectionError(reason, message);
+  throw Object.assign(rebuilt, { operation, tokens });
+}
+
+export function isWrite(call: Call | WatchCall): boolean {
+  if (call.method === "begin") return isWrite(call.call);
+  return call.method === "write" || (call.method === "commands" && call.isWrite);
+}
+
+/** Whether the call waits for other nodes or for other clients. It would hold up the calls that share its request. */
+export function mayWait(call: KeyCall): boolean {
+  if (call.method === "read") return (call.options.copies ?? 1) > 1 || call.options.token !== undefined;
+  if (call.method === "write") return (call.options.copies ?? 1) > 1;
+  return call.method === "holders" || (call.method === "commands" && call.mayBlock);
+}

@@ -1,0 +1,56 @@
+/** Builds both sides of forwarding for a node of a ring: the router for its clients, and the inbox for other nodes. */
+import type { ForwardedInbox } from "../../api/http/peer/ring.ts";
+import type { Node } from "../../cluster/node/node.ts";
+import { ringOf } from "../../cluster/ring/ring.ts";
+import type { ReplicaEvent } from "../../core/interface/output.ts";
+import type { KeyRouter } from "../../core/interface/remote.ts";
+import { OnceClient } from "../../net/transport/once.ts";
+import type { NodeAccess } from "../access.ts";
+import { MESSAGE_BYTES_MAX } from "./calls.ts";
+import { Holder, type HolderDeps } from "./holder.ts";
+import { Inbox, type InboxDeps } from "./inbox.ts";
+import { RingRouter } from "./router.ts";
+import { Servers } from "./servers.ts";
+
+export interface ForwardingDeps extends Omit<HolderDeps, "stores">, Pick<InboxDeps, "gate" | "log"> {
+  readonly address: string;
+  readonly access: Pick<NodeAccess, "outgoing">;
+  readonly node: Node;
+}
+
+export interface Forwarding extends ForwardedInbox {
+  readonly router: KeyRouter;
+  onEvent(event: ReplicaEvent): void;
+  /** Call when the node begins to stop. Other nodes turn to other holders, and this node's own requests can still finish. */
+  stop(): void;
+  /** Aborts the requests in flight. */
+  close(): Promise<void>;
+}
+
+/** Undefined if the node is not partitioned. */
+export function forwardingOf(deps: ForwardingDeps): Forwarding | undefined {
+  const { node, address, access, gate, log } = deps;
+  const ring = ringOf(node.replica);
+  if (ring === undefined) return undefined;
+  const holder = new Holder({ ...deps, stores: ring.stores });
+  const inbox = new Inbox({ holder, gate, log, id: () => node.replica.self.id, hasFailed: () => node.stopped !== undefined });
+  const client = new OnceClient({ address, ...access.outgoing, bytesMax: MESSAGE_BYTES_MAX });
+  const servers = new Servers(ring, holder, client);
+  const router = new RingRouter(ring.stores, servers);
+  return {
+    router,
+    bytesMax: MESSAGE_BYTES_MAX,
+    answer: (body, hangUp) => inbox.answer(body, hangUp),
+    onEvent(event) {
+      if (event.kind === "ring-routes") for (const part of [holder, servers, router]) part.onRoutes();
+    },
+    stop() {
+      inbox.stop();
+      router.stopWatching();
+    },
+    close() {
+      servers.close();
+      return client.close();
+    },
+  };
+}

@@ -1,0 +1,71 @@
+/** Sends calls to one peer. Calls that are made in one turn of the event loop, or while the lane is busy, share a request. */
+import { DeliveryError } from "../../net/transport/once.ts";
+import { unwrap, type Call, type Outcome, type ResultOf } from "./calls.ts";
+
+/** Rejects with DeliveryError. */
+export type SendCalls = (calls: readonly Call[]) => Promise<readonly Outcome[]>;
+
+interface Queued {
+  readonly call: Call;
+  resolve(outcome: Outcome): void;
+  reject(error: unknown): void;
+}
+
+const IN_FLIGHT_MAX = 4;
+
+/** A request ends with the call that reaches one of these. */
+const [CALLS_MAX, REQUEST_BYTES] = [256, 1024 * 1024];
+
+export class Lane {
+  readonly #send: SendCalls;
+  readonly #queue: Queued[] = [];
+  #inFlight = 0;
+  #isScheduled = false;
+
+  constructor(send: SendCalls) {
+    this.#send = send;
+  }
+
+  /** Rejects with the holder's ConcordError, or with DeliveryError. */
+  async call<C extends Call>(call: C): Promise<ResultOf<C>> {
+    const outcome = await new Promise<Outcome>((resolve, reject) => {
+      this.#queue.push({ call, resolve, reject });
+      this.#schedule();
+    });
+    return unwrap(outcome) as ResultOf<C>;
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled || this.#queue.length === 0 || this.#inFlight >= IN_FLIGHT_MAX) return;
+    this.#isScheduled = true;
+    setImmediate(() => {
+      this.#isScheduled = false;
+      while (this.#queue.length > 0 && this.#inFlight < IN_FLIGHT_MAX) void this.#sendNext();
+    });
+  }
+
+  async #sendNext(): Promise<void> {
+    let count = 0;
+    for (let bytes = 0; count < Math.min(CALLS_MAX, this.#queue.length) && bytes < REQUEST_BYTES; count++)
+      bytes += bytesOf(this.#queue[count]!.call);
+    const sent = this.#queue.splice(0, count);
+    this.#inFlight++;
+    try {
+      const outcomes = await this.#send(sent.map(({ call }) => call));
+      sent.forEach((queued, at) => queued.resolve(outcomes[at]!));
+    } catch (error) {
+      for (const queued of sent) queued.reject(error);
+      // These can still go to another holder.
+      for (const queued of this.#queue.splice(0)) queued.reject(new DeliveryError((error as Error).message, false));
+    } finally {
+      this.#inFlight--;
+      this.#schedule();
+    }
+  }
+}
+
+function bytesOf(call: Call): number {
+  if (call.method === "begin") return call.call.method === "watch" ? 0 : bytesOf(call.call);
+  if (call.method === "commands") return call.request.length;
+  return call.method === "write" ? call.operations.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0) : 0;
+}

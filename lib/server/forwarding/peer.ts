@@ -1,0 +1,73 @@
+/** Another node, as the target of calls. */
+import type { Member } from "../../cluster/replica/replica.ts";
+import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
+import { FORWARD_PATH, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
+import type { Call, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
+import { decode, encode } from "./codec.ts";
+import { Lane } from "./lane.ts";
+import { Session, type TaskListener } from "./session.ts";
+
+/** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
+const [READ_MS, WRITE_MS] = [3_000, 8_000];
+
+/** For this long after a failed request, other holders are preferred. By then the failure detector has decided. */
+const AVOID_MS = 30_000;
+
+export class Peer {
+  readonly member: Member;
+  readonly #client: OnceClient;
+  readonly #reads = new Lane((calls) => this.#send(calls, READ_MS));
+  readonly #writes = new Lane((calls) => this.#send(calls, WRITE_MS));
+  readonly #polls = new Lane((calls) => this.#send(calls, POLL_MS + READ_MS));
+  #session: Session | undefined;
+  #failedMs = -Infinity;
+
+  constructor(member: Member, client: OnceClient) {
+    this.member = member;
+    this.#client = client;
+  }
+
+  get isAvoided(): boolean {
+    return performance.now() - this.#failedMs < AVOID_MS;
+  }
+
+  /** Rejects with the holder's ConcordError, or with DeliveryError. `signal` ends a blocking command, which still has a result. */
+  async run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+    if (!mayWait(call)) return this.#call(call);
+    let end: (outcome: Outcome | DeliveryError) => void;
+    const ended = new Promise<Outcome | DeliveryError>((resolve) => (end = resolve));
+    const cancel = await this.begin(call, {
+      onNotice: (notice) => void (notice.kind === "end" && end(notice.outcome)),
+      onLost: (error) => end(error),
+    });
+    if (signal?.aborted === true) cancel();
+    signal?.addEventListener("abort", cancel);
+    const outcome = await ended;
+    signal?.removeEventListener("abort", cancel);
+    if (outcome instanceof DeliveryError) throw outcome;
+    return unwrap(outcome) as ResultOf<C>;
+  }
+
+  /** Resolves once the task runs, with a function that cancels it. */
+  begin(call: KeyCall | WatchCall, listener: TaskListener): Promise<() => void> {
+    if (this.#session?.hasEnded !== false) this.#session = new Session((one) => this.#call(one));
+    return this.#session.begin(call, listener);
+  }
+
+  #call<C extends Call>(call: C): Promise<ResultOf<C>> {
+    return (call.method === "poll" ? this.#polls : isWrite(call) ? this.#writes : this.#reads).call(call);
+  }
+
+  async #send(calls: readonly Call[], idleMs: number): Promise<readonly Outcome[]> {
+    const { id, route } = this.member;
+    try {
+      const outcomes = decode(await this.#client.post(route, FORWARD_PATH, encode({ to: id, calls }), idleMs));
+      if (!Array.isArray(outcomes) || outcomes.length !== calls.length) throw new Error("its answer does not match the request");
+      this.#failedMs = -Infinity;
+      return outcomes as Outcome[];
+    } catch (error) {
+      this.#failedMs = performance.now();
+      throw error instanceof DeliveryError ? error : new DeliveryError((error as Error).message, true, error);
+    }
+  }
+}

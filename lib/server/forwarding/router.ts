@@ -1,0 +1,73 @@
+/** The ring's `KeyRouter`: a key is local if this node serves its partition, and is forwarded otherwise. */
+import { keyToBytes } from "../../core/data/layout.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { userKeyOf } from "../../core/data/reserved-keys.ts";
+import type { KeyRouter, KeyWatcher, RemoteKv } from "../../core/interface/remote.ts";
+import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import { allPartitions, slotOf } from "../../core/partitions/slots.ts";
+import type { Servers } from "./servers.ts";
+import { sourceOf } from "./sources.ts";
+import { RingWatch } from "./watch.ts";
+
+/** A key's first braces with something between them. All keys that start with such a prefix have its slot. */
+const WITH_TAG = /^[^{]*\{[^}]+\}/;
+
+export class RingRouter implements KeyRouter {
+  readonly #stores: PartitionStores;
+  readonly #servers: Servers;
+  readonly #watches = new Set<RingWatch>();
+  /** By the number of partitions, which a node without data may still change, and by partition. */
+  readonly #byPartition: (RemoteKv | undefined)[][] = [];
+  /** The sources of the last list. A pager recognises them, and keeps what they have sent. */
+  #listed = new Map<string, RemoteKv>();
+
+  constructor(stores: PartitionStores, servers: Servers) {
+    this.#stores = stores;
+    this.#servers = servers;
+  }
+
+  route(key: string): RemoteKv | undefined {
+    const partition = this.#stores.partitionOf(keyToBytes(key));
+    if (this.#stores.isServing(partition)) return undefined;
+    const total = this.#stores.partitions;
+    return ((this.#byPartition[total] ??= [])[partition] ??= sourceOf(this.#servers, { partitions: [partition], total }));
+  }
+
+  sources(prefix: string): readonly RemoteKv[] {
+    const total = this.#stores.partitions;
+    const away = this.#partitionsOf(prefix).filter((partition) => !this.#stores.isServing(partition));
+    const earlier = this.#listed;
+    this.#listed = new Map();
+    for (const partitions of this.#servers.group(away).values()) {
+      const name = `${partitions.join()} of ${total}`;
+      this.#listed.set(name, earlier.get(name) ?? sourceOf(this.#servers, { partitions, total }));
+    }
+    return [...this.#listed.values()];
+  }
+
+  slotOf(key: string): number {
+    return slotOf(userKeyOf(keyToBytes(key)));
+  }
+
+  watch(prefix: string, watcher: KeyWatcher): () => void {
+    const partitions = (): Partition[] => this.#partitionsOf(prefix);
+    const watch = new RingWatch({ stores: this.#stores, servers: this.#servers, partitions, prefix, watcher });
+    this.#watches.add(watch);
+    return () => {
+      this.#watches.delete(watch);
+      watch.stop();
+    };
+  }
+
+  onRoutes(): void {
+    for (const watch of this.#watches) watch.onRoutes();
+  }
+
+  stopWatching(): void {
+    for (const watch of this.#watches) watch.stop();
+  }
+
+  #partitionsOf(prefix: string): Partition[] {
+    return WITH_TAG.test(prefix) ? [this.#stores.partitionOf(keyToBytes(prefix))] : allPartitions(this.#stores.partitions);
+  }
+}

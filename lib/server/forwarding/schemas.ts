@@ -1,0 +1,76 @@
+/** Checks the types in a forwarded request, so that a faulty sender gets a 400 and cannot stop the node. `Kv` checks the contents. */
+import * as v from "valibot";
+import { ConcordError } from "../../core/errors.ts";
+import { COLLECTION_TYPES } from "../../core/interface/collections.ts";
+import type { Request } from "./calls.ts";
+
+const bytes = v.instance(Uint8Array);
+const [text, flag, number] = [v.optional(v.string()), v.optional(v.boolean()), v.optional(v.number())];
+const whole = v.pipe(v.number(), v.integer(), v.minValue(0));
+const amount = v.union([v.number(), v.string()]);
+
+const condition: v.GenericSchema = v.variant("kind", [
+  v.object({ kind: v.picklist(["absent", "present"]) }),
+  v.object({ kind: v.picklist(["matching", "unmatched"]), tags: v.array(v.string()) }),
+  v.object({ kind: v.literal("all"), conditions: v.array(v.lazy(() => condition)) }),
+]);
+
+const change = v.variant("kind", [
+  v.object({
+    ...{ kind: v.literal("set"), name: bytes, value: v.optional(bytes), score: number, json: text },
+    ttlMs: v.optional(v.union([v.number(), v.literal("keep")])),
+  }),
+  v.object({ kind: v.literal("remove"), name: bytes }),
+  v.object({ kind: v.literal("increment"), name: bytes, by: amount }),
+  v.object({ kind: v.literal("expire"), name: bytes, ttlMs: number }),
+  v.object({ kind: v.literal("push"), end: v.picklist(["left", "right"]), value: bytes, json: text }),
+  v.object({ kind: v.literal("insert"), left: bytes, right: bytes, value: bytes }),
+]);
+
+const operation = v.object({
+  ...{ key: v.string(), value: v.optional(bytes), contentType: text, validated: flag, token: text, beside: flag, touch: flag },
+  ...{ ttlMs: number, keptExpiryMs: number, writtenMs: number, increment: v.optional(amount), condition: v.optional(condition) },
+  increments: v.optional(v.map(v.string(), amount)),
+  parts: v.optional(v.picklist(["fields", "union"])),
+  partTtlsMs: v.optional(v.map(v.string(), number)),
+  collection: v.optional(v.object({ type: v.picklist(COLLECTION_TYPES), changes: v.array(change), replaces: flag })),
+});
+
+const scope = v.object({ partitions: v.array(whole), total: whole });
+
+const range = v.object({
+  ...{ prefix: text, after: text, start: text, end: text, limit: v.number(), bytesMax: number, reverse: flag },
+  separator: v.optional(v.union([v.string(), v.array(v.string())])),
+});
+
+const keyCalls = [
+  v.object({
+    method: v.literal("read"),
+    keys: v.array(v.string()),
+    options: v.object({ copies: number, token: text, withSiblings: flag, bytesMax: number }),
+  }),
+  v.object({ method: v.literal("write"), operations: v.array(operation), options: v.object({ copies: number, local: flag }) }),
+  v.object({ method: v.literal("commands"), request: bytes, isWrite: v.boolean(), mayBlock: v.boolean() }),
+  v.object({ method: v.picklist(["why", "holders"]), key: v.string() }),
+  v.object({ method: v.picklist(["list", "conflicts"]), scope, options: range }),
+  v.object({ method: v.literal("count"), scope, options: v.object({ prefix: text, start: text }) }),
+] as const;
+
+const watch = v.object({ method: v.literal("watch"), scope, prefix: v.string() });
+
+const call = v.variant("method", [
+  ...keyCalls,
+  v.object({ method: v.literal("open") }),
+  v.object({ method: v.literal("begin"), session: v.string(), task: whole, call: v.variant("method", [...keyCalls, watch]) }),
+  v.object({ method: v.literal("cancel"), session: v.string(), task: whole }),
+  v.object({ method: v.literal("poll"), session: v.string() }),
+]);
+
+const request = v.object({ to: v.string(), calls: v.array(call) });
+
+/** Throws `malformed`. */
+export function checkRequest(message: unknown): Request {
+  const [issue] = v.safeParse(request, message, { abortEarly: true }).issues ?? [];
+  if (issue === undefined) return message as Request;
+  throw new ConcordError("malformed", `a forwarded request has a wrong ${v.getDotPath(issue) ?? "shape"}: expected ${issue.expected}`);
+}

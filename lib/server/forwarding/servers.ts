@@ -1,0 +1,168 @@
+/** Chooses the node that answers for a partition, and goes on to the next one as long as that is safe. */
+import type { Member } from "../../cluster/replica/replica.ts";
+import type { Ring } from "../../cluster/ring/ring.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { ConcordError } from "../../core/errors.ts";
+import { isElsewhere } from "../../core/routing/spread.ts";
+import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
+import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
+import type { Holder } from "./holder.ts";
+import { Peer } from "./peer.ts";
+
+/** This node is one too: a partition may arrive here while a call is on its way. */
+export type Server = Peer | Holder;
+
+/** How long a call keeps trying while a node that is up has the partition, and while none has. */
+const [MOVING_MS, ABSENT_MS] = [5_000, 300];
+
+/** The pause before the same servers are asked again, unless the routes change sooner. */
+const RETRY_MS = 100;
+
+/** A partition returns to its first holder only after this long without a write, so that the last write has arrived there. */
+const STICKY_MS = 30_000;
+
+export class Servers {
+  readonly #ring: Ring;
+  readonly #holder: Holder;
+  readonly #client: OnceClient;
+  readonly #peers = new WeakMap<Member, Peer>();
+  /** By partition: where this node last wrote. Reading there shows a client its own writes. */
+  readonly #written = new Map<Partition, { readonly server: Server; readonly atMs: number }>();
+  readonly #waiting = new Set<() => void>();
+  #isClosed = false;
+
+  constructor(ring: Ring, holder: Holder, client: OnceClient) {
+    this.#ring = ring;
+    this.#holder = holder;
+    this.#client = client;
+  }
+
+  /** The other nodes that serve the partition, best first. */
+  peersOf(partition: Partition): Peer[] {
+    const written = this.#written.get(partition);
+    const last = written !== undefined && performance.now() - written.atMs < STICKY_MS ? written.server : undefined;
+    const rankOf = (peer: Peer): number => (peer.isAvoided ? 2 : peer === last ? 0 : 1);
+    const peers = this.#ring.serversOf(partition).map((member) => this.#peerOf(member));
+    return peers.sort((a, b) => rankOf(a) - rankOf(b));
+  }
+
+  /** Groups the partitions by their best server that is not skipped. Those without one are under `undefined`. */
+  group(partitions: readonly Partition[], skipped?: Pick<ReadonlySet<Server>, "has">): Map<Server | undefined, Partition[]> {
+    const groups = new Map<Server | undefined, Partition[]>();
+    for (const partition of partitions) {
+      const servers = this.#ring.stores.isServing(partition) ? [this.#holder] : this.peersOf(partition);
+      const server = servers.find((one) => skipped?.has(one) !== true);
+      if (groups.get(server)?.push(partition) === undefined) groups.set(server, [partition]);
+    }
+    return groups;
+  }
+
+  /** Makes a call about keys of one partition. */
+  async call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+    const run = async (server: Server): Promise<ResultOf<C>> => {
+      try {
+        const result = await server.run(call, signal);
+        if (isWrite(call)) this.#written.set(scope.partitions[0]!, { server, atMs: performance.now() });
+        return result;
+      } catch (error) {
+        if (!(error instanceof DeliveryError && error.mayHaveActed && isWrite(call))) throw error;
+        const message = `the write was sent to ${nameOf((server as Peer).member)}, which did not confirm it (${error.message})`;
+        throw new ConcordError("unknown-outcome", `${message}; it may or may not be stored`, { cause: error });
+      }
+    };
+    return (await this.cover(scope, run))[0]!;
+  }
+
+  /** Runs `work` so that each partition is in exactly one successful run. Rejects with `unavailable`, naming the holders. */
+  async cover<T>({ partitions, total }: Scope, work: (server: Server, partitions: readonly Partition[]) => Promise<T>): Promise<T[]> {
+    const results: T[] = [];
+    /** Why each server has failed, and those that have failed since the last pause. */
+    const [failures, skipped] = [new Map<Server, Error>(), new Set<Server>()];
+    let failedMs: number | undefined;
+    for (let left = partitions; ;) {
+      if (this.#isClosed) throw new ConcordError("stopping", "this node is stopping; ask another one");
+      if (total !== this.#ring.stores.partitions) throw new ConcordError("elsewhere", "this node has just joined a ring; try again");
+      const groups = [...this.group(left, skipped)];
+      const undone = await Promise.all(
+        groups.map(async ([server, some]) => {
+          if (server === undefined) return some;
+          try {
+            results.push(await work(server, some));
+            return [];
+          } catch (error) {
+            if (!isElsewhere(error) && !(error instanceof DeliveryError)) throw error;
+            failures.set(server, error);
+            skipped.add(server);
+            return some;
+          }
+        }),
+      );
+      left = undone.flat();
+      if (left.length === 0) return results;
+      // Counted from the first failure, because a blocking command may have waited for hours.
+      const waitedMs = performance.now() - (failedMs ??= performance.now());
+      const isExhausted = groups.every(([server]) => server === undefined);
+      const isMoving = (): boolean => this.#ring.table === undefined || left.every((partition) => this.#isMoving(partition, failures));
+      if (waitedMs > MOVING_MS || (isExhausted && waitedMs > ABSENT_MS && !isMoving())) throw this.#unavailable(left, failures);
+      if (!isExhausted) continue;
+      await this.#pause();
+      // A server that did not answer in time would use up the rest of the time.
+      for (const [server, error] of failures) if (!(error instanceof DeliveryError && error.mayHaveActed)) skipped.delete(server);
+    }
+  }
+
+  onRoutes(): void {
+    for (const resume of this.#waiting) resume();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.onRoutes();
+  }
+
+  #peerOf(member: Member): Peer {
+    if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, this.#client));
+    return this.#peers.get(member)!;
+  }
+
+  /** Whether a node in reach has a complete copy, so that the partition should soon be served. */
+  #isMoving(partition: Partition, failures: ReadonlyMap<Server, Error>): boolean {
+    return this.#ring
+      .partition(partition)!
+      .copies.some(
+        ({ id, isUp, state }) => isUp && (state === "ready" || state === "closed") && !(failureOf(id, failures) instanceof DeliveryError),
+      );
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => {
+      const resume = (): void => {
+        clearTimeout(timer);
+        this.#waiting.delete(resume);
+        resolve();
+      };
+      const timer = setTimeout(resume, RETRY_MS);
+      this.#waiting.add(resume);
+    });
+  }
+
+  #unavailable(partitions: readonly Partition[], failures: ReadonlyMap<Server, Error>): ConcordError {
+    if (this.#ring.table === undefined)
+      return new ConcordError("unavailable", "this node has no layout table yet; try again, or ask another node");
+    const holders = new Map<string, string>();
+    for (const { id, name, address, isUp, state } of partitions.flatMap((partition) => this.#ring.partition(partition)!.copies)) {
+      const why = failureOf(id, failures)?.message ?? (isUp ? `its copy is ${state ?? "missing"}` : "down");
+      holders.set(id, `${name === "" ? address : `${name} at ${address}`} (${why})`);
+    }
+    const which = partitions.length === 1 ? `partition ${partitions[0]} has` : `${partitions.length} partitions have`;
+    return new ConcordError("unavailable", `${which} no complete copy in reach; the holders are ${[...holders.values()].join(", ")}`);
+  }
+}
+
+function failureOf(id: string, failures: ReadonlyMap<Server, Error>): Error | undefined {
+  return [...failures].find(([server]) => server instanceof Peer && server.member.id === id)?.[1];
+}
+
+function nameOf({ name, currentAddress }: Member): string {
+  return name === "" ? currentAddress : name;
+}

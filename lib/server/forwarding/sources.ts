@@ -1,0 +1,47 @@
+/** Some partitions of the ring as a `RemoteKv`. It finds their servers anew for each call, so it stays valid while they move. */
+import type { Partition } from "../../core/data/placement.ts";
+import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
+import type { RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
+import { mergePages } from "../../core/routing/merged-pages.ts";
+import type { Scope } from "./calls.ts";
+import type { Server, Servers } from "./servers.ts";
+import { mapListing, mapReceipt, mapSnapshot, mapWhy, receivedValue } from "./values.ts";
+
+/** Calls about keys need a scope of one partition. */
+export function sourceOf(servers: Servers, scope: Scope): RemoteKv {
+  const { total } = scope;
+
+  const list = async (method: "list" | "conflicts", options: RemoteRangeOptions): Promise<RemoteListing> => {
+    const sent = await servers.cover(scope, (server, partitions) => server.run({ method, scope: { partitions, total }, options }));
+    const pages = sent.map((page) => mapListing(page, receivedValue));
+    return pages.length === 1 ? pages[0]! : mergePages(pages, options);
+  };
+
+  /** One cursor cannot continue the counts of several servers, so partitions that have drifted apart are counted to the end. */
+  const countAt = async (server: Server, partitions: readonly Partition[], options: KvCountOptions): Promise<KvCount> => {
+    let [count, next] = [0, options.start];
+    do {
+      const step = await server.run({ method: "count", scope: { partitions, total }, options: { ...options, start: next } });
+      count += step.count;
+      next = step.next;
+    } while (next !== undefined && partitions.length < scope.partitions.length);
+    return { count, next };
+  };
+
+  return {
+    kind: "ring",
+    read: async (keys, options = {}) => mapSnapshot(await servers.call(scope, { method: "read", keys, options }), receivedValue),
+    write: async (operations, { copies = 1, local = false, withValues } = {}) =>
+      mapReceipt(await servers.call(scope, { method: "write", operations, options: { copies, local, withValues } }), receivedValue),
+    runCommands: (request, { isWrite, signal }) =>
+      servers.call(scope, { method: "commands", request, isWrite, mayBlock: signal !== undefined }, signal),
+    why: async (key) => mapWhy(await servers.call(scope, { method: "why", key }), receivedValue),
+    holders: (key) => servers.call(scope, { method: "holders", key }),
+    list: (options) => list("list", options),
+    conflicts: (options) => list("conflicts", options),
+    async count(options) {
+      const counts = await servers.cover(scope, (server, partitions) => countAt(server, partitions, options));
+      return { count: counts.reduce((sum, { count }) => sum + count, 0), next: counts[0]!.next };
+    },
+  };
+}
