@@ -44,10 +44,10 @@ export const section: Section = {
 
 /** The known reasons for failures, with a pattern for the test's output. */
 const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
-  ["lists, sorted sets and streams are not supported", /ERR (?:[LR]PUSH|Z[A-Z]+|X[A-Z]+) is not supported/],
-  ["bitmaps and LCS are not supported", /ERR [SG]ETBIT is not supported|unknown command 'LCS'/],
-  ["Redis internals: OBJECT, DUMP, DEBUG, CONFIG SET", /unknown command '(?:OBJECT|DUMP|DEBUG)'|no such variable|ERR CONFIG SET takes/],
-  ["fields and elements are UTF-8", /hashes and sets can only hold UTF-8 text/],
+  ["streams are not supported, and their tests leave keys behind", /ERR X[A-Z]+ is not supported|MOVE basic usage/],
+  ["bitmaps, LCS and SWAPDB are not supported", /ERR (?:[SG]ETBIT|SWAPDB) is not supported|unknown command 'LCS'/],
+  ["Redis's administration: DUMP, DEBUG, CONFIG SET, CLIENT UNBLOCK", /unknown (?:sub)?command '(?:DUMP|DEBUG|UNBLOCK)'|no such variable|ERR CONFIG SET takes/],
+  ["a blocked client is served after the push has been answered", /Linked LMOVEs|Circular BRPOPLPUSH/],
   ["GET and MGET of a set give its JSON", /MGET against non-string key/],
   ["counters are limited to 2^53 - 1", /the sum would be over 2\^53/],
   ["a key expires within a hundred years", /PEXPIREAT with big integer works/],

@@ -52,7 +52,7 @@ export function createValues(kv: Kv, policies: Policies): Values {
     if (!isUtf8(bytes)) return { key, value: bytes, contentType: BYTES };
     const policy = policyOf(key);
     // The other policies only accept JSON, and report their own error for plain text.
-    const isJson = policy !== "latest" && policy !== "siblings" && validateJson(bytes.toString("utf8")).ok;
+    const isJson = policy !== "latest" && policy !== "siblings" && policy !== "agreed" && validateJson(bytes.toString("utf8")).ok;
     return { key, value: bytes, contentType: isJson ? "" : TEXT };
   };
 

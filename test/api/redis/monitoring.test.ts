@@ -25,7 +25,7 @@ test("INFO counts the expiries of a large database in the background", async (t)
   await kv.write(Array.from({ length: 1_200 }, (_, i) => ({ key: `k${1_000 + i}`, value, ttlMs: i < 1_100 ? undefined : 1e7 })));
   const send = await connectLines(t, port);
   await until(t, "the pass has ended", async () => (await send("INFO keyspace")).includes("db0:keys=1200,expires=100,"));
-  t.pass();
+  t.regex(await send("INFO keyspace"), /avg_ttl=\d{7,8}\r/);
 });
 
 test("the slow log has data commands, and never a token", async (t) => {
