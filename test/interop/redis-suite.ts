@@ -46,7 +46,10 @@ export const section: Section = {
 const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
   ["streams are not supported, and their tests leave keys behind", /ERR X[A-Z]+ is not supported|MOVE basic usage/],
   ["bitmaps, LCS and SWAPDB are not supported", /ERR (?:[SG]ETBIT|SWAPDB) is not supported|unknown command 'LCS'/],
-  ["Redis's administration: DUMP, DEBUG, CONFIG SET, CLIENT UNBLOCK", /unknown (?:sub)?command '(?:DUMP|DEBUG|UNBLOCK)'|no such variable|ERR CONFIG SET takes/],
+  [
+    "Redis's administration: DUMP, DEBUG, CONFIG SET, CLIENT UNBLOCK",
+    /unknown (?:sub)?command '(?:DUMP|DEBUG|UNBLOCK)'|no such variable|ERR CONFIG SET takes/,
+  ],
   ["a blocked client is served after the push has been answered", /Linked LMOVEs|Circular BRPOPLPUSH/],
   ["GET and MGET of a set give its JSON", /MGET against non-string key/],
   ["counters are limited to 2^53 - 1", /the sum would be over 2\^53/],

@@ -22,7 +22,9 @@ export class CommandNodes {
 
   static async create(count: number): Promise<CommandNodes> {
     const clock = createClock();
-    const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createTestNode(`n${i}`, { clock })));
+    const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createTestNode(`n${i}`, { clock, peers: ["older"] })));
+    // With an older member, a hash or set is one value, and merges by its policy.
+    for (const { node } of nodes) for (const member of node.replica.membership.members()) member.storesMembers = false;
     return new CommandNodes(nodes, clock);
   }
 

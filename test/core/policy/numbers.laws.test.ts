@@ -63,8 +63,6 @@ for (const { name, set, add, get, unit } of NUMBERS)
       const nodes = await CommandNodes.create(NODES);
       const read = async (at: number): Promise<number> => Number(((await nodes.run(at, get)) as Buffer | string | null)?.toString());
       const history = await play(nodes, steps, async (at, { kind, amount }) => {
-        // HSET of the value that a field already has writes nothing.
-        if (kind === "set" && set.startsWith("H") && (await read(at)) === amount * unit) return false;
         await nodes.run(at, kind === "touch" ? `EXPIRE k ${1000 + amount}` : `${kind === "set" ? set : add} ${amount * unit}`);
         return kind !== "touch";
       });
