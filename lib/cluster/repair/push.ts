@@ -107,6 +107,10 @@ export class PushQueue {
     return this.#waiting.size + (this.#large?.size ?? 0);
   }
 
+  get isUrgent(): boolean {
+    return this.#urgent;
+  }
+
   get inFlight(): InFlight | undefined {
     return this.#inFlight;
   }

@@ -65,6 +65,7 @@ export class Pusher {
   readonly #recent = new Set<Incarnation>();
   /** One for each node and one for the writer of an old value. */
   #recentMax = 2;
+  #latest: Incarnation | undefined;
   /** When the node will wake this replica for the next batch. In the past if no wake-up is pending. */
   #wakeMs = -Infinity;
   /** The time of the last local change. Infinity until its batch ends. */
@@ -88,6 +89,12 @@ export class Pusher {
   get isCongested(): boolean {
     const { pushKeysMax } = this.#options;
     for (const queue of this.#queues.values()) if (2 * queue.size >= pushKeysMax) return true;
+    return false;
+  }
+
+  /** A client waits for some of the queued keys. */
+  get isUrgent(): boolean {
+    for (const queue of this.#queues.values()) if (queue.isUrgent) return true;
     return false;
   }
 
@@ -241,6 +248,8 @@ export class Pusher {
   }
 
   #noteRecent(incarnation: Incarnation): void {
+    if (incarnation === this.#latest && this.#recent.size <= this.#recentMax) return;
+    this.#latest = incarnation;
     this.#recent.delete(incarnation);
     this.#recent.add(incarnation);
     for (const oldest of this.#recent) {

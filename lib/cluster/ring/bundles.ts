@@ -146,7 +146,7 @@ export class Bundles {
   }
 
   get #isUrgent(): boolean {
-    for (const { pusher } of this.#copies.unpushed) if (pusher.waitingWrites > 0) return true;
+    for (const { pusher } of this.#copies.unpushed) if (pusher.waitingWrites > 0 || pusher.isUrgent) return true;
     return this.#queuedKeys >= KEYS_AT_ONCE;
   }
 

@@ -83,12 +83,15 @@ export class KeyState {
    * gap has not been seen.
    */
   seenDots(context: Context): Dot[] {
-    const highest = new Map([...(this.summary?.writers ?? [])].map(([incarnation, writer]) => [incarnation, writer.highest]));
+    const highest = new Map<Dot["incarnation"], number>();
+    for (const [incarnation, writer] of this.summary?.writers ?? []) highest.set(incarnation, writer.highest);
     for (const { incarnation, counter } of dotsSeenIn(this.own)) highest.set(incarnation, Math.max(counter, highest.get(incarnation) ?? 0));
-    return [...highest].flatMap(([incarnation, counter]) => {
-      const [first, last = 0] = context.rangesOf(incarnation);
-      return first === 1 ? [{ incarnation, counter: Math.min(counter, last) }] : [];
-    });
+    const seen: Dot[] = [];
+    for (const [incarnation, counter] of highest) {
+      const ranges = context.rangesOf(incarnation);
+      if (ranges[0] === 1) seen.push({ incarnation, counter: Math.min(counter, ranges[1]!) });
+    }
+    return seen;
   }
 
   #visibleSource(): Source | undefined {

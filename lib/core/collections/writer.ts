@@ -62,12 +62,24 @@ export class CollectionWriter {
     const { expiresAtMs } = after;
     // When the field has expired, the mark stays and hides the base's.
     const needsMark = isInBase && expiresAtMs !== 0;
-    if (needsMark && additions.length === held.length) this.#put(key, { ...REMOVAL_MARK, expiresAtMs: 0, observed: [] });
+    const isMarking = needsMark && additions.length === held.length;
+    if (isMarking) this.#put(key, { ...REMOVAL_MARK, expiresAtMs: 0, observed: [] });
     if (change.kind === "expire" && additions.length > 0) return this.#touch(key, additions, expiresAtMs);
     const isTtlKept = before !== undefined && (change.kind === "increment" || (change.kind === "set" && change.ttlMs === "keep"));
     const content = (dot: Dot, stamp: Stamp) => contentAfter(type, step, held, dot, stamp);
     const keptExpiryMs = isTtlKept ? expiresAtMs : undefined;
-    this.#put(key, { ...REMOVAL_MARK, content, expiresAtMs, keptExpiryMs, observed: needsMark ? dotsOf(additions) : undefined });
+    const observed = needsMark ? dotsOf(additions) : undefined;
+    // No object spread on this path: one that adds properties costs several microseconds.
+    const write = {
+      contentType: REMOVAL_MARK.contentType,
+      value: REMOVAL_MARK.value,
+      content,
+      expiresAtMs,
+      keptExpiryMs,
+      observed,
+      isStored: true,
+    };
+    this.#record(this.#store.put(key, write, this.#nowMs, isMarking ? undefined : held));
   }
 
   setDeadline(ttl: Ttl): void {

@@ -6,7 +6,7 @@
  * the result only if it matches the content hash of the full value. Otherwise it refuses the push, and the sender repeats it in full.
  * Deltas are never stored.
  */
-import { encodeSiblings, siblingsIn } from "../data/codec.ts";
+import { encodeSiblings, lastingTypeAt, siblingsIn } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { contentHash, type DigestKey } from "../data/digest.ts";
 import { formatIncarnation } from "../data/dot.ts";
@@ -48,7 +48,8 @@ export class CounterDeltas {
 
   /** The full record; undefined if the values held here lack a share or have another version of one. Throws `malformed`. */
   restore(digestKey: DigestKey, key: EntryKey, record: Uint8Array, readHeld: () => Siblings): Uint8Array | undefined {
-    const siblings = mentions(record, DELTA_TYPE) ? siblingsIn(record) : [];
+    if (!mentions(record, DELTA_TYPE)) return record;
+    const siblings = siblingsIn(record);
     if (siblings.every(({ contentType }) => contentType !== DELTA_TYPE)) return record;
     if (siblings.length > SIBLINGS_MAX) return undefined;
     const counters = readHeld().filter(({ contentType }) => contentType === COUNTER_TYPE);
@@ -74,6 +75,8 @@ function sharesIn(sibling: Sibling): string[] {
 }
 
 /** Rules out nearly all records without decoding them. */
-function mentions({ buffer, byteOffset, byteLength }: Uint8Array, contentType: string): boolean {
-  return Buffer.from(buffer, byteOffset, byteLength).includes(contentType, 0, "latin1");
+function mentions(record: Uint8Array, contentType: string): boolean {
+  const typeAt = lastingTypeAt(record);
+  if (typeAt >= 0 && record[typeAt] !== contentType.length) return false;
+  return Buffer.from(record.buffer, record.byteOffset, record.byteLength).includes(contentType, 0, "latin1");
 }
