@@ -33,10 +33,10 @@ const bugs: readonly Mutant[] = [
     faults: [],
   },
   {
-    name: "the mark is reused, so an old receipt is accepted",
-    file: "lib/cluster/repair/handoff.ts",
-    find: "this.#mark = newIncarnation(this.#random);",
-    replace: "this.#mark = this.usedMark ??= newIncarnation(this.#random);",
+    name: "a receipt for an earlier mark still counts",
+    file: MOVES,
+    find: "freeze.isProvenBy(peer.report.receipts)",
+    replace: "(freeze.isProvenBy(peer.report.receipts) ? (freeze.senders ??= new Set()).add(peer.id) : freeze.senders)?.has(peer.id)",
     faults: ["set-copies", "delay"],
   },
   {

@@ -50,8 +50,8 @@ export class MoveChecks {
   readonly #byMark = new Map<string, Frozen>();
   /** By node and partition. */
   readonly #filling = new Map<string, Filling>();
-  /** By partition: what the copies that have recently become complete held then. */
-  readonly #recent = new Map<Partition, Context[]>();
+  /** By node and partition: what a copy held when it became complete. */
+  readonly #completed = new Map<string, Context>();
 
   constructor(world: WorldView & { readonly plan: Plan }) {
     this.#world = world;
@@ -115,22 +115,22 @@ export class MoveChecks {
     const isForgotten = this.#world.plan.faults.some(({ kind }) => ["forgotten", "retire", "leave", "left"].includes(kind));
     if (established !== undefined && !isForgotten) this.#fail("founded-twice", node, partition, `${established} already has a ring`);
     this.#world.coverage.count("founded");
-    this.#addSource(partition, context);
+    this.#addSource(node, partition, context);
   }
 
   #beginFilling(node: string, partition: Partition): void {
-    const others = [...this.#world.disks].flatMap(([name, disk]) => (name !== node && disk.isComplete(partition) ? disk : []));
+    this.#completed.delete(`${node} ${partition}`);
     // A copy that was filled a moment ago may not be durable yet.
-    const sources = [...others.map((disk) => disk.contextOf(partition)), ...(this.#recent.get(partition) ?? [])];
+    const sources = [...this.#world.disks].flatMap(([name, disk]) =>
+      name !== node && disk.isComplete(partition) ? disk.contextOf(partition) : (this.#completed.get(`${name} ${partition}`) ?? []),
+    );
     this.#filling.set(`${node} ${partition}`, { partition, sinceMs: this.#world.events.nowMs, sources });
   }
 
-  #addSource(partition: Partition, context: Context): void {
+  #addSource(node: string, partition: Partition, context: Context): void {
     const snapshot = context.clone();
     for (const filling of this.#filling.values()) if (filling.partition === partition) filling.sources.push(snapshot);
-    const recent = [...(this.#recent.get(partition) ?? []), snapshot];
-    this.#recent.set(partition, recent);
-    this.#world.events.after(DURABLE_WITHIN_MS, () => this.#recent.set(partition, this.#recent.get(partition)!.slice(1)));
+    this.#completed.set(`${node} ${partition}`, snapshot);
   }
 
   #checkFilled(node: string, partition: Partition, context: Context): void {
@@ -139,7 +139,7 @@ export class MoveChecks {
     const isWaived = this.#world.lastLossMs >= sinceMs || this.declaredLost.has(partition);
     if (!isWaived && !sources.some((source) => context.covers(source)))
       this.#fail("ready-too-soon", node, partition, "it counts as complete, and lacks writes of every complete copy");
-    this.#addSource(partition, context);
+    this.#addSource(node, partition, context);
   }
 
   #checkFrozen(node: string, { partition, freeze: { mark }, store: { context } }: RingCopy, all: Map<Partition, Frozen>): void {
@@ -157,6 +157,7 @@ export class MoveChecks {
     const world = this.#world;
     const isFilling = stores.stateOf(partition) === "filling";
     this.#filling.delete(`${node} ${partition}`);
+    this.#completed.delete(`${node} ${partition}`);
     if (isFilling && stores.get(partition)!.context.isEmpty) return;
     world.coverage.count(isFilling ? "dropped-unfilled" : "dropped-copy");
     const missing = table!.holders[partition]!.filter((id) => frozen?.receipts.has(id + table!.hash) !== true);
@@ -172,6 +173,3 @@ export class MoveChecks {
 }
 
 const COUNTED = { filling: "demoted", ready: "filled", closed: "closed" } as const;
-
-/** The slowest disk, and the longest pause. */
-const DURABLE_WITHIN_MS = 40_000;
