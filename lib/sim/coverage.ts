@@ -44,7 +44,7 @@ const PATHS = [
 
 const MOVES = [
   ...["founded", "filled", "closed", "reseated", "mark-voided", "dropped-copy", "dropped-unfilled", "restart-dropping"],
-  ...["demoted", "declared-lost", "retire", "set-copies", "elsewhere", "split-batch"],
+  ...["demoted", "declared-lost", "retire", "set-copies", "crash-in-move", "elsewhere", "split-batch"],
 ] as const;
 
 export type Covered = (typeof MOVES)[number] | (typeof FAULTS)[number] | (typeof OPERATIONS)[number] | (typeof PATHS)[number];

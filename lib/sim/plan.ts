@@ -148,6 +148,14 @@ export type PlannedFault =
   | { readonly kind: "forgotten"; readonly atMs: number; readonly node: string; readonly other: string }
   /** The machine of a ring node is destroyed, and an operator forgets it later. */
   | { readonly kind: "retire"; readonly atMs: number; readonly node: string; readonly forgetAfterMs: number }
+  /** `afterMs` after a copy next reaches the state, its node crashes. If the copy is `filling`, the nodes that could be its source do. */
+  | {
+      readonly kind: "crash-in-move";
+      readonly atMs: number;
+      readonly state: "filling" | "closed" | "dropping";
+      readonly afterMs: number;
+      readonly downMs: number;
+    }
   | { readonly kind: "set-copies"; readonly atMs: number; readonly node: string; readonly copies: number }
   /** A peer claims to have seen dots that this node never issued, as a running copy of its data would. */
   | { readonly kind: "forged"; readonly atMs: number; readonly node: string };
@@ -162,7 +170,7 @@ export const FAULT_NAMES = [
   ...["left", "moved", "leave"],
 ] as const;
 
-export type FaultName = (typeof FAULT_NAMES)[number] | "retire" | "set-copies";
+export type FaultName = (typeof FAULT_NAMES)[number] | "retire" | "set-copies" | "crash-in-move";
 
 /** A ring needs nodes that reach each other without a broker, and plans their peers and start times itself. */
 const NOT_IN_RINGS: readonly FaultName[] = ["one-side", "sighted", "different-peers", "late-start"];
@@ -170,7 +178,7 @@ const NOT_IN_RINGS: readonly FaultName[] = ["one-side", "sighted", "different-pe
 export const RING_FAULT_NAMES: readonly FaultName[] = [
   ...FAULT_NAMES.filter((name) => !NOT_IN_RINGS.includes(name)),
   "retire",
-  "set-copies",
+  "set-copies", "crash-in-move",
 ];
 
 export function formatFault(fault: PlannedFault): string {

@@ -58,7 +58,7 @@ const bugs: readonly Mutant[] = [
     file: "lib/cluster/ring/ring.ts",
     find: 'if (result === "joined") this.#moves.onJoined(copy);',
     replace: "this.#moves.onJoined(copy);",
-    faults: ["crash", "split"],
+    faults: ["crash-in-move"],
   },
   {
     name: "a copy is filled from one that is still filling",
@@ -87,7 +87,7 @@ const bugs: readonly Mutant[] = [
     file: "lib/core/partitions/open-partitions.ts",
     find: 'if (row !== undefined && row !== "damaged") return decodeCopy(row);',
     replace: 'if (row !== undefined && row !== "damaged" && decodeCopy(row).state !== "dropping") return decodeCopy(row);',
-    faults: ["set-copies", "crash"],
+    faults: ["set-copies", "crash-in-move"],
   },
   {
     name: "a dropped copy counts as gone after its first slice",

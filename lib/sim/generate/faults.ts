@@ -75,6 +75,11 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     }
     case "clock-back":
       return [{ kind: "clock", atMs, node, offsetMs: -prng.skewed(1, 600_000) }];
+    case "crash-in-move": {
+      const state = prng.pick(["filling", "closed", "dropping"] as const);
+      const afterMs = state === "filling" ? prng.skewed(0, 3_000) : prng.between(0, 3 * scene.diskMs);
+      return [{ kind: name, atMs: Math.max(0, atMs - 5_000), state, afterMs, downMs: prng.skewed(1, 30_000) }];
+    }
     case "forged":
       return [{ kind: "forged", atMs, node }];
     case "restart-twin":

@@ -7,8 +7,8 @@ import { generateLeaves } from "./leaves.ts";
 const SIZES = [3, 3, 3, 4, 4, 4, 4, 4, 5, 5, 5, 5, 6, 6, 7, 9];
 const [LARGE_SHARE, NODES_MAX] = [0.04, 20];
 
-/** The faults that change the table. Most seeds have one. */
-const CHANGES: readonly FaultName[] = ["leave", "retire", "set-copies", "restart-empty"];
+/** The faults that change the table or aim at a move. Most seeds have one. */
+const CHANGES: readonly FaultName[] = ["leave", "retire", "set-copies", "restart-empty", "crash-in-move"];
 
 export interface RingScene {
   readonly ring: PlannedRing;

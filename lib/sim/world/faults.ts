@@ -1,6 +1,7 @@
 /** Injects the planned faults, and ends them at the planned time. */
 import { ringOf } from "../../cluster/ring/ring.ts";
 import { Context } from "../../core/data/context.ts";
+import { allPartitions } from "../../core/partitions/slots.ts";
 import { haveFormedSeparately } from "../checks/peers.ts";
 import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
@@ -23,6 +24,8 @@ export class Faults {
   readonly #machines: Map<string, Machine>;
   /** For each machine, the number of active faults that keep it down. */
   readonly #down = new Map<string, number>();
+  /** The crashes that wait for a move. */
+  readonly #armed = new Set<Extract<PlannedFault, { readonly kind: "crash-in-move" }>>();
   #isHealed = false;
   #isSplit = false;
 
@@ -30,6 +33,7 @@ export class Faults {
     this.#world = world;
     this.#network = network;
     this.#machines = machines;
+    world.onMoved = (node) => this.#onMoved(node);
   }
 
   perform(fault: PlannedFault): void {
@@ -37,6 +41,7 @@ export class Faults {
     this.#world.log(() => `fault ${formatFault(fault).replace(/^\S+ /, "")}`);
     // The network applies this fault from the start (network.ts).
     if (fault.kind === "one-side") return;
+    if (fault.kind === "crash-in-move") return void this.#armed.add(fault);
     if (!("node" in fault)) {
       this.#network.begin(fault);
       events.at(fault.untilMs, () => this.#network.end(fault));
@@ -95,6 +100,22 @@ export class Faults {
         return this.#forge(machine);
       default:
         return this.#changeRing(machine, fault);
+    }
+  }
+
+  #onMoved(node: string): void {
+    const { disks, events, coverage, plan } = this.#world;
+    for (const fault of this.#armed) {
+      const partition = allPartitions(plan.ring!.partitions).find((one) => disks.get(node)!.stateOf(one) === fault.state);
+      if (partition === undefined) continue;
+      this.#armed.delete(fault);
+      const isVictim = ({ name, disk }: Machine) => (fault.state === "filling" ? disk.isComplete(partition) : name === node);
+      events.after(fault.afterMs, () => {
+        for (const { name } of this.#isHealed ? [] : [...this.#machines.values()].filter(isVictim)) {
+          coverage.count("crash-in-move");
+          this.perform({ kind: "restart", atMs: events.nowMs, node: name, downMs: fault.downMs, disk: "kept" });
+        }
+      });
     }
   }
 

@@ -44,6 +44,8 @@ export class World {
   clusterName: string;
   /** Called when a node refuses a peer as a member of another cluster. */
   onForeignPeer = (detail: string): void => this.fail("peer-foreign", detail);
+  /** Called when the state of a copy has changed on the disk of this node. */
+  onMoved: ((node: string) => void) | undefined;
   failure: Failure | undefined;
   /** A promise was resolved, and its continuations must run before the next event. */
   hasPromisesToRun = false;
