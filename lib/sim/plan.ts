@@ -178,7 +178,8 @@ const NOT_IN_RINGS: readonly FaultName[] = ["one-side", "sighted", "different-pe
 export const RING_FAULT_NAMES: readonly FaultName[] = [
   ...FAULT_NAMES.filter((name) => !NOT_IN_RINGS.includes(name)),
   "retire",
-  "set-copies", "crash-in-move",
+  "set-copies",
+  "crash-in-move",
 ];
 
 export function formatFault(fault: PlannedFault): string {

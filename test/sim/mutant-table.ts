@@ -8,6 +8,7 @@ import { COLLECTION_MUTANTS } from "./mutants-of-collections.ts";
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
+import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
 import { PEER_MUTANTS } from "./mutants-of-peers.ts";
 import { REPAIR_MUTANTS, type Mutant } from "./mutants-of-repair.ts";
@@ -342,6 +343,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REVERSE_POLL_MUTANTS,
   ...PEER_MUTANTS,
   ...LEAVING_MUTANTS,
+  ...MOVING_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,
   ...COLLECTION_MUTANTS,

@@ -6,6 +6,7 @@ const MOVES = "lib/cluster/ring/moves.ts";
 const bugs: readonly Mutant[] = [
   {
     name: "a client writes to a closed copy",
+    from: 6,
     file: "lib/cluster/ring/requests.ts",
     find: 'stores.stateOf(partition) === "ready" ?',
     replace: 'stores.stateOf(partition) !== "filling" ?',
@@ -13,6 +14,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a closed copy accepts a push",
+    from: 6,
     file: "lib/cluster/replica/copy.ts",
     find: 'if (this.isFrozen) return [{ type: "reply"',
     replace: 'if (false) return [{ type: "reply"',
@@ -20,6 +22,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "the table is ignored, so the receipts of the former holders suffice",
+    from: 4,
     file: MOVES,
     find: "if (table !== this.#table) for",
     replace: "if (copies.all.some(({ isFrozen }) => isFrozen)) table = this.#table;\n    if (table !== this.#table) for",
@@ -33,14 +36,15 @@ const bugs: readonly Mutant[] = [
     faults: [],
   },
   {
-    name: "a receipt for an earlier mark still counts",
+    name: "a holder's old receipt counts for later marks",
     file: MOVES,
     find: "freeze.isProvenBy(peer.report.receipts)",
-    replace: "(freeze.isProvenBy(peer.report.receipts) ? (freeze.senders ??= new Set()).add(peer.id) : freeze.senders)?.has(peer.id)",
-    faults: ["set-copies", "delay"],
+    replace: "(freeze.isProvenBy(peer.report.receipts) ? (this.senders ??= new Set()).add(peer.id) : this.senders)?.has(peer.id)",
+    faults: [],
   },
   {
     name: "a new table leaves a copy frozen",
+    from: 4,
     file: MOVES,
     find: "if (table !== this.#table) for",
     replace: "if (false) for",
@@ -55,6 +59,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a copy is ready after a repair that did not join",
+    from: 7,
     file: "lib/cluster/ring/ring.ts",
     find: 'if (result === "joined") this.#moves.onJoined(copy);',
     replace: "this.#moves.onJoined(copy);",
@@ -62,6 +67,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a copy is filled from one that is still filling",
+    from: 46,
     file: MOVES,
     find: "ready.length > 0 ? ready : live.filter(({ copies }) => isComplete(copies[partition]?.state));",
     replace: `live.filter(({ copies }) => isOpen(copies[partition]));
@@ -77,6 +83,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a copy that is still filling is dropped without receipts",
+    from: 34,
     file: MOVES,
     find: 'state === "filling" && store.context.isEmpty',
     replace: 'state === "filling"',
@@ -105,6 +112,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "an absent node is unseated",
+    from: 2,
     file: "lib/cluster/ring/seating.ts",
     find: 'belongs === "here" ? "member"',
     replace: 'belongs === "here" ? (membership.findNode({ id, instance: "" })?.status === "dead" ? "gone" : "member")',

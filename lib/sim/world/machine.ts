@@ -81,10 +81,13 @@ export class Machine implements Receiver {
     const diskPrng = this.#prng.fork("disk");
     const delayMs = () => diskPrng.skewed(1, world.plan.settings.diskMs) + (world.events.nowMs < this.#slowUntilMs ? this.#slowMs : 0);
     const after = (delay: number, callback: () => void) => world.events.after(delay, () => this.whenAwake(callback));
-    const ring = world.plan.ring && { partitions: world.plan.ring.partitions, onMoved: () => {
-world.lastMoveMs = world.events.nowMs;
-world.onMoved?.(this.name);
-} };
+    const ring = world.plan.ring && {
+      partitions: world.plan.ring.partitions,
+      onMoved: () => {
+        world.lastMoveMs = world.events.nowMs;
+        world.onMoved?.(this.name);
+      },
+    };
     this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates(), ...ring });
     world.disks.set(this.name, this.disk);
   }
