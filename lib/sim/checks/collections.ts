@@ -15,9 +15,17 @@ import type { Output } from "../../core/interface/output.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Operation } from "../../cluster/replica/replica.ts";
+import type { Kv } from "../../core/interface/kv.ts";
 import type { Plan } from "../plan.ts";
-import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
+
+/** The part of a simulated machine that these clients and checks use. */
+interface Machine {
+  readonly name: string;
+  readonly store: Store | undefined;
+  readonly running: { readonly kv: Kv } | undefined;
+  whenAwake(task: () => void): void;
+}
 
 const KEY = "members/scores";
 const NAMES = ["p", "q", "r", "s", "t"];
