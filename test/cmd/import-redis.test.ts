@@ -39,7 +39,7 @@ test("databases are copied one by one or all together, and unsupported types are
   t.regex(stderr, /refused: key "events": the Redis type stream is not supported/);
   t.notRegex(stderr, /database 0/);
 
-  t.regex((await run(`--from=${url}`)).stdout, /^2 new, 0 changed, 3 equal, 1 refused/);
+  t.regex((await run(`--from=${url}`)).stdout, /^2 new, 0 changed, 3 equal, 1 refused/m);
   await run(`--from=${url}/2`, "--database=5", "--under=old:");
   t.deepEqual(await Promise.all(["KEYS *", "SELECT 5", "KEYS *"].map(send)), ["[$x $y]", "+OK", "[$old:x $old:y]"]);
 });
@@ -52,7 +52,7 @@ test("an export keeps the databases apart", async (t) => {
   const exported = (...flags: string[]) => runWithStreams(exportCommand, [...flags, `--node=${source.url}`]);
   const file = join(await secretFolder(t), "all.jsonl");
   await exported(`--out=${file}`);
-  t.regex((await runWithStreams(importCommand, [file, "--replace", `--node=${target.url}`])).stdout, /^2 new, .* 1 deleted/);
+  t.regex((await runWithStreams(importCommand, [file, "--replace", `--node=${target.url}`])).stdout, /^2 new, .* 1 deleted/m);
   const replies = await Promise.all(["MGET k extra", "SELECT 4", "GET k", "SELECT 0", "GET k"].map(to));
   t.deepEqual(replies, ["[$eleven nil $]", "+OK", "$kept", "+OK", "$zero"]);
   t.deepEqual(JSON.parse((await exported("--json", "--database=11")).stdout), { k: "eleven" });

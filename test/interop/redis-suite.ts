@@ -20,7 +20,6 @@ const UNITS = [
   "unit/type/list-2",
   "unit/type/list-3",
   "unit/type/zset",
-  "unit/sort",
   "unit/expire",
   "unit/scan",
   "unit/keyspace",

@@ -2,14 +2,11 @@
  * The databases 1 to 15 are key prefixes (lib/core/data/reserved-keys.ts). A command's keys get their prefix when it arrives, so that
  * commands, transactions and routing need not know about databases.
  */
-import { DATABASES, databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
+import { DATABASES, databasePrefix, splitDatabase } from "../../core/data/reserved-keys.ts";
 import { keyPositionsOf, parseInteger, type Command } from "./command.ts";
 import { CommandError } from "./reply.ts";
 
 const PREFIXES = Array.from({ length: DATABASES }, (_, database) => Buffer.from(databasePrefix(database)));
-
-/** Together they cover the keys of all databases, in a list or a watch. */
-export const ALL_DATABASES: readonly string[] = ["", OTHER_DATABASES];
 
 /** Throws CommandError. */
 export function parseDatabase(arg: Buffer): number {

@@ -16,10 +16,9 @@ import {
   type Store,
 } from "./command.ts";
 import { take } from "./collections/members.ts";
-import { ALL_DATABASES } from "./databases.ts";
 import { parseGlob, type Glob } from "./glob.ts";
 import { OK, CommandError, Status, type Reply } from "./reply.ts";
-import { keyOf } from "./values.ts";
+import { ALL_DATABASES, keyOf } from "./values.ts";
 
 export const KEY_COMMANDS: readonly Command[] = [
   deleteCommand("DEL"),

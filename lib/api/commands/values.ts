@@ -7,6 +7,7 @@
 import { isUtf8 } from "node:buffer";
 import { collectionOf, collectionTypeOf } from "../../core/collections/whole.ts";
 import type { Collection, CollectionType } from "../../core/interface/collections.ts";
+import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
 import { validateJson } from "../../core/json/json.ts";
@@ -15,6 +16,9 @@ import { CommandError } from "./reply.ts";
 
 const TEXT = "text/plain; charset=utf-8";
 const BYTES = "application/octet-stream";
+
+/** Together these prefixes cover the keys of all databases, in a list or a watch. */
+export const ALL_DATABASES: readonly string[] = ["", OTHER_DATABASES];
 
 export type Kind = "string" | CollectionType;
 

@@ -6,9 +6,8 @@
  */
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import type { Blocking, Pop, Store, Taken } from "../command.ts";
-import { ALL_DATABASES } from "../databases.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
-import { keyOf } from "../values.ts";
+import { ALL_DATABASES, keyOf } from "../values.ts";
 import { readCollection } from "./members.ts";
 
 interface Waiter {

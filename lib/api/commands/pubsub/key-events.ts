@@ -8,10 +8,9 @@
 import { splitDatabase } from "../../../core/data/reserved-keys.ts";
 import type { KvEvent } from "../../../core/interface/kv.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
-import { ALL_DATABASES } from "../databases.ts";
 import type { Channels } from "./channels.ts";
 import { CommandError } from "../reply.ts";
-import type { Values } from "../values.ts";
+import { ALL_DATABASES, type Values } from "../values.ts";
 
 export interface KeyEvents {
   /** The value of `notify-keyspace-events`; "" disables notifications. */

@@ -1,7 +1,7 @@
 /** The keys that one connection has named in WATCH, and whether any writer has changed them since. */
 import type { Kv } from "../../../core/interface/kv.ts";
-import { ALL_DATABASES } from "../databases.ts";
 import { CommandError } from "../reply.ts";
+import { ALL_DATABASES } from "../values.ts";
 
 const WATCHED_MAX = 100_000;
 
