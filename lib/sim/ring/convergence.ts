@@ -57,6 +57,8 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   // A node that has both moved and lost its folder does not replace its former self.
   const isGone = (id: string, address: string) =>
     machines.every((machine) => machine.id !== id) && (world.addresses.get(machineAt(address)) ?? address) !== address;
+  // Forgetting the old address of a moved node unseats it, until it has reported its new one.
+  for (const { name, id } of machines) if (world.addresses.has(name) && id !== undefined) world.moves.mayGo.add(id);
   for (const machine of running) machine.forgetRetired(isGone);
   if (running.length < machines.length || running.some((machine) => ringAt(machine).table === undefined)) return;
   const isLost = (partition: Partition) => !machines.some(({ disk }) => disk.isComplete(partition));
