@@ -24,7 +24,9 @@ if (process.argv.includes("--quick")) {
   await Promise.all([compiled, checkSources()]);
   if (await compiled) {
     await Promise.all([
-      step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]),
+      step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]).then(() =>
+        step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=60"]),
+      ),
       step("planted bugs", ["dist/test/sim/mutants.js"]),
     ]);
     await runAva(await skipUnavailableSuites());
