@@ -33,6 +33,11 @@ const kinds: Readonly<Record<string, Torture>> = {
   },
   members: { count: 1, what: "nine nodes in network namespaces: partition, move, leave and power-off", load: () => import("./members.ts") },
   "agree-members": { count: 9, what: "an etcd group that grows, loses members and its majority", load: () => import("./agree-members.ts") },
+  ring: {
+    count: 22,
+    what: "nine nodes of a ring under load: joins, leaves, forgets, wipes, kills, pauses and cuts",
+    load: () => import("./ring/campaign.ts"),
+  },
   clock: { count: 40, what: "clock skew, clock jumps and daylight saving changes", load: () => import("./clock.ts") },
   fuzz: { count: 500_000, what: "malformed HTTP requests and meaningless bodies", load: () => import("./fuzz.ts") },
   soak: {
