@@ -27,6 +27,8 @@ export interface Calls {
   readonly body?: string;
   readonly stride: number;
   readonly of: number;
+  /** These take turns in place of a %s, which comes before the %d of the body. */
+  readonly tags?: readonly string[];
 }
 
 export interface Figures {
@@ -48,14 +50,14 @@ export function chooseGenerator(folder: string): Generator {
   return { name: version, load: (url, calls) => runWrk(folder, url, calls) };
 }
 
-async function runAutocannon(url: string, { method, path, body, stride, of }: Calls): Promise<Figures> {
+async function runAutocannon(url: string, { method, path, body, stride, of, tags }: Calls): Promise<Figures> {
   const { default: autocannon } = await import("autocannon");
   let sent = 0;
   const headers = { "content-type": "application/json" };
   const setupRequest = (earlier: object): object => {
     const number = String(FIRST + ((sent++ * stride) % of));
     const made = { ...earlier, method, path: path.replace("%d", number), headers };
-    return body === undefined ? made : { ...made, body: body.replace("%d", number) };
+    return body === undefined ? made : { ...made, body: body.replace("%s", tags?.[sent % tags.length]).replace("%d", number) };
   };
   const result = await autocannon({ url, connections: CONNECTIONS, duration: SECONDS, requests: [{ setupRequest }] });
   if (result.non2xx > 0 || result.errors > 0) throw new Error(`${url}: ${result.non2xx} rejected, ${result.errors} failed`);
@@ -75,12 +77,13 @@ async function runWrk(folder: string, url: string, calls: Calls): Promise<Figure
   return { rate: Number(found(output, /Requests\/sec:\s+([\d.]+)/)), p50: percentile(output, 50), p99: percentile(output, 99) };
 }
 
-function luaOf({ method, path, body, stride, of }: Calls): string {
-  const made = (text: string) => `string.format(${JSON.stringify(text)}, n)`;
+function luaOf({ method, path, body, stride, of, tags = [] }: Calls): string {
+  const made = (text: string) => `string.format(${JSON.stringify(text)}, ${text.includes("%s") ? "tags[i % #tags + 1], " : ""}n)`;
   const parts = [JSON.stringify(method), path.includes("%d") ? made(path) : JSON.stringify(path), "headers"];
   if (body !== undefined) parts.push(made(body));
   return [
     "local i = 0",
+    `local tags = { ${tags.map((tag) => JSON.stringify(tag)).join(", ")} }`,
     'local headers = { ["content-type"] = "application/json" }',
     "function request()",
     `  local n = ${FIRST} + (i * ${stride}) % ${of}`,

@@ -16,6 +16,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   wire: () => import("./wire.ts"),
   redis: () => import("./redis.ts"),
   files: () => import("./files.ts"),
+  ring: () => import("./ring/ring.ts"),
   members: () => import("./members.ts"),
   serf: () => import("./beside-serf.ts"),
 };
