@@ -1,11 +1,10 @@
-# Three nodes, each with its own volume. Clients on this machine reach them on ports 8001 to 8003.
+# A ring of three nodes, and a fourth that joins on request. Clients on this machine reach them on ports 8001 to 8004.
 name: concord
 
 x-node: &node
-  build:
-    context: ../..
-    dockerfile: examples/containers/Containerfile
+  # n1 builds the image, and the others use it.
   image: concord
+  pull_policy: never
   restart: unless-stopped
   # Time for the node to finish its requests before it stops.
   stop_grace_period: 30s
@@ -22,12 +21,17 @@ x-node: &node
     start_period: 30s
 
 x-settings: &settings
+  CONCORD_COPIES: 3
   CONCORD_CLUSTER_KEY_FILE: /run/secrets/cluster.key
   CONCORD_TOKEN_FILE: /run/secrets/tokens
 
 services:
   n1:
     <<: *node
+    build:
+      context: ../..
+      dockerfile: examples/containers/Containerfile
+    pull_policy: build
     environment:
       <<: *settings
       CONCORD_ID: n1
@@ -56,15 +60,27 @@ services:
       CONCORD_PEERS: http://n1:8001,http://n2:8001
     ports: ["127.0.0.1:8003:8001"]
     volumes: ["n3:/data"]
+  n4:
+    <<: *node
+    # Starts only when it is named.
+    profiles: [more]
+    environment:
+      <<: *settings
+      CONCORD_ID: n4
+      CONCORD_ADDRESS: http://n4:8001
+      CONCORD_JOIN: http://n1:8001
+    ports: ["127.0.0.1:8004:8001"]
+    volumes: ["n4:/data"]
 
 secrets:
   cluster.key:
     file: ./secrets/cluster.key
   tokens:
-    file: ./secrets/tokens
+    file: ./secrets/node-tokens
 
 volumes:
   n1:
   n2:
   n3:
+  n4:
   backups:
