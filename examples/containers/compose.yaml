@@ -1,8 +1,7 @@
 # A ring of three nodes, and a fourth that joins on request. Clients on this machine reach them on ports 8001 to 8004.
 name: concord
 
-x-node: &node
-  # n1 builds the image, and the others use it.
+x-node: &node # n1 builds the image, and the others use it.
   image: concord
   pull_policy: never
   restart: unless-stopped

@@ -292,7 +292,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const replicaOptions = replicaOptionsOf(parts, options);
   const replica = new Replica(placementOf(data, options), replicaOptions, parts.random, clock.now(), time.time);
   const { timeoutMs, pingEveryMs } = replicaOptions;
-  const observer = createObserver({ replica, clock, kv: () => kv });
+  const observer = createObserver({ replica, clock, kv: () => kv, agreed: () => agreement && { agreement, router: agreed.router } });
   const shared = { replica, clock, log, node: () => node, kv: () => clientsKv, keyspace: () => routing.keyspace };
   const broker = linkToBroker({ ...parts, ...shared, options, pingEveryMs, timeoutMs });
   const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker, isPartitioned: data.ring !== undefined });
@@ -305,7 +305,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
   const failed = new Promise<Error>((resolve) => (fail = resolve));
 
   const onEvent = (event: ReplicaEvent): void => {
-    const line = counters.add(event, performance.now()) ? lineOf(event) : undefined;
+    const line = counters.add(event, performance.now()) ? lineOf(event, data.ring !== undefined) : undefined;
     if (line !== undefined) log.write(line.level, line.text);
     for (const listener of [kv, pace, observer, history, members, forwarding]) listener?.onEvent(event);
     if (event.kind === "push-dropped") links.forget(event.peer);

@@ -7,7 +7,7 @@ import { KeysView } from "./keys/keys-view.tsx";
 import { HashBadge } from "./components.tsx";
 import { fingerprintsOf } from "./fingerprint.ts";
 import { RunView } from "./run/run-view.tsx";
-import { SeeView } from "./see/see-view.tsx";
+import { SeeView, type SeeViewProps } from "./see/see-view.tsx";
 import type { ClusterSnapshot } from "./see/cluster.ts";
 import { duration } from "./format.ts";
 
@@ -24,12 +24,12 @@ export function Page({ client }: { readonly client: ApiClient }) {
     void client.send({ method: "GET", path: "up" }).then((reply) => setCluster(reply.ok ? (jsonOf(reply) as ClusterSnapshot) : "none"));
   }, [client]);
   if (cluster === undefined) return null;
-  return cluster === "none" ? <Frame client={client} /> : <ClusterPage client={client} cluster={cluster} />;
+  return cluster === "none" ? <Frame client={client} /> : <ClusterPage client={client} cluster={cluster} onGrown={setCluster} />;
 }
 
-function ClusterPage({ client, cluster: { nodes } }: { readonly client: ApiClient; readonly cluster: ClusterSnapshot }) {
+function ClusterPage({ client, cluster: { nodes }, onGrown }: Omit<SeeViewProps, "clients"> & { readonly cluster: ClusterSnapshot }) {
   const [at, setAt] = useState(0);
-  const clients = useMemo(() => nodes.map(({ api, url }) => createApiClient(`${client.shownBase}/${api}`, url)), [client]);
+  const clients = useMemo(() => nodes.map(({ api, url }) => createApiClient(`${client.shownBase}/${api}`, url)), [client, nodes.length]);
   const choice = (
     <select aria-label="Node" value={at} onChange={({ currentTarget }) => setAt(Number(currentTarget.value))}>
       {nodes.map(({ name }, i) => (
@@ -41,7 +41,7 @@ function ClusterPage({ client, cluster: { nodes } }: { readonly client: ApiClien
   );
   return (
     <AllClients.Provider value={clients}>
-      <Frame key={at} client={clients[at]!} choice={choice} see={<SeeView client={client} clients={clients} />} />
+      <Frame key={at} client={clients[at]!} choice={choice} see={<SeeView client={client} clients={clients} onGrown={onGrown} />} />
     </AllClients.Provider>
   );
 }

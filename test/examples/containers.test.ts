@@ -10,7 +10,11 @@ import { freePorts, plainEnvironment, temporaryFolder, waitFor } from "../e2e/su
 import { MAIN, ROOT } from "../support/launch.ts";
 import { readText } from "./test-lesson.ts";
 
-const [COMPOSE, IMAGE, PAGE] = ["compose.yaml", "Containerfile", "README.md"].map((name) => readText(`examples/containers/${name}`)) as [string, string, string];
+const [COMPOSE, IMAGE, PAGE] = ["compose.yaml", "Containerfile", "README.md"].map((name) => readText(`examples/containers/${name}`)) as [
+  string,
+  string,
+  string,
+];
 const SERVICES = new Map(Array.from(COMPOSE.matchAll(/^ {2}(n\d):\n((?: {4}.*\n)+)/gm), ([, name, block]) => [name!, block!]));
 const COMMANDS = PAGE.split("\n").filter((line) => /^(mkdir|cp|node|docker) /.test(line));
 

@@ -1,49 +1,7 @@
 /** The See view on a projector and on a phone, in a real browser and with nodes in this process. */
-import test, { type ExecutionContext } from "ava";
-import type { Page } from "playwright-core";
-import { startPageServer } from "../../cmd/commands/up/server.ts";
-import { createSupervisor } from "../../cmd/commands/up/supervisor.ts";
-import { openPage } from "../support/browser.ts";
-import { freePorts, startTestNode, until } from "../support/nodes.ts";
+import test from "ava";
 import { findCovered } from "./covered.ts";
-
-const [PROJECTOR, PHONE] = [
-  { width: 1280, height: 720 },
-  { width: 390, height: 844 },
-];
-
-/** Cuts are only recorded here. browser.test.ts cuts the links of real processes. */
-async function openStage(t: ExecutionContext, count: number) {
-  const ports = (await freePorts(count)).toSorted((a, b) => a - b);
-  const peers = ports.map((port) => `http://localhost:${port}`);
-  const nodes = await Promise.all(ports.map((port, at) => startTestNode(t, { port, peers, name: `node${at + 1}`, timeoutMs: 60_000 })));
-  const plans = ports.map((port, at) => ({ name: `node${at + 1}`, port, url: peers[at]!, folder: undefined, argv: [], commandLine: "" }));
-  const cuts = new Map<string, readonly number[]>();
-  const stays = { pid: process.pid, listening: Promise.resolve(), ended: new Promise<never>(() => undefined), hasEnded: false };
-  const supervisor = createSupervisor({
-    plans,
-    start: (plan) => ({ ...stays, plan, kill: () => false, cut: (cutPorts) => void cuts.set(plan.name, cutPorts) }),
-    stop: () => Promise.resolve(),
-    onLost: () => undefined,
-  });
-  const server = await startPageServer(supervisor, 0, t.log);
-  t.teardown(() => server.close());
-  await until(t, "all are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
-  const opened = await openPage(t, server.url);
-  await opened.page.setViewportSize(PROJECTOR);
-  await opened.page.locator(".node").first().waitFor();
-  return { ...opened, nodes, ports, cuts, supervisor };
-}
-
-const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
-
-/** Skips the slow playback until the elements are there. */
-function showLatest(t: ExecutionContext, page: Page, selector: string, count: number): Promise<void> {
-  return until(t, `${count} of ${selector}`, async () => {
-    await page.getByRole("slider").press("End");
-    return (await page.locator(selector).count()) === count;
-  });
-}
+import { button, openStage, PHONE, showLatest } from "./open-stage.ts";
 
 /** Stops the messages' animation at a fraction of its duration, and returns their positions. */
 const freezeAt = (share: number): string => `[...document.querySelectorAll(".message.data")].map((message) => {

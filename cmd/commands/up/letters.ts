@@ -29,7 +29,10 @@ export function createLetters(nodes: readonly string[]): Letters {
     return known;
   };
   return {
-    of: (node) => own.get(node)!,
+    of(node) {
+      if (!own.has(node)) own.set(node, next());
+      return own.get(node)!;
+    },
     renew(node) {
       if (!bound.delete(node)) return;
       own.set(node, next());

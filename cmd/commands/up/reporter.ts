@@ -62,11 +62,18 @@ export function createReporter(supervisor: Supervisor): Reporter {
       emit(() => {
         if (state === "starting") letters.renew(name);
         const data = { atMs, node: name, is: state, why };
-        if (state === "wiped") return { name: "node", data, change: { nodes: { [name]: NO_DATA } } };
+        if (state === "wiped") return { name: "node", data, change: { nodes: { [name]: emptyIn(timeline.now) } } };
         const isLost = state === "stopped" && plans.some((plan) => plan.name === name && plan.folder === undefined);
-        const node = { state, ours: true, letter: letters.of(name), ...(isLost && NO_DATA) };
+        const node = { state, ours: true, letter: letters.of(name), ...(isLost && emptyIn(timeline.now)) };
         return { name: "node", data, change: { nodes: { [name]: node } } };
       });
+    },
+    onAdded(plan) {
+      const data = { atMs: Date.now(), node: plan.name, is: "added" };
+      const node = { ...viewOf(plan, "starting", letters.of(plan.name)), ...emptyIn(timeline.now) };
+      const wires = Object.fromEntries(plans.slice(0, -1).map((other) => [wireOf(plan, other), { cut: false }]));
+      emit(() => ({ name: "node", data, change: { nodes: { [plan.name]: node }, wires } }));
+      if (stops.length > 0) stops.push(follow(plan));
     },
     onWire(wire, cut) {
       const data = { atMs: Date.now(), between: wire.split("-"), cut };
@@ -146,11 +153,29 @@ export function createReporter(supervisor: Supervisor): Reporter {
 
 function initialView(supervisor: Supervisor, letterOf: (name: string) => string): ClusterView {
   const { plans, cuts } = supervisor;
-  const nodes = plans.map(({ name, url, folder }): NodeView => {
-    return { name, api: `${name}/`, url, state: supervisor.stateOf(name), ours: true, folder, letter: letterOf(name) };
-  });
+  const nodes = plans.map((plan) => viewOf(plan, supervisor.stateOf(plan.name), letterOf(plan.name)));
   const wires = plans.flatMap((plan, at) => plans.slice(at + 1).map((other) => wireOf(plan, other)));
   return { nodes, wires: Object.fromEntries(wires.map((wire) => [wire, { cut: cuts.has(wire) }])) };
+}
+
+function viewOf({ name, url, folder }: NodePlan, state: string, letter: string): NodeView {
+  return { name, api: `${name}/`, url, state, ours: true, folder, letter };
+}
+
+function emptyIn({ nodes }: ClusterView): Partial<NodeView> {
+  const { partitions } = nodes.find((node) => node.partitions !== undefined) ?? {};
+  return partitions === undefined ? NO_DATA : { ...NO_DATA, partitions, copies: [] };
+}
+
+type Part = Readonly<Record<string, unknown>> & { readonly kind?: string; readonly puts?: string[]; readonly deletes?: string[] };
+
+/** Shows a bundle of a ring as the message that it carries. Only pushes and their acknowledgements share a bundle. */
+function unbundled(event: ReportedEvent): ReportedEvent {
+  const { parts, ...data } = event.data as ReportedEvent["data"] & { readonly parts?: readonly Part[] };
+  if (parts?.[0]?.kind === undefined) return event;
+  const { kind, seen: _, ...first } = parts[0];
+  const names = { puts: parts.flatMap(({ puts = [] }) => puts), deletes: parts.flatMap(({ deletes = [] }) => deletes) };
+  return { name: parts[0].kind, data: { ...data, ...first, ...(kind === "push" && names) } as ReportedEvent["data"] };
 }
 
 type Shown = readonly { readonly key: string; readonly values: readonly { readonly dot: string }[] }[];
@@ -170,16 +195,17 @@ function createTranslation(supervisor: Supervisor, letters: ReturnType<typeof cr
       nodes.filter(([name, { seen }, before]) => seenBy.has(name) && seen !== before).map(([name, node]) => [name, node]),
     );
   };
+  const entryOf = (name: string, held: object, { atMs, changed }: ReportedEvent["data"]): TimelineEntry | undefined => {
+    const change: Change = { nodes: { ...newlyNamed(), [name]: held } };
+    const known = now().nodes.find((node) => node.name === name);
+    if (JSON.stringify({ ...known, ...held }) === JSON.stringify(known)) return undefined;
+    return { name: "store", data: { atMs, node: name, changed }, change };
+  };
   const storeOf = (plan: NodePlan, { data }: ReportedEvent): TimelineEntry | undefined => {
-    const {
-      atMs,
-      machineMs: _,
-      writesAs,
-      seen,
-      shown,
-      changed,
-      ...counts
-    } = data as ReportedEvent["data"] & {
+    const { atMs: _at, machineMs: _machine, changed: _changed, hashHere, ...fields } = data;
+    // Each copy in a ring writes under its own identity, which would use up the alphabet.
+    if (hashHere !== undefined) return entryOf(plan.name, { ...fields, hash: hashHere }, data);
+    const { writesAs, seen, shown, ...counts } = fields as {
       readonly writesAs?: string;
       readonly seen: Readonly<Record<string, string>>;
       readonly shown?: Shown;
@@ -191,13 +217,10 @@ function createTranslation(supervisor: Supervisor, letters: ReturnType<typeof cr
     }));
     seenBy.set(plan.name, seen);
     const held = { ...counts, seen: letters.nameSeen(seen), ...(named && { shown: named }), letter: letters.of(plan.name) };
-    const change: Change = { nodes: { ...newlyNamed(), [plan.name]: held } };
-    const known = now().nodes.find(({ name }) => name === plan.name);
-    if (JSON.stringify({ ...known, ...held }) === JSON.stringify(known)) return undefined;
-    return { name: "store", data: { atMs, node: plan.name, changed }, change };
+    return entryOf(plan.name, held, data);
   };
   return (plan: NodePlan, event: ReportedEvent): TimelineEntry | undefined => {
-    const { name, data } = event;
+    const { name, data } = unbundled(event);
     if (name === "store") return storeOf(plan, event);
     if (name === "reset" || name === "overrun") return undefined;
     const { machineMs: _, way, peer, name: peerName, seen, ...rest } = data;
@@ -206,7 +229,10 @@ function createTranslation(supervisor: Supervisor, letters: ReturnType<typeof cr
     if (way !== "sent") return undefined;
     const to = plans.find((one) => one.name === other);
     const arrives = to === undefined || (!cuts.has(wireOf(plan, to)) && ["up", "starting"].includes(supervisor.stateOf(other)));
-    const isQuiet = arrives && (name === "ping" || name === "pong") && rest["hash"] === hashOf(other);
+    const isQuiet =
+      arrives &&
+      (name === "ping" || name === "pong") &&
+      (rest["hash"] === undefined ? rest["same"] !== false : rest["hash"] === hashOf(other));
     const named = seen === undefined ? {} : { seen: letters.nameSeen(seen as Record<string, string>) };
     return { name, data: { from: plan.name, to: other, arrives, ...rest, ...named }, isQuiet };
   };

@@ -51,11 +51,14 @@ export async function startPageServer(supervisor: Supervisor, port: number, logE
   const routes = createRoutes(supervisor, reporter, closing.signal, logError);
   const app = createHono();
   app.use(guardBrowsers({ allowed: [], trustsOwnMachine: true, address: url }), admit({ routesOfPath: [] }));
-  for (const plan of supervisor.plans) {
+  // Nodes may be added later, so they have no routes of their own.
+  app.use(async (c, next) => {
+    const [, name, ...rest] = c.req.path.split("/");
+    const plan = supervisor.plans.find((one) => one.name === name);
+    if (plan === undefined) return next();
     // The node's own page uses relative URLs.
-    app.all(`/${plan.name}`, (c) => respond(c, httpResponse(undefined, { location: `${plan.name}/` }, 308)));
-    app.all(`/${plan.name}/*`, async (c) => respond(c, await proxy(plan, c.env)));
-  }
+    return respond(c, rest.length === 0 ? httpResponse(undefined, { location: `${plan.name}/` }, 308) : await proxy(plan, c.env));
+  });
   for (const [method, path, handle] of routes) {
     app.on(method, path, async (c) => respond(c, await handle(callOf(c))));
     app.all(path, ({ req }) => {
@@ -122,6 +125,7 @@ function createRoutes(
     ["GET", "/", page],
     ["GET", "/up", () => view()],
     ["GET", "/up/events", events],
+    ["POST", "/up/nodes", () => act(supervisor.add())],
     ...NODE_ACTIONS.map((action): Route => ["POST", `/up/nodes/:key/${action}`, ({ key }) => act(supervisor.do(key, action))]),
     ...WIRE_ACTIONS.map((action): Route => ["POST", `/up/wires/:key/${action}`, ({ key }) => setWire(key, action)]),
   ];

@@ -15,6 +15,7 @@ export type NodeState = "starting" | "up" | "paused" | "stopping" | "stopped";
 export interface SupervisorListeners {
   /** `why` is set when the process exited unexpectedly. */
   readonly onState: (name: string, state: NodeState | "wiped", why?: string) => void;
+  readonly onAdded: (plan: NodePlan) => void;
   readonly onWire: (wire: string, isCut: boolean) => void;
 }
 
@@ -22,6 +23,7 @@ export const NODE_ACTIONS = ["stop", "pause", "wipe", "start"] as const;
 export const WIRE_ACTIONS = ["cut", "join"] as const;
 
 export interface Supervisor {
+  /** Grows when a node is added. */
   readonly plans: readonly NodePlan[];
   /** The processes that are running or starting. */
   readonly running: readonly ChildNode[];
@@ -31,6 +33,8 @@ export interface Supervisor {
   listen(listeners: SupervisorListeners): void;
   /** Resolves when the action is complete. Rejects with an HttpError, which is 409 if the action is not possible now. */
   do(name: string, action: (typeof NODE_ACTIONS)[number]): Promise<void>;
+  /** Starts one more node, which joins the others. Resolves when it listens. Rejects with an HttpError. */
+  add(): Promise<void>;
   /** `wire` is a name such as node1-node2. Throws an HttpError. */
   setWire(wire: string, action: (typeof WIRE_ACTIONS)[number]): void;
   /** Wires that are cut. */
@@ -39,6 +43,8 @@ export interface Supervisor {
 
 export interface SupervisorOptions {
   readonly plans: readonly NodePlan[];
+  /** Plans the node that follows this many nodes. Undefined if no more can be added. */
+  readonly planNext?: (nodes: number) => NodePlan | undefined;
   readonly start: (plan: NodePlan) => ChildNode;
   /** Called when a node exits unexpectedly. */
   readonly onLost: (child: ChildNode, end: Ended) => void;
@@ -58,7 +64,8 @@ interface Slot {
 }
 
 /** Starts all nodes. */
-export function createSupervisor({ plans, start, onLost, stop }: SupervisorOptions): Supervisor {
+export function createSupervisor({ plans: first, planNext, start, onLost, stop }: SupervisorOptions): Supervisor {
+  const plans = [...first];
   let listeners: SupervisorListeners | undefined;
   let isControlledByPage = false;
   const cuts = new Set<string>();
@@ -87,8 +94,7 @@ export function createSupervisor({ plans, start, onLost, stop }: SupervisorOptio
     slot.child = start(slot.plan);
     setState(slot, "starting");
     monitor(slot);
-    await Promise.race([slot.child.listening, slot.child.ended]);
-    if (slot.child.hasEnded) throw new HttpError(409, `${name} failed to start; see its log in the terminal`);
+    await untilListening(slot);
   };
   const end = async (slot: Slot): Promise<void> => {
     setState(slot, "stopping");
@@ -126,11 +132,13 @@ export function createSupervisor({ plans, start, onLost, stop }: SupervisorOptio
     },
   };
 
-  for (const plan of plans) {
+  const open = (plan: NodePlan): Slot => {
     const slot: Slot = { plan, child: start(plan), state: "starting", isBusy: false };
     slots.set(plan.name, slot);
     monitor(slot);
-  }
+    return slot;
+  };
+  for (const plan of plans) open(plan);
   return {
     plans,
     cuts,
@@ -153,6 +161,17 @@ export function createSupervisor({ plans, start, onLost, stop }: SupervisorOptio
         slot.isBusy = false;
       }
     },
+    async add() {
+      const plan = planNext?.(plans.length);
+      if (plan === undefined) throw new HttpError(409, `no node can be added to these ${plans.length}`);
+      if (await isTaken(plan.port)) throw new HttpError(409, `port ${plan.port} is in use, so ${plan.name} cannot start`);
+      if (slots.has(plan.name)) throw new HttpError(409, `${plan.name} is already being added`);
+      isControlledByPage = true;
+      plans.push(plan);
+      const slot = open(plan);
+      listeners?.onAdded(plan);
+      await untilListening(slot);
+    },
     setWire(wire, action) {
       const ends = [...slots.values()].filter(({ plan }) => wire.split("-").includes(plan.name));
       if (ends.length !== 2 || wire !== wireOf(ends[0]!.plan, ends[1]!.plan))
@@ -165,6 +184,11 @@ export function createSupervisor({ plans, start, onLost, stop }: SupervisorOptio
       listeners?.onWire(wire, isCut);
     },
   };
+}
+
+async function untilListening({ plan, child }: Slot): Promise<void> {
+  await Promise.race([child.listening, child.ended]);
+  if (child.hasEnded) throw new HttpError(409, `${plan.name} failed to start; see its log in the terminal`);
 }
 
 /** The node with the lower port comes first: node1-node2, never node2-node1. */

@@ -24,6 +24,9 @@ export interface NodeView {
   readonly values?: number;
   readonly seen?: string;
   readonly shown?: unknown;
+  /** Only in a ring. */
+  readonly partitions?: number;
+  readonly copies?: readonly unknown[];
 }
 
 export interface ClusterView {
@@ -32,6 +35,7 @@ export interface ClusterView {
 }
 
 export interface Change {
+  /** By name. Only a node that is added has its `name` here, and all other fields. */
   readonly nodes?: Readonly<Record<string, Partial<NodeView>>>;
   readonly wires?: ClusterView["wires"];
 }
@@ -128,5 +132,6 @@ export function createTimeline(initial: ClusterView): Timeline {
 }
 
 function applyChange(state: ClusterView, { nodes = {}, wires = {} }: Change = {}): ClusterView {
-  return { nodes: state.nodes.map((node) => ({ ...node, ...nodes[node.name] })), wires: { ...state.wires, ...wires } };
+  const added = Object.values(nodes).filter(({ name }) => name !== undefined) as NodeView[];
+  return { nodes: [...state.nodes.map((node) => ({ ...node, ...nodes[node.name] })), ...added], wires: { ...state.wires, ...wires } };
 }

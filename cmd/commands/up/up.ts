@@ -123,7 +123,11 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   const noneLeft = new Promise<false>((resolve) => (endAll = resolve));
   const supervisor = createSupervisor({
     plans,
-    start: (plan) => startChild(plan, program, env, prefixed(print, plan, plans.indexOf(plan), plans, paint)),
+    planNext: (nodes) =>
+      nodes < NODES_MAX && plans[0]!.port + nodes <= PORT_MAX
+        ? readPlans({ ...values, nodes: String(nodes + 1) }, program).at(-1)
+        : undefined,
+    start: (plan) => startChild(plan, program, env, prefixed(print, plan, plan.port - plans[0]!.port, plans, paint)),
     stop: (child) => stopAll([child], logError),
     onLost(child, end) {
       if (!isUp) return;

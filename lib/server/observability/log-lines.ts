@@ -14,7 +14,10 @@ export interface Line {
 
 type EventOf<Kind extends string> = Extract<ReplicaEvent, { readonly kind: Kind }>;
 
-export function lineOf(event: ReplicaEvent): Line | undefined {
+/** The nodes of a ring hold different keys, so they compare partitions and not store hashes. */
+export function lineOf(event: ReplicaEvent, isRing = false): Line | undefined {
+  if (isRing && event.kind === "in-sync") return info(`${event.peer}: the shared partitions match`);
+  if (isRing && event.kind === "differs") return info(`${event.peer}: shared partitions differ, replicating`);
   switch (event.kind) {
     case "peer-up":
     case "peer-down":

@@ -43,6 +43,8 @@ export function summarizeMessage(message: Message): object {
 /** The store hash of the sender of a ping or pong, as its /store/hash reports it. */
 export function hashIn(message: Message): string | undefined {
   if (message.kind !== "ping" && message.kind !== "pong") return undefined;
+  // The summary of a partitioned node covers only its own copies.
+  if (message.extras?.ring !== undefined) return undefined;
   return storeHash(Digest.fromHash(message.summary.root), message.summary.count);
 }
 

@@ -7,17 +7,19 @@
  */
 import { createEventLog, renderEvent, type EventLog } from "../../api/http/exchange/event-log.ts";
 import type { NodeEvent, NodeEvents } from "../../api/http/v1/node-events.ts";
-import { Context } from "../../core/data/context.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { Digest, storeHash } from "../../core/data/digest.ts";
-import type { EntryKey } from "../../core/data/layout.ts";
+import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { MessageListener } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
+import { ringOf } from "../../cluster/ring/ring.ts";
+import { followAgreed, type AgreedPreview, type AgreedSources } from "./agreed-events.ts";
 import { hashIn, namesOf, summarizeMessage, seenIn } from "./message-summary.ts";
+import { copiesIn, hasSameCopies } from "./ring-events.ts";
 import { showKeys } from "./shown-keys.ts";
 
 export interface Observer extends MessageListener, NodeEvents {
@@ -31,6 +33,8 @@ export interface ObserverDeps {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly kv: () => Pick<NodeKv, "list" | "siblings" | "stores">;
+  /** Undefined without agreement. */
+  readonly agreed?: () => AgreedSources | undefined;
 }
 
 const LOG_LIMITS = { eventsMax: 1_000, bytesMax: 4 * 1024 * 1024 } as const;
@@ -95,9 +99,14 @@ export function createObserver(deps: ObserverDeps): Observer {
     const member = byId ?? membership.find(address);
     return { peer: member?.address ?? address, name: member?.name ?? "" };
   };
-  const addMessage = (way: "sent" | "received", peer: object, message: Message, comparedWith?: string): void => {
-    const same = comparedWith === undefined ? undefined : hashIn(message) === comparedWith;
+  const ring = ringOf(replica);
+  /** `theirs`: the peer's message that is compared with this node's data, if it is a ping or a pong. */
+  const addMessage = (way: "sent" | "received", peer: object, message: Message, theirs?: Message): void => {
+    const same =
+      theirs && (ring ? hasSameCopies(ring.stores, theirs) : hasHash(theirs, () => (way === "sent" ? hashIn(message) : hashOf(replica))));
     add(message.kind, { way, ...peer, exchange: message.exchange, ...summarizeMessage(message), same });
+    // The end of a drop has no event, but it is announced.
+    if (ring !== undefined && way === "sent" && message.kind === "ping") storeEvents.onChanged([]);
   };
   return {
     get isOn() {
@@ -110,15 +119,14 @@ export function createObserver(deps: ObserverDeps): Observer {
     },
     begin: (withKeys, lastId) => renderEvent(lastId, "store", JSON.stringify({ ...timesNow(clock), ...storeEvents.now(withKeys) })),
     sent: (to, message) => addMessage("sent", peerOf(to), message),
-    received: (from, message) =>
-      addMessage("received", peerOf(from, message), message, hashIn(message) === undefined ? undefined : hashOf(replica)),
-    replied: (to, reply, request) => addMessage("sent", peerOf(to, request), reply, hashIn(request)),
+    received: (from, message) => addMessage("received", peerOf(from, message), message, message),
+    replied: (to, reply, request) => addMessage("sent", peerOf(to, request), reply, request),
     onEvent(event) {
       if (!isOn) return;
       const fields = fieldsOf(event);
       if (fields !== undefined) add(event.kind, { ...peerOf(fields.peer), ...fields });
       // A repair may have changed the context without changing any key.
-      if (event.kind === "repair-ended" || event.kind === "in-sync") storeEvents.onChanged([]);
+      if (event.kind === "repair-ended" || event.kind === "in-sync" || event.kind === "ring-copy") storeEvents.onChanged([]);
     },
     onChanged: (keys) => void (isOn && storeEvents.onChanged(keys)),
     stop() {
@@ -132,6 +140,11 @@ function timesNow(clock: Clock): { readonly atMs: number; readonly machineMs: nu
   // All processes on a machine share this clock, so it orders the events of several local nodes.
   const [seconds, nanoseconds] = process.hrtime();
   return { atMs: Math.round(clock.now().wallMs), machineMs: seconds * 1_000 + Math.round(nanoseconds / 1_000) / 1_000 };
+}
+
+function hasHash(message: Message, own: () => string | undefined): boolean | undefined {
+  const hash = hashIn(message);
+  return hash === undefined ? undefined : hash === own();
 }
 
 function hashOf({ placement }: Replica): string {
@@ -164,52 +177,56 @@ interface StoreEvents {
   /** A snapshot of the store. */
   now(withKeys: boolean): object;
   onChanged(changed: readonly EntryKey[]): void;
-  /** Emits a snapshot with the keys, even if nothing has changed. */
+  /** Starts recording: emits a snapshot with the keys, even if nothing has changed. */
   emitSnapshot(): void;
   stop(): void;
 }
 
 /** Emits an event whenever the store changes. Rapid changes are coalesced into one event. */
-function createStoreEvents({ kv }: ObserverDeps, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
+function createStoreEvents({ kv, replica, agreed }: ObserverDeps, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
   let changed = new Set<EntryKey>();
   /** Leaky bucket: each event moves this time forward by STORE_EVERY_MS. */
   let drainedMs = -Infinity;
   let last = "";
   let waiting: NodeJS.Timeout | undefined;
+  let preview: AgreedPreview | undefined;
+  const ring = ringOf(replica)?.stores;
 
-  /** On a partitioned node: the keys that it serves. Each partition has its own identity and context, which are not shown. */
+  /** A partitioned node has an identity and a context per copy, which are not shown. */
   const about = (): object => {
     const { stores } = kv();
     const { root, count, keyCount } = stores.totals();
-    const store = stores.options.budget === undefined ? stores.all()[0] : undefined;
-    return {
-      hash: storeHash(root, count),
-      keys: keyCount,
-      values: count,
-      writesAs: store?.incarnation && formatIncarnation(store.incarnation),
-      seen: seenIn(store?.context ?? new Context()),
-    };
+    const [hash, counts] = [storeHash(root, count), { keys: keyCount, values: count, agreement: preview?.group() }];
+    if (ring !== undefined) return { hashHere: hash, ...counts, partitions: ring.partitions, copies: copiesIn(ring) };
+    const { incarnation, context } = stores.all()[0]!;
+    return { hash, ...counts, writesAs: incarnation && formatIncarnation(incarnation), seen: seenIn(context) };
   };
+  const keys = (): object => ({ ...showKeys(kv(), ring && ((key) => ring.partitionOf(keyToBytes(key)))), shownAgreed: preview?.shown });
   const emitChanges = (): void => {
     waiting = undefined;
     drainedMs = Math.max(drainedMs, performance.now()) + STORE_EVERY_MS;
     const snapshot = about();
-    const text = JSON.stringify(snapshot);
-    if (changed.size > 0 || text !== last) add("store", { ...snapshot, changed: namesOf(changed) }, showKeys(kv()));
+    const text = JSON.stringify([snapshot, preview?.shown]);
+    if (changed.size > 0 || text !== last) add("store", { ...snapshot, changed: namesOf(changed) }, keys());
     last = text;
     changed = new Set();
   };
   return {
-    now: (withKeys) => (withKeys ? { ...about(), ...showKeys(kv()) } : about()),
-    emitSnapshot: () => add("store", about(), showKeys(kv())),
-    onChanged(keys) {
-      for (const key of keys.slice(0, CHANGED_MAX)) if (changed.size < CHANGED_MAX) changed.add(key);
+    now: (withKeys) => (withKeys ? { ...about(), ...keys() } : about()),
+    emitSnapshot() {
+      const sources = agreed?.();
+      preview = sources && followAgreed(sources, () => this.onChanged([]));
+      add("store", about(), keys());
+    },
+    onChanged(names) {
+      for (const key of names.slice(0, CHANGED_MAX)) if (changed.size < CHANGED_MAX) changed.add(key);
       if (waiting !== undefined) return;
       const leftMs = drainedMs - BURST_MAX * STORE_EVERY_MS - performance.now();
       if (leftMs <= 0) emitChanges();
       else waiting = setTimeout(emitChanges, leftMs).unref();
     },
     stop() {
+      preview?.stop();
       clearTimeout(waiting);
       waiting = undefined;
     },

@@ -1,8 +1,29 @@
 /** The state of the cluster at one moment, as `concord up` reports it, and what can be read from it. */
 export interface ShownKey {
   readonly key: string;
+  /** Only in a ring. */
+  readonly partition?: number;
   /** The value that reads return comes first. */
   readonly values: readonly { readonly text?: string; readonly dot: string; readonly node: string }[];
+}
+
+/** A node's copy of a partition. */
+export interface Copy {
+  readonly partition: number;
+  readonly state: "filling" | "ready" | "closed" | "dropping";
+  readonly hash: string;
+  readonly keys: number;
+  /** The number of writes that it has accepted from clients. */
+  readonly writes: number;
+}
+
+/** The etcd group, as one node sees it. */
+export interface Group {
+  readonly mode: string;
+  readonly hasMajority: boolean;
+  readonly leader: string;
+  readonly voters: number;
+  readonly needed: number;
 }
 
 export interface NodeSnapshot {
@@ -21,6 +42,12 @@ export interface NodeSnapshot {
   /** Its version vector, such as "a1–3 b1". */
   readonly seen?: string;
   readonly shown?: readonly ShownKey[];
+  /** Only in a ring: the number of partitions, and this node's copies. */
+  readonly partitions?: number;
+  readonly copies?: readonly Copy[];
+  /** Only with agreement. */
+  readonly agreement?: Group;
+  readonly shownAgreed?: readonly ShownKey[];
 }
 
 export interface ClusterSnapshot {
@@ -28,9 +55,37 @@ export interface ClusterSnapshot {
   readonly wires: Readonly<Record<string, { readonly cut: boolean }>>;
 }
 
+export function isRing({ nodes }: ClusterSnapshot): boolean {
+  return nodes.some(({ partitions }) => partitions !== undefined);
+}
+
+export function copyOf(node: NodeSnapshot | undefined, partition: number): Copy | undefined {
+  return node?.copies?.find((copy) => copy.partition === partition);
+}
+
+export function isReady(node: NodeSnapshot | undefined, partition: number): boolean {
+  return copyOf(node, partition)?.state === "ready";
+}
+
+export function holdersOf({ nodes }: ClusterSnapshot, partition: number): string[] {
+  return nodes.filter((node) => isReady(node, partition)).map(({ name }) => name);
+}
+
+/** The partitions whose ready copies on these nodes differ. A copy without a hash belongs to a move that is being replayed. */
+export function differingPartitions(nodes: readonly NodeSnapshot[]): ReadonlySet<number> {
+  const ready = nodes.flatMap(({ copies = [] }) => copies).filter(({ state, hash }) => state === "ready" && hash !== "");
+  const hashes = new Map(ready.map(({ partition, hash }) => [partition, hash]));
+  return new Set(ready.filter(({ partition, hash }) => hashes.get(partition) !== hash).map(({ partition }) => partition));
+}
+
+/** In a ring, only the partitions that several of the nodes serve are compared. */
+export function haveSameData(nodes: readonly NodeSnapshot[]): boolean {
+  return isRing({ nodes, wires: {} }) ? differingPartitions(nodes).size === 0 : new Set(nodes.map(({ hash }) => hash)).size < 2;
+}
+
 /** Whether all running nodes have the same data. */
 export function agree({ nodes }: ClusterSnapshot): boolean {
-  return new Set(nodes.filter(({ state }) => state === "up").map(({ hash }) => hash)).size < 2;
+  return haveSameData(nodes.filter(({ state }) => state === "up"));
 }
 
 export function dotsOf({ values }: ShownKey): string {
@@ -40,8 +95,11 @@ export function dotsOf({ values }: ShownKey): string {
 /** The reported keys that differ between nodes. */
 export function differingKeys({ nodes }: ClusterSnapshot): ReadonlySet<string> {
   const held = nodes.map(({ shown = [] }) => new Map(shown.map((one) => [one.key, dotsOf(one)])));
-  const keys = held.flatMap((one) => [...one.keys()]);
-  return new Set(keys.filter((key) => held.some((one) => one.get(key) !== held[0]!.get(key))));
+  const differs = ({ key, partition }: ShownKey): boolean => {
+    const holders = held.filter((_, at) => partition === undefined || isReady(nodes[at], partition));
+    return holders.some((one) => one.get(key) !== holders[0]!.get(key));
+  };
+  return new Set(nodes.flatMap(({ shown = [] }) => shown.filter(differs).map(({ key }) => key)));
 }
 
 export interface Link {
@@ -60,7 +118,7 @@ export function linksIn({ nodes, wires }: ClusterSnapshot): Link[] {
     const ends = between.map((end) => nodes.findIndex((node) => node.name === end)) as [number, number];
     const [one, other] = [nodes[ends[0]]!, nodes[ends[1]]!];
     const isIdle = one.state !== "up" || other.state !== "up";
-    return { name, between, ends, state: cut ? "cut" : isIdle ? "idle" : one.hash === other.hash ? "equal" : "unequal" };
+    return { name, between, ends, state: cut ? "cut" : isIdle ? "idle" : haveSameData([one, other]) ? "equal" : "unequal" };
   });
 }
 

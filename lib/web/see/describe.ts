@@ -1,6 +1,8 @@
 /** Describes each step for beginners: one sentence for what happened, and one for why. */
 import { brief, listed } from "../format.ts";
-import { agree, isCutOff, linksOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
+import { describeInGroup, groupOf } from "./agreed.ts";
+import { describeInRing } from "./describe-ring.ts";
+import { agree, isCutOff, isRing, linksOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
 import { commonEndOf, linksChangedIn, namesIn, writerOf, type Step } from "./story.ts";
 
 export interface StepDescription {
@@ -9,6 +11,12 @@ export interface StepDescription {
 }
 
 export function describeStep(step: Step): StepDescription {
+  const group = groupOf(step.after);
+  return { ...describeInFull(step), ...(isRing(step.after) && describeInRing(step)), ...(group && describeInGroup(step, group)) };
+}
+
+/** For nodes that all hold everything. */
+function describeInFull(step: Step): StepDescription {
   const { kind, data, after, messages } = step;
   const { from = "", to = "" } = data;
   switch (kind) {
@@ -48,6 +56,8 @@ export function describeStep(step: Step): StepDescription {
         what: "Same picture again: all running nodes hold the same data.",
         why: describeSiblings(after) ?? "Checking this took one hash comparison, not one per key.",
       };
+    default:
+      return { what: "", why: "" };
   }
 }
 
@@ -58,6 +68,7 @@ function describeNode({ data: { node = "", is, why }, before, after }: Step): St
   if (is === "stopped") return { what: `${node} ${why === undefined ? "is stopped" : why}.`, why: consequence };
   if (is === "paused")
     return { what: `${node} is paused: it neither receives nor sends.`, why: `To the others this looks like a cut link. ${consequence}` };
+  if (is === "added") return { what: `${node} is added.`, why: "It starts empty, and will copy the data from the others." };
   if (is === "wiped")
     return { what: `${node} has lost its disk.`, why: "Its data is gone, and so is its record of the writes that it had seen." };
   if (is !== "starting") return { what: `${node} is up.`, why: "A ping will show whether it has the same data as the others." };

@@ -1,6 +1,6 @@
 /** The "Guess first" quiz: questions asked before actions whose outcome surprises most people. */
 import { brief } from "../format.ts";
-import type { ClusterSnapshot, NodeSnapshot } from "./cluster.ts";
+import { isRing, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 
 export interface Guess {
   /** Identifies the question, so that it is asked only once. */
@@ -12,15 +12,18 @@ export interface Guess {
 }
 
 export type Action =
+  | { readonly does: "add" }
   | { readonly node: string; readonly does: "stop" | "pause" | "wipe" | "start" }
   | { readonly wires: readonly string[]; readonly does: "cut" | "join" };
 
 export function guessFor(action: Action, cluster: ClusterSnapshot): Guess | undefined {
+  if (action.does === "add") return GUESS_FOR_ADD;
   if ("wires" in action) return action.does === "cut" ? undefined : guessForJoin(action.wires[0]!, cluster);
   const node = cluster.nodes.find(({ name }) => name === action.node)!;
   const others = cluster.nodes.filter(({ name, state }) => name !== action.node && state === "up");
   if (others.length === 0) return undefined;
-  if (action.does === "stop") {
+  if (isRing(cluster)) return action.does === "stop" ? guessForStopInRing(node) : undefined;
+  if (action.does === "stop" && node.agreement === undefined) {
     return {
       name: "stop",
       question: `${node.name} stops. Where can clients still write?`,
@@ -39,6 +42,24 @@ export function guessFor(action: Action, cluster: ClusterSnapshot): Guess | unde
     };
   }
   return action.does === "start" ? guessForStart(node, others[0]!) : undefined;
+}
+
+const GUESS_FOR_ADD: Guess = {
+  name: "add",
+  question: "A node is added. Which keys move?",
+  answers: ["All keys get a new place", "Only the new node's share", "None: it gets only new keys"],
+  right: 1,
+  because: "The new node takes a few partitions from each of the others. All other partitions stay where they are.",
+};
+
+function guessForStopInRing({ name }: NodeSnapshot): Guess {
+  return {
+    name: "stop",
+    question: `${name} stops. What happens to its partitions?`,
+    answers: ["They move to other nodes at once", "They are deleted", "Nothing moves"],
+    right: 2,
+    because: "The node may be back in a moment. Its partitions move only if it leaves, or if an operator removes it.",
+  };
 }
 
 function guessForStart(node: NodeSnapshot, other: NodeSnapshot): Guess | undefined {

@@ -32,7 +32,7 @@ export interface Layout {
 }
 
 /** `frame` matches style.css. A card's height is its frame (heading, buttons, padding) plus its lines. */
-const CARD = { width: 19, frame: 3.9, line: 1.25, gap: 0.4 };
+const CARD = { width: 19, frame: 3.9, strip: 0.85, line: 1.25, gap: 0.4 };
 const [LINES_MIN, LINES_MAX] = [1, 4];
 /** With up to four nodes there is space for larger text. */
 const LARGE_LINE = 1.5;
@@ -45,22 +45,27 @@ export function hasCardsBeside(nodes: number, width: number): boolean {
 }
 
 /** The height that the stage needs. */
-export function heightMinOf(nodes: number, width: number): number {
+export function heightMinOf(nodes: number, width: number, hasStrip = false): number {
   if (!hasCardsBeside(nodes, width)) return nodes <= 4 ? 13 : nodes <= BESIDE_NODES_MAX ? 17 : 26;
-  return Math.max(20, Math.ceil(nodes / 2) * (CARD.frame + LINES_MIN * CARD.line + CARD.gap));
+  return Math.max(20, Math.ceil(nodes / 2) * (frameOf(hasStrip) + LINES_MIN * CARD.line + CARD.gap));
 }
 
-export function layoutOf(nodes: number, width: number, height: number): Layout {
-  return hasCardsBeside(nodes, width) ? columnsOf(nodes, width, height) : ringOf(nodes, width, height);
+/** `hasStrip`: the cards show partitions. */
+export function layoutOf(nodes: number, width: number, height: number, hasStrip = false): Layout {
+  return hasCardsBeside(nodes, width) ? columnsOf(nodes, width, height, frameOf(hasStrip)) : ringOf(nodes, width, height);
 }
 
-function columnsOf(nodes: number, width: number, height: number): Layout {
+function frameOf(hasStrip: boolean): number {
+  return CARD.frame + (hasStrip ? CARD.strip : 0);
+}
+
+function columnsOf(nodes: number, width: number, height: number, frame: number): Layout {
   const [left, rows] = [Math.max(1, Math.floor(nodes / 2)), Math.ceil(nodes / 2)];
   const lineHeight = rows <= 2 ? LARGE_LINE : CARD.line;
   // With three nodes, the button of a link stands between two cards.
   const gap = nodes === 3 ? 2.2 : CARD.gap;
-  const lines = Math.max(LINES_MIN, Math.min(LINES_MAX, Math.floor((height / rows - CARD.frame - gap) / lineHeight)));
-  const card = { w: CARD.width / 2, h: (CARD.frame + lines * lineHeight) / 2 };
+  const lines = Math.max(LINES_MIN, Math.min(LINES_MAX, Math.floor((height / rows - frame - gap) / lineHeight)));
+  const card = { w: CARD.width / 2, h: (frame + lines * lineHeight) / 2 };
   const hub = rows <= 2 ? { w: 2.7, h: 3.1 } : rows === 3 && width > 75 && height > 26 ? { w: 2.1, h: 2.4 } : { w: 1.8, h: 2 };
   const field = { x: width / 2, y: height / 2, w: width / 2 - CARD.width, h: height / 2 };
   const spots = Array.from({ length: nodes }, (_, at) => {

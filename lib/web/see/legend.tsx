@@ -1,10 +1,25 @@
 /** Explains the marks on the stage. The colours have the same meaning in the other views. */
-export function Legend() {
+import { groupOf, majorityText } from "./agreed.ts";
+import { isRing, type ClusterSnapshot } from "./cluster.ts";
+
+export function Legend({ cluster }: { readonly cluster: ClusterSnapshot }) {
+  const group = groupOf(cluster);
   return (
     <ul class="legend" aria-label="Legend">
-      <li>
-        <strong>Same picture, same data</strong>
-      </li>
+      {isRing(cluster) ? (
+        <li>
+          <strong>Partitions:</strong>
+          {["ready", "filling", "dropping"].map((look) => (
+            <>
+              <i class={`cell ${look}`} /> {look}
+            </>
+          ))}
+        </li>
+      ) : (
+        <li>
+          <strong>Same picture, same data</strong>
+        </li>
+      )}
       <li>
         <i class="equal" /> same data
       </li>
@@ -30,8 +45,21 @@ export function Legend() {
         <span class="pill conflict">7 | 8</span> conflict
       </li>
       <li>
-        <code>a2</code> ID of a write
+        {isRing(cluster) ? (
+          <>
+            <code>p7</code> partition
+          </>
+        ) : (
+          <>
+            <code>a2</code> ID of a write
+          </>
+        )}
       </li>
+      {group?.mode === "member" && (
+        <li>
+          <span class="pill agreed">agreed</span> needs a majority: {majorityText(group)}
+        </li>
+      )}
     </ul>
   );
 }

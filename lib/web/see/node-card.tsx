@@ -2,8 +2,10 @@
 import { ConfirmButton, HashBadge } from "../components.tsx";
 import type { Fingerprint } from "../fingerprint.ts";
 import { count, visible } from "../format.ts";
-import { dotsOf, isCutOff, linksOf, type ClusterSnapshot, type NodeSnapshot, type ShownKey } from "./cluster.ts";
+import { dotsOf, isCutOff, isReady, linksOf, type ClusterSnapshot, type NodeSnapshot, type ShownKey } from "./cluster.ts";
+import { leaderOf } from "./agreed.ts";
 import type { Action } from "./guesses.ts";
+import { PartitionStrip } from "./partitions.tsx";
 
 export interface NodeCardProps {
   readonly node: NodeSnapshot;
@@ -19,12 +21,21 @@ export interface NodeCardProps {
   readonly keysMax: number;
   /** The keys that differ between nodes. */
   readonly odd: ReadonlySet<string>;
+  readonly oddPartitions: ReadonlySet<number>;
   readonly onAction: (action: Action) => void;
 }
 
-export function NodeCard({ node, before, cluster, print, look, box, keysMax, odd, onAction }: NodeCardProps) {
-  const { name, letter, state, keys = 0, seen } = node;
-  const all = linesOf(node.shown ?? [], before?.shown ?? [], { keysMax, odd });
+export function NodeCard({ node, before, cluster, print, look, box, keysMax, odd, oddPartitions, onAction }: NodeCardProps) {
+  const { name, letter, state, seen, agreement, copies } = node;
+  const keys = (node.keys ?? 0) + (node.shownAgreed?.length ?? 0);
+  // Keys that have moved away are not deleted, and neither are those that have slipped out of the preview.
+  const isListed = ({ key, partition }: ShownKey): boolean =>
+    (partition === undefined || isReady(node, partition)) && (node.keys === node.shown?.length || key < (node.shown?.at(-1)?.key ?? ""));
+  const all = linesOf(
+    keysOf(node),
+    keysOf(before).filter((one) => one.isAgreed || isListed(one) || node.shown?.some(({ key }) => key === one.key)),
+    { keysMax, odd },
+  );
   const hasCount = keys > keysMax && keysMax > 1;
   const lines = all.slice(0, hasCount ? keysMax - 1 : keysMax);
   const hidden = keys - lines.filter(({ is }) => is !== "gone").length;
@@ -32,14 +43,23 @@ export function NodeCard({ node, before, cluster, print, look, box, keysMax, odd
     <section class={`card node ${look}`} aria-label={name} style={box}>
       <div class="title">
         <h2>{name}</h2>
-        <small title={`The IDs of its writes are ${letter}1, ${letter}2 and so on`}>{letter}</small>
-        {print !== undefined && <HashBadge print={print} isOld={state !== "up"} />}
+        {copies === undefined && <small title={`The IDs of its writes are ${letter}1, ${letter}2 and so on`}>{letter}</small>}
+        {copies === undefined && print !== undefined && <HashBadge print={print} isOld={state !== "up"} />}
+        {leaderOf(cluster) === name && <span class="tag leader">leader</span>}
+        {state === "up" && agreement?.hasMajority === false && <span class="tag down">no majority</span>}
         {state !== "up" && <span class="tag down">{state}</span>}
         {isCutOff(cluster, name) && <span class="tag down">cut off</span>}
-        <p class="seen" title={`The IDs of the writes that it has seen: ${seen || "none"}`}>
-          seen <b>{seen || "nothing"}</b>
-        </p>
+        {copies === undefined ? (
+          <p class="seen" title={`The IDs of the writes that it has seen: ${seen || "none"}`}>
+            seen <b>{seen || "nothing"}</b>
+          </p>
+        ) : (
+          <p class="seen">
+            <b>{copies.filter((copy) => copy.state === "ready").length}</b> of {node.partitions} partitions
+          </p>
+        )}
       </div>
+      {copies !== undefined && <PartitionStrip node={node} odd={oddPartitions} />}
       <ul>
         {lines.map((line) => (
           <KeyLine key={line.key} line={line} />
@@ -52,7 +72,7 @@ export function NodeCard({ node, before, cluster, print, look, box, keysMax, odd
   );
 }
 
-function KeyLine({ line: { key, values, is } }: { readonly line: Line }) {
+function KeyLine({ line: { key, values, is, partition, isAgreed } }: { readonly line: Line }) {
   const isConflict = values.length > 1 && is !== "gone";
   return (
     <li class={isConflict ? "conflict" : is} title={`${visible(key)} = ${values.map(({ text }) => text ?? "…").join(" | ")}`}>
@@ -62,9 +82,11 @@ function KeyLine({ line: { key, values, is } }: { readonly line: Line }) {
         <>
           {at === 0 ? "=" : "|"}
           <span>{text ?? "…"}</span>
-          <small>{dot}</small>
+          {partition === undefined && !isAgreed && <small>{dot}</small>}
         </>
       ))}
+      {partition !== undefined && <small title={`In partition ${partition}`}>p{partition}</small>}
+      {isAgreed && <i class="agreed">agreed</i>}
       {isConflict && <b>{values.length === 2 ? "conflict" : "!"}</b>}
     </li>
   );
@@ -104,12 +126,20 @@ function Actions({ node: { name, state, ours }, cluster, onAction }: Pick<NodeCa
   );
 }
 
-interface Line extends ShownKey {
+interface CardKey extends ShownKey {
+  readonly isAgreed?: true;
+}
+
+function keysOf(node: NodeSnapshot | undefined): CardKey[] {
+  return [...(node?.shown ?? []), ...(node?.shownAgreed ?? []).map((one) => ({ ...one, isAgreed: true as const }))];
+}
+
+interface Line extends CardKey {
   readonly is: "" | "new" | "gone";
 }
 
 /** If not all keys fit, changed keys come first, then conflicts and keys that differ between nodes. */
-function linesOf(now: readonly ShownKey[], before: readonly ShownKey[], { keysMax, odd }: Pick<NodeCardProps, "keysMax" | "odd">): Line[] {
+function linesOf(now: readonly CardKey[], before: readonly CardKey[], { keysMax, odd }: Pick<NodeCardProps, "keysMax" | "odd">): Line[] {
   const old = new Map(before.map((shown) => [shown.key, dotsOf(shown)]));
   const held = now.map((shown): Line => ({ ...shown, is: old.get(shown.key) === dotsOf(shown) ? "" : "new" }));
   const gone = before.filter(({ key }) => !now.some((shown) => shown.key === key)).map((shown): Line => ({ ...shown, is: "gone" }));

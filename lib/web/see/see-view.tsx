@@ -4,13 +4,13 @@
  * Events that take milliseconds are replayed at a readable pace, so the view can lag behind the cluster. It catches up automatically, and
  * the slider goes back to any step.
  */
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import type { ApiClient, ApiFailure } from "../request.ts";
 import { ErrorMessage } from "../components.tsx";
 import { guessFor, type Action, type Guess } from "./guesses.ts";
 import { GuessCard } from "./guess-card.tsx";
 import { describeStep } from "./describe.ts";
-import type { ClusterSnapshot } from "./cluster.ts";
+import { isRing, type ClusterSnapshot } from "./cluster.ts";
 import { Legend } from "./legend.tsx";
 import { Stage } from "./stage.tsx";
 import { usePlayer, type Player } from "./player.tsx";
@@ -23,14 +23,17 @@ export interface SeeViewProps {
   readonly client: ApiClient;
   /** One client per node. */
   readonly clients: readonly ApiClient[];
+  /** Called when the cluster has more nodes than there are clients. */
+  readonly onGrown: (cluster: ClusterSnapshot) => void;
 }
 
-export function SeeView({ client, clients }: SeeViewProps) {
+export function SeeView({ client, clients, onGrown }: SeeViewProps) {
   const { story, isConnected } = useStory(client);
   const player = usePlayer(story);
   const [hasQuiz, setQuiz] = useState(false);
   const now = story?.steps.at(-1)!.after;
   const { guess, error, act, answer } = useActions(client, player, hasQuiz ? now : undefined);
+  useEffect(() => void (now !== undefined && now.nodes.length > clients.length && onGrown(now)), [now?.nodes.length]);
   if (story === undefined || now === undefined || player.step === undefined) return isConnected ? null : <ErrorMessage of={ENDED} />;
   const { step, at, isLast } = player;
   const { what, why } = describeStep(step);
@@ -45,8 +48,8 @@ export function SeeView({ client, clients }: SeeViewProps) {
         </div>
       </div>
       <Stage step={step} before={story.steps[at - 1]} quiet={story.quiet} isNow={isLast} onAction={act} />
-      <Legend />
-      <WriteCard nodes={now.nodes} clients={clients} onWrite={player.toNow} />
+      <Legend cluster={now} />
+      <WriteCard nodes={now.nodes} clients={clients} onWrite={player.toNow} onAdd={isRing(now) ? () => act({ does: "add" }) : undefined} />
       <Timeline steps={story.steps} player={player} />
       <label class="quiz" title="Asks you to predict the outcome before some actions">
         <input type="checkbox" checked={hasQuiz} onChange={() => setQuiz(!hasQuiz)} /> Quiz
@@ -57,6 +60,11 @@ export function SeeView({ client, clients }: SeeViewProps) {
 
 const ENDED: ApiFailure = { ok: false, code: "away", status: 0, message: "concord up is not responding. Is it still running?" };
 
+function pathsOf(action: Action): string[] {
+  if (action.does === "add") return ["up/nodes"];
+  return "wires" in action ? action.wires.map((wire) => `up/wires/${wire}/${action.does}`) : [`up/nodes/${action.node}/${action.does}`];
+}
+
 /** Runs the user's actions. If there is a quiz question for an action, the question comes first. `quizAbout` is undefined if the quiz is off. */
 function useActions(client: ApiClient, player: Player, quizAbout: ClusterSnapshot | undefined) {
   const [pending, setPending] = useState<{ readonly guess: Guess; readonly action: Action }>();
@@ -64,8 +72,7 @@ function useActions(client: ApiClient, player: Player, quizAbout: ClusterSnapsho
   const [error, setError] = useState<ApiFailure>();
   const execute = (action: Action): void => {
     player.toNow();
-    const targets = "wires" in action ? action.wires.map((wire) => `wires/${wire}`) : [`nodes/${action.node}`];
-    const replies = targets.map((target) => client.send({ method: "POST", path: `up/${target}/${action.does}` }));
+    const replies = pathsOf(action).map((path) => client.send({ method: "POST", path }));
     void Promise.all(replies).then((all) => setError(all.find((reply) => !reply.ok)));
   };
   return {

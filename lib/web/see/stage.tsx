@@ -7,12 +7,13 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { HashBadge } from "../components.tsx";
 import { remPx } from "../hooks.tsx";
-import { fingerprintsOf } from "../fingerprint.ts";
-import { differingKeys, isCutOff, linksIn, type Link } from "./cluster.ts";
+import { fingerprintsOf, type Fingerprint } from "../fingerprint.ts";
+import { differingKeys, differingPartitions, isCutOff, isRing, linksIn, type Link, type NodeSnapshot } from "./cluster.ts";
 import type { Action } from "./guesses.ts";
 import { along, buttonBeside, heightMinOf, layoutOf, lengthOf, lineBetween, routesOf } from "./layout.ts";
 import type { Layout, Line, Place, Point } from "./layout.ts";
 import { NodeCard } from "./node-card.tsx";
+import { PartitionRing } from "./partitions.tsx";
 import { WireList } from "./wire-list.tsx";
 import type { Message, Step } from "./story.ts";
 
@@ -39,8 +40,9 @@ export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
   const { nodes } = shown;
   const prints = fingerprintsOf(nodes.map(({ hash }) => hash || undefined));
   const odd = differingKeys(shown);
+  const oddPartitions = differingPartitions(nodes);
   const fresh = useFresh(quiet, isNow && hasArrived);
-  const layout = layoutOf(nodes.length, width, height);
+  const layout = layoutOf(nodes.length, width, height, isRing(shown));
   const { hubs, cards } = layout;
   const isBeside = cards.length > 0;
   const hasButtons = isBeside && nodes.length <= BUTTONS_NODES_MAX;
@@ -50,7 +52,11 @@ export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
   const names = nodes.map(({ name }) => name);
   return (
     <>
-      <div ref={stage} class={`stage ${nodes.length > 4 ? "many" : ""}`} style={{ minHeight: `${heightMinOf(nodes.length, width)}rem` }}>
+      <div
+        ref={stage}
+        class={`stage ${nodes.length > 4 ? "many" : ""}`}
+        style={{ minHeight: `${heightMinOf(nodes.length, width, isRing(shown))}rem` }}
+      >
         <svg viewBox={`0 0 ${width} ${height}`} aria-hidden="true">
           {cards.map((card, at) => (
             <path key={at} class={`neck ${looks[at]}`} d={`M${card.x} ${card.y - 0.6}H${hubs[at]!.x}v1.2H${card.x}`} />
@@ -60,10 +66,10 @@ export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
           ))}
         </svg>
         <Pings messages={[...step.messages.filter(({ kind }) => kind === "ping"), ...fresh]} names={names} layout={layout} />
-        {nodes.map(({ name, hash = "", state }, at) => (
-          <div key={name} class={`hub ${looks[at]}`} style={boxOf(hubs[at]!)} aria-hidden="true">
-            {hash === "" ? <span class="hash" /> : <HashBadge print={prints.get(hash)} isOld={state !== "up"} />}
-            {!isBeside && <b>{name}</b>}
+        {nodes.map((node, at) => (
+          <div key={node.name} class={`hub ${looks[at]}`} style={boxOf(hubs[at]!)} aria-hidden="true">
+            <Picture node={node} print={prints.get(node.hash ?? "")} odd={oddPartitions} />
+            {!isBeside && <b>{node.name}</b>}
           </div>
         ))}
         {hasButtons &&
@@ -85,6 +91,7 @@ export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
             box={cards[at] && boxOf(cards[at])}
             keysMax={layout.lines}
             odd={odd}
+            oddPartitions={oddPartitions}
             onAction={onAction}
           />
         ))}
@@ -92,6 +99,19 @@ export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
       {!hasButtons && nodes.length > 1 && <WireList cluster={shown} onAction={onAction} />}
     </>
   );
+}
+
+function Picture({
+  node,
+  print,
+  odd,
+}: {
+  readonly node: NodeSnapshot;
+  readonly print: Fingerprint | undefined;
+  readonly odd: ReadonlySet<number>;
+}) {
+  if (node.partitions !== undefined) return <PartitionRing node={node} odd={odd} />;
+  return print === undefined ? <span class="hash" /> : <HashBadge print={print} isOld={node.state !== "up"} />;
 }
 
 function boxOf({ x, y, w, h }: Place): Readonly<Record<string, string>> {

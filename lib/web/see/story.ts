@@ -8,7 +8,9 @@
  * A repair enters the story only when its response changes something, and then as a whole: ping, request, response. So the order is always
  * causal, and a ping that merely crosses a write is no step.
  */
-import { agree, nodeIn, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
+import { agreedKindOf } from "./agreed.ts";
+import { agree, copyOf, haveSameData, isReady, nodeIn, type ClusterSnapshot, type NodeSnapshot, type ShownKey } from "./cluster.ts";
+import { hasMoved, sourceKey, withRebalance, type Move, type Rebalance } from "./rebalance.ts";
 
 export interface ClusterEvent {
   readonly id: string;
@@ -28,6 +30,7 @@ interface ClusterEventData {
   readonly same?: boolean;
   readonly seen?: string;
   readonly entries?: number;
+  readonly partition?: number | undefined;
   readonly puts?: readonly string[];
   readonly deletes?: readonly string[];
   readonly changed?: readonly string[];
@@ -42,11 +45,24 @@ export interface Message {
   readonly to: string;
   readonly label: string;
   /** `differs`: a ping that reveals different data. `ack`: the acknowledgement of a write. */
-  readonly kind: "data" | "asks" | "differs" | "ack" | "ping";
+  readonly kind: "data" | "asks" | "differs" | "ack" | "ping" | "receipt";
   readonly arrives: boolean;
 }
 
-export type StepKind = "begin" | "node" | "wire" | "write" | "differ" | "ask" | "answer" | "same";
+export type StepKind =
+  | "begin"
+  | "node"
+  | "wire"
+  | "write"
+  | "differ"
+  | "ask"
+  | "answer"
+  | "same"
+  | "seat"
+  | "move"
+  | "drop"
+  | "agreed"
+  | "leader";
 
 export interface Step {
   readonly id: string;
@@ -61,6 +77,11 @@ export interface Step {
   readonly isReported?: boolean;
   /** For a wire step: further links of the same node that were cut or joined together with the first. */
   readonly moreLinks?: readonly (readonly [string, string])[];
+  /** For the steps of rebalance.ts. */
+  readonly rebalance?: Rebalance;
+  readonly moves?: readonly Move[];
+  /** For a change of agreed keys: what they were before. */
+  readonly earlier?: readonly ShownKey[] | undefined;
 }
 
 export interface Story {
@@ -69,6 +90,8 @@ export interface Story {
   readonly quiet: readonly Message[];
   /** Events that may yet lead to a step: for each pair of nodes, the last ping that differed and the last empty repair response. */
   readonly pending: readonly ClusterEvent[];
+  /** In a ring: the node that each copy was last filled from. */
+  readonly sources: Readonly<Record<string, string | undefined>>;
 }
 
 const STEPS_MAX = 500;
@@ -81,7 +104,12 @@ const LATE_STEPS_MAX = 10;
 const TOGETHER_MS = 1_000;
 
 export function beginStory(state: ClusterSnapshot): Story {
-  return { steps: [{ id: "begin", kind: "begin", data: {}, messages: [], before: state, after: state }], quiet: [], pending: [] };
+  return {
+    steps: [{ id: "begin", kind: "begin", data: {}, messages: [], before: state, after: state }],
+    quiet: [],
+    pending: [],
+    sources: {},
+  };
 }
 
 export function addEvent(story: Story, clusterEvent: ClusterEvent): Story {
@@ -96,8 +124,13 @@ export function addEvent(story: Story, clusterEvent: ClusterEvent): Story {
     return addEvent(addEvent(story, { id: `${id}-${early}`, event: "node", data: up }), clusterEvent);
   }
   if ((event === "ping" || event === "pong") && data.arrives !== false) return addPing(story, clusterEvent);
+  if (event === "repair-answer" && data.partition !== undefined && !isReady(nodeIn(now, data.to), data.partition))
+    return { ...story, sources: { ...story.sources, [sourceKey({ node: data.to!, partition: data.partition })]: data.from } };
   if (event === "repair-answer") return data.entries === 0 ? withPending(story, clusterEvent) : addRepair(story, clusterEvent);
   if (event === "push") return addPush(story, clusterEvent);
+  const after = changed(now, data.change);
+  if (event === "store" && hasMoved(nodeIn(now, data.node), nodeIn(after, data.node)) && !hasWritten(now, after, data.node!))
+    return { ...story, steps: withRebalance(story, clusterEvent, after).slice(-STEPS_MAX) };
   return addChange(withSilentRepair(story, clusterEvent), clusterEvent);
 }
 
@@ -131,14 +164,14 @@ function isSamePair(one: Ends, other: Ends): boolean {
 
 /** Adds the steps of a repair, given its response. */
 function addRepair(story: Story, answer: ClusterEvent): Story {
-  const { from = "", to = "" } = answer.data;
+  const { from = "", to = "", partition } = answer.data;
   const { steps } = story;
   const last = steps.at(-1)!;
   const now = last.after;
   // Another repair was faster.
-  if (nodeIn(now, from)?.hash === nodeIn(now, to)?.hash) return story;
+  if (haveSameData(now.nodes.filter(({ name }) => name === from || name === to))) return story;
   const pending = story.pending.filter(({ data }) => !isSamePair(data, answer.data));
-  const data = { from: to, to: from, seen: nodeIn(now, to)?.seen ?? "" };
+  const data = { from: to, to: from, partition, seen: nodeIn(now, to)?.seen ?? "" };
   const request: ClusterEvent = { id: `${answer.id}-request`, event: "repair-request", data };
   if (last.kind === "answer" && isConcurrent(last, answer.data)) {
     return { ...story, pending, steps: [...steps.slice(0, -2), withMessage(steps.at(-2)!, request), withMessage(last, answer)] };
@@ -177,7 +210,8 @@ function addChange(story: Story, clusterEvent: ClusterEvent): Story {
   if (kind !== undefined && !belongsTo(last, kind, clusterEvent)) {
     // The change that brought the nodes into sync belongs to the previous step.
     const ended = kind === "same" ? { ...last, after } : last;
-    const step = startStep(kind, clusterEvent, beforeArrival(last.after, after, data), after);
+    const started = startStep(kind, clusterEvent, beforeArrival(last.after, after, data), after);
+    const step = kind === "agreed" ? { ...started, earlier: nodeIn(last.after, data.node)?.shownAgreed } : started;
     // After a cut, a stop or a completed repair, the pending events lead nowhere.
     const pending = kind === "write" || data.is === "up" || data.cut === false ? story.pending : [];
     return { ...story, pending, steps: [...earlier, ended, step].slice(-STEPS_MAX) };
@@ -216,7 +250,8 @@ function kindOf({ event, data }: ClusterEvent, steps: readonly Step[], after: Cl
       return "write";
     case "store":
       if (hasWritten(last.after, after, data.node!)) return "write";
-      return agree(after) && !agree(last.after) && !isWriteArriving(steps, data.node) ? "same" : undefined;
+      if (agree(after) && !agree(last.after) && !isWriteArriving(steps, data.node)) return "same";
+      return agreedKindOf(last.after, after, data.node!);
     default:
       return undefined;
   }
@@ -264,8 +299,10 @@ function isPartOf({ kind }: Step, { event }: ClusterEvent): boolean {
   return event === "ping" && (kind === "node" || kind === "wire");
 }
 
-/** A local write increases the counter for the node's own letter. */
+/** A local write increases the counter for the node's own letter, or in a ring that of one of its copies. */
 function hasWritten(before: ClusterSnapshot, after: ClusterSnapshot, name: string): boolean {
+  const [had, copies] = [nodeIn(before, name), nodeIn(after, name)?.copies];
+  if (copies !== undefined) return copies.some(({ partition, writes }) => writes > (copyOf(had, partition)?.writes ?? Infinity));
   const writesOf = ({ nodes }: ClusterSnapshot): number => {
     const { letter = "", seen = "" } = nodes.find((node) => node.name === name) ?? {};
     return Number(new RegExp(`(?:^| )${letter}(?:\\d+–)?(\\d+)`).exec(seen)?.[1] ?? 0);
@@ -281,7 +318,8 @@ function beforeArrival(before: ClusterSnapshot, after: ClusterSnapshot, data: Cl
 }
 
 function changed(state: ClusterSnapshot, { nodes = {}, wires = {} }: NonNullable<ClusterEventData["change"]> = {}): ClusterSnapshot {
-  return { nodes: state.nodes.map((node) => ({ ...node, ...nodes[node.name] })), wires: { ...state.wires, ...wires } };
+  const added = Object.values(nodes).filter(({ name }) => name !== undefined) as NodeSnapshot[];
+  return { nodes: [...state.nodes.map((node) => ({ ...node, ...nodes[node.name] })), ...added], wires: { ...state.wires, ...wires } };
 }
 
 /** A label must be short enough to read while it moves. */
@@ -293,10 +331,11 @@ function labelOf(names: string, count: number): string {
 }
 
 function messageOf({ id, event, data }: ClusterEvent): Message | undefined {
-  const { from, to, arrives = true, same, seen, puts = [], deletes = [] } = data;
+  const { from, to, arrives = true, same, seen, partition, puts = [], deletes = [] } = data;
   if (from === undefined || to === undefined) return undefined;
   const names = [...puts.map((key) => `+${key}`), ...deletes.map((key) => `−${key}`)].join(" ");
   const common = { id, from, to, arrives };
+  if (event === "repair-request" && partition !== undefined) return { ...common, kind: "asks", label: `partition ${partition}?` };
   if (event === "repair-request") return { ...common, kind: "asks", label: labelOf(`seen ${seen || "nothing"}`, 1) };
   if (names !== "") return { ...common, kind: "data", label: labelOf(names, puts.length + deletes.length) };
   if (event === "ping" || event === "pong")

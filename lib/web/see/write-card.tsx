@@ -10,9 +10,21 @@ export interface WriteCardProps {
   /** In the same order as `nodes`. */
   readonly clients: readonly ApiClient[];
   readonly onWrite: () => void;
+  /** Only in a ring, which also gets a button that writes many keys. */
+  readonly onAdd: (() => void) | undefined;
 }
 
-export function WriteCard({ nodes, clients, onWrite }: WriteCardProps) {
+/** Enough to give most partitions a key. */
+const MANY = 100;
+
+/** Writes key1 to key100. */
+const WRITE_MANY: ApiRequest = {
+  method: "POST",
+  path: "store",
+  body: JSON.stringify(Array.from({ length: MANY }, (_, i) => ({ key: `key${i + 1}`, value: i + 1 }))),
+};
+
+export function WriteCard({ nodes, clients, onWrite, onAdd }: WriteCardProps) {
   const [key, setKey] = useState("apple");
   const [value, setValue] = useState("7");
   const [at, setAt] = useState(0);
@@ -63,6 +75,16 @@ export function WriteCard({ nodes, clients, onWrite }: WriteCardProps) {
         <button type="button" onClick={() => send(remove)}>
           Delete
         </button>
+        {onAdd !== undefined && (
+          <>
+            <button type="button" onClick={() => send(WRITE_MANY)}>
+              Write {MANY} keys
+            </button>
+            <button type="button" onClick={onAdd}>
+              Add a node
+            </button>
+          </>
+        )}
       </form>
       {error === undefined ? <Curl client={clients[at]!} request={write} /> : <ErrorMessage of={error} />}
     </section>

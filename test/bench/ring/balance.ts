@@ -16,7 +16,9 @@ export function printBalance(): void {
   console.log("\nthe fullest node above the mean with three copies (in brackets: the worst of all sizes up to this one)");
   console.log(["nodes", "64 partitions", "256 partitions"].map((cell) => cell.padStart(16)).join(""));
   for (const nodes of ROWS) {
-    const cells = columns.map((all) => `${percent(all[nodes - 1]!.above)} (${percent(Math.max(...all.slice(0, nodes).map(({ above }) => above)))})`);
+    const cells = columns.map(
+      (all) => `${percent(all[nodes - 1]!.above)} (${percent(Math.max(...all.slice(0, nodes).map(({ above }) => above)))})`,
+    );
     console.log([String(nodes), ...cells].map((cell) => cell.padStart(16)).join(""));
   }
   const worst = columns.map((all) => Math.max(...all.map(({ needless }) => needless)));

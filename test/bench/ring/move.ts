@@ -33,7 +33,14 @@ export async function measureJoin(home: string, ring: readonly BenchNode[], flag
   const { keysHere } = await statusOf(added);
   await stop(added);
   const file = join(added.folder, DATA_FILE);
-  return { keys: keysHere, bytes: (await stat(file)).size, seconds, copySeconds: await copy(file, join(home, "copy")), restP99Ms, moveP99Ms };
+  return {
+    keys: keysHere,
+    bytes: (await stat(file)).size,
+    seconds,
+    copySeconds: await copy(file, join(home, "copy")),
+    restP99Ms,
+    moveP99Ms,
+  };
 }
 
 /** The clients use all old nodes and all keys. One request in four is a write. */

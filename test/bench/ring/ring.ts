@@ -54,10 +54,18 @@ export async function run(): Promise<void> {
 /** As many copies as nodes, so that both clusters store the same, and the difference is the cost of partitioning. */
 async function compareWrites(home: string, load: Load, count: number, rounds: number): Promise<void> {
   const clusters = await Promise.all([startCluster(home, count, []), startCluster(home, count, [`--copies=${count}`])]);
-  const [whole, ring] = (await measureWrites(load, clusters.map((nodes) => ({ nodes })), rounds)) as [WriteFigures, WriteFigures];
+  const [whole, ring] = (await measureWrites(
+    load,
+    clusters.map((nodes) => ({ nodes })),
+    rounds,
+  )) as [WriteFigures, WriteFigures];
   const nodes = count === 1 ? "one node" : `${count} nodes`;
   line(`a write on ${nodes}, unpartitioned`, perSecondText(whole.rate), `${whole.cpuUs.toFixed(0)} µs CPU`);
-  line(`a write on ${nodes}, at a holder`, perSecondText(ring.rate), `${ring.cpuUs.toFixed(0)} µs CPU; ratio ${figureText(ring.rate / whole.rate)}, aim: 0.8`);
+  line(
+    `a write on ${nodes}, at a holder`,
+    perSecondText(ring.rate),
+    `${ring.cpuUs.toFixed(0)} µs CPU; ratio ${figureText(ring.rate / whole.rate)}, aim: 0.8`,
+  );
   await discard(clusters.flat());
 }
 

@@ -30,7 +30,10 @@ export async function run(from: number, count: number, log: (line: string) => vo
     const pairs = load.seed(size.keys);
     for (let at = 0; at < pairs.length; at += BULK_KEYS) {
       const body = JSON.stringify(pairs.slice(at, at + BULK_KEYS));
-      await ring.until("a bulk write", async () => (await tryRequest(`${ring.members[0]!.url}/store`, "POST", {}, body, BULK_MS))?.status === 200);
+      await ring.until(
+        "a bulk write",
+        async () => (await tryRequest(`${ring.members[0]!.url}/store`, "POST", {}, body, BULK_MS))?.status === 200,
+      );
     }
     // A bulk write that was repeated may have left siblings.
     const siblings = await check(ring, load, Infinity);

@@ -120,7 +120,11 @@ export class TortureRing {
     return this.until("the ring to settle", async () => {
       const states = (await Promise.all(this.members.map((member) => this.get<Status>(member, "/status")))).flatMap((state) => state ?? []);
       const isSettled = ({ ready, partitions: { version, nodes, copies, short }, moves }: Status): boolean =>
-        ready && version === states[0]!.partitions.version && nodes === states.length && copies === COPIES && short.length + moves.length === 0;
+        ready &&
+        version === states[0]!.partitions.version &&
+        nodes === states.length &&
+        copies === COPIES &&
+        short.length + moves.length === 0;
       return states.length === this.members.length && states.every(isSettled) && isAlso(states) && states;
     });
   }

@@ -1,0 +1,85 @@
+/** The page for a ring and for agreed keys, in a real browser and with nodes in this process. */
+import test from "ava";
+import type { Page } from "playwright-core";
+import { send } from "../support/http.ts";
+import { until } from "../support/nodes.ts";
+import { RING, ringReport, settled, writeAtHolders } from "../support/rings.ts";
+import { needTool } from "../torture/tools.ts";
+import { findCovered } from "./covered.ts";
+import { button, openStage, PHONE, showLatest } from "./open-stage.ts";
+
+const headline = (page: Page) => page.locator(".say p").first().innerText();
+
+test.serial("a ring: a key goes to its holders, and partitions travel to an added node", async (t) => {
+  const { page, faults, nodes } = await openStage(t, 5, { ...RING, copies: 3, partitions: 16 }, (all) => settled(t, all));
+  await showLatest(t, page, '.strip[aria-label$=" ready"]', 5, nodes);
+  await writeAtHolders(nodes, ["apple"], "7");
+  await showLatest(t, page, '.node:has-text("apple")', 3, nodes);
+  await showLatest(t, page, ".message.data", 2);
+  const holders = await page.locator('.node:has-text("apple") h2').allTextContents();
+  t.regex(await page.locator(".say").innerText(), new RegExp(`writes apple = 7[^]*partition \\d+, held by ${holders.join(".*")}\\.`));
+  t.is(await page.locator(".link.equal").count(), 10, "nodes with other partitions do not differ");
+  t.deepEqual(await findCovered(page, true), []);
+
+  await writeAtHolders(
+    nodes,
+    Array.from({ length: 40 }, (_, i) => `key${i}`),
+    "1",
+  );
+  await button(page, "Add a node").click();
+  await until(t, "the sixth node", () => nodes.length === 6, nodes);
+  await settled(t, nodes);
+  await showLatest(t, page, '.strip[aria-label="Partitions: 8 ready"]', 6, nodes);
+  const { nodes: reported } = await ringReport(nodes[0]!);
+  const held = reported.toSorted((a, b) => a.name.localeCompare(b.name)).map(({ keysHere }) => String(keysHere));
+  t.deepEqual(await page.locator(".ring text:first-of-type").allTextContents(), held);
+
+  const story: string[] = [];
+  for (let text = await headline(page); text !== "node6 is added."; text = await headline(page)) {
+    story.unshift(text);
+    if (/travel|drop/.test(text)) t.true((await page.locator(".message:visible").count()) > 0, text);
+    t.is(await page.locator(".node .gone").count(), 0, "a key that moves is not shown as deleted");
+    t.deepEqual(await findCovered(page, true), [], text);
+    await button(page, "One step back").click();
+  }
+  t.regex(story.join("\n"), /node6 gets 8 partitions to hold[^]* to node6\.[^]* drops? /);
+
+  await page.getByLabel("At", { exact: true }).selectOption("at node6");
+  t.true((await page.locator(".curl code").innerText()).includes(String(nodes[5]!.port)));
+  await page.setViewportSize(PHONE);
+  t.deepEqual(await findCovered(page, false), [], "a phone");
+  await page.getByRole("link", { name: "Run" }).click();
+  await page.locator(".verdict", { hasText: "All six nodes are up. The copies of each partition hold the same data." }).waitFor();
+  t.deepEqual(faults, []);
+});
+
+test.serial("agreed keys: the leader and the keys are marked, and the loss of the majority shows", async (t) => {
+  needTool("etcd");
+  const { page, faults, nodes } = await openStage(t, 3, { agree: { port: 0 }, merge: [{ prefix: "lock:", policy: "agreed" }] }, (all) =>
+    until(t, "three voters", async () => (await send(all[0]!.url, "GET", "/status")).json.agreement?.voters === 3, all),
+  );
+  await until(
+    t,
+    "the write",
+    async () =>
+      (await send(nodes[0]!.url, "PUT", "/v1/kv/lock:a", { body: "1", headers: { "content-type": "application/json" } })).status === 200,
+    nodes,
+  );
+  await showLatest(t, page, '.node li:has(.agreed):has-text("lock:a")', 3, nodes);
+  await showLatest(t, page, ".tag.leader", 1, nodes);
+  await showLatest(t, page, '.legend li:has-text("needs a majority: 2 of 3")', 1, nodes);
+  t.deepEqual(await findCovered(page, true), []);
+
+  const leader = () => page.locator(".node:has(.tag.leader) h2").innerText();
+  const first = await leader();
+  await button(page, `Stop ${first}`).click();
+  const running = nodes.filter(({ name }) => name !== first);
+  await showLatest(t, page, `.node:not([aria-label="${first}"]) .tag.leader`, 1, running);
+  const second = await leader();
+  await button(page, `Stop ${second}`).click();
+  const last = running.filter(({ name }) => name !== second);
+  await showLatest(t, page, '.tag:has-text("no majority")', 1, last);
+  await showLatest(t, page, ".tag.leader", 0, last);
+  t.deepEqual(await findCovered(page, true), []);
+  t.deepEqual(faults, []);
+});

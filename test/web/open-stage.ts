@@ -1,0 +1,73 @@
+/** Opens the See view in a real browser, for nodes in this process. */
+import type { ExecutionContext } from "ava";
+import type { Page } from "playwright-core";
+import type { NodePlan } from "../../cmd/commands/up/plan.ts";
+import { startPageServer } from "../../cmd/commands/up/server.ts";
+import { createSupervisor } from "../../cmd/commands/up/supervisor.ts";
+import type { ServeOptions } from "../../lib/server/serve.ts";
+import { openPage } from "../support/browser.ts";
+import { freePorts, startTestNode, until, type TestNode } from "../support/nodes.ts";
+
+export const [PROJECTOR, PHONE] = [
+  { width: 1280, height: 720 },
+  { width: 390, height: 844 },
+];
+
+/** Cuts are only recorded here. browser.test.ts cuts the links of real processes. One node can be added. */
+export async function openStage(
+  t: ExecutionContext,
+  count: number,
+  options: Partial<ServeOptions> = {},
+  whenReady?: (nodes: readonly TestNode[]) => Promise<void>,
+) {
+  const ports = (await freePorts(count + 1)).toSorted((a, b) => a - b);
+  const plans = ports.map((port, at): NodePlan => {
+    return { name: `node${at + 1}`, port, url: `http://localhost:${port}`, folder: undefined, argv: [], commandLine: "" };
+  });
+  const first = plans.slice(0, count);
+  const peers = first.map(({ url }) => url);
+  const startNode = ({ port, name }: NodePlan) => startTestNode(t, { port, peers, name, timeoutMs: 60_000, ...options });
+  const nodes = await Promise.all(first.map(startNode));
+  const cuts = new Map<string, readonly number[]>();
+  const ends = new Map<string, () => void>();
+  const supervisor = createSupervisor({
+    plans: first,
+    planNext: (at) => plans[at],
+    start: (plan) => ({
+      plan,
+      pid: process.pid,
+      listening: first.includes(plan) ? Promise.resolve() : startNode(plan).then((node) => void nodes.push(node)),
+      ended: new Promise((resolve) => ends.set(plan.name, () => resolve({ exitCode: 0, signal: null }))),
+      hasEnded: false,
+      kill: () => false,
+      cut: (cutPorts) => void cuts.set(plan.name, cutPorts),
+    }),
+    stop: ({ plan }) => nodes[plans.indexOf(plan)]!.stop().then(ends.get(plan.name)),
+    onLost: () => undefined,
+  });
+  const server = await startPageServer(supervisor, 0, t.log);
+  t.teardown(() => server.close());
+  await until(t, "all are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
+  await whenReady?.(nodes);
+  const opened = await openPage(t, server.url);
+  await opened.page.setViewportSize(PROJECTOR);
+  await opened.page.locator(".node").first().waitFor();
+  return { ...opened, nodes, ports, cuts, supervisor };
+}
+
+export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+
+/** Skips the slow playback until the elements are there. Meanwhile it ticks the given nodes. */
+export function showLatest(
+  t: ExecutionContext,
+  page: Page,
+  selector: string,
+  count: number,
+  nodes: readonly TestNode[] = [],
+): Promise<void> {
+  const isShown = async (): Promise<boolean> => {
+    await page.getByRole("slider").press("End");
+    return (await page.locator(selector).count()) === count;
+  };
+  return until(t, `${count} of ${selector}`, isShown, nodes);
+}
