@@ -6,6 +6,8 @@ export interface NodeReport {
   readonly address: string;
   readonly hash: string;
   readonly keys: number;
+  /** In a ring, `keys` counts the whole cluster. */
+  readonly keysHere?: number;
   /** The number of values. It exceeds `keys` if some keys have siblings. */
   readonly count: number;
   readonly uptimeMs: number;
@@ -114,6 +116,8 @@ export interface PartitionsReport {
   readonly copies: number;
   /** The number of nodes in the layout table. */
   readonly nodes: number;
+  /** The partitions that this node serves. */
+  readonly here?: readonly number[];
   /** The partitions with fewer complete copies in reach than holders, and those of them with none. */
   readonly short: readonly number[];
   readonly unavailable: readonly number[];

@@ -175,7 +175,7 @@ function unbundled(event: ReportedEvent): ReportedEvent {
   if (parts?.[0]?.kind === undefined) return event;
   const { kind, seen: _, ...first } = parts[0];
   const names = { puts: parts.flatMap(({ puts = [] }) => puts), deletes: parts.flatMap(({ deletes = [] }) => deletes) };
-  return { name: parts[0].kind, data: { ...data, ...first, ...(kind === "push" && names) } as ReportedEvent["data"] };
+  return { name: parts[0].kind, data: { ...data, ...first, ...(kind === "push" && names) } };
 }
 
 type Shown = readonly { readonly key: string; readonly values: readonly { readonly dot: string }[] }[];

@@ -2,7 +2,7 @@
 import { HashBadge } from "../components.tsx";
 import { fingerprintsOf } from "../fingerprint.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
-import { count, duration } from "../format.ts";
+import { count, duration, plural } from "../format.ts";
 import type { Rate } from "./rates.tsx";
 import { isUp } from "./verdict.ts";
 
@@ -11,6 +11,9 @@ const STATES = { up: "up", slow: "slow", down: "down", unknown: "no response yet
 export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; readonly rates: ReadonlyMap<string, readonly Rate[]> }) {
   const { nodes, nowMs } = cluster;
   const prints = fingerprintsOf(nodes.map(({ status }) => status?.hash));
+  // The nodes of a ring hold different keys, so their data is not compared here.
+  const isRing = nodes[0]?.status?.partitions !== undefined;
+  const keysName = isRing ? "keys here" : "keys";
   return (
     <section class="card" aria-label="Nodes">
       <h2>Nodes</h2>
@@ -20,7 +23,7 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
             <th>node</th>
             <th>data</th>
             <th>state</th>
-            <th class="figure">keys</th>
+            <th class="figure">{keysName}</th>
             <th class="figure">behind</th>
             <th class="figure">round trip</th>
             <th class="figure">writes</th>
@@ -38,9 +41,17 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
                 <td>
                   <strong>{nameOf(node)}</strong> <span class="soft small">{at !== node.name && at}</span>
                 </td>
-                <td>{status === undefined ? "–" : <HashBadge print={prints.get(status.hash)} />}</td>
+                <td>
+                  {status === undefined ? (
+                    "–"
+                  ) : isRing ? (
+                    plural(status.partitions?.here?.length ?? 0, "partition")
+                  ) : (
+                    <HashBadge print={prints.get(status.hash)} />
+                  )}
+                </td>
                 <td class={node.state === "up" ? "ok" : node.state === "down" ? "bad" : "warn"}>{stateOf(node, nowMs)}</td>
-                <Figure name="keys">{status === undefined ? "–" : count(status.keys)}</Figure>
+                <Figure name={keysName}>{status === undefined ? "–" : count(isRing ? (status.keysHere ?? 0) : status.keys)}</Figure>
                 <Figure name="behind">{asked || lagMs === undefined ? "–" : lagMs === 0 ? "0 s" : duration(lagMs)}</Figure>
                 <Figure name="round trip">{roundTripMs === undefined ? "–" : `${roundTripMs.toFixed(1)} ms`}</Figure>
                 <Figure name="writes">

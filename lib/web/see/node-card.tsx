@@ -28,14 +28,7 @@ export interface NodeCardProps {
 export function NodeCard({ node, before, cluster, print, look, box, keysMax, odd, oddPartitions, onAction }: NodeCardProps) {
   const { name, letter, state, seen, agreement, copies } = node;
   const keys = (node.keys ?? 0) + (node.shownAgreed?.length ?? 0);
-  // Keys that have moved away are not deleted, and neither are those that have slipped out of the preview.
-  const isListed = ({ key, partition }: ShownKey): boolean =>
-    (partition === undefined || isReady(node, partition)) && (node.keys === node.shown?.length || key < (node.shown?.at(-1)?.key ?? ""));
-  const all = linesOf(
-    keysOf(node),
-    keysOf(before).filter((one) => one.isAgreed || isListed(one) || node.shown?.some(({ key }) => key === one.key)),
-    { keysMax, odd },
-  );
+  const all = linesOf(keysOf(node), comparableKeys(before, node), { keysMax, odd });
   const hasCount = keys > keysMax && keysMax > 1;
   const lines = all.slice(0, hasCount ? keysMax - 1 : keysMax);
   const hidden = keys - lines.filter(({ is }) => is !== "gone").length;
@@ -132,6 +125,14 @@ interface CardKey extends ShownKey {
 
 function keysOf(node: NodeSnapshot | undefined): CardKey[] {
   return [...(node?.shown ?? []), ...(node?.shownAgreed ?? []).map((one) => ({ ...one, isAgreed: true as const }))];
+}
+
+/** The keys of one step ago. A key that has moved away is not deleted, and one that enters or leaves the preview has not changed. */
+function comparableKeys(before: NodeSnapshot | undefined, node: NodeSnapshot): CardKey[] {
+  const isBeyond = ({ shown = [], keys = 0 }: NodeSnapshot, { key, isAgreed }: CardKey): boolean =>
+    !isAgreed && keys > shown.length && key > (shown.at(-1)?.key ?? "");
+  const kept = keysOf(before).filter((one) => !isBeyond(node, one) && (one.partition === undefined || isReady(node, one.partition)));
+  return [...kept, ...keysOf(node).filter((one) => before !== undefined && isBeyond(before, one))];
 }
 
 interface Line extends CardKey {

@@ -67,7 +67,8 @@ export async function fill(nodes: readonly Server[], keys: number, copies: numbe
         const key = keyAt(next);
         pairs.get(holders[partitionOf(key, PARTITIONS)]!)!.push(`{"key":"${key}","value":"${VALUE}"}`);
       }
-      await Promise.all(Array.from(pairs, ([{ url }, some]) => some.length > 0 && post(`${url}/store?w=${copies}`, `[${some.join(",")}]`)));
+      const bulks = [...pairs].filter(([, some]) => some.length > 0);
+      await Promise.all(bulks.map(([{ url }, some]) => post(`${url}/store?w=${copies}`, `[${some.join(",")}]`)));
     }
   };
   await Promise.all([client(), client()]);
