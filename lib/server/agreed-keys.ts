@@ -3,7 +3,7 @@ import { backupRows } from "../agree/keys/backup.ts";
 import { EtcdKv } from "../agree/keys/etcd-kv.ts";
 import { isUnderAny, parsePrefixReport } from "../agree/keys/prefix-rules.ts";
 import { Prefixes, type PrefixView } from "../agree/keys/prefixes.ts";
-import { createAgreedRouter } from "../agree/keys/router.ts";
+import { createAgreedRouter, type OrdinaryKeys } from "../agree/keys/router.ts";
 import type { EtcdClient } from "../agree/client/client.ts";
 import { findProgram } from "../agree/member/program.ts";
 import { parseReport } from "../agree/member/report.ts";
@@ -47,6 +47,8 @@ export interface AgreedKeysDeps {
   readonly replica: Replica;
   /** The node's own store, without routing. */
   readonly kv: Kv;
+  /** Undefined unless the node is partitioned. */
+  readonly forwarding?: { readonly stored: OrdinaryKeys } | undefined;
   readonly clock: Clock;
   readonly log: Log;
   readonly valueBytesMax: number;
@@ -147,7 +149,7 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   };
   const timer = setTimeout(() => void round(), SYNC_EVERY_MS).unref();
   return {
-    router: createAgreedRouter(etcd, prefixes, kv),
+    router: createAgreedRouter(etcd, prefixes, deps.forwarding?.stored ?? kv),
     isAlone: false,
     start: async (opened) => void opened.then(() => prefixes.learnFromPeers()),
     backupRows: () => backupRows(etcd.backend, prefixes.known),

@@ -343,9 +343,9 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     later,
     sideOf: (peer) => links.sideOf(peer),
   });
-  const agreed = createAgreedKeys({ ...parts, agreement, replica, kv, clock, valueBytesMax, fail: onFailure }, options);
   const answering = { local: (): AsyncKv => routing.local, runner: (): CommandRunner => commands.runner };
-  const forwarding = forwardingOf({ ...parts, ...answering, node, kv, gate: round.gate });
+  const forwarding = forwardingOf({ ...parts, ...answering, node, kv, gate: round.gate }, options);
+  const agreed = createAgreedKeys({ ...parts, agreement, replica, kv, forwarding, clock, valueBytesMax, fail: onFailure }, options);
   const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router, agreed.router, forwarding?.router]);
   const clientsKv = routing.kv;
   const members = createMembers({ name, replica, clock, node: () => node, links, agreement });
@@ -455,9 +455,9 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
     inbox,
     takePairs,
     ring: core.ring,
-    forwarded: core.forwarding,
+    forwarding: core.forwarding,
   });
-  const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined };
+  const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, ring: core.forwarding };
   const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });
   return { app, redis, grpc };

@@ -47,7 +47,13 @@ const layers: Readonly<Record<string, Layer>> = {
   "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },
   // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
   "client/sdk": {
-    from: ["lib/net/auth/tls-reason.ts", "lib/core/errors.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
+    from: [
+      "lib/net/auth/tls-reason.ts",
+      "lib/core/errors.ts",
+      "lib/core/json/json.ts",
+      "lib/core/json/text.ts",
+      "lib/core/partitions/hash-slot.ts",
+    ],
     typesFrom: ["core"],
     node: { "lib/client/sdk/http.ts": ["node:http", "node:https"] },
   },

@@ -8,8 +8,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
 import type { KeyRouter, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
+import { keepPage } from "../../core/routing/kept-pages.ts";
+import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
 import type { EtcdKv } from "./etcd-kv.ts";
 import { isUnderAny } from "./prefix-rules.ts";
@@ -19,9 +21,11 @@ import type { Prefixes } from "./prefixes.ts";
 const PENDING_MS_MAX = 1_000;
 const POLL_MS = 50;
 
-/** `local` is the node's own store, without the guard against agreed keys. */
-export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, local: Pick<Kv, "list" | "write">): KeyRouter {
-  const source = createSource(etcd, prefixes, local);
+/** The node's store, or on a ring the stores of all nodes, without the guard against agreed keys. */
+export type OrdinaryKeys = Pick<Keyspace, "list" | "write">;
+
+export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys): KeyRouter {
+  const source = createSource(etcd, prefixes, stored);
   const mayHold = (prefix: string): boolean => {
     const start = prefix === OTHER_DATABASES ? "" : splitDatabase(prefix).key;
     return prefixes.known.some((one) => one.startsWith(start) || start.startsWith(one));
@@ -36,7 +40,7 @@ export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, local: Pick
   };
 }
 
-function createSource(etcd: EtcdKv, prefixes: Prefixes, local: Pick<Kv, "list" | "write">): RemoteKv {
+function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys): RemoteKv {
   const isPending = (key: string): boolean => prefixes.isPending(key);
 
   const untilActive = async (keys: readonly string[]): Promise<void> => {
@@ -53,7 +57,7 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, local: Pick<Kv, "list" |
 
   const listWithLeftovers = async (options: RemoteRangeOptions): Promise<RemoteListing> => {
     await prefixes.sync();
-    const own = local.list(options);
+    const own = await andThen(stored.list(options), keepPage);
     const entries = own.entries.filter(({ key }) => isPending(key)).map(({ key, value }) => ({ key, value: withoutSiblings(value) }));
     const page = await etcd.list(options);
     return { ...mergePages([page, { entries, cursor: own.cursor }], options), revision: page.revision };
@@ -73,7 +77,7 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, local: Pick<Kv, "list" |
       if (!keys.some(isPending) || !operations.every(isPlainDelete)) return whenActive(keys, () => etcd.write(operations, options));
       await prefixes.sync();
       if (!keys.every(isPending)) return whenActive(keys, () => etcd.write(operations, options));
-      const { changed, tags, tokens, copies } = await local.write(operations, options);
+      const { changed, tags, tokens, copies } = await stored.write(operations, options);
       return { changed, tags, tokens, copies, values: keys.map(() => undefined) };
     },
   };

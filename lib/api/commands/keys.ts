@@ -203,7 +203,7 @@ function flushCommand(name: string, what: string, prefixesOf: (store: Store) => 
 }
 
 async function deleteAll(keyspace: Keyspace, prefix: string): Promise<void> {
-  for (const nextPage = keyspace.pager({ prefix, limit: PAGE_KEYS }); ;) {
+  for (const nextPage = keyspace.pager({ prefix, limit: PAGE_KEYS, omitsMembers: true }); ;) {
     const { entries, cursor } = await nextPage();
     const deletes = entries.map(({ key }) => ({ key, value: undefined }));
     if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true });
@@ -277,6 +277,7 @@ function scan({ values, keyspace, cursors, database }: Store, [cursor, ...option
   const prefix = databasePrefix(database);
   const listed = keyspace.list({
     limit: Math.min(limit, PAGE_KEYS),
+    omitsMembers: true,
     ...(after === undefined ? {} : { after: prefix + after }),
     prefix: prefix + (glob?.prefix ?? ""),
   });
@@ -292,7 +293,7 @@ async function allKeys({ keyspace, database }: Store, [pattern]: readonly Buffer
   const glob = parseGlob(pattern!.toString("utf8"));
   const keys: string[] = [];
   const prefix = databasePrefix(database);
-  const nextPage = keyspace.pager({ prefix: prefix + glob.prefix, limit: PAGE_KEYS });
+  const nextPage = keyspace.pager({ prefix: prefix + glob.prefix, limit: PAGE_KEYS, omitsMembers: true });
   let after: string | undefined;
   do {
     const page = await nextPage();
@@ -307,14 +308,14 @@ async function allKeys({ keyspace, database }: Store, [pattern]: readonly Buffer
 /** Picks a random position between the first and the last key, then one of the keys that follow it. */
 async function randomKey({ keyspace, database }: Store): Promise<Reply> {
   const prefix = databasePrefix(database);
-  const first = (await keyspace.list({ prefix, limit: 1 })).entries[0]?.key;
-  const last = (await keyspace.list({ prefix, limit: 1, reverse: true })).entries[0]?.key;
+  const first = (await keyspace.list({ prefix, limit: 1, omitsMembers: true })).entries[0]?.key;
+  const last = (await keyspace.list({ prefix, limit: 1, reverse: true, omitsMembers: true })).entries[0]?.key;
   if (first === undefined || last === undefined) return null;
   let shared = 0;
   while (shared < first.length && first[shared] === last[shared]) shared++;
   const [from, to] = [first, last].map((key) => key.charCodeAt(shared) || 0) as [number, number];
   const place = String.fromCharCode(from + Math.floor(Math.random() * (to - from + 1)));
   const start = shared === first.length ? first : first.slice(0, shared) + place;
-  const { entries } = await keyspace.list({ prefix, start, limit: 100 });
+  const { entries } = await keyspace.list({ prefix, start, limit: 100, omitsMembers: true });
   return (entries[Math.floor(Math.random() * entries.length)]?.key ?? first).slice(prefix.length);
 }

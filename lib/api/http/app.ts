@@ -22,7 +22,7 @@ import { respond, UnreadBudget } from "./exchange/response.ts";
 import { createOperatorRoutes, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
-import { createRingPeerRoutes, type ForwardedInbox, type RingAdmin } from "./peer/ring.ts";
+import { createRingPeerRoutes, withRingHeaders, type RingAdmin, type RingForwarding } from "./peer/ring.ts";
 import { createRouteMeters } from "./route-meters.ts";
 import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
 import { createJoinRoute } from "./store/join.ts";
@@ -49,7 +49,7 @@ export interface AppDeps {
   readonly members: MemberAdmin;
   /** Undefined unless the node is partitioned. */
   readonly ring?: RingAdmin | undefined;
-  readonly forwarded?: ForwardedInbox | undefined;
+  readonly forwarding?: RingForwarding | undefined;
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
@@ -129,6 +129,7 @@ function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<Http
 function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const { kv, policies, inbox, takePairs, log, health, maintenance, about, valueBytesMax, stopping, access, events, cluster, members } =
     deps;
+  const { ring, forwarding } = deps;
   const bodies = createBodies(valueBytesMax);
   const keyspace = new Keyspace(kv, deps.router);
   const handlers: Handlers = {
@@ -136,7 +137,7 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
     key: createKeyRoutes(keyspace, bodies),
     join: createJoinRoute(members, bodies),
     peer: createPeerRoute(inbox, bodies),
-    ring: createRingPeerRoutes(deps.ring, deps.forwarded, bodies),
+    ring: createRingPeerRoutes(deps.ring, deps.forwarding, bodies),
     operator: createOperatorRoutes(kv, health, maintenance, about),
     clientFile: createClientFileRoutes(log),
     page: createPageRoute(log),
@@ -146,7 +147,7 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
   const load = async (): Promise<Operations> => {
     const { createOperations } = await import("./v1/operations.ts");
     const document = { routes: ROUTES, version: String(about()["version"]), needsToken: access?.needsToken === true };
-    return (operations = createOperations({ keyspace, policies, bodies, stopping, events, cluster, members, ring: deps.ring }, document));
+    return (operations = createOperations({ keyspace, policies, bodies, stopping, events, cluster, members, ring, forwarding }, document));
   };
   const loadOnce = (): Promise<Operations> =>
     (loading ??= load().catch((error: unknown) => {
@@ -161,7 +162,11 @@ function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
       if (name === "events") events.expect();
       return operations === undefined ? loadOnce().then((loaded) => loaded[name].handle(call)) : operations[name].handle(call);
     };
-  return new Map(ROUTES.map((route) => [route, "operation" in route ? operation(route.operation) : route.handle(handlers)]));
+  const handlerOf = (route: Route): Handler => {
+    const handle = "operation" in route ? operation(route.operation) : route.handle(handlers);
+    return forwarding === undefined ? handle : withRingHeaders(forwarding, route.path, handle);
+  };
+  return new Map(ROUTES.map((route) => [route, handlerOf(route)]));
 }
 
 function rejectUnrouted({ routesOfPath }: RouteMatch, { req: { method, path } }: Context<HttpEnv>): never {

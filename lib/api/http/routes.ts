@@ -124,6 +124,7 @@ export const ROUTES: readonly Route[] = [
   { method: "POST",   path: "/v1/members/leave",      who: "peer or writer", operation: "leave" },
   { method: "POST",   path: "/v1/members/forget",     who: "writer", operation: "forget" },
   { method: "GET",    path: "/v1/ring",               who: "reader", urgent: true, exposesNoData: true, operation: "ring" },
+  { method: "GET",    path: "/v1/ring/routes",        who: "reader", urgent: true, exposesNoData: true, operation: "ringRoutes" },
   { method: "POST",   path: "/v1/ring/copies",        who: "writer", operation: "ringCopies" },
   { method: "POST",   path: "/v1/ring/lost",          who: "writer", operation: "ringLost" },
   { method: "GET",    path: "/openapi.json",          who: "anybody", operation: "document" },

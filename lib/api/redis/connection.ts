@@ -100,6 +100,7 @@ const UNREAD_BYTES_MAX = 8 * 1024 * 1024;
 export class Connection implements Session, Subscriber {
   readonly id: number;
   readonly address: string;
+  readonly localAddress: string | undefined;
   name = "";
   store: Store;
   protocol: Protocol = 2;
@@ -142,6 +143,7 @@ export class Connection implements Session, Subscriber {
     this.#socket = socket;
     this.#deps = deps;
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
+    this.localAddress = socket.localAddress;
     this.store = { ...deps.store, signal: this.#gone.signal, groups: deps.store.groups.forClient() };
     this.transaction = new Transaction(deps.store);
     this.subscriptions = deps.store.channels.open(this);

@@ -85,7 +85,7 @@ const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<F
         `calls=${calls},usec=${microseconds},usec_per_call=${(microseconds / (calls || 1)).toFixed(2)},rejected_calls=${rejected},failed_calls=${failed}`,
       ]),
     ),
-  Cluster: () => ({ cluster_enabled: 0 }),
+  Cluster: ({ about }) => ({ cluster_enabled: Number(about.ring !== undefined) }),
   async Keyspace({ about }) {
     const counts = await about.census.count();
     return Object.fromEntries(
@@ -120,7 +120,7 @@ function memory(): Fields {
   return { ...Object.fromEntries(fields), maxmemory: 0, maxmemory_policy: "noeviction" };
 }
 
-function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
+function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply | Promise<Reply> {
   const { isDurable, clientsMax, statistics } = session.about;
   const word = optionName(subcommand);
   if (word === "SET") return configure(session, args);
@@ -149,13 +149,13 @@ function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Rep
   return new Map(matching.map(([name, value]) => [name, String(value)]));
 }
 
-function configure(session: Session, [name, value, ...more]: readonly Buffer[]): Reply {
+function configure(session: Session, [name, value, ...more]: readonly Buffer[]): Reply | Promise<Reply> {
   session.checkWriter();
   const setting = value === undefined || more.length > 0 ? "" : optionName(name).toLowerCase();
   if (setting === KEY_EVENTS) session.store.keyEvents.flags = value!.toString("latin1");
   else if (setting === SLOW_THRESHOLD) session.about.statistics.slowMicroseconds = parseInteger(value!);
   else throw new CommandError(`ERR CONFIG SET takes ${KEY_EVENTS} or ${SLOW_THRESHOLD}: other settings are flags; see concord help serve`);
-  return OK;
+  return session.store.keyEvents.started?.then(() => OK) ?? OK;
 }
 
 function slowLog(session: Session, [subcommand, count]: readonly Buffer[]): Reply {

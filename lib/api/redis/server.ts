@@ -5,6 +5,7 @@
 import type { Socket } from "node:net";
 import { COMMANDS } from "../commands/commands.ts";
 import { Census } from "./census.ts";
+import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
 import { isRedis } from "./listener.ts";
 import type { CommandInfo, NodeInfo } from "./session-types.ts";
@@ -12,7 +13,7 @@ import { SESSION_COMMANDS } from "./session.ts";
 import { Statistics } from "./statistics.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
-  readonly about: Pick<NodeInfo, "version" | "port" | "isDurable">;
+  readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "ring">;
   readonly valueBytesMax: number;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
@@ -44,6 +45,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   const { kv } = store.values;
   const startedMs = performance.now();
   const sockets = new Map<Socket, Connection>();
+  const offered = SESSION_COMMANDS.filter((command) => deps.about.ring !== undefined || !CLUSTER_COMMANDS.includes(command));
   const about: NodeInfo = {
     ...deps.about,
     uptimeMs: () => performance.now() - startedMs,
@@ -52,7 +54,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
     statistics: new Statistics(),
     census: new Census(kv, stopping),
     peersUp: () => kv.status().peers.filter(({ status }) => status === "alive").length,
-    commands: new Map<string, CommandInfo>([...COMMANDS, ...SESSION_COMMANDS.map((command) => [command.name, command] as const)]),
+    commands: new Map<string, CommandInfo>([...COMMANDS, ...offered.map((command) => [command.name, command] as const)]),
   };
   const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };

@@ -1,4 +1,5 @@
 /** What the commands in session.ts, info.ts and wait.ts see of their connection and their node. */
+import type { RingRoutes } from "../../core/interface/ring-status.ts";
 import type { Command, Store } from "../commands/command.ts";
 import type { Subscriptions } from "../commands/pubsub/channels.ts";
 import type { Protocol, Reply } from "../commands/reply.ts";
@@ -12,6 +13,8 @@ export interface Session {
   readonly protocol: Protocol;
   /** The client's host and port. */
   readonly address: string;
+  /** The address of this machine to which the client has connected. */
+  readonly localAddress: string | undefined;
   name: string;
   /** Takes effect with the next reply. */
   setProtocol(protocol: Protocol): void;
@@ -41,6 +44,8 @@ export interface NodeInfo {
   readonly port: number;
   /** False when the data is in memory only. */
   readonly isDurable: boolean;
+  /** Undefined unless the node is partitioned. */
+  readonly ring?: { routes(localAddress: string | undefined): Promise<RingRoutes> } | undefined;
   uptimeMs(): number;
   readonly clientsMax: number;
   clients(): readonly Session[];

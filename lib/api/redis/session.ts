@@ -5,6 +5,7 @@ import { subscribe, runPubsub, unsubscribe } from "../commands/pubsub/commands.t
 import type { Subscriptions } from "../commands/pubsub/channels.ts";
 import { ALL_KEYS, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command } from "../commands/command.ts";
 import { OK, CommandError, Status, type Reply } from "../commands/reply.ts";
+import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { INFO_COMMANDS, REDIS_VERSION } from "./info.ts";
 import type { CommandInfo, Session, SessionCommand } from "./session-types.ts";
 import { WAIT_COMMANDS } from "./wait.ts";
@@ -115,6 +116,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     run: command,
   },
   ...INFO_COMMANDS,
+  ...CLUSTER_COMMANDS,
 ];
 
 function transactionCommand(name: string, about: string, run: SessionCommand["run"], count: Command["count"] = [0, 0]): SessionCommand {

@@ -69,7 +69,11 @@ export class WriteTracker {
     if (this.#remote.size === 0) return here();
     const numbers = [peers, timeoutMs, Math.ceil((store.replication?.now() ?? 0) - this.#sinceMs)].map((one) => Buffer.from(String(one)));
     const counts = [...this.#remote].map(async ([source, key]) => {
-      if (source.runCommands !== undefined) return (await runRouted(store, WAIT_AT_HOLDER, [key, ...numbers])) as number;
+      if (source.runCommands !== undefined) {
+        const count = (await runRouted(store, WAIT_AT_HOLDER, [key, ...numbers])) as number;
+        // A holder can vouch only for the writes that it has accepted itself.
+        return source.hasLeftWrites?.((store.replication?.now() ?? 0) - this.#sinceMs) === true ? 0 : count;
+      }
       // An agreed write was on a majority before its reply.
       return (await source.holders(key.toString("utf8"))).filter(({ holds }) => holds === "same").length;
     });

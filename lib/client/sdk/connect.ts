@@ -6,6 +6,7 @@
  */
 import { createConnection } from "./connection.ts";
 import { ClientError } from "./error.ts";
+import { goingToHolders } from "./holders.ts";
 import { createNodes } from "./nodes.ts";
 import type { Connection, ConnectOptions } from "./types.ts";
 import { AS_JAVASCRIPT, AS_TEXT, type TextOrBytes } from "./value.ts";
@@ -77,7 +78,7 @@ export function connect(target: ConnectOptions & { readonly json: "text" }): Con
 export function connect<S = Record<string, unknown>>(target: string | ConnectOptions): Connection<S>;
 export function connect(target: string | ConnectOptions): unknown {
   const options = typeof target === "string" ? { nodes: [target] } : target;
-  const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed" } = options;
+  const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed", direct = !("location" in globalThis) } = options;
   if (addresses.length === 0 || addresses.length > NODES_MAX) {
     throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
   }
@@ -87,7 +88,9 @@ export function connect(target: string | ConnectOptions): unknown {
   // Look up the global on each call, because the application may replace it.
   const fetch = options.fetch ?? ((input: string, init: RequestInit) => globalThis.fetch(input, init));
   const codec = json === "text" ? AS_TEXT : AS_JAVASCRIPT;
-  return createConnection(createNodes(addresses.map(parseBaseUrl), { fetch, token, timeoutMs }, codec));
+  const transport = { fetch, token, timeoutMs };
+  const nodes = createNodes(addresses.map(parseBaseUrl), transport, codec);
+  return createConnection(direct ? goingToHolders(nodes, transport) : nodes);
 }
 
 /** Validates a base URL and strips its trailing slash. */

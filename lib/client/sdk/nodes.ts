@@ -39,7 +39,7 @@ export interface Nodes {
 const RETURN_AFTER_MS = 10_000;
 
 /** Failures that may not occur on another node. */
-const NODE_SPECIFIC: ReadonlySet<string> = new Set([
+export const NODE_SPECIFIC: ReadonlySet<string> = new Set([
   ...["unreachable", "timeout", "not-a-node", "internal", "damaged", "peer-failed"],
   ...["overloaded", "stopping", "storage-failed", "too-few-copies", "behind", "disk-full", "refused", "unavailable"],
   // New access tokens are rolled out one node at a time.

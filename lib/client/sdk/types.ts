@@ -17,6 +17,11 @@ export interface ConnectOptions {
   /** Default: the global `fetch`. Pass the `fetch` of an embedded node to bypass the network. */
   readonly fetch?: Fetch | undefined;
   /**
+   * In a partitioned cluster, sends a request about one key straight to a node that holds it, even if `nodes` does not list that node.
+   * Default: true, except in browsers. With false, only `nodes` are used, and they forward.
+   */
+  readonly direct?: boolean | undefined;
+  /**
    * How JSON values are passed and returned. Default: `"parsed"`.
    *
    * With `"text"` they are JSON strings, which preserves numbers that JavaScript would alter, such as 2^53 + 1 and 1.0. Every string is

@@ -38,6 +38,7 @@ import type { Node } from "./node.ts";
 import { BATCH_INPUTS_MAX } from "./write-batch.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import type { Member, Operation } from "../replica/replica.ts";
+import { ringOf } from "../ring/ring.ts";
 
 export interface KvDeps {
   readonly node: Node;
@@ -163,7 +164,7 @@ export function createKv(deps: KvDeps): NodeKv {
       const bytes = checkKey(key);
       const result = await node.queryHolders(bytes);
       if (!result.ok) throw result.error;
-      return holdersOf(deps, read(bytes), node.replica.membership.members(), result.held ?? []);
+      return holdersOf(deps, read(bytes), membersWith(node, bytes), result.held ?? []);
     },
 
     watch(prefix, listener) {
@@ -318,6 +319,13 @@ export function createKv(deps: KvDeps): NodeKv {
     const expiresAtMs = expiryOf(operation.ttlMs, nowMs);
     return { key, write: { contentType, value, expiresAtMs, keptExpiryMs, observed, parts, expiries, writtenMs }, condition };
   }
+}
+
+/** The members that should have the key: on a partitioned node, those with a seat in its partition or a copy of it. */
+function membersWith({ replica }: Node, key: EntryKey): readonly Member[] {
+  const ring = ringOf(replica);
+  const copies = ring?.partition(ring.stores.partitionOf(key))?.copies;
+  return replica.membership.members().filter((member) => copies?.some(({ id }) => id === member.id) !== false);
 }
 
 /** On a partitioned node, the numbers cover the partitions that serve clients here, and the context is that of the largest. */

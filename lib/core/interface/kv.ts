@@ -118,6 +118,8 @@ export interface KvListOptions {
   readonly limit: number;
   /** The page ends once its keys and values reach this many bytes. The first entry is always included. */
   readonly bytesMax?: number;
+  /** The caller reads no members of collections, so another node need not send them. */
+  readonly omitsMembers?: boolean;
 }
 
 /** Selects a range of keys and its order. `start` and `end` mean the same in both directions. */

@@ -67,6 +67,8 @@ export interface KeyWatcher {
   onEvent(event: KvEvent): void;
   /** Changes may have been missed. Called when events flow again, so that keys which are read after the call are up to date. */
   onGap(): void;
+  /** A router that needs time to start calls this before `watch` returns. It then signals no gap for the time until `started` resolves. */
+  onStarting?(started: Promise<void>): void;
 }
 
 /** The asynchronous counterpart of `Kv`. It validates keys, values and tokens as `Kv` does, and options mean the same. */
@@ -92,12 +94,17 @@ export interface RemoteKv extends AsyncKv {
   readonly kind: "agreed" | "ring";
   /** The most keys that one `read` or `write` accepts, and the most bytes of keys and values in one `write`. No limit by default. */
   readonly limits?: { readonly keys: number; readonly bytes: number } | undefined;
+  /** Whether a write of the last `withinMs` was accepted by another holder than the one that answers now. */
+  hasLeftWrites?(withinMs: number): boolean;
   /**
    * Has the holder run a Redis command, transaction or script whole: it passes `request` to `CommandRunner.runForwarded`, and returns the
    * result. Without this method, commands run on this node over a snapshot, and commit with a condition on each key that they read.
    * With a `signal` the command may wait without limit, so no timeout applies. When it aborts, the holder's signal must abort too.
    */
-  runCommands?(request: Uint8Array, options: { readonly isWrite: boolean; readonly signal?: AbortSignal | undefined }): Promise<Uint8Array>;
+  runCommands?(
+    request: Uint8Array,
+    options: { readonly isWrite: boolean; readonly hasScript?: boolean; readonly signal?: AbortSignal | undefined },
+  ): Promise<Uint8Array>;
 }
 
 export interface KeyRouter {

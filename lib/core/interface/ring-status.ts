@@ -73,3 +73,11 @@ export interface RingStatus {
   /** The moves to and from this node. */
   readonly moves: readonly RingMove[];
 }
+
+/** The body of GET /v1/ring/routes: where clients can send a request so that it is not forwarded. */
+export interface RingRoutes {
+  /** The answering node, then the others that are up. `url` is the base URL for clients. */
+  readonly nodes: readonly { readonly id: string; readonly name: string; readonly url: string }[];
+  /** For each partition: the positions in `nodes` of those that serve it, best first. */
+  readonly partitions: readonly (readonly number[])[];
+}

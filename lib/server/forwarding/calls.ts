@@ -20,10 +20,21 @@ export interface Scope {
   readonly total: number;
 }
 
+export interface ForwardedWriteOptions extends RemoteWriteOptions {
+  /** Deletes ordinary keys that lie under an agreed prefix, which a holder otherwise refuses to touch. */
+  readonly isLeftover?: boolean | undefined;
+}
+
 export type KeyCall =
   | { readonly method: "read"; readonly keys: readonly string[]; readonly options: RemoteReadOptions }
-  | { readonly method: "write"; readonly operations: readonly KvOperation[]; readonly options: RemoteWriteOptions }
-  | { readonly method: "commands"; readonly request: Uint8Array; readonly isWrite: boolean; readonly mayBlock: boolean }
+  | { readonly method: "write"; readonly operations: readonly KvOperation[]; readonly options: ForwardedWriteOptions }
+  | {
+      readonly method: "commands";
+      readonly request: Uint8Array;
+      readonly isWrite: boolean;
+      readonly mayBlock: boolean;
+      readonly hasScript: boolean;
+    }
   | { readonly method: "why"; readonly key: string }
   | { readonly method: "holders"; readonly key: string }
   | { readonly method: "list"; readonly scope: Scope; readonly options: RemoteRangeOptions }
@@ -43,7 +54,18 @@ export type SessionCall =
   | { readonly method: "cancel"; readonly session: string; readonly task: number }
   | { readonly method: "poll"; readonly session: string };
 
-export type Call = KeyCall | SessionCall;
+/** Asks where the node serves clients. Peers may know it only by its `--peer-port` or `--peer-host`. */
+export interface AddressCall {
+  readonly method: "address";
+}
+
+/** The parts of the address for clients that differ from the address for peers. */
+export interface ClientAddress {
+  readonly hostname?: string | undefined;
+  readonly port?: number | undefined;
+}
+
+export type Call = KeyCall | SessionCall | AddressCall;
 
 interface Results {
   readonly read: SentSnapshot;
@@ -54,6 +76,7 @@ interface Results {
   readonly list: SentListing;
   readonly conflicts: SentListing;
   readonly count: KvCount;
+  readonly address: ClientAddress;
   readonly open: string;
   readonly begin: undefined;
   readonly cancel: undefined;
@@ -104,9 +127,9 @@ export function isWrite(call: Call | WatchCall): boolean {
   return call.method === "write" || (call.method === "commands" && call.isWrite);
 }
 
-/** Whether the call waits for other nodes or for other clients. It would hold up the calls that share its request. */
+/** Whether the call waits for other nodes, other clients or a script. It would hold up the calls that share its request. */
 export function mayWait(call: KeyCall): boolean {
   if (call.method === "read") return (call.options.copies ?? 1) > 1 || call.options.token !== undefined;
   if (call.method === "write") return (call.options.copies ?? 1) > 1;
-  return call.method === "holders" || (call.method === "commands" && call.mayBlock);
+  return call.method === "holders" || (call.method === "commands" && (call.mayBlock || call.hasScript));
 }

@@ -75,8 +75,10 @@ export class Holder {
     switch (call.method) {
       case "read":
         return mapSnapshot(await local.read(call.keys, call.options), sentValue);
-      case "write":
-        return mapReceipt(await local.write(call.operations, call.options), sentValue);
+      case "write": {
+        const target = call.options.isLeftover === true ? this.#deps.kv : local;
+        return mapReceipt(await target.write(call.operations, call.options), sentValue);
+      }
       case "commands":
         return this.#deps.runner().runForwarded(call.request, call.mayBlock ? signal : undefined);
       case "why":
@@ -86,7 +88,7 @@ export class Holder {
       case "list":
       case "conflicts": {
         const page = this.#deps.kv.within(this.#partitionsOf(call.scope))[call.method](call.options);
-        return mapListing(keepPage(page), sentValue);
+        return mapListing(keepPage(page), (value) => sentValue(value, call.options.omitsMembers === true ? -1 : Infinity));
       }
       case "count":
         return this.#count(call.scope, call.options);

@@ -5,7 +5,7 @@ import { decodeForwardedReply } from "../../api/commands/routing/forwarded.ts";
 import type { Gate } from "../../api/http/app.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Log } from "../../core/ports.ts";
-import { isWrite, sentError, type Call, type KeyCall, type Outcome, type Request, type WatchCall } from "./calls.ts";
+import { isWrite, sentError, type Call, type ClientAddress, type KeyCall, type Outcome, type Request, type WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
 import type { Holder } from "./holder.ts";
 import { Mailbox } from "./mailbox.ts";
@@ -13,6 +13,7 @@ import { Mailbox } from "./mailbox.ts";
 export interface InboxDeps {
   readonly holder: Holder;
   readonly id: () => string;
+  readonly clientAddress: ClientAddress;
   readonly gate: Pick<Gate, "isOpen">;
   /** Whether the storage has failed. Another holder can still accept writes. */
   readonly hasFailed: () => boolean;
@@ -55,6 +56,7 @@ export class Inbox {
   }
 
   #run(call: Call, hangUp: AbortSignal): unknown {
+    if (call.method === "address") return this.#deps.clientAddress;
     if (call.method === "cancel") return this.#sessions.get(call.session)?.tasks.get(call.task)?.();
     if (call.method === "poll") {
       const mailbox = this.#mailboxOf(call.session);
@@ -87,7 +89,7 @@ export class Inbox {
     const cancel = new AbortController();
     mailbox.tasks.set(task, () => cancel.abort());
     const work = this.#deps.holder.run(call, cancel.signal).then((result) => {
-      if (this.#isStopping && call.method === "commands" && wasUnblocked(result as Uint8Array)) throw refusal(STOPPING);
+      if (this.#isStopping && call.method === "commands" && call.mayBlock && wasUnblocked(result as Uint8Array)) throw refusal(STOPPING);
       return result;
     });
     mailbox.add({ task, kind: "end", outcome: await this.#outcomeOf(call, work) });

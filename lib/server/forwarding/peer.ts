@@ -2,7 +2,7 @@
 import type { Member } from "../../cluster/replica/replica.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { FORWARD_PATH, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
-import type { Call, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
+import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
 import { Lane } from "./lane.ts";
 import { Session, type TaskListener } from "./session.ts";
@@ -21,6 +21,7 @@ export class Peer {
   readonly #polls = new Lane((calls) => this.#send(calls, POLL_MS + READ_MS));
   #session: Session | undefined;
   #failedMs = -Infinity;
+  #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;
 
   constructor(member: Member, client: OnceClient) {
     this.member = member;
@@ -46,6 +47,15 @@ export class Peer {
     signal?.removeEventListener("abort", cancel);
     if (outcome instanceof DeliveryError) throw outcome;
     return unwrap(outcome) as ResultOf<C>;
+  }
+
+  /** Asked once for each process of the peer. Undefined if it does not answer. */
+  clientAddress(): Promise<ClientAddress | undefined> {
+    const { instance } = this.member;
+    if (this.#address?.instance === instance) return this.#address.asked;
+    const asked = this.#call({ method: "address" }).catch(() => void (this.#address = undefined));
+    this.#address = { instance, asked };
+    return asked;
   }
 
   /** Resolves once the task runs, with a function that cancels it. */

@@ -50,7 +50,7 @@ const keyCalls = [
     options: v.object({ copies: number, token: text, withSiblings: flag, bytesMax: number }),
   }),
   v.object({ method: v.literal("write"), operations: v.array(operation), options: v.object({ copies: number, local: flag }) }),
-  v.object({ method: v.literal("commands"), request: bytes, isWrite: v.boolean(), mayBlock: v.boolean() }),
+  v.object({ method: v.literal("commands"), request: bytes, isWrite: v.boolean(), mayBlock: v.boolean(), hasScript: v.boolean() }),
   v.object({ method: v.picklist(["why", "holders"]), key: v.string() }),
   v.object({ method: v.picklist(["list", "conflicts"]), scope, options: range }),
   v.object({ method: v.literal("count"), scope, options: v.object({ prefix: text, start: text }) }),
@@ -60,7 +60,7 @@ const watch = v.object({ method: v.literal("watch"), scope, prefix: v.string() }
 
 const call = v.variant("method", [
   ...keyCalls,
-  v.object({ method: v.literal("open") }),
+  v.object({ method: v.picklist(["open", "address"]) }),
   v.object({ method: v.literal("begin"), session: v.string(), task: whole, call: v.variant("method", [...keyCalls, watch]) }),
   v.object({ method: v.literal("cancel"), session: v.string(), task: whole }),
   v.object({ method: v.literal("poll"), session: v.string() }),

@@ -1,16 +1,25 @@
 /** Chooses the node that answers for a partition, and goes on to the next one as long as that is safe. */
 import type { Member } from "../../cluster/replica/replica.ts";
 import type { Ring } from "../../cluster/ring/ring.ts";
+import { COPIES_MAX } from "../../cluster/ring/table.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
-import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
+import { DeliveryError, NO_ANSWER, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";
 import { Peer } from "./peer.ts";
+import { preferredHolders } from "./preference.ts";
 
 /** This node is one too: a partition may arrive here while a call is on its way. */
 export type Server = Peer | Holder;
+
+interface Written {
+  readonly server: Server;
+  readonly atMs: number;
+  /** The time of the last write at any other server. */
+  readonly elsewhereMs: number;
+}
 
 /** How long a call keeps trying while a node that is up has the partition, and while none has. */
 const [MOVING_MS, ABSENT_MS] = [5_000, 300];
@@ -25,13 +34,15 @@ export class Servers {
   readonly #ring: Ring;
   readonly #holder: Holder;
   readonly #client: OnceClient;
+  readonly #selfId: () => string;
   readonly #peers = new WeakMap<Member, Peer>();
   /** By partition: where this node last wrote. Reading there shows a client its own writes. */
-  readonly #written = new Map<Partition, { readonly server: Server; readonly atMs: number }>();
+  readonly #written = new Map<Partition, Written>();
   readonly #waiting = new Set<() => void>();
   #isClosed = false;
 
-  constructor(ring: Ring, holder: Holder, client: OnceClient) {
+  constructor(ring: Ring, holder: Holder, client: OnceClient, selfId: () => string) {
+    this.#selfId = selfId;
     this.#ring = ring;
     this.#holder = holder;
     this.#client = client;
@@ -41,9 +52,21 @@ export class Servers {
   peersOf(partition: Partition): Peer[] {
     const written = this.#written.get(partition);
     const last = written !== undefined && performance.now() - written.atMs < STICKY_MS ? written.server : undefined;
-    const rankOf = (peer: Peer): number => (peer.isAvoided ? 2 : peer === last ? 0 : 1);
-    const peers = this.#ring.serversOf(partition).map((member) => this.#peerOf(member));
-    return peers.sort((a, b) => rankOf(a) - rankOf(b));
+    const rankOf = (peer: Peer): number => (peer === last && !peer.isAvoided ? -1 : this.#rankOf(peer, partition));
+    return this.#peersOf(partition).sort((a, b) => rankOf(a) - rankOf(b));
+  }
+
+  /** All servers of the partition, including this node, in the order that every node prefers. */
+  allOf(partition: Partition): Server[] {
+    const servers = [...(this.#ring.stores.isServing(partition) ? [this.#holder] : []), ...this.#peersOf(partition)];
+    return servers.sort((a, b) => this.#rankOf(a, partition) - this.#rankOf(b, partition));
+  }
+
+  /** Whether a write of the last `withinMs` went to another server than the one that answers now. */
+  hasLeftWrites(partition: Partition, withinMs: number): boolean {
+    const written = this.#written.get(partition);
+    if (written === undefined) return false;
+    return performance.now() - (this.group([partition]).has(written.server) ? written.elsewhereMs : written.atMs) <= withinMs;
   }
 
   /** Groups the partitions by their best server that is not skipped. Those without one are under `undefined`. */
@@ -62,7 +85,7 @@ export class Servers {
     const run = async (server: Server): Promise<ResultOf<C>> => {
       try {
         const result = await server.run(call, signal);
-        if (isWrite(call)) this.#written.set(scope.partitions[0]!, { server, atMs: performance.now() });
+        if (isWrite(call)) this.#noteWrite(scope.partitions[0]!, server);
         return result;
       } catch (error) {
         if (!(error instanceof DeliveryError && error.mayHaveActed && isWrite(call))) throw error;
@@ -107,7 +130,7 @@ export class Servers {
       if (!isExhausted) continue;
       await this.#pause();
       // A server that did not answer in time would use up the rest of the time.
-      for (const [server, error] of failures) if (!(error instanceof DeliveryError && error.mayHaveActed)) skipped.delete(server);
+      for (const [server, error] of failures) if (error.message !== NO_ANSWER) skipped.delete(server);
     }
   }
 
@@ -120,9 +143,28 @@ export class Servers {
     this.onRoutes();
   }
 
-  #peerOf(member: Member): Peer {
+  peerOf(member: Member): Peer {
     if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, this.#client));
     return this.#peers.get(member)!;
+  }
+
+  #peersOf(partition: Partition): Peer[] {
+    return this.#ring.serversOf(partition).map((member) => this.peerOf(member));
+  }
+
+  /** Responsive before slow, holders before nodes that are giving up their copy, and then the order of preference. */
+  #rankOf(server: Server, partition: Partition): number {
+    const { table } = this.#ring;
+    const peer = server instanceof Peer ? server : undefined;
+    const at = table === undefined ? -1 : preferredHolders(table)[partition]!.indexOf(peer?.member.id ?? this.#selfId());
+    const isSlow = peer !== undefined && (peer.isAvoided || peer.member.status !== "alive");
+    return (isSlow ? 2 * COPIES_MAX : 0) + (at < 0 ? COPIES_MAX : at);
+  }
+
+  #noteWrite(partition: Partition, server: Server): void {
+    const last = this.#written.get(partition);
+    const elsewhereMs = last === undefined ? -Infinity : last.server === server ? last.elsewhereMs : last.atMs;
+    this.#written.set(partition, { server, atMs: performance.now(), elsewhereMs });
   }
 
   /** Whether a node in reach has a complete copy, so that the partition should soon be served. */

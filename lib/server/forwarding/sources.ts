@@ -3,7 +3,7 @@ import type { Partition } from "../../core/data/placement.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
 import type { RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
-import type { Scope } from "./calls.ts";
+import type { ForwardedWriteOptions, Scope } from "./calls.ts";
 import type { Server, Servers } from "./servers.ts";
 import { mapListing, mapReceipt, mapSnapshot, mapWhy, receivedValue } from "./values.ts";
 
@@ -31,10 +31,14 @@ export function sourceOf(servers: Servers, scope: Scope): RemoteKv {
   return {
     kind: "ring",
     read: async (keys, options = {}) => mapSnapshot(await servers.call(scope, { method: "read", keys, options }), receivedValue),
-    write: async (operations, { copies = 1, local = false, withValues } = {}) =>
-      mapReceipt(await servers.call(scope, { method: "write", operations, options: { copies, local, withValues } }), receivedValue),
-    runCommands: (request, { isWrite, signal }) =>
-      servers.call(scope, { method: "commands", request, isWrite, mayBlock: signal !== undefined }, signal),
+    write: async (operations, { copies = 1, local = false, withValues, isLeftover }: ForwardedWriteOptions = {}) =>
+      mapReceipt(
+        await servers.call(scope, { method: "write", operations, options: { copies, local, withValues, isLeftover } }),
+        receivedValue,
+      ),
+    runCommands: (request, { isWrite, signal, hasScript = false }) =>
+      servers.call(scope, { method: "commands", request, isWrite, hasScript, mayBlock: signal !== undefined }, signal),
+    hasLeftWrites: (withinMs) => servers.hasLeftWrites(scope.partitions[0]!, withinMs),
     why: async (key) => mapWhy(await servers.call(scope, { method: "why", key }), receivedValue),
     holders: (key) => servers.call(scope, { method: "holders", key }),
     list: (options) => list("list", options),

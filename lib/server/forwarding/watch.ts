@@ -41,7 +41,8 @@ export class RingWatch {
   constructor(deps: WatchDeps) {
     this.#deps = deps;
     for (const partition of deps.partitions()) if (deps.stores.isServing(partition)) this.#origins.set(partition, "here");
-    void this.#update();
+    const started = this.#update(deps.watcher.onStarting !== undefined);
+    deps.watcher.onStarting?.(started);
   }
 
   /** Call when the routes have changed. */

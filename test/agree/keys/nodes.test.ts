@@ -12,6 +12,7 @@ import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
 import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { freePorts, startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { RING, settled, startRing } from "../../support/rings.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -86,6 +87,27 @@ test.serial("existing keys keep a prefix pending until they are exported and del
   t.like(JSON.parse((await call(node, "POST", "/v1/import", exported)).text), { new: 1 });
   t.is(await textAt(node, "lock:old"), "7");
 });
+
+test.serial(
+  "on a ring, one node exports and deletes the old keys of all partitions, and agreed keys then work beside the others",
+  async (t) => {
+    const shared = { ...freshEtcd(), copies: 1 };
+    const nodes = await startRing(t, 2, () => shared);
+    const old = Array.from({ length: 20 }, (_, i) => `lock:${i}`);
+    await nodes[0]!.keys.write([...old, "a", "b", "z"].map((key) => ({ key, value: Buffer.from("7") })));
+    t.true(nodes.every(({ kv }) => kv.count({ prefix: "lock:" }).count > 0));
+    nodes.push(await startTestNode(t, { ...RING, ...shared, merge, join: [nodes[0]!.address] }));
+    await settled(t, nodes);
+    const node = nodes[2]!;
+    const exported = (await call(node, "GET", "/v1/export?prefix=lock:")).text;
+    t.like(JSON.parse((await call(node, "DELETE", "/v1/kv?prefix=lock:")).text), { deleted: 20 });
+    await untilActive(t, nodes);
+    t.like(JSON.parse((await call(node, "POST", "/v1/import", exported)).text), { new: 20 });
+    const replies = await Promise.all(nodes.map((one) => one.command("INCR lock:3")));
+    t.deepEqual(replies.sort(), ["(integer) 10", "(integer) 8", "(integer) 9"]);
+    for (const one of nodes) t.is((await one.keys.list({ limit: 99 })).entries.length, 23);
+  },
+);
 
 test.serial("a prefix stays pending while a member runs without --agree", async (t) => {
   const plain = await startTestNode(t, { name: "plain" });

@@ -13,6 +13,8 @@ import { CommandError } from "../reply.ts";
 import { ALL_DATABASES, type Values } from "../values.ts";
 
 export interface KeyEvents {
+  /** Resolves once the changes on other nodes are reported too. Undefined if there is nothing to wait for. */
+  readonly started: Promise<unknown> | undefined;
   /** The value of `notify-keyspace-events`; "" disables notifications. */
   flags: string;
 }
@@ -35,6 +37,7 @@ const REMOVALS = { delete: { event: "del", flag: "g" }, expire: { event: "expire
 
 export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Channels): KeyEvents {
   let flags = "";
+  let started: Promise<unknown> | undefined;
   let stops: readonly (() => void)[] | undefined;
 
   const onEvent = ({ kind, key: stored, value }: KvEvent): void => {
@@ -48,9 +51,11 @@ export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Ch
   };
 
   const updateWatch = (): void => {
-    const isWanted = /[KE]/.test(flags) && channels.hasSubscribersFor("__key");
+    // A watch on other nodes takes a moment to start, so it cannot wait for the first subscriber.
+    const isWanted = /[KE]/.test(flags) && (keyspace.router !== undefined || channels.hasSubscribersFor("__key"));
+    const onStarting = (promise: Promise<void>): void => void (started = Promise.all([started, promise]));
     // Redis has no event for a gap: its notifications are delivered at most once.
-    if (isWanted) stops ??= ALL_DATABASES.map((prefix) => keyspace.watch(prefix, { onEvent, onGap: () => undefined }));
+    if (isWanted) stops ??= ALL_DATABASES.map((prefix) => keyspace.watch(prefix, { onEvent, onStarting, onGap: () => undefined }));
     else {
       stops?.forEach((stop) => stop());
       stops = undefined;
@@ -59,6 +64,9 @@ export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Ch
   channels.onChange(updateWatch);
 
   return {
+    get started() {
+      return started;
+    },
     get flags() {
       return normalizeFlags(flags);
     },

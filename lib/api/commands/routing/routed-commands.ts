@@ -120,6 +120,10 @@ function joinReplies({ name, effect }: Command, results: readonly PromiseSettled
   return values;
 }
 
+function isScript({ name }: Pick<Command, "name">): boolean {
+  return name.startsWith("EVAL");
+}
+
 function unlessError(reply: Reply): Reply {
   if (reply instanceof CommandError) throw reply;
   return reply;
@@ -128,7 +132,9 @@ function unlessError(reply: Reply): Reply {
 async function forward(source: RemoteKv, store: Store, command: Command, args: Args): Promise<Reply> {
   const request = encodeForwarded({ commands: [await wordsOf(store, { command, args })], databases: [store.database], watched: undefined });
   const signal = command.effect === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
-  return unlessError(decodeForwardedReply(await source.runCommands!(request, { isWrite: command.effect !== "read", signal })));
+  return unlessError(
+    decodeForwardedReply(await source.runCommands!(request, { isWrite: command.effect !== "read", hasScript: isScript(command), signal })),
+  );
 }
 
 /** Commands about the connection, such as PING, are answered here. */
@@ -138,9 +144,10 @@ async function forwardTogether(source: RemoteKv, store: Store, { queue, watched,
   const commands: Args[] = [];
   for (const queued of sent) commands.push(await wordsOf(store, queued));
   const isWrite = sent.some(({ command }) => COMMANDS.get(command.name)!.effect !== "read");
+  const hasScript = sent.some(({ command }) => isScript(command));
   const databases = sent.map(({ database = store.database }) => database);
   const reply = unlessError(
-    decodeForwardedReply(await source.runCommands!(encodeForwarded({ commands, databases, watched }), { isWrite })),
+    decodeForwardedReply(await source.runCommands!(encodeForwarded({ commands, databases, watched }), { isWrite, hasScript })),
   );
   if (reply === NULL_ARRAY) return reply;
   const replies: Reply[] = [];

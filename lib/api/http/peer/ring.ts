@@ -1,8 +1,9 @@
 /** The routes through which the nodes of a partitioned cluster serve each other's clients and operator commands. */
-import type { RingReport } from "../../../core/interface/ring-status.ts";
+import type { RingReport, RingRoutes } from "../../../core/interface/ring-status.ts";
+import { andThen } from "../../../core/routing/keyspace.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { Handler } from "../exchange/call.ts";
-import { HttpError, httpResponse, json } from "../exchange/http-response.ts";
+import type { Call, Handler } from "../exchange/call.ts";
+import { HttpError, httpResponse, json, type HttpResponse } from "../exchange/http-response.ts";
 
 /** Inspects and changes a partitioned cluster. Methods throw or reject with ConcordError. */
 export interface RingAdmin {
@@ -20,8 +21,13 @@ export interface RingAdmin {
   };
 }
 
-/** Answers the requests of clients that other nodes forward (lib/server/forwarding). */
-export interface ForwardedInbox {
+/** Answers the requests that other nodes forward, and tells clients how to avoid forwarding (lib/server/forwarding). */
+export interface RingForwarding {
+  nodeId(): string;
+  /** Whether the key's partition is on other nodes. */
+  forwards(key: string): boolean;
+  /** `localAddress` is the address of this machine to which the client has connected. */
+  routes(localAddress: string | undefined): Promise<RingRoutes>;
   readonly bytesMax: number;
   /** `hangUp` aborts if the sender's connection closes. Rejects with `malformed`. */
   answer(body: Uint8Array, hangUp: AbortSignal): Promise<Uint8Array>;
@@ -38,7 +44,7 @@ export interface RingPeerRoutes {
 
 export const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
 
-export function createRingPeerRoutes(ring: RingAdmin | undefined, forwarded: ForwardedInbox | undefined, bodies: Bodies): RingPeerRoutes {
+export function createRingPeerRoutes(ring: RingAdmin | undefined, forwarded: RingForwarding | undefined, bodies: Bodies): RingPeerRoutes {
   const peers = (): RingAdmin["forPeers"] => {
     if (ring === undefined) throw new HttpError(404, NOT_PARTITIONED);
     return ring.forPeers;
@@ -70,4 +76,18 @@ export function createRingPeerRoutes(ring: RingAdmin | undefined, forwarded: For
 function numberIn(text = ""): number {
   if (!/^\d{1,9}$/.test(text)) throw new HttpError(400, `${JSON.stringify(text)} is not the number of a partition or a part`);
   return Number(text);
+}
+
+/** Adds the headers with which the client library finds holders (lib/client/sdk/holders.ts). */
+export function withRingHeaders(ring: RingForwarding, path: string, handle: Handler): Handler {
+  const adding = (headersOf: (call: Call) => HttpResponse["headers"] | undefined): Handler => {
+    return (call) => {
+      const headers = headersOf(call);
+      return headers === undefined
+        ? handle(call)
+        : andThen(handle(call), (result) => ({ ...result, headers: { ...result.headers, ...headers } }));
+    };
+  };
+  if (path === "/livez") return adding(() => ({ "concord-node": ring.nodeId() }));
+  return path.startsWith("/v1/kv/") ? adding(({ key }) => (ring.forwards(key) ? { "concord-forwarded": "1" } : undefined)) : handle;
 }

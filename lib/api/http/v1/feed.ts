@@ -29,15 +29,23 @@ export interface FeedEvent extends LoggedEvent {
 
 export const RESET_HINT = "the missed events are not available; list the keys again";
 
-export function createFeed(keyspace: Pick<Keyspace, "watch">, limits: FeedLimits = FEED_LIMITS): EventLog<FeedEvent> {
+export interface Feed {
+  readonly log: EventLog<FeedEvent>;
+  /** Resolves once the changes on other nodes are recorded too. Undefined if there is nothing to wait for. */
+  readonly started: Promise<void> | undefined;
+}
+
+export function createFeed(keyspace: Pick<Keyspace, "watch">, limits: FeedLimits = FEED_LIMITS): Feed {
   const log = createEventLog<FeedEvent>(limits);
   const add = (key: string | undefined, text: (id: string) => string): void =>
     log.add((id, number) => ({ number, key, bytes: Buffer.from(text(id), "utf8") }));
+  let started: Promise<void> | undefined;
   keyspace.watch("", {
+    onStarting: (promise) => void (started = promise),
     onEvent: (event) => add(event.key, (id) => render(event, id, limits.valueBytesMax)),
     onGap: () => add(undefined, (id) => renderEvent(id, "reset", JSON.stringify({ hint: RESET_HINT }))),
   });
-  return log;
+  return { log, started };
 }
 
 function render({ kind, key, value, token }: KvEvent, id: string, valueBytesMax: number): string {

@@ -11,7 +11,7 @@ import type { HttpResponse } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { Call, Handler } from "../exchange/call.ts";
 import { ApiError } from "../exchange/api-error.ts";
-import type { RingAdmin } from "../peer/ring.ts";
+import type { RingAdmin, RingForwarding } from "../peer/ring.ts";
 import type { NodeEvents } from "./node-events.ts";
 
 export interface OperationDeps {
@@ -25,6 +25,7 @@ export interface OperationDeps {
   readonly members: MemberAdmin;
   /** Undefined unless the node is partitioned. */
   readonly ring?: RingAdmin | undefined;
+  readonly forwarding?: RingForwarding | undefined;
   /** Aborted when the node begins to stop. Watchers are then disconnected, so that they do not delay the shutdown. */
   readonly stopping: AbortSignal;
 }

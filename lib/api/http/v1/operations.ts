@@ -48,6 +48,7 @@ export type OperationName =
   | "forget"
   | "ring"
   | "ringCopies"
+  | "ringRoutes"
   | "ringLost"
   | "document"
   | "docs";

@@ -46,7 +46,33 @@ const report = v.object({
   ),
 });
 
-export function createRingOperations(deps: OperationDeps): Record<"ring" | "ringCopies" | "ringLost", Operation> {
+const routes = v.object({
+  nodes: described(
+    v.array(v.object({ id: v.string(), name: v.string(), url: described(v.string(), "The base URL for clients.") })),
+    "This node, then the others that are up. A node sends its id in the header Concord-Node of GET /livez.",
+  ),
+  partitions: described(v.array(v.array(v.number())), "For each partition: the positions of the nodes that serve it, best first."),
+});
+
+function createRoutesOperation({ forwarding }: OperationDeps): Operation {
+  return createOperation({
+    summary: "Which node to ask for a key",
+    description:
+      "Only for a cluster that was started with --copies. Any node answers any request, but a holder saves the forwarding. " +
+      "A key's partition is its Redis Cluster slot, times the number of partitions, divided by 16,384.",
+    query: {},
+    headers: {},
+    responses: { 200: { description: "The nodes, and the partitions that they serve.", content: { "application/json": routes } } },
+    errorStatuses: [400],
+    example: "curl localhost:8001/v1/ring/routes",
+    async handle({ context }) {
+      if (forwarding === undefined) throw new ConcordError("invalid", NOT_PARTITIONED);
+      return json(JSON.stringify(await forwarding.routes(context.env.incoming.socket.localAddress)));
+    },
+  });
+}
+
+export function createRingOperations(deps: OperationDeps): Record<"ring" | "ringRoutes" | "ringCopies" | "ringLost", Operation> {
   const ring = (): RingAdmin => {
     if (deps.ring === undefined) throw new ConcordError("invalid", NOT_PARTITIONED);
     return deps.ring;
@@ -62,6 +88,7 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
       example: "curl localhost:8001/v1/ring",
       handle: async () => json(JSON.stringify(await ring().report())),
     }),
+    ringRoutes: createRoutesOperation(deps),
     ringCopies: createOperation({
       summary: "Changes the number of copies",
       description: "The nodes then copy or drop partitions in the background. GET /v1/ring shows the progress.",

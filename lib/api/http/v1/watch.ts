@@ -1,8 +1,8 @@
 /** GET /v1/watch: changes of keys as server-sent events. Each is sent once it is durable on this node. */
 import * as v from "valibot";
-import type { EventLog } from "../exchange/event-log.ts";
+import { andThen } from "../../../core/routing/keyspace.ts";
 import { createEventStreams, STREAM_LIMITS, type StreamLimits } from "../exchange/event-stream.ts";
-import { createFeed, RESET_HINT, type FeedEvent } from "./feed.ts";
+import { createFeed, RESET_HINT, type Feed } from "./feed.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -17,7 +17,8 @@ const eventData = v.object({
 });
 
 export function createWatch({ keyspace, stopping }: OperationDeps, limits: StreamLimits = STREAM_LIMITS): Operation {
-  let feed: EventLog<FeedEvent> | undefined;
+  let feed: Feed | undefined;
+  const feedOf = (): Feed => (feed ??= createFeed(keyspace));
   const streams = createEventStreams(stopping, limits);
   return createOperation({
     summary: "Watches keys",
@@ -31,11 +32,14 @@ export function createWatch({ keyspace, stopping }: OperationDeps, limits: Strea
     errorStatuses: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
     handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, context }) =>
-      streams.open(context, {
-        log: () => (feed ??= createFeed(keyspace)),
-        lastEventId,
-        pick: ({ key, bytes }) => (key === undefined || key.startsWith(prefix) ? bytes : undefined),
-        resetHint: RESET_HINT,
-      }),
+      // The response tells the client that every later change is reported.
+      andThen(keyspace.router === undefined || context.req.method === "HEAD" ? undefined : feedOf().started, () =>
+        streams.open(context, {
+          log: () => feedOf().log,
+          lastEventId,
+          pick: ({ key, bytes }) => (key === undefined || key.startsWith(prefix) ? bytes : undefined),
+          resetHint: RESET_HINT,
+        }),
+      ),
   });
 }

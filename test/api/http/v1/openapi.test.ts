@@ -41,6 +41,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
     "/v1/members/leave",
     "/v1/members/forget",
     "/v1/ring",
+    "/v1/ring/routes",
     "/v1/ring/copies",
     "/v1/ring/lost",
     "/openapi.json",

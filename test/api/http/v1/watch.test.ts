@@ -185,7 +185,7 @@ test("the event log is bounded in count and bytes, and an evicted id gives a res
   ]) {
     let emit: (event: KvEvent) => void = () => undefined;
     const kv = { watch: (_: string, listener: typeof emit) => ((emit = listener), () => undefined) } as unknown as Kv;
-    const feed = createFeed(new Keyspace(kv), { ...limits, valueBytesMax: 100 });
+    const { log: feed } = createFeed(new Keyspace(kv), { ...limits, valueBytesMax: 100 });
     const ids = [feed.lastId];
     for (let i = 1; i <= 1_000; i++) {
       emit({ kind: "delete", key: `k${i}`, value: undefined, token: "t" });

@@ -1,0 +1,47 @@
+/** The format of forwarded messages, and the order in which holders are asked. */
+import assert from "node:assert/strict";
+import test from "ava";
+import fc from "fast-check";
+import { assignSeats } from "../../../lib/cluster/ring/table-seats.ts";
+import { decode, encode } from "../../../lib/server/forwarding/codec.ts";
+import { preferredHolders } from "../../../lib/server/forwarding/preference.ts";
+import { anyCharacter, holds } from "../../support/property.ts";
+
+test("a message decodes to what was encoded", (t) => {
+  const text = fc.oneof(fc.string({ unit: anyCharacter }), fc.constantFrom("$", "__proto__", "\ud800"));
+  const number = fc.double().filter((value) => !Object.is(value, -0));
+  const leaf = fc.oneof(
+    text,
+    number,
+    fc.boolean(),
+    fc.uint8Array().map((bytes) => Buffer.from(bytes)),
+  );
+  const { message } = fc.letrec((tie) => ({
+    message: fc.oneof(
+      { maxDepth: 3 },
+      leaf,
+      fc.array(fc.option(tie("message"), { nil: undefined }), { maxLength: 4 }),
+      fc.array(fc.tuple(text, tie("message")), { maxLength: 4 }).map((pairs) => new Map(pairs)),
+      fc.tuple(tie("message"), leaf).map(([key, value]) => ({ key, value })),
+    ),
+  }));
+  holds(
+    t,
+    fc.property(message, (sent) => assert.deepEqual(decode(encode(sent)), sent)),
+  );
+});
+
+test("as a ring grows, every node is asked first for about its share of the partitions", (t) => {
+  let holders: string[][] = Array.from({ length: 64 }, () => []);
+  for (let count = 1; count <= 10; count++) {
+    const ids = Array.from({ length: count }, (_, at) => `node${at}`);
+    holders = assignSeats(holders, ids, 3);
+    const ordered = preferredHolders({ holders });
+    t.deepEqual(
+      ordered.map((some) => [...some].sort()),
+      holders.map((some) => [...some].sort()),
+    );
+    const firsts = ids.map((id) => ordered.filter(([first]) => first === id).length);
+    t.true(Math.max(...firsts) <= Math.ceil((1.25 * 64) / count), `${count} nodes: ${firsts.join()}`);
+  }
+});
