@@ -36,9 +36,13 @@ export function setStep(keys: readonly string[]): Step {
   return { text: keys.map((key) => command("SET", key, VALUE)).join(""), lines: keys.length, expected: /^(\+OK\r\n)+$/ };
 }
 
-/** One of the 16-byte keys that redis-benchmark uses with `-r keys`. */
+/** The 16-byte key that redis-benchmark makes of `key:__rand_int__` for this number. */
+export function keyAt(number: number): string {
+  return `key:${String(number).padStart(12, "0")}`;
+}
+
 export function randomKey(keys: number): string {
-  return `key:${String(Math.floor(Math.random() * keys)).padStart(12, "0")}`;
+  return keyAt(Math.floor(Math.random() * keys));
 }
 
 /** Each client runs the steps of one request after another, until `next` returns none. */

@@ -2,7 +2,7 @@
 import type { CompactionView } from "../../../lib/core/interface/status.ts";
 import { line } from "../measure.ts";
 import { pause, post, text, until } from "../servers.ts";
-import { runClients, setStep } from "./clients.ts";
+import { keyAt, runClients, setStep } from "./clients.ts";
 import { redisCli } from "./redis-programs.ts";
 import type { Setup } from "./setup.ts";
 import { remove, settle, startConcord, startReplicated, type System } from "./systems.ts";
@@ -59,5 +59,5 @@ async function measure(
 
 /** Distinct for each number below 2^32, because multiplying by an odd number permutes them. */
 function scatteredKey(number: number): string {
-  return `key:${String(Math.imul(number, 0x9e37_79b1) >>> 0).padStart(12, "0")}`;
+  return keyAt(Math.imul(number, 0x9e37_79b1) >>> 0);
 }

@@ -6,7 +6,7 @@
  */
 import { chooseGenerator, SECONDS, type Calls } from "../load.ts";
 import { line, median, perSecondText } from "../measure.ts";
-import { command, randomKey, runClients, setStep, VALUE, type Step } from "./clients.ts";
+import { command, keyAt, randomKey, runClients, setStep, VALUE, type Step } from "./clients.ts";
 import { CLIENTS, redisBenchmark, type Timing } from "./redis-programs.ts";
 import type { RowName, Setup } from "./setup.ts";
 import { remove, settle, startConcord, startEtcd, startReplicated, versionOf, type System } from "./systems.ts";
@@ -24,6 +24,7 @@ interface Row {
   readonly aim: number;
   readonly ours: Load;
   readonly theirs: Load;
+  readonly prepare?: (system: System) => Promise<void>;
 }
 
 interface Side {
@@ -43,11 +44,11 @@ export async function runTable(setup: Setup): Promise<void> {
   console.log(`\nThree servers; ${CLIENTS} clients, ${keys.toLocaleString("en")} keys, 80-byte values; ${rounds} rounds of ${SECONDS} s`);
   const rows = rowsOf(setup);
   const concord = await startConcord(program, folder, 3);
-  await fill(concord, keys);
+  await fillKeys(concord, keys);
   const overRedis = names.filter((name) => name !== "w2");
   if (overRedis.length > 0) {
     const replicated = await startReplicated(redis, folder, 3);
-    await fill(replicated, keys);
+    await fillKeys(replicated, keys);
     for (const name of overRedis) await compare(rows[name], concord, replicated, rounds);
     await remove(replicated);
   }
@@ -73,6 +74,7 @@ function rowsOf({ keys, redis, folder }: Setup): Record<RowName, Row> {
   };
   const wait = setThen({ text: command("WAIT", "1", "0"), lines: 1, expected: /^:[12]\r\n$/ });
   const waitAof = setThen({ text: command("WAITAOF", "1", "1", "0"), lines: 3, expected: /^\*2\r\n:1\r\n:[12]\r\n$/ });
+  const hashes = Math.ceil(keys / HASH_FIELDS);
   const generator = chooseGenerator(folder);
   const posts = (path: string, body: object): Load => {
     const calls: Calls = { method: "POST", path, body: JSON.stringify(body), stride: 7_919, of: keys };
@@ -91,7 +93,10 @@ function rowsOf({ keys, redis, folder }: Setup): Record<RowName, Row> {
       theirs: redis.hasWaitAof ? waitAof : wait,
     },
     incr: plain("INCR of one key", 0.7, 1, "INCR", "counter"),
-    hset: { title: `HSET, ${HASH_FIELDS} fields per hash`, aim: 0.6, ours: hashLoad(keys), theirs: hashLoad(keys) },
+    hset: {
+      ...plain(`HSET, ${HASH_FIELDS} fields per hash`, 0.6, hashes, "HSET", "hash:key:__rand_int__", "f5", VALUE),
+      prepare: (system) => fillHashes(system, hashes),
+    },
     w2: {
       title: "POST /store?w=2 or a JSON put",
       aim: 1.5,
@@ -102,30 +107,27 @@ function rowsOf({ keys, redis, folder }: Setup): Record<RowName, Row> {
   };
 }
 
-/** redis-benchmark has one range for all its random numbers, so it runs once for each field. */
-function hashLoad(fields: number): Load {
-  const range = String(Math.ceil(fields / HASH_FIELDS));
-  return async (url, rate) => {
-    const requests = Math.ceil((rate * SECONDS) / HASH_FIELDS);
-    const parts: Round[] = [];
-    for (let field = 0; field < HASH_FIELDS; field++)
-      parts.push({ ...(await redisBenchmark(url, requests, ["-r", range, "HSET", "hash:__rand_int__", `f${field}`, VALUE])), requests });
-    return together(parts);
-  };
+/** Sends the steps for the numbers 0, `every`, 2 × `every` and so on, below `count`. */
+async function fill(system: System, count: number, every: number, stepAt: (number: number) => Step): Promise<void> {
+  let next = 0;
+  await runClients(system.servers[0]!.url, () => (next < count ? [stepAt((next += every) - every)] : undefined));
+  await settle(system);
 }
 
-/** Writes every key once. */
-async function fill(system: System, keys: number): Promise<void> {
-  let next = 0;
-  const nextKey = () => `key:${String(next++ % keys).padStart(12, "0")}`;
-  await runClients(system.servers[0]!.url, () => (next < keys ? [setStep(Array.from({ length: FILL_PIPELINE }, nextKey))] : undefined));
-  await settle(system);
+function fillKeys(system: System, keys: number): Promise<void> {
+  return fill(system, keys, FILL_PIPELINE, (first) => setStep(Array.from({ length: FILL_PIPELINE }, (_, i) => keyAt((first + i) % keys))));
+}
+
+function fillHashes(system: System, hashes: number): Promise<void> {
+  const fields = Array.from({ length: HASH_FIELDS }, (_, field) => [`f${field}`, VALUE]).flat();
+  return fill(system, hashes, 1, (hash) => ({ text: command("HSET", `hash:${keyAt(hash)}`, ...fields), lines: 1, expected: /^:\d+\r\n$/ }));
 }
 
 async function compare(row: Row, concord: System, other: System, rounds: number): Promise<void> {
   const ours: Side = { system: concord, load: row.ours, rounds: [] };
   const theirs: Side = { system: other, load: row.theirs, rounds: [] };
   const sides = [ours, theirs];
+  for (const { system } of sides) await row.prepare?.(system);
   for (let round = 0; round < WARM_UP_ROUNDS; round++) for (const side of sides) await runRound(side);
   const beforeUs = sides.map(({ system }) => cpuUs(system.servers));
   for (let round = 0; round < rounds; round++) for (const side of round % 2 === 0 ? sides : [theirs, ours]) await runRound(side);
