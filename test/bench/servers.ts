@@ -105,7 +105,7 @@ export async function post(url: string, body: string): Promise<string> {
   outgoing.end(body);
   const [response] = (await once(outgoing, "response")) as [AsyncIterable<Buffer> & { readonly statusCode?: number }];
   const responseText = await read(response);
-  if (response.statusCode !== 200) throw new Error(`${url}: ${response.statusCode} ${responseText}`);
+  if (response.statusCode !== 200 && response.statusCode !== 202) throw new Error(`${url}: ${response.statusCode} ${responseText}`);
   return responseText;
 }
 
