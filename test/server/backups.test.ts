@@ -111,9 +111,10 @@ test("a backup's name contains the node and the time", (t) => {
 test("a large, mostly empty file is compacted automatically, with a delay after a failure", async (t) => {
   const { common, lines, pass } = createFixture();
   let [bytes, freeBytes, failure]: [number, number, Error | undefined] = [63 * MIB, 60 * MIB, undefined];
+  let writtenRows = 0;
   const calls: string[] = [];
   const disk = {
-    usage: () => ({ bytes, freeBytes }),
+    usage: () => ({ bytes, freeBytes, writtenRows }),
     async compact() {
       calls.push("compact");
       if (failure !== undefined) throw failure;
@@ -131,6 +132,9 @@ test("a large, mostly empty file is compacted automatically, with a delay after 
   };
   t.deepEqual(await tick(HOUR_MS), [], "the file is too small");
   bytes = 100 * MIB;
+  writtenRows = 100_000;
+  t.deepEqual(await tick(HOUR_MS), [], "recent writes are reusing the empty pages");
+  writtenRows += 100;
   failure = new ConcordError("damaged", "a record is damaged");
   t.deepEqual(await tick(HOUR_MS), ["compact", "scrub"]);
   t.like(compactions.view(), { last: { number: 1, why: "a record is damaged" } });

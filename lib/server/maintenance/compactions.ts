@@ -24,6 +24,8 @@ export interface CompactionsDeps {
 
 const FILE_BYTES_MIN = 64 * 1024 * 1024;
 const EMPTY_SHARE_MIN = 0.5;
+/** A written row may copy a page of about this size. */
+const PAGE_BYTES = 4_096;
 const CHECK_EVERY_MS = 60_000;
 /** The retry delay after a failure. The cause rarely goes away sooner. */
 const RETRY_MS = 60 * 60_000;
@@ -33,6 +35,8 @@ const USAGE_CACHE_MS = 5_000;
 export function createCompactions({ disk, clock, log, stopping, scrub }: CompactionsDeps): Compactions {
   let number = 0;
   let running = false;
+  /** The rows written until the last check. */
+  let checkedRows = 0;
   let last: CompactionView["last"];
   let nextCheckMs = clock.now().monotonicMs + CHECK_EVERY_MS;
 
@@ -86,7 +90,11 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
       if (disk === undefined || running || monotonicMs < nextCheckMs) return;
       nextCheckMs = monotonicMs + CHECK_EVERY_MS;
       const now = currentUsage();
-      if (now !== undefined && now.bytes >= FILE_BYTES_MIN && now.freeBytes > EMPTY_SHARE_MIN * now.bytes) begin(disk);
+      if (now === undefined) return;
+      // Heavy writes keep many pages free and reuse them. A compaction would slow them down, and the file would grow back at once.
+      const isInUse = (now.writtenRows - checkedRows) * PAGE_BYTES >= now.freeBytes;
+      checkedRows = now.writtenRows;
+      if (!isInUse && now.bytes >= FILE_BYTES_MIN && now.freeBytes > EMPTY_SHARE_MIN * now.bytes) begin(disk);
     },
   };
 }

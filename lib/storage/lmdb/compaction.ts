@@ -31,7 +31,12 @@ export interface CompactableStorage extends Storage {
   /** Rejects with `disk-full`, with `overloaded` if a compaction is running, or with the storage's error. The data is unchanged then. */
   readonly compact: (stopping: AbortSignal) => Promise<Compaction>;
   /** Undefined if the data file has an unknown LMDB version. */
-  readonly usage: () => FileUsage | undefined;
+  readonly usage: () => DataFileUsage | undefined;
+}
+
+export interface DataFileUsage extends FileUsage {
+  /** The rows written since the storage was opened. */
+  readonly writtenRows: number;
 }
 
 export interface Compaction {
@@ -71,6 +76,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
   let gate: Promise<void> | undefined;
   let compacting: Promise<Compaction> | undefined;
   let closing: Promise<void> | undefined;
+  let writtenRows = 0;
   const closed = new AbortController();
 
   /** Copies the last rows and replaces the old file. Writes must be paused. */
@@ -149,6 +155,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     async write(batch) {
       while (gate !== undefined) await gate;
       const written = storage.write(batch);
+      writtenRows += batch.length;
       writes.add(written);
       await written.finally(() => writes.delete(written));
     },
@@ -159,7 +166,10 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
       compacting = compact(stopping).finally(() => (compacting = undefined));
       return compacting;
     },
-    usage: () => readUsage(file),
+    usage() {
+      const usage = readUsage(file);
+      return usage && { ...usage, writtenRows };
+    },
   };
 }
 
