@@ -1,4 +1,4 @@
-/** `npm run bench -- cluster`: three nodes beside Valkey and etcd. README.md in this folder describes the method. */
+/** `npm run bench -- cluster`: three nodes beside Valkey and etcd. test/bench/README.md describes the method. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

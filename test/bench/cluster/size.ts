@@ -57,7 +57,9 @@ async function measure(
   await remove(system);
 }
 
-/** Distinct for each number below 2^32, because multiplying by an odd number permutes them. */
+/** MurmurHash3's finaliser permutes the numbers below 2^32. Evenly spread keys would not do: all pages would split at the same time. */
 function scatteredKey(number: number): string {
-  return keyAt(Math.imul(number, 0x9e37_79b1) >>> 0);
+  let mixed = Math.imul(number ^ (number >>> 16), 0x85eb_ca6b);
+  mixed = Math.imul(mixed ^ (mixed >>> 13), 0xc2b2_ae35);
+  return keyAt((mixed ^ (mixed >>> 16)) >>> 0);
 }
