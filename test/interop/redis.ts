@@ -8,7 +8,7 @@ import type { Redis } from "ioredis";
 import type * as NodeRedisModule from "redis";
 import type { RunningNode } from "../../lib/server/serve.ts";
 import { freePorts } from "../support/nodes.ts";
-import { load, runChecks, startServer, type Check, type Section } from "./section.ts";
+import { load, runChecks, runProgram, startServer, type Check, type Section } from "./section.ts";
 
 export const section: Section = {
   what: "Redis clients",
@@ -48,7 +48,7 @@ function checksOn(node: RunningNode): Check[] {
     { name: "connect-redis: express sessions", run: () => useSessions(url) },
     { name: "cacheable and cache-manager, through @keyv/redis", run: () => useCaches(url) },
     { name: "rate-limiter-flexible: with a Lua script", run: () => withIoredis(url, useRateLimiter) },
-    { name: "BullMQ: gets an error for unsupported lists and streams", run: () => checkQueueIsRejected(node.port) },
+    { name: "BullMQ: gets an error for unsupported streams", run: () => checkQueueIsRejected(node.port) },
   ];
 }
 
@@ -123,7 +123,7 @@ async function compareWithRedis(port: number): Promise<void> {
   const redis = spawn("redis-server", ["--port", String(redisPort), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"], {
     stdio: "ignore",
   });
-  const ask = (to: number, lines: string): Promise<string> => runProgram("redis-cli", ["-h", "127.0.0.1", "-p", String(to)], lines);
+  const ask = (to: number, lines: string): Promise<string> => runProgram("redis-cli", ["-h", "127.0.0.1", "-p", String(to)], { input: lines });
   try {
     for (let tries = 0; tries < 100 && (await ask(redisPort!, "PING\n")) !== "PONG\n"; tries++)
       await new Promise((resolve) => setTimeout(resolve, 50));
@@ -151,21 +151,6 @@ p = r.pubsub(); p.subscribe("news")
 assert p.get_message(timeout=5)["type"] == "subscribe"
 assert r.publish("news", "hi") == 1 and p.get_message(timeout=5)["data"] == "hi"
 `;
-
-/** Asynchronous, because the node runs in this process. On failure, rejects with the end of the program's stderr. */
-async function runProgram(program: string, args: readonly string[], input = ""): Promise<string> {
-  const child = spawn(program, args, { timeout: 60_000 });
-  const text = async (stream: AsyncIterable<Buffer>): Promise<string> => {
-    const parts: Buffer[] = [];
-    for await (const part of stream) parts.push(part);
-    return Buffer.concat(parts).toString("utf8");
-  };
-  const ended = new Promise<number | null>((resolve) => child.on("close", resolve));
-  child.stdin.end(input);
-  const [stdout, stderr, code] = await Promise.all([text(child.stdout), text(child.stderr), ended]);
-  assert.equal(code, 0, stderr.trim().split("\n").slice(-3).join(" "));
-  return stdout;
-}
 
 async function withIoredis(url: string, use: (client: Redis) => Promise<void>): Promise<void> {
   const { Redis: Client } = await load<{ readonly Redis: typeof Redis }>("ioredis");

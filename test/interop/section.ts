@@ -2,12 +2,14 @@
  * Shared code for `npm run clients`. Each protocol has a file that exports a `section`, which tests third-party programs against real
  * nodes.
  */
-import { spawnSync } from "node:child_process";
+import assert from "node:assert/strict";
+import { spawn, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
 import { needPackage } from "../torture/tools.ts";
@@ -54,6 +56,33 @@ export async function load<T>(name: string): Promise<T> {
 /** By default a single in-memory node on a free port. */
 export function startServer(options: Partial<ServeOptions> = {}): Promise<RunningNode> {
   return startNode({ port: 0, peers: [], log: { silent: true }, ...options });
+}
+
+/** Only catches a hang: a busy machine is many times slower than an idle one. */
+const HANG_MS = 60_000;
+
+/** Asynchronous, because the node runs in this process. On failure, rejects with the end of the program's stderr. */
+export async function runProgram(program: string, args: readonly string[], { input = "", env = process.env } = {}): Promise<string> {
+  const child = spawn(program, args, { timeout: 3 * HANG_MS, env });
+  const text = async (stream: AsyncIterable<Buffer>): Promise<string> => {
+    const parts: Buffer[] = [];
+    for await (const part of stream) parts.push(part);
+    return Buffer.concat(parts).toString("utf8");
+  };
+  const ended = new Promise<number | null>((resolve) => child.on("close", resolve));
+  child.stdin.end(input);
+  const [stdout, stderr, code] = await Promise.all([text(child.stdout), text(child.stderr), ended]);
+  assert.equal(code, 0, stderr.trim().split("\n").slice(-3).join(" "));
+  return stdout;
+}
+
+/** Polls until `read` returns something other than false or undefined. */
+export async function waitFor<T>(what: string, read: () => T | false | undefined | Promise<T | false | undefined>): Promise<T> {
+  for (const endMs = performance.now() + HANG_MS; performance.now() < endMs; await pause(100)) {
+    const found = await read();
+    if (found !== false && found !== undefined) return found;
+  }
+  throw new Error(`timed out waiting for ${what}`);
 }
 
 export interface Check {

@@ -1,0 +1,78 @@
+/** Two durable servers, of which the first is written to. Proxies count the bytes between them. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { Redis } from "ioredis";
+import { startCountingProxy, type CountingProxy } from "../../support/counting-proxy.ts";
+import { freePorts } from "../../support/ports.ts";
+import { infoField, startRedis } from "../cluster/redis-programs.ts";
+import { launch, status, stop, until, type Server } from "../servers.ts";
+
+export interface Usage {
+  /** Of all threads of both servers. */
+  readonly cpuUs: number;
+  /** In both directions. */
+  readonly bytes: number;
+}
+
+export class Pair {
+  readonly servers: readonly Server[];
+  /** Connected to the first server. */
+  readonly client: Redis;
+  readonly #proxies: readonly CountingProxy[];
+
+  constructor(servers: readonly Server[], proxies: readonly CountingProxy[]) {
+    this.servers = servers;
+    this.client = new Redis(Number(new URL(servers[0]!.url).port), "127.0.0.1");
+    this.#proxies = proxies;
+  }
+
+  /** Sends the commands as one pipeline, and waits until the second server has their writes. Returns their replies. */
+  async replicate(commands: readonly (readonly string[])[]): Promise<unknown[]> {
+    const results = await this.client.pipeline([...commands.map((words) => [...words]), ["wait", "1", "120000"]]).exec();
+    const replies = results!.map(([error, reply]) => {
+      if (error !== null) throw error;
+      return reply;
+    });
+    if (replies.pop() !== 1) throw new Error("the second server has not acknowledged the writes");
+    return replies;
+  }
+
+  usage(): Usage {
+    let [cpuUs, bytes] = [0, 0];
+    // Unlike /proc/PID/stat, schedstat counts nanoseconds.
+    for (const tasks of this.servers.map(({ child }) => `/proc/${child.pid}/task`))
+      for (const task of readdirSync(tasks)) cpuUs += parseInt(readFileSync(`${tasks}/${task}/schedstat`, "latin1")) / 1000;
+    for (const proxy of this.#proxies) bytes += proxy.bytes().up + proxy.bytes().down;
+    return { cpuUs, bytes };
+  }
+
+  async stop(): Promise<void> {
+    this.client.disconnect();
+    await stop(...this.servers);
+    for (const proxy of this.#proxies) await proxy.close();
+  }
+}
+
+/** `program`: the arguments for Node.js that run the command line. */
+export async function startNodes(program: readonly string[], folder: string): Promise<Pair> {
+  const ports = await freePorts(2);
+  const proxies = await Promise.all(ports.map((port) => startCountingProxy(`http://127.0.0.1:${port}`)));
+  const servers = await Promise.all(
+    ports.map((port, i) => {
+      const cluster = [`--address=${proxies[i]!.url}`, `--peers=${proxies[1 - i]!.url}`];
+      return launch([...program, "serve", `--port=${port}`, ...cluster, `--data=${join(folder, String(port))}`], { port });
+    }),
+  );
+  for (const { url } of servers)
+    await until(async () => (await status(url)).peers.every((peer) => peer.status === "alive"), "the nodes to see each other");
+  return new Pair(servers, proxies);
+}
+
+export async function startPrimaryAndReplica(folder: string): Promise<Pair> {
+  const [first, second] = await freePorts(2);
+  const primary = await startRedis("redis-server", first!, join(folder, "primary"), ["--repl-diskless-sync-delay", "0"]);
+  const proxy = await startCountingProxy(primary.url);
+  const replica = await startRedis("redis-server", second!, join(folder, "replica"), ["--replicaof", "127.0.0.1", String(proxy.port)]);
+  await until(async () => (await infoField(replica.url, "master_link_status")) === "up", "the replica to connect");
+  return new Pair([primary, replica], [proxy]);
+}

@@ -1,0 +1,65 @@
+/** Unchanged applications of Redis against two nodes, with the producer on one node and the consumer on the other. */
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { RunningNode } from "../../lib/server/serve.ts";
+import { freePorts } from "../support/ports.ts";
+import { useBeeQueue, useSocketIo } from "./applications/libraries.ts";
+import { PYTHON, useCelery, useExporter, useLimits, useSidekiq } from "./applications/programs.ts";
+import { runChecks, startServer, waitFor, type Section } from "./section.ts";
+
+type Use = (first: RunningNode, second: RunningNode) => Promise<void>;
+
+const APPLICATIONS: Readonly<Record<string, Use>> = {
+  "Celery: tasks, results, a chain, a chord, a retry and a ping": useCelery,
+  "Sidekiq: jobs, a scheduled job, the retry set and statistics": useSidekiq,
+  "bee-queue: jobs, results, a retry and a delayed job": useBeeQueue,
+  "limits: a moving window": useLimits,
+  "socket.io: fetchSockets() and a broadcast": useSocketIo,
+  "prometheus-redis-exporter: keys, memory and commands": useExporter,
+};
+
+export const section: Section = {
+  what: "applications of Redis, on two nodes",
+  debian: {
+    "redis-tools": ["redis-cli", "--version"],
+    "python3-redis": [PYTHON, "-c", "import redis"],
+    "python3-celery": [PYTHON, "-c", "import celery"],
+    "python3-limits": [PYTHON, "-c", "import limits"],
+    "ruby-sidekiq": ["ruby", "-e", "require 'sidekiq/version'"],
+    "prometheus-redis-exporter": ["prometheus-redis-exporter", "-version"],
+  },
+  npm: {
+    ioredis: "^5.11.1",
+    "bee-queue": "^2.0.0",
+    "socket.io": "^4.8.4",
+    "socket.io-client": "^4.8.4",
+    "@socket.io/redis-adapter": "^8.3.0",
+  },
+  run: (print) =>
+    runChecks(
+      Object.entries(APPLICATIONS).map(([name, use]) => ({ name, run: () => onTwoNodes(use) })),
+      print,
+    ),
+};
+
+/** The nodes are new and durable, and have default settings. */
+async function onTwoNodes(use: Use): Promise<void> {
+  const folder = await mkdtemp(join(tmpdir(), "concord-applications-"));
+  const ports = await freePorts(2);
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const nodes: RunningNode[] = [];
+  try {
+    for (const port of ports) nodes.push(await startServer({ port, peers, folder: join(folder, String(port)) }));
+    for (const { url } of nodes) await waitFor("the nodes to see each other", () => seesPeer(url));
+    await use(nodes[0]!, nodes[1]!);
+  } finally {
+    await Promise.all(nodes.map((node) => node.stop()));
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function seesPeer(url: string): Promise<boolean> {
+  const { peers } = (await (await fetch(`${url}/status`)).json()) as { readonly peers?: readonly { readonly status: string }[] };
+  return peers?.some(({ status }) => status === "alive") === true;
+}
