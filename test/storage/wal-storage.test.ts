@@ -13,7 +13,7 @@ import type { Storage, StorageChange } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { WalSegment, type WalLimits } from "../../lib/storage/wal/wal-segment.ts";
-import { openWalStorage, type WalMedium } from "../../lib/storage/wal/wal-storage.ts";
+import { openWalStorage, type WalMedium, type WalStorage } from "../../lib/storage/wal/wal-storage.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { ValueCache } from "../../lib/storage/lmdb/value-cache.ts";
@@ -448,3 +448,35 @@ test("a data file restored from a copy ignores WAL records of a later opening", 
   restored.journal = disk.journal;
   t.deepEqual(rowsOf(await restored.open(), ...ALL), [["a", "1"]]);
 });
+
+for (const isBack of [false, true]) {
+  const end = isBack ? "last" : "first";
+  const keyAt = (n: number): string => `q${String(isBack ? 999 - n : n).padStart(3, "0")}`;
+  const readEnd = (storage: Storage) => (isBack ? storage.rangeBack!("q", "r", 1) : storage.range("q", "r", 1)).rows[0]?.key;
+
+  test(`a queue's ${end} row is found without passing all removed rows again, and a row put back is found`, async (t) => {
+    const disk = new SimulatedDisk(1);
+    const storage = (await disk.open({ recordBytesMax: 60_000, segmentBytes: 4_000_000, rowsMax: 10_000 })) as WalStorage;
+    const write = (n: number, value?: Uint8Array) => storage.write([{ key: keyAt(n), value }]);
+    await storage.write(Array.from({ length: 400 }, (_, n) => ({ key: keyAt(n), value: Buffer.from("job") })));
+    await storage.flush();
+    let rowsRead = 0;
+    const method = isBack ? "rangeBack" : "range";
+    const read = disk.tree[method]!.bind(disk.tree);
+    disk.tree[method] = (from, to, limit) => {
+      const page = read(from, to, limit);
+      rowsRead += page.rows.length;
+      return page;
+    };
+    for (let n = 0; n < 300; n++) {
+      t.is(readEnd(storage), keyAt(n));
+      await write(n);
+    }
+    t.true(rowsRead < 300 * 20, `${rowsRead} rows were read`);
+    await write(100, Buffer.from("again"));
+    t.is(readEnd(storage), keyAt(100));
+    await storage.flush();
+    t.is(readEnd(storage), keyAt(100), "after the checkpoint, only the data file has it");
+    await storage.close();
+  });
+}

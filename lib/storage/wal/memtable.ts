@@ -19,6 +19,9 @@ const INDEX_CODE = INDEX.charCodeAt(0);
 /** The byte limit of one part of a checkpoint. */
 const PART_BYTES = 2 * 1024 * 1024;
 
+/** One in this many removed keys is listed anyway, so that a reader whose page is full need not wait for the next live key. */
+const SKIPPED_MAX = 256;
+
 export interface KeysWanted {
   /** Descending order. */
   readonly isBack?: boolean;
@@ -96,7 +99,7 @@ export class Memtable {
     if (!this.mayKnow(from, to)) return [];
     const [first, end, isPrefixed] = kindsIn(from, to);
     const includes = (kind: number): boolean => first <= kind && kind < end;
-    const lists = [this.#keys(from, to, isBack)];
+    const lists = [this.#keys(from, to, isBack, withRemoved)];
     if (!isPrefixed && includes(INDEX_CODE)) lists.push(this.#index.keys(from, to, isBack, withRemoved));
     if (includes(isPrefixed ? INDEX_CODE : PARTITIONED_CODE)) lists.push(this.#prefixedIndex.keys(from, to, isBack, withRemoved));
     return lists;
@@ -145,11 +148,15 @@ export class Memtable {
     return undefined;
   }
 
-  *#keys(from: StorageKey, to: StorageKey, isBack: boolean): Generator<StorageKey, undefined> {
+  *#keys(from: StorageKey, to: StorageKey, isBack: boolean, withRemoved: boolean): Generator<StorageKey, undefined> {
     const { rows } = this.#table;
     const { places } = this.#order;
     const [first, end] = [this.#order.firstFrom(from), this.#order.firstFrom(to)];
-    for (let done = 0; done < end - first; done++) yield rows.keyOf(places[isBack ? end - 1 - done : first + done]!);
+    for (let done = 0; done < end - first; done++) {
+      const place = places[isBack ? end - 1 - done : first + done]!;
+      const maySkip = !withRemoved && this.removals > 0 && (done + 1) % SKIPPED_MAX !== 0;
+      if (!maySkip || rows.valueBytes(this.#table.latestOf(place)) >= 0) yield rows.keyOf(place);
+    }
     return undefined;
   }
 }

@@ -15,16 +15,49 @@ const COUNTED_ABOVE_MAX = 2_000;
 
 const STEP_ROWS_MAX = 1_024;
 
+/** Passing fewer rows than this is not worth remembering. */
+const SHADOWED_ROWS_MIN = 8;
+const SHADOWED_RUNS_MAX = 1_024;
+
+/**
+ * Runs of stored rows that the memtables replace or remove. Without them, each pop from a queue would read all elements that were popped
+ * since the last checkpoint. Writes only shadow more rows, so the runs stay valid until a memtable is emptied.
+ */
+export class ShadowedRuns {
+  /** From the bound at which a read starts to the bound at which its run ends. */
+  readonly #forward = new Map<StorageKey, StorageKey>();
+  readonly #back = new Map<StorageKey, StorageKey>();
+
+  /** The range without its first run. */
+  narrow(from: StorageKey, to: StorageKey, isBack: boolean): [from: StorageKey, to: StorageKey] {
+    return isBack ? [from, this.#back.get(to) ?? to] : [this.#forward.get(from) ?? from, to];
+  }
+
+  /** All stored rows from the start of the range up to and including `last` are shadowed. */
+  extend(from: StorageKey, to: StorageKey, isBack: boolean, last: StorageKey): void {
+    if (this.#forward.size + this.#back.size >= SHADOWED_RUNS_MAX) this.clear();
+    if (isBack) this.#back.set(to, last);
+    else this.#forward.set(from, after(last));
+  }
+
+  clear(): void {
+    this.#forward.clear();
+    this.#back.clear();
+  }
+}
+
 export class Overlaid {
   readonly #below: Storage;
   readonly #tables: readonly Memtable[];
   readonly #hidden: readonly StorageKey[];
+  readonly #shadowed: ShadowedRuns;
 
   /** `tables`: newest first. `hidden`: storage keys that no range includes. */
-  constructor(below: Storage, tables: readonly Memtable[], hidden: readonly StorageKey[]) {
+  constructor(below: Storage, tables: readonly Memtable[], hidden: readonly StorageKey[], shadowed = new ShadowedRuns()) {
     this.#below = below;
     this.#tables = tables;
     this.#hidden = hidden;
+    this.#shadowed = shadowed;
   }
 
   /** If `isBack` is true, returns the last rows of the range, in descending order. */
@@ -72,14 +105,19 @@ export class Overlaid {
   /** Merges both sources in step, so that neither is read beyond the page. `wanted`: the number of rows still needed. */
   *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
     const above = this.#keysAbove(from, to, { isBack });
-    const under = this.#rowsBelow(from, to, isBack, wanted);
+    const under = this.#rowsBelow(...this.#shadowed.narrow(from, to, isBack), isBack, wanted);
+    let [isFirstRun, passed] = [true, 0];
     for (let high = above.next().value, low = under.next().value; high !== undefined || low !== undefined;) {
       if (low === undefined || (high !== undefined && (isBack ? high >= low.key : high <= low.key))) {
         const value = this.#valueAbove(high!);
         if (value !== undefined) yield { key: high!, value };
         high = above.next().value;
       } else {
-        if (!this.#isAbove(low.key)) yield low;
+        if (!this.#isAbove(low.key)) {
+          isFirstRun = false;
+          yield low;
+        } else if (isFirstRun && !this.#hidden.includes(low.key) && ++passed >= SHADOWED_ROWS_MIN)
+          this.#shadowed.extend(from, to, isBack, low.key);
         low = under.next().value;
       }
     }
@@ -102,7 +140,7 @@ export class Overlaid {
 
   /** The storage's rows, including damaged ones. Reads grow larger when many rows turn out to be removed. */
   *#rowsBelow(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
-    for (let step = 1; ; step = Math.min(2 * step, STEP_ROWS_MAX)) {
+    for (let step = 1; from < to; step = Math.min(2 * step, STEP_ROWS_MAX)) {
       const { rows, more, damage } = this.#partBelow(from, to, Math.max(step, wanted()), isBack);
       yield* rows;
       if (damage !== undefined) yield damage;
@@ -111,6 +149,7 @@ export class Overlaid {
       if (isBack) to = last;
       else from = after(last);
     }
+    return undefined;
   }
 
   /** Some rows of the range, up to the first damaged one. */

@@ -24,7 +24,7 @@ import { encodeMark, MARKS, readMark, type Mark } from "./checkpoint-mark.ts";
 import { encodeWalRecord, findWalRecords, WAL_HEADER_BYTES, type Salt } from "./wal-record.ts";
 import { Memtable } from "./memtable.ts";
 import { nextRound } from "../next-round.ts";
-import { Overlaid } from "./overlaid.ts";
+import { Overlaid, ShadowedRuns } from "./overlaid.ts";
 import { ValueCache } from "../lmdb/value-cache.ts";
 import { checkKey, checkLimit, checkRows } from "../lmdb/record.ts";
 
@@ -130,6 +130,7 @@ class LoggedStorage implements WalStorage {
   #older = new Memtable();
   #checkpointDone: Promise<void> = Promise.resolve();
   readonly #recent = new ValueCache();
+  readonly #shadowed = new ShadowedRuns();
   /** The size of the other segment's records, until their checkpoint is done. */
   #olderBytes = 0;
   /** The size of the batches that are not durable yet. */
@@ -222,7 +223,7 @@ class LoggedStorage implements WalStorage {
   #overlaid(limit: number): Overlaid {
     this.#checkOpen();
     checkLimit(limit);
-    return new Overlaid(this.#target.below, [this.#fresh, this.#older], MARKS);
+    return new Overlaid(this.#target.below, [this.#fresh, this.#older], MARKS, this.#shadowed);
   }
 
   /** Writes records until no batch is waiting. */
@@ -347,6 +348,7 @@ class LoggedStorage implements WalStorage {
       () => {
         if (this.#segment.isBurst) this.#older.clear();
         else this.#older = new Memtable();
+        this.#shadowed.clear();
         this.#olderBytes = 0;
         this.#pace.end();
         if (this.#wasBurst) this.#beginRest();
