@@ -1,8 +1,9 @@
-/** `npm run bench -- collections`: the cost of changing one member as a collection grows, beside Redis. ../README.md has the method. */
+/** `npm run bench -- collections`: the cost of changing one member as a collection grows, beside Redis. README.md has the method. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { WAL_LIMITS } from "../../../lib/storage/wal/wal-segment.ts";
 import { versionOf } from "../cluster/systems.ts";
 import { untilQuiet } from "../cluster/usage.ts";
 import { build, killAll, pause } from "../servers.ts";
@@ -29,9 +30,6 @@ const PIPELINE = 50;
 /** Loading sends this many members in a command, and this many commands before it waits for the second server. */
 const LOAD_MEMBERS = 1_000;
 const LOAD_COMMANDS = 10;
-
-/** Long enough for the checkpoint that follows the last write to start. */
-const CHECKPOINT_MS = 3_000;
 
 interface Type {
   readonly key: string;
@@ -78,8 +76,9 @@ export async function run(): Promise<void> {
   if (plan.needsBuild) build();
   const folder = await mkdtemp(join(tmpdir(), "concord-bench-"));
   try {
-    const redis = await measureSizes("Redis", await startPrimaryAndReplica(folder), plan);
-    report(plan, await measureSizes("Concord", await startNodes(plan.program, folder), plan), redis);
+    const redis = await measureSizes("Redis", await startPrimaryAndReplica(folder), plan, 0);
+    const concord = await measureSizes("Concord", await startNodes(plan.program, folder), plan, WAL_LIMITS.burst.forMs);
+    report(plan, concord, redis);
   } finally {
     killAll();
     await rm(folder, { recursive: true, force: true, maxRetries: 3 });
@@ -144,7 +143,8 @@ class Collections {
   }
 }
 
-async function measureSizes(system: string, pair: Pair, { sizes, types, rounds }: Plan): Promise<Costs[]> {
+/** `deferredMs`: the system may put off work that loading has caused for this long. */
+async function measureSizes(system: string, pair: Pair, { sizes, types, rounds }: Plan, deferredMs: number): Promise<Costs[]> {
   const collections = new Collections(pair, types);
   const found: Costs[] = [];
   try {
@@ -154,7 +154,8 @@ async function measureSizes(system: string, pair: Pair, { sizes, types, rounds }
       console.log(`${system}: loaded ${size.toLocaleString("en")} members in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`);
       // Without a JIT warm-up the first size would look expensive, and the others cheap beside it.
       if (found.length === 0) for (let i = 0; i < rounds; i++) await collections.round((_, pipeline) => pair.replicate(pipeline));
-      await settle(pair);
+      await pause(deferredMs);
+      await untilQuiet(pair.servers);
       found.push(await measure(pair, collections, rounds));
       await collections.checkSize(size);
     }
@@ -177,18 +178,13 @@ async function measure(pair: Pair, collections: Collections, rounds: number): Pr
       await pair.replicate(pipeline);
       sums.set(command, plus(sinceLast(), sums.get(command)));
     });
-  await settle(pair);
-  // Deferred work, such as the last checkpoint, is shared equally.
+  await untilQuiet(pair.servers);
+  // Work that is still running, such as a checkpoint, is shared equally.
   const deferred = divided(sinceLast(), sums.size);
   return new Map([...sums].map(([command, sum]) => [command, divided(plus(sum, deferred), rounds * PIPELINE)]));
 }
 
-async function settle({ servers }: Pair): Promise<void> {
-  await pause(CHECKPOINT_MS);
-  await untilQuiet(servers);
-}
-
-/** Prints the table of ../README.md. */
+/** Prints the table of README.md. */
 function report({ sizes }: Plan, concord: readonly Costs[], redis: readonly Costs[]): void {
   const row = (cells: readonly string[]): void => console.log(`| ${cells.map((cell) => cell.padEnd(19)).join(" | ")} |`);
   const shown = ({ cpuUs, bytes }: Usage): string => `${cpuUs.toFixed(cpuUs < 10 ? 1 : 0)} µs, ${bytes.toFixed(0)} B`;
