@@ -8,6 +8,7 @@ import { prepare, type Section } from "./section.ts";
 const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Section }>>> = {
   grpc: () => import("./grpc.ts"),
   redis: () => import("./redis.ts"),
+  applications: () => import("./applications.ts"),
   mqtt: () => import("./mqtt.ts"),
   "redis-suite": () => import("./redis-suite.ts"),
 };

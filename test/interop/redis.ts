@@ -123,7 +123,8 @@ async function compareWithRedis(port: number): Promise<void> {
   const redis = spawn("redis-server", ["--port", String(redisPort), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"], {
     stdio: "ignore",
   });
-  const ask = (to: number, lines: string): Promise<string> => runProgram("redis-cli", ["-h", "127.0.0.1", "-p", String(to)], { input: lines });
+  const ask = (to: number, lines: string): Promise<string> =>
+    runProgram("redis-cli", ["-h", "127.0.0.1", "-p", String(to)], { input: lines });
   try {
     for (let tries = 0; tries < 100 && (await ask(redisPort!, "PING\n")) !== "PONG\n"; tries++)
       await new Promise((resolve) => setTimeout(resolve, 50));
