@@ -12,24 +12,23 @@ const root = fileURLToPath(new URL("..", import.meta.url));
 const folder = join(root, "lib/api/grpc");
 const generated = join(folder, "generated");
 const packages = ["@bufbuild/buf@1.76.0", "@bufbuild/protoc-gen-es@2.12.1"];
-const template = { version: "v2", plugins: [{ local: "protoc-gen-es", out: "generated", opt: ["target=ts"] }] };
 
 rmSync(generated, { recursive: true, force: true });
-run("npx", [
-  "--yes",
-  ...packages.flatMap((name) => ["--package", name]),
-  "buf",
-  "generate",
-  "../../grpc/proto",
-  "--template",
-  JSON.stringify(template),
-]);
-for (const name of readdirSync(generated)) {
-  const path = join(generated, name);
-  const head = `/** Messages and services of ${name.replace("_pb.ts", ".proto")}, made by \`npm run proto\`: change them there. */\n`;
-  writeFileSync(path, head + withoutEnums(readFileSync(path, "utf8")).replace("/* eslint-disable */\n", ""));
-}
+generate("proto", "generated");
+// A separate run, because both schemas declare the package clusterpb.
+generate("gokv", "generated/gokv");
 run("npx", ["oxfmt", generated]);
+
+function generate(source, out) {
+  const template = JSON.stringify({ version: "v2", plugins: [{ local: "protoc-gen-es", out, opt: ["target=ts"] }] });
+  const packageFlags = packages.flatMap((name) => ["--package", name]);
+  run("npx", ["--yes", ...packageFlags, "buf", "generate", `../../grpc/${source}`, "--template", template]);
+  for (const name of readdirSync(join(folder, out))) {
+    const path = join(folder, out, name);
+    const head = `/** Messages and services of ${name.replace("_pb.ts", ".proto")}, made by \`npm run proto\`: change them there. */\n`;
+    writeFileSync(path, head + withoutEnums(readFileSync(path, "utf8")).replace("/* eslint-disable */\n", ""));
+  }
+}
 
 function run(command, given) {
   const { status } = spawnSync(command, given, { cwd: folder, stdio: "inherit" });

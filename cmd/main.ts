@@ -3,11 +3,13 @@
  * The entry point, and the only place that ends the process. citty dispatches to the commands, each of which is loaded only when it runs.
  * A Failure becomes one line on standard error and an exit code (exit.ts). Any other error is a bug and shows its stack.
  */
+import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { defineCommand, runCommand, type CommandDef } from "citty";
 import { HELP_FLAG } from "./cli/arguments.ts";
 import type { Command, Terminal } from "./cli/command.ts";
-import { environmentName, unknownVariables } from "./cli/environment.ts";
+import { loadEnvFiles } from "./cli/env-file.ts";
+import { environmentName, readVariable, unknownVariables } from "./cli/environment.ts";
 import { EXIT, Failure, usageFailure } from "./cli/exit.ts";
 import { renderHelp } from "./cli/help.ts";
 import { suggest } from "./cli/suggest.ts";
@@ -87,13 +89,15 @@ function subCommand(name: string, description: string, load: () => Promise<Comma
   });
 }
 
-async function main(argv: readonly string[]): Promise<void> {
+async function main(words: readonly string[]): Promise<void> {
+  const argv = loadEnvFiles(words, env);
   const [first, ...rest] = argv;
   // Other stores are started without arguments, and take their settings from these variables.
-  if (first === undefined && Boolean(env["NODE_ID"]) && Boolean(env["PORT"])) return dispatch("serve", []);
+  if (first === undefined && (Boolean(env["NODE_ID"]) || words.length > 0)) return dispatch("serve", []);
   if (first === undefined) {
     exitCode = EXIT.usage;
-    return void stderr.write(await rootHelp(stderr));
+    const hint = existsSync(".env") ? "\nThe file .env was not read. To start a node from it, run concord --env-file=.env\n" : "";
+    return void stderr.write((await rootHelp(stderr)) + hint);
   }
   if (first === "help" || HELP_FLAG.test(first))
     return rest.length > 0 ? dispatch(rest[0]!, ["--help"]) : void stdout.write(await rootHelp(stdout));
@@ -104,8 +108,14 @@ async function main(argv: readonly string[]): Promise<void> {
   if (!first.startsWith("-")) return dispatch(first, rest);
   // Flags without a command start a node.
   const flags = argv.map((word) => /^--?([\w-]+)/.exec(word)?.[1] ?? "");
-  const name = flags.includes("cli-only") ? "console" : "serve";
+  const name = wantsConsole(flags) ? "console" : "serve";
   return (await COMMANDS[name]![1]()).flags.includes(flags[0]!) ? dispatch(name, argv) : dispatch(first, rest);
+}
+
+/** A named node without any way to reach others gets a prompt, where `serve` would only report that --peers is missing. */
+function wantsConsole(flags: readonly string[]): boolean {
+  const isGiven = (flag: string): boolean => flags.includes(flag) || readVariable(env, environmentName(flag)) !== undefined;
+  return flags.includes("cli-only") || (flags.includes("id") && !env["NODE_ID"] && !["peers", "join", "mqtt", "log"].some(isGiven));
 }
 
 async function dispatch(name: string, argv: readonly string[]): Promise<void> {
@@ -143,6 +153,8 @@ function rootHelp(output: Terminal["stdout"]): Promise<string> {
   const examples = [
     ["concord up", "start three nodes on this machine (in a clone of the repository: npm start)"],
     ["concord --port=8001 --peers=URL,URL", "start one node (short for concord serve)"],
+    ["concord --port=8081 --id=node1", "start one node with a prompt (short for concord console)"],
+    ["concord --env-file=.env", "start one node from the variables in a file; every command accepts this flag"],
     ["node --import=tsx cmd/main.ts status", "run a command in a clone of the repository"],
     ["concord --version", "print the version"],
   ] as const;

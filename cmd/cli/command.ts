@@ -26,6 +26,15 @@ export type Values<T extends ArgsDef> = {
       : string | undefined;
 };
 
+/** A flag's value from a variable other than its own. */
+export interface OtherValue {
+  readonly variable: string;
+  readonly value: string;
+}
+
+/** For each flag that is set, how the user set it: `--port`, `CONCORD_PORT` or another variable. */
+export type Sources = ReadonlyMap<string, string>;
+
 export interface CommandOptions<T extends ArgsDef> extends ArgumentRules {
   readonly name: string;
   readonly summary: string;
@@ -38,10 +47,10 @@ export interface CommandOptions<T extends ArgsDef> extends ArgumentRules {
   /** Required flags that become optional when one of the listed flags is given. */
   readonly unless?: Readonly<Record<string, readonly string[]>> | undefined;
   /** Values for flags from other variables, used when neither the flag nor its own variable is set. */
-  readonly otherVariables?: ((env: Environment) => Readonly<Record<string, string | undefined>>) | undefined;
+  readonly otherVariables?: ((env: Environment, isGiven: (flag: string) => boolean) => Readonly<Record<string, OtherValue>>) | undefined;
   /** Flags that are never read from a variable: a variable meant for another command could make this command delete data. */
   readonly typed?: readonly string[] | undefined;
-  run(values: Values<T>, terminal: Terminal): Promise<number>;
+  run(values: Values<T>, terminal: Terminal, sources: Sources): Promise<number>;
 }
 
 export interface Command {
@@ -63,16 +72,16 @@ export function createCommand<const T extends ArgsDef>(options: CommandOptions<T
         terminal.stdout.write(await renderHelp(command, [...details, variables], examples, terminal.stdout));
         return 0;
       }
-      const { values, fromEnvironment } = parse(argv, options, terminal.env);
+      const { values, sources } = parse(argv, options, terminal.env);
       const warning = plainTokenWarning(values);
       if (warning !== undefined) terminal.stderr.write(`concord ${name}: ${warning}\n`);
       try {
-        return await options.run(values, terminal);
+        return await options.run(values, terminal, sources);
       } catch (error) {
         // Usage errors start with the invalid flag. If its value came from a variable, name the variable instead.
-        const flag = error instanceof Failure ? /^--([\w-]+)/.exec(error.message)?.[1] : undefined;
-        if (!(error instanceof Failure) || flag === undefined || !fromEnvironment.has(flag)) throw error;
-        throw new Failure(error.exitCode, error.message.replace(`--${flag}`, environmentName(flag)), error);
+        const flag = error instanceof Failure ? /^(?:with )?--([\w-]+)/.exec(error.message)?.[1] : undefined;
+        if (!(error instanceof Failure) || flag === undefined || !sources.has(flag)) throw error;
+        throw new Failure(error.exitCode, error.message.replace(`--${flag}`, sources.get(flag)!), error);
       }
     },
   };
@@ -83,14 +92,18 @@ function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptio
   const { args, conflicts = [], unless = {} } = options;
   const checked = checkFlags(argv, options);
   const { typed } = checked;
-  const others = options.otherVariables?.(env) ?? {};
+  const isGiven = (flag: string): boolean => typed.has(flag) || readVariable(env, environmentName(flag)) !== undefined;
+  const others = options.otherVariables?.(env, isGiven) ?? {};
+  const sources = new Map(Array.from(typed.keys(), (flag) => [flag, `--${flag}`]));
   const fromEnvironment = new Map<string, string | boolean>();
   const isOn = (flag: string, given: ReadonlyMap<string, unknown>): boolean => given.has(flag) && String(given.get(flag)) !== "false";
   for (const flag of flagNames(args)) {
-    const value = readVariable(env, environmentName(flag)) ?? others[flag];
+    const own = { variable: environmentName(flag), value: readVariable(env, environmentName(flag)) };
+    const { variable, value } = own.value === undefined ? (others[flag] ?? own) : own;
     const isOverruled = typed.has(flag) || conflicts.some((pair) => pair.includes(flag) && pair.some((one) => isOn(one, typed)));
     if (value === undefined || isOverruled || options.typed?.includes(flag) === true) continue;
-    fromEnvironment.set(flag, checkValue(environmentName(flag), args[flag]!, value));
+    fromEnvironment.set(flag, checkValue(variable, args[flag]!, value));
+    sources.set(flag, variable);
   }
   const given = new Map([...typed, ...fromEnvironment]);
   const conflict = conflicts.find((pair) => pair.every((flag) => isOn(flag, given)));
@@ -102,7 +115,7 @@ function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptio
   const parsed = parseOrExplain(checked, Object.fromEntries(definitions));
   // citty leaves a missing boolean undefined.
   const values = definitions.map(([name, { type }]) => [name, type === "boolean" ? parsed[name] === true : parsed[name]]);
-  return { values: Object.fromEntries(values) as Values<T>, fromEnvironment };
+  return { values: Object.fromEntries(values) as Values<T>, sources };
 }
 
 function parseOrExplain({ rawArgs, typed }: Checked, args: ArgsDef): Readonly<Record<string, unknown>> {

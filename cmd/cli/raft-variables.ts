@@ -20,6 +20,7 @@ export interface StartedNode {
 }
 
 export interface RaftStart {
+  /** Empty unless the node is configured by NODE_ID (seed-variables.ts). */
   readonly env: Environment;
   /** The values of the flags, which take precedence. */
   readonly flags: { readonly data: string | undefined; readonly agree: string | undefined; readonly etcd: string | undefined };
@@ -28,14 +29,14 @@ export interface RaftStart {
 
 const KEEPS_MODE =
   "RAFT_BIND_ADDR and RAFT_JOIN_ADDR are ignored, because the data folder holds keys that were written without agreement. " +
-  "To convert: run concord export FILE, stop the node, move its data folder away, start it again, and run concord import FILE";
+  "To convert: run concord export --out=FILE, stop the node, move its data folder away, start it again, and run concord import FILE";
 
-/** Starts a node with `given` and what the variables add. Like the other compatibility variables, they require NODE_ID and PORT. */
+/** Starts a node with `given` and what the variables add. */
 export async function startWithRaftVariables(given: ServeOptions, { env, flags, start }: RaftStart): Promise<StartedNode> {
   // Compose passes an unset variable as an empty string.
   const read = (name: string): string | undefined => readVariable(env, name) || undefined;
   const [bind, target, raftFolder] = [read("RAFT_BIND_ADDR"), read("RAFT_JOIN_ADDR"), read("RAFT_DIR")];
-  if (read("NODE_ID") === undefined || read("PORT") === undefined || (bind ?? target ?? raftFolder) === undefined)
+  if ((bind ?? target ?? raftFolder) === undefined)
     return { node: await start(given), options: given, warnings: [] };
   const wanted = flags.data === undefined && given.folder !== undefined ? (raftFolder ?? given.folder) : given.folder;
   // Version 0.3.0 ignores RAFT_DIR, so its data is in the default folder.

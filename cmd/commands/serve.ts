@@ -1,11 +1,12 @@
 /** `concord serve`: runs one node until it is stopped or its storage fails. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { CLUSTERPB_SCHEMAS } from "../../lib/api/grpc/deps.ts";
 import type { LogFormat } from "../../lib/runtime/log.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { accessLines } from "../cli/access-lines.ts";
 import { AGREE_ARGS, readAgree } from "../cli/agree-flags.ts";
-import { createCommand, type Terminal, type Values } from "../cli/command.ts";
+import { createCommand, type CommandOptions, type Sources, type Terminal, type Values } from "../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../cli/exit.ts";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import { POLICY_NAMES } from "../../lib/core/policy/names.ts";
@@ -22,8 +23,9 @@ import {
   readPort,
   readSeconds,
 } from "../cli/settings.ts";
+import { mergeLines } from "../cli/merge-lines.ts";
 import { readRing, RING_ARGS } from "../cli/ring-settings.ts";
-import { flagsFromSeedVariables } from "../cli/seed-variables.ts";
+import { flagsFromSeedVariables, unusedVariableLines, usesSeedVariables } from "../cli/seed-variables.ts";
 import { listenForStop } from "../cli/signals.ts";
 import { isFile, type Output } from "../cli/terminal.ts";
 
@@ -44,11 +46,14 @@ const VALUE_BYTES_LIMIT = 8 * 1024 * 1024;
 /** With more neighbours than this, gossip saves little over pinging every member. */
 const GOSSIP_MAX = 16;
 
+/** Clients of stores that replicate through a broker expect the usual gRPC port. */
+const PORT_WITH_BROKER = { variable: "--port", value: "50051" };
+
 const LOG_FORMATS: readonly LogFormat[] = ["text", "timed", "json"];
 
 /** Shared with `concord console`. */
 export const SERVE_ARGS = {
-  port: { type: "string", valueHint: "8001", required: true, description: "The port to listen on." },
+  port: { type: "string", valueHint: "8001", required: true, description: "The port to listen on. Optional with --mqtt, which then uses 50051." },
   peers: {
     type: "string",
     valueHint: "http://localhost:8002,http://localhost:8003",
@@ -83,9 +88,9 @@ export const SERVE_ARGS = {
   memory: { type: "boolean", description: "Keeps the data in memory only. This node's copy is lost when it stops." },
   merge: {
     type: "string",
-    valueHint: "cart:=union,config:=fields",
+    valueHint: "tags/=union,config:=fields",
     default: "",
-    description: `Merge policies for concurrent writes, by key prefix: ${POLICY_NAMES.join(", ")}. The longest matching prefix wins. Other keys use latest.`,
+    description: `Merge policies for concurrent writes, as PREFIX=POLICY. The prefix is everything before the =, including a colon. The policies are ${POLICY_NAMES.join(", ")}. The longest matching prefix wins. Other keys use latest.`,
   },
   ...AGREE_ARGS,
   "max-value": {
@@ -163,6 +168,12 @@ export const SERVE_ARGS = {
     valueHint: "ca.crt",
     description: "CA certificate for an mqtts:// broker. Default: --tls-ca, or the system's trusted CAs.",
   },
+  clusterpb: {
+    type: "string",
+    valueHint: "gokv",
+    default: "concord",
+    description: "The schema of the gRPC service clusterpb.ClusterNode: concord, or gokv for clients that were generated from that store's schema.",
+  },
   idle: {
     type: "string",
     valueHint: "75",
@@ -184,6 +195,14 @@ export const SERVE_ARGS = {
   },
 } as const;
 
+/** How the flags of `concord serve` depend on each other and on variables. */
+export const SERVE_RULES: Pick<CommandOptions<typeof SERVE_ARGS>, "conflicts" | "unless" | "otherVariables" | "lists"> = {
+  conflicts: [["data", "memory"]],
+  unless: { peers: ["mqtt", "join"] },
+  otherVariables: (env, isGiven) => ({ ...(isGiven("mqtt") && { port: PORT_WITH_BROKER }), ...flagsFromSeedVariables(env, isGiven) }),
+  lists: ["peers", "join", "merge", "allow-origin"],
+};
+
 export const serve = createCommand({
   name: "serve",
   summary: "runs one node",
@@ -191,14 +210,12 @@ export const serve = createCommand({
     "Every node accepts reads and writes, even while other nodes are down. Nodes ping each other and compare a hash of their data. " +
       "If the hashes differ, they exchange the missing entries.",
     "Flags can start with one or two dashes, and take their value after = or a space.",
+    "--env-file=FILE reads variables from a file. With NODE_ID set, the node also reads PORT, HOST, SEED_NODE_ADDR and the other variables in cmd/SETTINGS.md.",
     "On SIGTERM or Ctrl-C, the node stops accepting writes, finishes open requests, closes its storage and exits with code 0.",
     "Exit code 4: the storage failed or could not be opened. The last line of output gives the reason.",
   ],
   args: SERVE_ARGS,
-  conflicts: [["data", "memory"]],
-  unless: { peers: ["mqtt", "join"] },
-  otherVariables: flagsFromSeedVariables,
-  lists: ["peers", "join", "merge", "allow-origin"],
+  ...SERVE_RULES,
   examples: [
     ["concord serve --port=8001 --peers=http://localhost:8002,http://localhost:8003", "run one of three nodes"],
     ["concord serve --port=8001 --peers= --memory", "try a single node"],
@@ -210,6 +227,7 @@ export const serve = createCommand({
     ],
     ['concord serve --port=8001 --peers=http://localhost:8002 --scrub="0 3 * * *"', "verify the stored data at 03:00 UTC every night"],
     ["concord serve --port=8001 --peers= --every=1d --keep=7 --backups=/mnt/backups", "make a backup every day and keep the last seven"],
+    ["concord serve --port=8001 --peers= --merge=tags/=union", 'use the policy union for keys that start with "tags/"'],
     ["concord serve --port=8001 --mqtt=mqtt://localhost:1883", "reach the other nodes through an MQTT broker"],
     [
       "concord serve --port=8001 --peers=http://localhost:8002,http://localhost:8003 --agree --merge=lock:=agreed",
@@ -220,7 +238,7 @@ export const serve = createCommand({
   run: runNode,
 });
 
-async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, stderr }: Terminal): Promise<number> {
+async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, stderr }: Terminal, sources: Sources): Promise<number> {
   const logOptions = { form: readLogFormat(values.log, stdout), stream: stdout };
   const given = { ...readOptions(values), log: logOptions };
   const stop = listenForStop(() => {
@@ -231,7 +249,8 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   const [{ startNode }, { createLog }] = await Promise.all([import("../../lib/server/serve.ts"), import("../../lib/runtime/log.ts")]);
   (await import("../../lib/net/listener/adapter.ts")).installLightweightGlobals();
   const { startWithRaftVariables } = await import("../cli/raft-variables.ts");
-  const { node, options, warnings } = await startWithRaftVariables(given, { env, flags: values, start: startNode }).catch(
+  const raft = { env: usesSeedVariables(env, sources) ? env : {}, flags: values, start: startNode };
+  const { node, options, warnings } = await startWithRaftVariables(given, raft).catch(
     (error: unknown) => {
       throw nodeFailure(error);
     },
@@ -245,7 +264,8 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   // Under `concord up` with default settings, every node would print the same line, so skip it.
   const isDefaultLocalCluster = process.connected && options.clusterKeyFile === undefined;
   if (!isDefaultLocalCluster) for (const line of accessLines(options)) logInfo(line);
-  for (const line of warnings) log.write("warn", line);
+  for (const line of mergeLines(options.merge)) logInfo(line);
+  for (const line of [...unusedVariableLines(env, sources), ...warnings]) log.write("warn", line);
   if (process.connected) process.send?.({ listening: node.port });
   const end = await Promise.race([node.failed, stop.requested, node.left.then(() => "it has left the cluster")]);
   // Remove the pid file before releasing the folder, or we might delete the file of the next process.
@@ -310,6 +330,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     mqtt: values.mqtt === "" ? undefined : values.mqtt,
     mqttBridge: values["mqtt-bridge"],
     mqttCaFile: values["mqtt-ca"],
+    clusterpb: readClusterpb(values.clusterpb),
     merge: readMerge("merge", values.merge),
     agree: readAgree(values),
     allowOrigins: values["allow-origin"].split(",").filter((origin) => origin !== ""),
@@ -335,6 +356,12 @@ function readLogFormat(text: string, stdout: Output): LogFormat {
   const form = LOG_FORMATS.find((name) => name === text);
   if (form !== undefined) return form;
   throw usageFailure(`--log must be one of auto, ${LOG_FORMATS.join(", ")}, not ${JSON.stringify(text)}`);
+}
+
+function readClusterpb(text: string): ServeOptions["clusterpb"] {
+  const schema = CLUSTERPB_SCHEMAS.find((name) => name === text);
+  if (schema !== undefined) return schema;
+  throw usageFailure(`--clusterpb must be ${CLUSTERPB_SCHEMAS.join(" or ")}, not ${JSON.stringify(text)}`);
 }
 
 /** Requires all three TLS flags or none. */

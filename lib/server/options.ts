@@ -9,6 +9,7 @@ import { isLoopback } from "../net/auth/loopback.ts";
 import type { TlsPaths } from "../net/auth/tls-files.ts";
 import { ConcordError } from "../core/errors.ts";
 import { isPartitionCount, PARTITIONS_MAX } from "../core/partitions/slots.ts";
+import { CLUSTERPB_SCHEMAS } from "../api/grpc/deps.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Log, Storage } from "../core/ports.ts";
@@ -83,6 +84,8 @@ export interface NodeOptions {
   readonly mqttCaFile?: string | undefined;
   /** False disables the exchange with other stores on `kvstore/replication`, where any client of the broker can write. True by default. */
   readonly mqttBridge?: boolean | undefined;
+  /** The schema of the gRPC service `clusterpb.ClusterNode`: "concord" by default, or "gokv" for clients of that store. */
+  readonly clusterpb?: "concord" | "gokv" | undefined;
   /** Merge policies for concurrent values. By default the latest value wins. Use the same rules on all nodes. */
   readonly merge?: readonly PolicyRule[] | undefined;
   /** Keeps the keys with the policy `agreed` in etcd: `{}` runs a member beside the node, `{ endpoints }` uses an existing cluster. */
@@ -118,6 +121,8 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkMerge(merge);
   checkBroker(options);
   checkRing(options);
+  if (options.clusterpb !== undefined && !CLUSTERPB_SCHEMAS.includes(options.clusterpb))
+    throw invalid(`clusterpb must be ${CLUSTERPB_SCHEMAS.join(" or ")}, not ${JSON.stringify(options.clusterpb)}`);
   if (options.agree !== undefined) checkAgreeOptions(options.agree, options.insecure);
   for (const origin of allowOrigins) checkOrigin(origin);
   if (valueBytesMax !== undefined && !(Number.isInteger(valueBytesMax) && valueBytesMax >= 1 && valueBytesMax <= ENTRY_BYTES_MAX))

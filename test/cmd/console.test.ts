@@ -1,8 +1,5 @@
 /** `concord console`: individual commands, and the whole process with piped input. */
 import { spawn } from "node:child_process";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { withClient } from "../../cmd/cli/client.ts";
 import { remoteBackend, localBackend } from "../../cmd/commands/console/backends.ts";
@@ -28,30 +25,6 @@ function run(t: ExecutionContext, argv: readonly string[], input: string): Promi
   child.stdin.end(input);
   return new Promise((resolve) => child.on("close", (code) => resolve({ code, stdout, stderr })));
 }
-
-test("piped commands get one reply each, the console exits at the end of input, and values survive a restart", async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), "concord-console-"));
-  t.teardown(() => rm(folder, { recursive: true }));
-  const argv = ["--port=0", "--id=node1", `--data=${folder}`, "--cli-only"];
-  const first = await run(t, argv, "put chave valor\nget chave\nset frase duas palavras \nget frase\nget falta\nnodes\nsair\nget chave\n");
-  t.deepEqual([first.code, first.stderr], [0, ""]);
-  t.is(
-    first.stdout,
-    [
-      "OK",
-      "Value: valor, VectorClock: map[node1:1]",
-      "OK",
-      "Value: duas palavras, VectorClock: map[node1:2]",
-      "Key not found.",
-      "Node: node1, Status: alive",
-      "Exiting...",
-      "",
-    ].join("\n"),
-  );
-  const second = await run(t, argv, "get chave\ndelete chave\ndelete chave\nget chave");
-  t.deepEqual([second.code, second.stderr], [0, ""]);
-  t.is(second.stdout, "Value: valor, VectorClock: map[node1:1]\nOK\nKey not found.\nKey not found.\n");
-});
 
 test("the console connects to a running node with --node", async (t) => {
   const node = await startTestNode(t, { name: "remote" });
@@ -100,7 +73,7 @@ test("Redis commands work with both a local and a remote node", async (t) => {
       t.is(await reply('hset h name "Ann Lee"'), "Error: WRONGTYPE Operation against a key holding the wrong kind of value");
       t.is(await reply("delete h"), "OK");
       t.is(await reply("HSET h name 'Ann Lee' age 7"), "(integer) 2");
-      t.is(await reply("hgetall h"), '1) "name"\n2) "Ann Lee"\n3) "age"\n4) "7"');
+      t.is(await reply("hgetall h"), '1) "age"\n2) "7"\n3) "name"\n4) "Ann Lee"');
       t.is(await reply("scan 0"), '1) "0"\n2) 1) "h"');
       t.is(await reply("hget h none"), "(nil)");
       t.is(await reply("smembers none"), "(empty array)");

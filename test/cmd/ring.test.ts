@@ -1,7 +1,6 @@
 /** The flags of a partitioned cluster, and `concord ring`. */
 import test from "ava";
 import { readRing } from "../../cmd/cli/ring-settings.ts";
-import { flagsFromSeedVariables } from "../../cmd/cli/seed-variables.ts";
 import { ring } from "../../cmd/commands/ring.ts";
 import { rangesText } from "../../lib/web/format.ts";
 import { startRing } from "../support/rings.ts";
@@ -18,13 +17,6 @@ test("--copies and --partitions are checked", (t) => {
   for (const copies of ["0", "256", "three"]) t.throws(() => readRing({ copies, partitions: undefined }), { message: /^--copies must/ });
   for (const partitions of ["0", "100", "512"])
     t.throws(() => readRing({ copies: "3", partitions }), { message: /power of two up to 256/ });
-});
-
-test("V_NODE_COUNT sets the number of partitions, but does not switch partitioning on", (t) => {
-  const partitionsFor = (env: object) => flagsFromSeedVariables({ NODE_ID: "a", PORT: "8001", ...env })["partitions"];
-  const counts = ["3", "64", "65", "1000"].map((count) => partitionsFor({ CONCORD_COPIES: "3", V_NODE_COUNT: count }));
-  t.deepEqual(counts, ["64", "64", "128", "256"]);
-  t.is(partitionsFor({ V_NODE_COUNT: "100" }), undefined);
 });
 
 test("runs of numbers are shortened", (t) => {

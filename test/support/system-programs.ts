@@ -1,6 +1,7 @@
 /** The system programs that test files need. `npm test` installs the missing ones where it can, and otherwise skips those files. */
+import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
-import { needTool } from "../torture/tools.ts";
+import { needPackage, needTool } from "../torture/tools.ts";
 import { findBrowser } from "./browser.ts";
 
 const NEEDS: readonly (readonly [files: RegExp, install: () => unknown])[] = [
@@ -11,7 +12,10 @@ const NEEDS: readonly (readonly [files: RegExp, install: () => unknown])[] = [
   [/^test\/(web\/browser|agree\/member\/page)\./, findBrowser],
   [/^test\/torture\/(power|disk)\./, () => needTool("strace")],
   [/^test\/(torture\/clock|e2e\/clocks)\./, () => needTool("faketime")],
-  [/^test\/(examples[./]|api\/http\/(http|v1\/openapi)\.|cmd\/main\.)/, () => needTool("curl")],
+  [/^test\/(examples[./]|systems\/|api\/http\/(http|v1\/openapi)\.|cmd\/main\.)/, () => needTool("curl")],
+  [/^test\/(systems\/raft-store|examples\/manual)\./, () => needTool("etcd")],
+  [/^test\/examples\/manual\./, () => needTool("redis-server")],
+  [/^test\/examples\/manual\./, () => needPackage("mosquitto-clients", () => spawnSync("mosquitto_pub", ["--help"]).error === undefined)],
 ];
 
 export function findUnavailableSuites(): { readonly file: string; readonly reason: string }[] {

@@ -5,22 +5,33 @@
  * console exits at the end of the input.
  */
 import { createInterface, type Interface } from "node:readline";
-import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
+import { createCommand, type Sources, type Terminal, type Values } from "../../cli/command.ts";
 import { complete, execute, type Backend } from "./commands.ts";
 import { remoteBackend, localBackend } from "./backends.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { withClient } from "../../cli/client.ts";
 import { readOptions, SERVE_ARGS } from "../serve.ts";
+import { findNeighbours, FIRST_PORT, rememberNeighbours } from "./neighbours.ts";
+import { mergeLines } from "../../cli/merge-lines.ts";
+import { readCount } from "../../cli/settings.ts";
 import { listenForStop } from "../../cli/signals.ts";
 
 /** No --log flag: the console always prints a human-readable log above the prompt. */
 const { log: _, ...NODE_ARGS } = SERVE_ARGS;
 
+const FIRST_PORT_MAX = 65_533;
+
 const args = {
   ...NODE_ARGS,
-  port: { ...SERVE_ARGS.port, required: false },
+  port: { ...SERVE_ARGS.port, required: false, description: "The port to listen on." },
   peers: { ...SERVE_ARGS.peers, required: false, default: "", description: "Comma-separated URLs of the other nodes." },
   "cli-only": { type: "boolean", description: "Hides the node's log." },
+  "first-port": {
+    type: "string",
+    valueHint: "8081",
+    default: String(FIRST_PORT),
+    description: "Without --peers, node1 on this port and node2 and node3 on the next two find each other.",
+  },
   node: { type: "string", valueHint: "URL", description: "Connects to this running node instead of starting one." },
 } as const;
 
@@ -40,16 +51,17 @@ export const consoleCommand = createCommand({
   conflicts: [["data", "memory"]],
   lists: ["peers", "join", "merge", "allow-origin"],
   examples: [
-    ["concord console --port=8081 --id=node1 --cli-only", "start a single node with its data in data/node1"],
-    ["concord console --port=8082 --id=node2 --peers=http://localhost:8081", "start a second node that connects to the first"],
+    ["concord console --port=8081 --id=node1 --cli-only", "start a node that finds node2 on port 8082 and node3 on 8083"],
+    ["concord console --port=8084 --id=node4 --peers=http://localhost:8081", "add a node, which discovers the others through node1"],
     ["concord console --node=http://localhost:8001", "connect to a running node"],
     ["echo 'get hello' | concord console --node=http://localhost:8001", "read commands from a pipe"],
   ],
   run: runConsole,
 });
 
-async function runConsole(values: Values<typeof args>, terminal: Terminal): Promise<number> {
-  if (values.node !== undefined) {
+async function runConsole(values: Values<typeof args>, terminal: Terminal, sources: Sources): Promise<number> {
+  // CONCORD_NODE may be set for other commands, and the command line takes precedence.
+  if (values.node !== undefined && !(sources.get("port") === "--port" && sources.get("node") !== "--node")) {
     if (values.port !== undefined)
       throw usageFailure("--node connects to a running node and --port starts a new one: use only one of them");
     return withClient({ ...values, node: values.node }, async (client, connection) => {
@@ -59,10 +71,10 @@ async function runConsole(values: Values<typeof args>, terminal: Terminal): Prom
   }
   const { port } = values;
   if (port === undefined) throw usageFailure("--port is missing: add --port=8081, or --node=URL to connect to a running node");
-  return withOwnNode({ ...values, port }, terminal);
+  return withOwnNode({ ...values, port }, terminal, sources);
 }
 
-async function withOwnNode(values: Values<typeof args> & { readonly port: string }, terminal: Terminal): Promise<number> {
+async function withOwnNode(values: Values<typeof args> & { readonly port: string }, terminal: Terminal, sources: Sources): Promise<number> {
   let prompt: Interface | undefined;
   // Print log lines above the input line, then redraw the input line.
   const stream = {
@@ -74,10 +86,16 @@ async function withOwnNode(values: Values<typeof args> & { readonly port: string
     },
   };
   const { startNode } = await import("../../../lib/server/serve.ts");
-  const options = { ...readOptions(values), log: { silent: values["cli-only"], stream } };
+  const given = readOptions(values);
+  const neighbours = findNeighbours(given, readCount("first-port", values["first-port"], 1, FIRST_PORT_MAX), sources);
+  const options = { ...given, peers: neighbours?.peers ?? given.peers, log: { silent: values["cli-only"], stream } };
   const node = await startNode(options).catch((error: unknown) => {
     throw nodeFailure(error);
   });
+  if (given.folder !== undefined && neighbours?.peers[0] !== undefined) rememberNeighbours(given.folder);
+  // On standard error, so that piped output holds only replies.
+  for (const line of [...(neighbours === undefined ? [] : [neighbours.line]), ...(values["cli-only"] ? [] : mergeLines(given.merge))])
+    terminal.stderr.write(`concord console: ${line}\n`);
   try {
     const failed = node.failed.then((error): never => {
       throw new Failure(EXIT.storage, `the node has stopped: ${error.message}`, { cause: error });

@@ -14,8 +14,9 @@ import { untilAborted } from "./until-aborted.ts";
 /** Transient errors. They become UNAVAILABLE, so that the client retries or tries another node. */
 const TRANSIENT = /^(LOADING|BUSY|MISCONF|CLUSTERDOWN|TRYAGAIN) /;
 
-export function createClusterNode({ kv, commands, stopping }: GrpcDeps): ServiceImpl<typeof ClusterNode> {
-  const run = async ({ command, key, args }: CommandRequest, caller: Caller): Promise<CommandResult> => {
+/** Authorises and runs one command. Both schemas of the service use it. */
+export function createCommandCall({ commands }: GrpcDeps) {
+  return async ({ command, key, args }: Pick<CommandRequest, "command" | "key" | "args">, caller: Caller): Promise<CommandResult> => {
     caller.authorize(commands.roleFor(command) === "rw" ? "write" : "read");
     try {
       const response = toResult(await runCommand(commands, command, key === "" ? args : [key, ...args]));
@@ -28,6 +29,11 @@ export function createClusterNode({ kv, commands, stopping }: GrpcDeps): Service
       return { errorMessage: error.message };
     }
   };
+}
+
+export function createClusterNode(deps: GrpcDeps): ServiceImpl<typeof ClusterNode> {
+  const { kv, commands, stopping } = deps;
+  const run = createCommandCall(deps);
   return {
     heartbeat() {
       const { name, hash, peers } = kv.status();
@@ -42,13 +48,15 @@ export function createClusterNode({ kv, commands, stopping }: GrpcDeps): Service
   };
 }
 
-interface CommandResult {
+export interface CommandResult {
   readonly result?:
     | { readonly case: "value"; readonly value: Uint8Array }
     | { readonly case: "number"; readonly value: bigint }
     | { readonly case: "list"; readonly value: { readonly values: Uint8Array[] } }
     | { readonly case: "fields"; readonly value: { readonly fields: Record<string, Uint8Array> } };
   readonly errorMessage?: string;
+  /** The reply is the status OK, not a stored value with that text. */
+  readonly isOk?: boolean;
 }
 
 type Args = readonly (string | Uint8Array)[];
@@ -87,6 +95,7 @@ async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
 function toResult(reply: Reply): CommandResult {
   if (reply === null) return {};
   if (reply instanceof CommandError) return { errorMessage: reply.message };
+  if (reply instanceof Status) return { result: { case: "value", value: bytesIn(reply) }, isOk: reply.text === "OK" };
   if (typeof reply === "number") return { result: { case: "number", value: BigInt(reply) } };
   if (reply instanceof Map) {
     const fields = Object.fromEntries([...(reply as ReadonlyMap<string, Reply>)].map(([name, value]) => [name, bytesIn(value)]));

@@ -12,10 +12,12 @@ import { createClusterNode } from "./cluster-node.ts";
 import { CALLER, type Caller } from "./caller.ts";
 import type { Calls, GrpcDeps } from "./deps.ts";
 import { ClusterNode } from "./generated/clusterpb_pb.ts";
+import { ClusterNode as GokvNode } from "./generated/gokv/clusterpb_pb.ts";
 import { Health } from "./generated/health_pb.ts";
 import { KvStore } from "./generated/kvstore_pb.ts";
 import { ServerReflection as ServerReflectionAlpha } from "./generated/reflection-v1alpha_pb.ts";
 import { ServerReflection } from "./generated/reflection_pb.ts";
+import { createGokvNode } from "./gokv-node.ts";
 import { createHealth } from "./health.ts";
 import { createKvStore } from "./kv-store.ts";
 import { createReflection } from "./reflection.ts";
@@ -56,9 +58,11 @@ export function createCalls(deps: GrpcDeps): Calls {
     interceptors: [mapErrors(deps)],
   });
   router.service(KvStore, createKvStore(deps));
-  router.service(ClusterNode, createClusterNode(deps));
+  const isGokv = deps.clusterpb === "gokv";
+  if (isGokv) router.service(GokvNode, createGokvNode(deps));
+  else router.service(ClusterNode, createClusterNode(deps));
   router.service(Health, createHealth(deps), OPEN_LIMITS);
-  const serverReflectionInfo = createReflection(SERVICES);
+  const serverReflectionInfo = createReflection([KvStore, isGokv ? GokvNode : ClusterNode, ...OPEN_SERVICES]);
   router.service(ServerReflection, { serverReflectionInfo }, OPEN_LIMITS);
   // v1alpha has the same messages under other names.
   router.service(ServerReflectionAlpha, { serverReflectionInfo } as unknown as ServiceImpl<typeof ServerReflectionAlpha>, OPEN_LIMITS);
@@ -93,9 +97,6 @@ export function createCalls(deps: GrpcDeps): Calls {
     },
   };
 }
-
-/** The services, in the order in which reflection lists them. */
-const SERVICES = [KvStore, ClusterNode, Health, ServerReflection, ServerReflectionAlpha];
 
 function clampDeadline(headers: Headers): void {
   const [, count, unit] = /^(\d{1,8})([HMS])$/.exec(headers.get("grpc-timeout") ?? "") ?? [];

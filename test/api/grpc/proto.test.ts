@@ -3,6 +3,7 @@ import { fromBinary, type DescFile } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema, type DescriptorProto, type FileDescriptorProto } from "@bufbuild/protobuf/wkt";
 import test from "ava";
 import { file_clusterpb } from "../../../lib/api/grpc/generated/clusterpb_pb.ts";
+import { file_clusterpb as file_gokv } from "../../../lib/api/grpc/generated/gokv/clusterpb_pb.ts";
 import { file_health } from "../../../lib/api/grpc/generated/health_pb.ts";
 import { file_kvstore } from "../../../lib/api/grpc/generated/kvstore_pb.ts";
 import { file_reflection_v1alpha } from "../../../lib/api/grpc/generated/reflection-v1alpha_pb.ts";
@@ -20,12 +21,13 @@ function linesOf({ package: name, messageType, enumType, service }: FileDescript
     method.map((one) => `${name}.${own}.${one.name}(${one.clientStreaming} ${one.inputType}): ${one.serverStreaming} ${one.outputType}`),
   );
   const lines = [...messageType.flatMap((one) => ofMessage(name, one)), ...enumType.map((one) => one.name), ...methods];
-  return lines.map((line) => line.replaceAll(/([( ])\.?(?:[\w]+\.)*(\w+)(?=[):]|$)/g, "$1$2").replaceAll("FieldsEntry", "Fields")).sort();
+  return lines.map((line) => line.replaceAll(/([( ])\.?(?:[\w]+\.)*(\w+)(?=[):]|$)/g, "$1$2").replaceAll(/(Fields|Map)Entry/g, "$1")).sort();
 }
 
 const FILES: Readonly<Record<string, DescFile>> = {
   "kvstore.proto": file_kvstore,
   "clusterpb.proto": file_clusterpb,
+  "../gokv/clusterpb.proto": file_gokv,
   "health.proto": file_health,
   "reflection.proto": file_reflection,
   "reflection-v1alpha.proto": file_reflection_v1alpha,

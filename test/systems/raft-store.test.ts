@@ -1,0 +1,46 @@
+/** The linearizable store with the /key routes, which is configured by RAFT variables. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import test from "ava";
+import { waitFor } from "../e2e/support.ts";
+import { freePorts, isFree } from "../support/ports.ts";
+import { openShell } from "./shell.ts";
+
+test("four nodes, started one after another, are one store that outlives its first leader", async (t) => {
+  const { start, curl, folder } = await openShell(t);
+  /** Repeats a request that has no effect while the node answers 503. */
+  const settled = (words: string) => waitFor(words, () => curl(words).then((answer) => !answer.startsWith("503") && answer));
+  const launch = async (name: string, target = "") => {
+    const [port, raftPort] = (await freePorts(2)) as [number, number];
+    t.teardown(() => waitFor("etcd to end", () => isFree(raftPort)).then(() => undefined));
+    const raft = `RAFT_BIND_ADDR=127.0.0.1:${raftPort} RAFT_JOIN_ADDR=${target} RAFT_DIR=raft/${name}`;
+    // etcd refuses to start with a variable that repeats one of its flags.
+    const node = start(`NODE_ID=${name} PORT=${port} ${raft} ETCD_NAME=other concord`);
+    await node.prints("listens on");
+    t.is(await settled(`localhost:${port}/health`), '200 {"status":"ok"}');
+    return { at: `localhost:${port}`, raftPort, node };
+  };
+  const first = await launch("app1");
+  t.regex(await settled(`${first.at}/key/key1`), /^404/);
+  t.is(await curl(`${first.at}/key -d '{"key1":"value1"}'`), '200 {"key1":"value1"}');
+  t.regex(await curl(`${first.at}/key -d '{"a":"1","b":"2"}'`), /^400 \{"message":/);
+  const others = [];
+  for (const name of ["app2", "app3", "app4"]) others.push(await launch(name, first.at));
+  for (const { at } of [first, ...others])
+    t.is(await settled(`${at}/key -d '{"key1":"other"}'`), '409 {"message":"key key1 already exists"}');
+  t.true(existsSync(join(folder, "raft/app4/agree/etcd")));
+
+  const joining = (body: object): string => `${first.at}/join -d '${JSON.stringify(body)}'`;
+  for (const [i, { at, raftPort }] of others.entries()) {
+    const body = { node_id: `app${i + 2}`, address: i === 0 ? at : `127.0.0.1:${raftPort}` };
+    t.is(await settled(joining(body)), `200 {"message":"node app${i + 2} joined successfully"}`);
+  }
+  t.regex(await curl(joining({ node_id: "app5" })), /^400 \{"message":"\\"address\\" must be/);
+  t.regex(await curl(joining({ node_id: "app5", address: `127.0.0.1:${(await freePorts(1))[0]}` })), /^502 .*cannot join/);
+
+  await first.node.kill("SIGKILL");
+  await waitFor("its etcd to end", () => isFree(first.raftPort));
+  t.is(await settled(`${others[0]!.at}/key/key1`), '200 {"key1":"value1"}');
+  t.is(await settled(`-X DELETE ${others[1]!.at}/key/key1`), '200 {"message":"key deleted successfully"}');
+  t.is(await settled(`${others[2]!.at}/key/key1`), `404 {"message":"key 'key1' not found"}`);
+});
