@@ -16,6 +16,8 @@ import { PORTS } from "./compare.ts";
 const [PORT_MIN, PORT_MAX] = [3_000, 9_990];
 /** The ports in that range that `fetch` blocks. */
 const BLOCKED_PORTS: readonly number[] = [3659, 4045, 4190, 5060, 5061, 6000, 6566, 6665, 6666, 6667, 6668, 6669, 6679, 6697];
+/** Also the ports that the pages name, so that a translated port is never mistaken for one of them. */
+const AVOIDED_PORTS: readonly number[] = [...BLOCKED_PORTS, 8000, 8006];
 const COMMAND_MS_MAX = 40_000;
 const STOP_MS_MAX = 10_000;
 
@@ -27,6 +29,7 @@ export interface Terminal {
 }
 
 export interface Clone {
+  readonly folder: string;
   /** The first node's port. The page of `npm start` uses the port before it. */
   readonly firstPort: number;
   /** Resolves with the command's output when it exits. Variables that it sets are kept for the next command. */
@@ -51,6 +54,7 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   const env = environment(folder, firstPort);
   const terminals: Terminal[] = [];
   return {
+    folder,
     firstPort,
     run: (command) => runCommand(`[ -f .variables ] && . ./.variables\nset -a\n${adapt(command)}\nexport -p > .variables`, folder, env),
     open(command) {
@@ -147,7 +151,7 @@ async function reservePorts(): Promise<Ports> {
   const count = 1 + PORTS;
   for (;;) {
     const before = PORT_MIN + (1 + count) * Math.floor((Math.random() * (PORT_MAX - PORT_MIN)) / (1 + count));
-    if (BLOCKED_PORTS.some((port) => port > before && port <= before + count)) continue;
+    if (AVOIDED_PORTS.some((port) => port > before && port <= before + count)) continue;
     const held = await listenOn(before);
     if (held === undefined) continue;
     held.unref();

@@ -6,8 +6,8 @@
  */
 const FIRST_LESSON_PORT = 8001;
 
-/** The nodes use 8001 to 8004, and the page uses 8000. */
-export const PORTS = 4;
+/** The nodes use 8001 to 8006, and the page uses 8000. */
+export const PORTS = 6;
 
 const VOLATILE: readonly (readonly [RegExp, string])[] = [
   [/"token":"[\w-]{11}(?:[\w-]{16})*"/g, '"token":"…"'],

@@ -28,7 +28,7 @@ interface Place {
   readonly hasFence: boolean;
 }
 
-interface Fence {
+export interface Fence {
   readonly language: string;
   readonly terminal: string;
   /** The path, if the block is the contents of a file. */
@@ -90,7 +90,7 @@ export function replaceOutputs(text: string, outputs: ReadonlyMap<Step, readonly
   return lines.join("\n");
 }
 
-function readFences(lines: readonly string[], section: string | undefined): Fence[] {
+export function readFences(lines: readonly string[], section: string | undefined): Fence[] {
   const fences: Fence[] = [];
   let inSection = section === undefined;
   for (let i = 0; i < lines.length; i++) {

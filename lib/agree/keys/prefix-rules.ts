@@ -55,7 +55,7 @@ export function obstacleTo(prefix: string, store: string, nodes: readonly Report
   const occupied = namesOf((node) => stateOf(node) === "occupied");
   if (occupied !== "") {
     const flag = `--prefix='${prefix}'`;
-    const steps = `save them with concord export FILE ${flag}, remove them with concord del ${flag}, then run concord import FILE`;
+    const steps = `save them with concord export --out=FILE ${flag}, remove them with concord del ${flag}, then run concord import FILE`;
     return lasting(`ordinary keys with this prefix are still stored on ${occupied}: ${steps}`);
   }
   const foreign = namesOf(({ report }) => report !== undefined && report.store !== "" && report.store !== store);
