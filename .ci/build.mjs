@@ -1,11 +1,20 @@
 /** `npm run build`: compiles the package into dist/. */
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createHash } from "node:crypto";
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildBrowserFiles } from "./browser-files.mjs";
 
 const ENTRY_POINTS = ["lib/index", "lib/client/sdk/connect", "lib/client/adapters/keyv", "lib/client/adapters/unstorage"];
 
+const STAMP = "node_modules/.concord-build";
+
+// npm runs `prepare` twice for an installation from git: when it installs the clone's dependencies, and when it packs the clone.
+if (existsSync(STAMP) && readFileSync(STAMP, "utf8") === fingerprint()) {
+  console.error("dist/ is up to date");
+  process.exit(0);
+}
+console.error("building dist/");
 rmSync("dist", { recursive: true, force: true });
 tsc(".ci/tsconfig.build.json", "--emitDeclarationOnly");
 // The declarations keep their comments for editors. The JavaScript is almost a megabyte smaller without them.
@@ -15,6 +24,17 @@ tsc(".ci/tsconfig.commonjs.json");
 writeFileSync("dist/commonjs/package.json", '{"type":"commonjs"}\n');
 removeUnreachableDeclarations();
 buildBrowserFiles();
+writeFileSync(STAMP, fingerprint());
+
+/** A hash of the build's inputs and of dist/ itself, into which `npm test` also compiles. */
+function fingerprint() {
+  const folders = [".ci", "cmd", "lib", "dist"].filter((folder) => existsSync(folder));
+  const paths = folders.flatMap((folder) => readdirSync(folder, { recursive: true }).map((name) => join(folder, name)));
+  const hash = createHash("sha256");
+  for (const path of ["package.json", "package-lock.json", "tsconfig.json", ...paths.sort()])
+    if (statSync(path, { throwIfNoEntry: false })?.isFile()) hash.update(`${path}\0`).update(readFileSync(path));
+  return hash.digest("hex");
+}
 
 function tsc(project, ...flags) {
   const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", project, ...flags], { stdio: "inherit" });

@@ -3,6 +3,7 @@ import type { PolicyRule } from "../../lib/core/policy/names.ts";
 
 export function mergeLines(rules: readonly PolicyRule[] = []): string[] {
   return rules.map(
-    ({ prefix, policy }) => `uses the policy ${policy} for ${prefix === "" ? "all keys" : `keys that start with ${JSON.stringify(prefix)}`}`,
+    ({ prefix, policy }) =>
+      `uses the policy ${policy} for ${prefix === "" ? "all keys" : `keys that start with ${JSON.stringify(prefix)}`}`,
   );
 }

@@ -36,8 +36,7 @@ export async function startWithRaftVariables(given: ServeOptions, { env, flags, 
   // Compose passes an unset variable as an empty string.
   const read = (name: string): string | undefined => readVariable(env, name) || undefined;
   const [bind, target, raftFolder] = [read("RAFT_BIND_ADDR"), read("RAFT_JOIN_ADDR"), read("RAFT_DIR")];
-  if ((bind ?? target ?? raftFolder) === undefined)
-    return { node: await start(given), options: given, warnings: [] };
+  if ((bind ?? target ?? raftFolder) === undefined) return { node: await start(given), options: given, warnings: [] };
   const wanted = flags.data === undefined && given.folder !== undefined ? (raftFolder ?? given.folder) : given.folder;
   // Version 0.3.0 ignores RAFT_DIR, so its data is in the default folder.
   const folder = !isStore(wanted) && isStore(given.folder) ? given.folder : wanted;

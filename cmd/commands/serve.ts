@@ -53,7 +53,12 @@ const LOG_FORMATS: readonly LogFormat[] = ["text", "timed", "json"];
 
 /** Shared with `concord console`. */
 export const SERVE_ARGS = {
-  port: { type: "string", valueHint: "8001", required: true, description: "The port to listen on. Optional with --mqtt, which then uses 50051." },
+  port: {
+    type: "string",
+    valueHint: "8001",
+    required: true,
+    description: "The port to listen on. Optional with --mqtt, which then uses 50051.",
+  },
   peers: {
     type: "string",
     valueHint: "http://localhost:8002,http://localhost:8003",
@@ -172,7 +177,8 @@ export const SERVE_ARGS = {
     type: "string",
     valueHint: "gokv",
     default: "concord",
-    description: "The schema of the gRPC service clusterpb.ClusterNode: concord, or gokv for clients that were generated from that store's schema.",
+    description:
+      "The schema of the gRPC service clusterpb.ClusterNode: concord, or gokv for clients that were generated from that store's schema.",
   },
   idle: {
     type: "string",
@@ -250,11 +256,9 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   (await import("../../lib/net/listener/adapter.ts")).installLightweightGlobals();
   const { startWithRaftVariables } = await import("../cli/raft-variables.ts");
   const raft = { env: usesSeedVariables(env, sources) ? env : {}, flags: values, start: startNode };
-  const { node, options, warnings } = await startWithRaftVariables(given, raft).catch(
-    (error: unknown) => {
-      throw nodeFailure(error);
-    },
-  );
+  const { node, options, warnings } = await startWithRaftVariables(given, raft).catch((error: unknown) => {
+    throw nodeFailure(error);
+  });
   const removePidFile = options.folder === undefined ? undefined : writePidFile(options.folder);
   const log = createLog(node.name, logOptions);
   const logInfo = (line: string): void => log.write("info", line);

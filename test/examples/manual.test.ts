@@ -141,10 +141,12 @@ test.serial("the other ways to start agreed keys", async (t) => {
   const etcd = await startEtcd([`--cert-file=${cert}`, `--key-file=${key}`, "--bcrypt-cost=4"], url);
   t.teardown(() => etcd.stop());
   const steps = { "user/add": { name: "root", password: "secret" }, "user/grant": { user: "root", role: "root" }, enable: {} };
-  for (const [path, body] of Object.entries(steps)) await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) });
+  for (const [path, body] of Object.entries(steps))
+    await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) });
   scene.replace({ "=etcd-ca.crt": `=${ca}`, "=client.crt": `=${cert}`, "=client.key": `=${key}` });
   scene.replace({ "=etcd-login": `=${await secretFile(t, "root:secret\n")}` });
-  for (const n of [1, 2, 3]) scene.replace({ [`https://etcd${n}:2379`]: url, [`808${n}`]: `800${n}`, [`:700${n}`]: `:${raftPorts[n - 1]}` });
+  for (const n of [1, 2, 3])
+    scene.replace({ [`https://etcd${n}:2379`]: url, [`808${n}`]: `800${n}`, [`:700${n}`]: `:${raftPorts[n - 1]}` });
   await restart(MEMBER, "--agree-login-file", "RAFT_BIND_ADDR");
 
   await scene.page(MEMBER, { from: "RAFT_BIND_ADDR" });

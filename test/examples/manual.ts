@@ -213,7 +213,9 @@ export class Scene {
 
   /** Debian has no grpcurl, so grpc-js sends the command's method, message and header. */
   async #grpcurl(command: string): Promise<unknown> {
-    const form = /^grpcurl (?:-plaintext|-cacert (\S+))(?: -H "(\w+): (.*?)")? -d '(.*)' localhost:(\d+) ((\w+)\.\w+)\/(\w+)$/.exec(command);
+    const form = /^grpcurl (?:-plaintext|-cacert (\S+))(?: -H "(\w+): (.*?)")? -d '(.*)' localhost:(\d+) ((\w+)\.\w+)\/(\w+)$/.exec(
+      command,
+    );
     if (form === null) throw new Error(`this form of grpcurl is not understood: ${command}`);
     const [, ca, header, value = "", message = "", port, service = "", file, method = ""] = form;
     const secure = ca === undefined ? undefined : credentials.createSsl(readFileSync(this.path(ca)));

@@ -10,6 +10,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Sectio
   redis: () => import("./redis.ts"),
   applications: () => import("./applications.ts"),
   mqtt: () => import("./mqtt.ts"),
+  package: () => import("./package.ts"),
   "redis-suite": () => import("./redis-suite.ts"),
 };
 

@@ -21,7 +21,10 @@ test("consoles keep their values, find each other without a flag, and merge what
   const session = async (n: number, input: string): Promise<string[]> => {
     const { exitCode, output } = await run(`${command(n)} --cli-only`, input);
     t.is(exitCode, 0);
-    t.regex(output, new RegExp(`^concord console: node${n} shares its data with node\\d on port \\d+ and node3 on port ${first + 2};`, "m"));
+    t.regex(
+      output,
+      new RegExp(`^concord console: node${n} shares its data with node\\d on port \\d+ and node3 on port ${first + 2};`, "m"),
+    );
     return output.split("\n").filter((line) => !line.startsWith("concord console: "));
   };
   t.deepEqual(await session(1, "put chave valor\nget chave\nset frase duas palavras \nget frase\nget falta\nsair\nget chave\n"), [

@@ -32,7 +32,10 @@ test("three nodes start from flags in each spelling, serve the base routes, and 
   const replicated = '200 {"message":"Key-value pair replicated successfully"}';
   t.is(await curl(`-X POST ${A}/replicate -d '{"key":"k","value":"v"}'`), replicated);
   t.is(await curl(`-X POST ${A}/replicate -d '[{"key":"l","value":"w"}]'`), replicated);
-  t.is((await curl(`${A}/store`)).replaceAll("\n", ""), '200 [{"key":"hello","value":"again"},{"key":"k","value":"v"},{"key":"l","value":"w"}]');
+  t.is(
+    (await curl(`${A}/store`)).replaceAll("\n", ""),
+    '200 [{"key":"hello","value":"again"},{"key":"k","value":"v"},{"key":"l","value":"w"}]',
+  );
   const hash = await curl(`${A}/store/hash`);
   t.regex(hash, /^200 \{"hash":"[0-9a-f]+"\}$/);
   for (const node of [B, C]) await waitFor(`the same hash at ${node}`, async () => (await curl(`${node}/store/hash`)) === hash);

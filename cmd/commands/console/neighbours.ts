@@ -34,7 +34,10 @@ export function findNeighbours(
   const peers = others.map((other) => `http://localhost:${other.port}`);
   const wanted = others.map((other) => `${other.name} on port ${other.port}`).join(" and ");
   if (folder !== undefined && existsSync(join(folder, MARKER_FILE)) && !existsSync(join(folder, NEIGHBOURS_FILE)))
-    return { peers: [], line: `${name} does not look for ${wanted}, because ${folder} is a separate store; --peers=${peers.join()} joins them` };
+    return {
+      peers: [],
+      line: `${name} does not look for ${wanted}, because ${folder} is a separate store; --peers=${peers.join()} joins them`,
+    };
   return { peers, line: `${name} shares its data with ${wanted}; --peers= starts it without them` };
 }
 

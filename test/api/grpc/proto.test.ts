@@ -21,7 +21,9 @@ function linesOf({ package: name, messageType, enumType, service }: FileDescript
     method.map((one) => `${name}.${own}.${one.name}(${one.clientStreaming} ${one.inputType}): ${one.serverStreaming} ${one.outputType}`),
   );
   const lines = [...messageType.flatMap((one) => ofMessage(name, one)), ...enumType.map((one) => one.name), ...methods];
-  return lines.map((line) => line.replaceAll(/([( ])\.?(?:[\w]+\.)*(\w+)(?=[):]|$)/g, "$1$2").replaceAll(/(Fields|Map)Entry/g, "$1")).sort();
+  return lines
+    .map((line) => line.replaceAll(/([( ])\.?(?:[\w]+\.)*(\w+)(?=[):]|$)/g, "$1$2").replaceAll(/(Fields|Map)Entry/g, "$1"))
+    .sort();
 }
 
 const FILES: Readonly<Record<string, DescFile>> = {
