@@ -1,7 +1,7 @@
 /** `concord serve`: runs one node until it is stopped or its storage fails. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { CLUSTERPB_SCHEMAS } from "../../lib/api/grpc/deps.ts";
+import { CLUSTERPB_SCHEMAS } from "../../lib/server/clusterpb.ts";
 import type { LogFormat } from "../../lib/runtime/log.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { accessLines } from "../cli/access-lines.ts";

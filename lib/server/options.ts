@@ -9,7 +9,7 @@ import { isLoopback } from "../net/auth/loopback.ts";
 import type { TlsPaths } from "../net/auth/tls-files.ts";
 import { ConcordError } from "../core/errors.ts";
 import { isPartitionCount, PARTITIONS_MAX } from "../core/partitions/slots.ts";
-import { CLUSTERPB_SCHEMAS } from "../api/grpc/deps.ts";
+import { CLUSTERPB_SCHEMAS } from "./clusterpb.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Log, Storage } from "../core/ports.ts";

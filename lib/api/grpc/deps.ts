@@ -6,12 +6,9 @@ import type { Kv } from "../../core/interface/kv.ts";
 import type { Log } from "../../core/ports.ts";
 import type { CommandRunner } from "../commands/runner.ts";
 
-/** The schemas of the service `clusterpb.ClusterNode`. */
-export const CLUSTERPB_SCHEMAS = ["concord", "gokv"] as const;
-
 export interface GrpcDeps {
-  /** Defaults to "concord". */
-  readonly clusterpb?: (typeof CLUSTERPB_SCHEMAS)[number] | undefined;
+  /** The schema of `clusterpb.ClusterNode`. Defaults to "concord". */
+  readonly clusterpb?: "concord" | "gokv" | undefined;
   readonly kv: Kv;
   readonly commands: CommandRunner;
   /** Undefined disables access control. */
