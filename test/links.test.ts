@@ -1,6 +1,8 @@
 /** Checks that all links and paths in the README pages exist, and that every page is linked. */
-import { existsSync, statSync } from "node:fs";
-import { posix } from "node:path";
+import { execFileSync } from "node:child_process";
+import { cpSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, posix } from "node:path";
 import test from "ava";
 import { ROOT as root } from "./support/launch.ts";
 import { listFiles, readText, readTopLevel } from "./tidy/tree.ts";
@@ -20,6 +22,36 @@ test("every repository path that a page mentions exists", (t) => {
     pages.flatMap((page) => names(page).map((path) => [page, path])).filter(([, path]) => !existsSync(`${root}/${path}`)),
     [],
   );
+});
+
+test("every source file that a page names with a folder exists", (t) => {
+  const names = (page: string) => [...withoutFences(readText(page)).matchAll(/`([\w.-]+\/[\w./-]+\.(?:tsx?|mjs))`/g)].map(([, path]) => path!);
+  const exists = (page: string, path: string) => [posix.dirname(page), "."].some((folder) => existsSync(join(root, folder, path)));
+  const manuals = pages.filter((page) => !page.startsWith("examples/"));
+  t.deepEqual(
+    manuals.flatMap((page) => names(page).flatMap((path) => (exists(page, path) ? [] : [`${page}: ${path}`]))),
+    [],
+  );
+});
+
+test("every relative link of a shipped page leads to a file that the package ships too", (t) => {
+  // npm would build the package even for a dry run, so it lists a copy that has no scripts.
+  const copy = mkdtempSync(join(tmpdir(), "concord-pack-"));
+  t.teardown(() => rmSync(copy, { recursive: true, force: true }));
+  for (const path of ["README.md", "LICENSE", ...["cmd", "lib", "test", "examples"].flatMap(listFiles)])
+    cpSync(join(root, path), join(copy, path));
+  writeFileSync(join(copy, "package.json"), JSON.stringify({ ...(JSON.parse(readText("package.json")) as object), scripts: {} }));
+  const listing = execFileSync("npm", ["pack", "--dry-run", "--json", "--offline"], { cwd: copy, encoding: "utf8" });
+  const [{ files, unpackedSize }] = JSON.parse(listing) as [{ files: { path: string }[]; unpackedSize: number }];
+  const shipped = files.map(({ path }) => path);
+  const isShipped = (path: string): boolean => shipped.some((one) => one === path || one.startsWith(path.replace(/\/?$/, "/")));
+  t.deepEqual(shipped.filter((path) => path.endsWith(".md")).sort(), pages.toSorted(), "all pages are shipped");
+  t.deepEqual(
+    pages.flatMap((page) => linksIn(readText(page)).flatMap((link) => (isShipped(resolve(page, link).path) ? [] : [`${page}: ${link}`]))),
+    [],
+    "the package has no sources: name a source file in backticks, without a link",
+  );
+  t.true(unpackedSize < 1_500_000, `the files outside dist/ take ${unpackedSize} bytes`);
 });
 
 test("every page is linked from another one", (t) => {

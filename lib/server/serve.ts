@@ -459,7 +459,8 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
   });
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, ring: core.forwarding };
   const redis = createRedisServer({ ...clients, store: commands.runner.store, access: access.connecting(log), about });
-  const grpc = createGrpcEndpoint({ ...clients, commands: commands.runner, access: guards.access, meter: server.meter, notReady });
+  const calls = { commands: commands.runner, clusterpb: options.clusterpb };
+  const grpc = createGrpcEndpoint({ ...clients, ...calls, access: guards.access, meter: server.meter, notReady });
   return { app, redis, grpc };
 }
 
