@@ -25,7 +25,8 @@ test("every repository path that a page mentions exists", (t) => {
 });
 
 test("every source file that a page names with a folder exists", (t) => {
-  const names = (page: string) => [...withoutFences(readText(page)).matchAll(/`([\w.-]+\/[\w./-]+\.(?:tsx?|mjs))`/g)].map(([, path]) => path!);
+  const names = (page: string) =>
+    [...withoutFences(readText(page)).matchAll(/`([\w.-]+\/[\w./-]+\.(?:tsx?|mjs))`/g)].map(([, path]) => path!);
   const exists = (page: string, path: string) => [posix.dirname(page), "."].some((folder) => existsSync(join(root, folder, path)));
   const manuals = pages.filter((page) => !page.startsWith("examples/"));
   t.deepEqual(
