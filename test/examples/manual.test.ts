@@ -157,6 +157,9 @@ test.serial("the other ways to start agreed keys", async (t) => {
 test.serial("the ring page", async (t) => {
   const scene = await Scene.open(t);
   t.regex((await scene.page(RING, { before: "concord forget" })).join("\n"), /3 copies of each/);
+  const imports = 'import { Cluster } from "ioredis"; import { createCluster } from "redis";';
+  const use = 'console.log(await ioredis.ping(), await nodeRedis.sendCommand(undefined, true, ["PING"])); process.exit();';
+  t.deepEqual(await scene.page("lib/cluster/ring/REQUESTS.md", { around: [imports, use] }), ["PONG PONG"]);
   await scene.stop();
 
   // With one copy of each key, the loss of one node loses partitions.
