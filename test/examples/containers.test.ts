@@ -43,7 +43,9 @@ test("one service builds the image that all use", (t) => {
 test("the page's commands start a ring of three, and a fourth node takes its share", async (t) => {
   t.timeout(300_000);
   const [home, ports] = [await temporaryFolder(t), await freePorts(4)];
-  const shell = async (command: string, env = plainEnvironment()): Promise<string> => {
+  /** Commands run on the host or in n1. In both places, port 8001 leads to n1. */
+  const shell = async (command: string, given = plainEnvironment()): Promise<string> => {
+    const env = { ...given, CONCORD_NODE: `http://127.0.0.1:${ports[0]}` };
     const program = [process.execPath, ...MAIN].join(" ");
     const line = command.replace(/^(node --import=tsx cmd\/main\.ts|concord)/, program).replaceAll("examples/containers", home);
     return (await promisify(execFile)("sh", ["-c", line], { cwd: ROOT, env })).stdout;
@@ -61,7 +63,7 @@ test("the page's commands start a ring of three, and a fourth node takes its sha
 
   for (const command of COMMANDS.slice(0, COMMANDS.indexOf(commandWith("docker compose up")))) await shell(command);
   await Promise.all([...SERVICES].flatMap(([name, block]) => (block.includes("profiles:") ? [] : up(name))));
-  t.regex(await shell(commandWith(" status "), { ...plainEnvironment(), CONCORD_PORT: String(ports[0]) }), /n2[^]*n3|n3[^]*n2/);
+  t.regex(await shell(commandWith(" status ")), /n2[^]*n3|n3[^]*n2/);
 
   const token = /\S{20,}/.exec(await shell("grep -v '^#' examples/containers/secrets/tokens"))![0];
   const [first, fourth] = [ports[0], ports[3]].map((port) => createClient({ node: `http://127.0.0.1:${port}`, token }));

@@ -36,6 +36,9 @@ export type { CopyState } from "./partition-rows.ts";
 /** Rows removed in one step: about a millisecond. */
 const DROP_SLICE_ROWS = 512;
 
+/** Estimates for the size of a batch: a row's head and prefix, and the rows that a store adds at the end. */
+const [ROW_EXTRA_BYTES, STORE_ROWS_BYTES] = [12, 128];
+
 /** A copy as it was found at startup. `store` is undefined if the copy is `dropping`. */
 export interface OpenedCopy extends CopyRecord {
   readonly partition: Partition;
@@ -145,7 +148,7 @@ export class PartitionStores {
 
   /** The partitions of which this node has a copy in any state, in ascending order. */
   held(): Partition[] {
-    return this.#copies.flatMap((copy) => copy?.partition ?? []);
+    return this.#copies.filter((copy) => copy !== undefined).map(({ partition }) => partition);
   }
 
   /** The partitions for which `isServing` is true, in ascending order. */
@@ -252,7 +255,8 @@ export class PartitionStores {
   /** Returns all changes since the last call as one storage batch. The previous batch must be durable. */
   takeChanges(): StorageBatch {
     if (this.pendingRows === 0) return [];
-    const pack = new RowPack();
+    // Each store adds its totals and its context. Growing the pack instead would copy it several times in each batch.
+    const pack = new RowPack(this.#pendingBytes + ROW_EXTRA_BYTES * this.pendingRows + STORE_ROWS_BYTES * this.#changed.length);
     for (const { partition, store } of this.#changed) {
       if (store === undefined) continue;
       addPrefixed(pack, partition, store.takeChanges());

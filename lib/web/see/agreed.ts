@@ -1,8 +1,7 @@
 /** Agreed keys and their etcd group in the story. The members of etcd talk on connections of their own, so no messages are shown. */
 import { brief, listed } from "../format.ts";
 import { dotsOf, nodeIn, type ClusterSnapshot, type Group, type NodeSnapshot } from "./cluster.ts";
-import type { StepDescription } from "./describe.ts";
-import type { Step } from "./story.ts";
+import type { Step, StepDescription } from "./step.ts";
 
 /** Undefined without agreement. The report of a running node is preferred, because the others are out of date. */
 export function groupOf({ nodes }: ClusterSnapshot): Group | undefined {

@@ -1,7 +1,7 @@
 /** Describes the steps of a partitioned cluster, where they differ from those of full replication (describe.ts). */
 import { brief, listed, plural } from "../format.ts";
 import { agree, holdersOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
-import type { StepDescription } from "./describe.ts";
+import type { StepDescription } from "./step.ts";
 import { namesIn, writerOf, type Step } from "./story.ts";
 
 export function describeInRing(step: Step): Partial<StepDescription> {

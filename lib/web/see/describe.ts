@@ -3,12 +3,8 @@ import { brief, listed } from "../format.ts";
 import { describeInGroup, groupOf } from "./agreed.ts";
 import { describeInRing } from "./describe-ring.ts";
 import { agree, isCutOff, isRing, linksOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
+import type { StepDescription } from "./step.ts";
 import { commonEndOf, linksChangedIn, namesIn, writerOf, type Step } from "./story.ts";
-
-export interface StepDescription {
-  readonly what: string;
-  readonly why: string;
-}
 
 export function describeStep(step: Step): StepDescription {
   const group = groupOf(step.after);

@@ -6,19 +6,7 @@
  */
 import { plural } from "../format.ts";
 import { copyOf, isReady, nodeIn, type ClusterSnapshot, type Copy, type NodeSnapshot } from "./cluster.ts";
-import type { ClusterEvent, Message, Step, StepKind, Story } from "./story.ts";
-
-export interface Rebalance {
-  readonly id: string;
-  readonly atMs: number;
-  readonly base: ClusterSnapshot;
-}
-
-/** A copy that a node has begun, completed or given up. */
-export interface Move {
-  readonly node: string;
-  readonly partition: number;
-}
+import type { ClusterEvent, Message, Move, Rebalance, Step, StepKind, Story } from "./step.ts";
 
 /** A long rebalancing is told in several rounds. */
 const ROUND_MS = 5_000;
