@@ -19,8 +19,6 @@ export interface OnceOptions {
   readonly bytesMax: number;
 }
 
-export const NO_ANSWER = "no answer in time";
-
 export class DeliveryError extends Error {
   /** False if the peer is known not to have acted on the request. */
   readonly mayHaveActed: boolean;
@@ -70,7 +68,7 @@ export class OnceClient {
       const detail = /"error":"([^"\\]{1,200})/.exec(Buffer.from(response.body).toString("latin1", 0, 300))?.[1];
       throw new Error(`it answered ${response.status}${detail === undefined ? "" : `: ${detail}`}`);
     } catch (error) {
-      throw new DeliveryError(reasonOf(error) ?? NO_ANSWER, mayHaveActed && !this.#connectErrors.has(error as object), error);
+      throw new DeliveryError(reasonOf(error) ?? "no answer in time", mayHaveActed && !this.#connectErrors.has(error as object), error);
     } finally {
       timeout.end();
     }

@@ -5,7 +5,7 @@ import { COPIES_MAX } from "../../cluster/ring/table.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
-import { DeliveryError, NO_ANSWER, type OnceClient } from "../../net/transport/once.ts";
+import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";
 import { Peer } from "./peer.ts";
@@ -129,8 +129,7 @@ export class Servers {
       if (waitedMs > MOVING_MS || (isExhausted && waitedMs > ABSENT_MS && !isMoving())) throw this.#unavailable(left, failures);
       if (!isExhausted) continue;
       await this.#pause();
-      // A server that did not answer in time would use up the rest of the time.
-      for (const [server, error] of failures) if (error.message !== NO_ANSWER) skipped.delete(server);
+      skipped.clear();
     }
   }
 

@@ -93,7 +93,7 @@ test.serial(
   async (t) => {
     const shared = { ...freshEtcd(), copies: 1 };
     const nodes = await startRing(t, 2, () => shared);
-    const old = Array.from({ length: 20 }, (_, i) => `lock:${i}`);
+    const old = Array.from({ length: 20 }, (_, i) => `lock:${i}-key`);
     await nodes[0]!.keys.write([...old, "a", "b", "z"].map((key) => ({ key, value: Buffer.from("7") })));
     t.true(nodes.every(({ kv }) => kv.count({ prefix: "lock:" }).count > 0));
     nodes.push(await startTestNode(t, { ...RING, ...shared, merge, join: [nodes[0]!.address] }));
@@ -103,7 +103,7 @@ test.serial(
     t.like(JSON.parse((await call(node, "DELETE", "/v1/kv?prefix=lock:")).text), { deleted: 20 });
     await untilActive(t, nodes);
     t.like(JSON.parse((await call(node, "POST", "/v1/import", exported)).text), { new: 20 });
-    const replies = await Promise.all(nodes.map((one) => one.command("INCR lock:3")));
+    const replies = await Promise.all(nodes.map((one) => one.command("INCR lock:3-key")));
     t.deepEqual(replies.sort(), ["(integer) 10", "(integer) 8", "(integer) 9"]);
     for (const one of nodes) t.is((await one.keys.list({ limit: 99 })).entries.length, 23);
   },

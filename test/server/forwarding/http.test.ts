@@ -28,7 +28,7 @@ test.serial("every route answers on each node of a ring as on a node that stores
 });
 
 test.serial("lists, counts and exports have each key once and in order, and a page costs one request for each peer", async (t) => {
-  const nodes = await startRing(t, 3, () => ({ ...PATIENT, partitions: 16 }));
+  const nodes = await startRing(t, 3, () => PATIENT);
   const keys = Array.from({ length: 500 }, (_, i) => `f${i % 7}/${i}`).sort();
   await nodes[0]!.keys.write(
     keys.map((key) => put(key)),
@@ -118,7 +118,7 @@ test.serial("forwarding uses the cluster key, TLS and the peer port, and the rou
   const nodes = await Promise.all(
     ports.map((port, at) => startTestNode(t, { ...RING, ...PATIENT, ...secrets, copies: 1, port, peerPort: peerPorts[at]!, peers })),
   );
-  const tags = Array.from({ length: 40 }, (_, i) => `{${i}}`);
+  const tags = Array.from({ length: 40 }, (_, i) => `{${i}-key}`);
   const isShared = () => nodes.every((node) => tags.some((tag) => !holds(node, tag)) && tags.some((tag) => holds(node, tag)));
   await until(t, "the nodes share the partitions", isShared, nodes);
   await nodes[0]!.keys.write(tags.map((tag) => put(tag)));

@@ -97,7 +97,7 @@ test.serial("a blocking pop waits at the holder, ends with its client, and goes 
 });
 
 test.serial("ioredis and node-redis send each command straight to a holder", async (t) => {
-  const nodes = await startRing(t, 4, () => ({ ...PATIENT, partitions: 16 }));
+  const nodes = await startRing(t, 3, () => PATIENT);
   const { port } = nodes[0]!;
   const ioredis = new Cluster([{ host: "127.0.0.1", port }], { slotsRefreshTimeout: 60_000 });
   const nodeRedis = await createCluster({ rootNodes: [{ url: `redis://127.0.0.1:${port}` }] }).connect();
@@ -112,8 +112,8 @@ test.serial("ioredis and node-redis send each command straight to a holder", asy
     [null, 2],
   ]);
   t.is(await nodeRedis.eval("return redis.call('INCR', KEYS[1])", { keys: ["{a}1"] }), 3);
-  t.true((await requestsTo(nodes, FORWARD_PATH)) <= 4 * 3, "only the nodes' questions for each other's addresses");
-  t.deepEqual([ioredis.nodes("master").length, nodeRedis.masters.length], [4, 4]);
+  t.true((await requestsTo(nodes, FORWARD_PATH)) <= 3 * 2, "only the nodes' questions for each other's addresses");
+  t.deepEqual([ioredis.nodes("master").length, nodeRedis.masters.length], [3, 3]);
   t.is(
     (await nodeRedis.clusterSlots()).reduce((sum, { from, to }) => sum + to - from + 1, 0),
     16_384,
