@@ -1,17 +1,21 @@
-/** Nodes that run Redis commands and replicate one key only on request. They use no sockets and no real time. */
+/** Nodes that run Redis commands and replicate only on request. They use no sockets and no real time. */
 import { createCommandRunner, type CommandRunner } from "../../lib/api/commands/runner.ts";
 import { dotsOf, type Siblings } from "../../lib/core/data/entry.ts";
-import { includesDot } from "../../lib/core/data/dot.ts";
+import { formatDot, includesDot, type Dot } from "../../lib/core/data/dot.ts";
+import { membersPrefix } from "../../lib/core/data/reserved-keys.ts";
 import type { KvValue } from "../../lib/core/interface/kv.ts";
 import { createClock, type ManualClock } from "./deterministic.ts";
 import { createTestNode, policiesOf, flushMicrotasks, type TestNode } from "./driven-nodes.ts";
 
 const KEY = "k";
 
+export type Storing = "members" | "whole";
+
 export class CommandNodes {
   readonly clock: ManualClock;
   readonly nodes: readonly TestNode[];
   readonly #runners: readonly CommandRunner[];
+  readonly #memberOfDot = new Map<string, string>();
 
   private constructor(nodes: readonly TestNode[], clock: ManualClock) {
     this.nodes = nodes;
@@ -20,28 +24,33 @@ export class CommandNodes {
     this.#runners = nodes.map(({ kv }) => createCommandRunner({ kv, policies: policiesOf([]), nowMs, toPeers: () => undefined }));
   }
 
-  static async create(count: number): Promise<CommandNodes> {
+  /** `whole`: a member runs an older version, so a hash or set is one value, and merges by its policy. */
+  static async create(count: number, storing: Storing = "members"): Promise<CommandNodes> {
     const clock = createClock();
-    const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createTestNode(`n${i}`, { clock, peers: ["older"] })));
-    // With an older member, a hash or set is one value, and merges by its policy.
-    for (const { node } of nodes) for (const member of node.replica.membership.members()) member.storesMembers = false;
+    const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createTestNode(`n${i}`, { clock, peers: ["absent"] })));
+    for (const { node } of nodes) for (const member of node.replica.membership.members()) member.storesMembers = storing === "members";
     return new CommandNodes(nodes, clock);
   }
 
   /** Runs a command such as `INCRBY k 5`, one millisecond after the previous one. */
   run(at: number, line: string): Promise<unknown> {
+    this.#noteMembers();
     this.clock.advance(1);
     const [name = "", ...given] = line.split(" ");
     return this.#runners[at]!.run(name, given);
   }
 
-  /** Pushes one node's state of the key to another node. */
+  /** Pushes one node's state of the key and its members to another node. */
   async send(from: number, to: number): Promise<void> {
     if (from === to) return;
     const { store } = this.nodes[from]!.node.replica;
-    const live = dotsOf(store.read(KEY));
-    const gone = [...store.context.dots()].filter((dot) => !includesDot(live, dot));
-    const push = { kind: "push", exchange: 1, entries: [store.wireEntry(KEY, gone)], context: store.context.clone() } as const;
+    this.#noteMembers();
+    const entries = [KEY, ...new Set(this.#memberOfDot.values())].map((key) => {
+      const live = dotsOf(store.read(key));
+      const isGone = (dot: Dot): boolean => (this.#memberOfDot.get(formatDot(dot)) ?? KEY) === key && !includesDot(live, dot);
+      return store.wireEntry(key, [...store.context.dots()].filter(isGone));
+    });
+    const push = { kind: "push", exchange: 1, entries, context: store.context.clone() } as const;
     this.nodes[to]!.node.receive(`n${from}`, push, () => undefined);
     await flushMicrotasks();
   }
@@ -57,9 +66,23 @@ export class CommandNodes {
 
   /** Lets time pass. Each node then removes what has expired. */
   async wait(ms: number): Promise<void> {
+    this.#noteMembers();
     this.clock.advance(ms);
     for (const { node } of this.nodes) node.tick();
     await flushMicrotasks();
+  }
+
+  /** A node drops a value only for a write that is new to it, so each deletion's dot must travel with its own entry. */
+  #noteMembers(): void {
+    const keys = new Set([...this.#memberOfDot.values(), ...this.nodes.flatMap((_, at) => this.memberKeys(at))]);
+    for (const { store } of this.nodes.map(({ node }) => node.replica))
+      for (const key of keys)
+        for (const dot of [...dotsOf(store.read(key)), ...store.recentRemovals.of(key).flatMap(({ by }) => by)])
+          this.#memberOfDot.set(formatDot(dot), key);
+  }
+
+  memberKeys(at: number): string[] {
+    return [...this.nodes[at]!.node.replica.store.collections.entriesUnder(membersPrefix(KEY))].map(([key]) => key);
   }
 
   siblings(at: number): Siblings {

@@ -63,13 +63,24 @@ export class CollectionOperation {
 
   /** Throws ConcordError. `at`: the operation's index in its request. */
   plan(at: number): Apply | undefined {
-    const { key, write, touch, condition, collection: request } = this.#operation;
+    const { key, touch, condition, collection: request } = this.#operation;
     if (this.#isOrdinary) return undefined;
     checkIncarnationCapacity(this.#store);
     if (request?.continuesClearing === true) return () => (this.#writer.continueClearing() ? this.#applied(undefined, true) : undefined);
     if (condition !== undefined || request?.write !== undefined) this.#store.quarantine.checkKnown(key);
     if (condition !== undefined && !isMetBy(condition, this.#state.exists ? () => this.#state.tag : undefined))
       throw new ConcordError("condition-failed", unmetText(condition), { operation: at });
+    const apply = this.#planKind();
+    const { expiredUntilMs, source } = this.#state;
+    if (expiredUntilMs === undefined || (touch !== undefined && source === undefined)) return apply;
+    return () => {
+      this.#writer.removeExpired(expiredUntilMs);
+      return apply();
+    };
+  }
+
+  #planKind(): Apply {
+    const { write, touch, collection: request } = this.#operation;
     if (request?.write !== undefined) return this.#planChanges(request.write, request.expiresAtMs);
     if (touch !== undefined) return this.#planTouch(touch.expiresAtMs);
     return write === undefined ? this.#planDelete() : this.#planValue(write);
@@ -134,7 +145,7 @@ export class CollectionOperation {
     const hasSeenAll = [...summary.writers].every(([incarnation, { highest }]) => isCovered(seen ?? [], { incarnation, counter: highest }));
     if (seen === undefined || hasSeenAll) return () => this.#writer.clear();
     checkChangeCount(valueCount(summary));
-    return () => this.#writer.removeSeen((dot) => isCovered(seen, dot));
+    return () => this.#writer.removeSeen(({ dot }) => isCovered(seen, dot));
   }
 
   #planValue(write: LocalWrite): Apply {

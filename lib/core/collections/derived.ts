@@ -188,6 +188,7 @@ export class DerivedRows {
     if (part === "deadline") summary.deadline = sign === 1 ? deadlineIn(siblings) : undefined;
     if (part === "deadline" || part === "unknown" || additionsIn(siblings).length === 0) return;
     summary.counts[part] = Math.max(0, summary.counts[part] + sign);
+    if (sign === 1) for (const { stamp } of siblings) summary.latestMs = Math.max(summary.latestMs, stamp.ms);
     if (part === "hash" && lastExpiryOf(siblings) !== 0) summary.expiring = Math.max(0, summary.expiring + sign);
     if (part === "list" && sign === 1) summary.ends = endsWith(summary.ends, id);
   }

@@ -134,6 +134,8 @@ function unwrap(sibling: Sibling): Named {
 /** The key's TTL, and the node that wrote it. */
 export interface Deadline extends Ttl {
   readonly writer: string;
+  /** The deadline applies to writes with timestamps up to this one: those before it, and those that its writers had seen. */
+  readonly coversUntilMs: number;
 }
 
 /** The entry itself never expires: the members must go first. */
@@ -143,11 +145,10 @@ export function deadlineContent({ version, expiresAtMs }: Ttl): Stored {
 
 /** The highest version wins, and within it the latest time, as for any key (lib/core/data/ttl-version.ts). */
 export function deadlineIn(siblings: Siblings): Deadline | undefined {
-  let best: Deadline | undefined;
-  for (const sibling of siblings) {
+  const deadlines = siblings.map((sibling): Deadline => {
     const [, version = "0", atMs = "0"] = /^(\d{1,15}) (\d{1,15})$/.exec(textOf(sibling)) ?? [];
-    const one = { version: Number(version), expiresAtMs: Number(atMs), writer: sibling.writer };
-    if (best === undefined || (one.version - best.version || one.expiresAtMs - best.expiresAtMs) > 0) best = one;
-  }
-  return best;
+    const coversUntilMs = Math.max(Number(atMs) - 1, sibling.stamp.ms);
+    return { version: Number(version), expiresAtMs: Number(atMs), writer: sibling.writer, coversUntilMs };
+  });
+  return deadlines.sort((a, b) => b.version - a.version || b.expiresAtMs - a.expiresAtMs || b.coversUntilMs - a.coversUntilMs)[0];
 }

@@ -41,6 +41,8 @@ export interface Summary {
   expiring: number;
   /** The size of the ids and values. */
   bytes: number;
+  /** At least the latest timestamp of a member. */
+  latestMs: number;
   ends: Ends;
   /** For each incarnation: how many of the live dots it issued, and at least the highest of their counters. */
   readonly writers: Map<Incarnation, { live: number; highest: number }>;
@@ -52,7 +54,7 @@ const ZERO_SUM = new Digest().toHash();
 
 export function emptySummary(): Summary {
   const counts = { hash: 0, set: 0, zset: 0, list: 0 };
-  return { sum: ZERO_SUM, counts, expiring: 0, bytes: 0, ends: NO_ENDS, writers: new Map(), deadline: undefined, isClearing: false };
+  return { sum: ZERO_SUM, counts, expiring: 0, bytes: 0, latestMs: 0, ends: NO_ENDS, writers: new Map(), deadline: undefined, isClearing: false };
 }
 
 export function memberCount({ counts }: Summary): number {
@@ -69,13 +71,15 @@ export function valueCount({ writers }: Summary): number {
 const writer = new ByteWriter();
 
 /** Undefined if the key needs no summary. */
-export function encodeSummary({ sum, counts, expiring, bytes, ends, writers, deadline, isClearing }: Summary): Uint8Array | undefined {
+export function encodeSummary(summary: Summary): Uint8Array | undefined {
+  const { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing } = summary;
   if (writers.size === 0 && !isClearing) return undefined;
   writer.reset();
   writer.fixedChars(sum);
   for (const type of COLLECTION_TYPES) writer.varint(counts[type]);
   writer.varint(expiring);
   writer.varint(bytes);
+  writer.varint(latestMs);
   if (counts.list > 0) for (const end of [ends.low, ends.high]) writer.varint(end);
   writer.varint(writers.size);
   for (const [incarnation, { live, highest }] of writers) {
@@ -87,6 +91,7 @@ export function encodeSummary({ sum, counts, expiring, bytes, ends, writers, dea
   if (deadline !== undefined) {
     writer.varint(deadline.version);
     writer.varint(deadline.expiresAtMs);
+    writer.varint(deadline.coversUntilMs);
     writer.text(deadline.writer);
   }
   return writer.copy();
@@ -97,13 +102,13 @@ export function decodeSummary(row: Uint8Array): Summary {
   const number = (): number => reader.varint(Number.MAX_SAFE_INTEGER);
   const sum = reader.fixedChars(16);
   const counts = { hash: number(), set: number(), zset: number(), list: number() };
-  const [expiring, bytes] = [number(), number()];
+  const [expiring, bytes, latestMs] = [number(), number(), number()];
   const ends = counts.list > 0 ? { low: number(), high: number() } : NO_ENDS;
   const writers: Summary["writers"] = new Map();
   for (let left = number(); left > 0; left--) writers.set(reader.knownChars(8), { live: number(), highest: number() });
   const isClearing = reader.uint8() === 1;
-  const deadline = reader.left === 0 ? undefined : { version: number(), expiresAtMs: number(), writer: reader.text(reader.left) };
-  return { sum, counts, expiring, bytes, ends, writers, deadline, isClearing };
+  const deadline = reader.left === 0 ? undefined : { version: number(), expiresAtMs: number(), coversUntilMs: number(), writer: reader.text(reader.left) };
+  return { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing };
 }
 
 /** The prefix of the order rows of one collection. A sort key follows (ids.ts). */

@@ -9,7 +9,7 @@ import type { DigestKey } from "../data/digest.ts";
 import type { Dot } from "../data/dot.ts";
 import { isExpired, type Siblings } from "../data/entry.ts";
 import type { EntryKey } from "../data/layout.ts";
-import { winningTtl, type Ttl } from "../data/ttl-version.ts";
+import { ttlFrom, winningTtl, type Ttl } from "../data/ttl-version.ts";
 import { COLLECTION_TYPES } from "../interface/collections.ts";
 import type { Policies } from "../policy/names.ts";
 import { show } from "../policy/policy.ts";
@@ -37,6 +37,11 @@ export class KeyState {
   /** The members of the key's own value, if that is a hash or a set. */
   readonly base: Source | undefined;
   readonly ttl: Ttl;
+  /**
+   * Set if the deadline has passed, but a node that did not know of it may have written members afterwards. Those form a new collection
+   * without a TTL, and only writes with timestamps up to this one have expired.
+   */
+  readonly expiredUntilMs: number | undefined;
   readonly #reading: Reading;
   readonly #live: Siblings;
   #tag: string | undefined;
@@ -54,7 +59,10 @@ export class KeyState {
     const baseType = shown && wholeTypeOf(shown, policy);
     this.isPlain = shown !== undefined && baseType === undefined;
     this.base = baseType && baseOf(baseType, own, nowMs);
-    this.ttl = summary?.deadline ?? winningTtl(this.#live);
+    const { deadline, latestMs = 0 } = summary ?? {};
+    const hasPassed = deadline !== undefined && deadline.expiresAtMs !== 0 && deadline.expiresAtMs <= nowMs;
+    this.expiredUntilMs = hasPassed && shown === undefined && latestMs > deadline.coversUntilMs ? deadline.coversUntilMs : undefined;
+    this.ttl = this.expiredUntilMs === undefined ? (deadline ?? winningTtl(this.#live)) : ttlFrom(deadline!.version, 0);
   }
 
   /** The visible collection, which is never empty. */
@@ -75,7 +83,7 @@ export class KeyState {
   get tag(): string {
     const { digestKey, nowMs } = this.#reading;
     const members = this.summary && !this.isPlain ? `${this.summary.sum} ${this.#stored("hash").expired}` : "";
-    return (this.#tag ??= tagOf(digestKey, this.key + members, dotsShown(this.#live, nowMs)));
+    return (this.#tag ??= tagOf(digestKey, this.key + members + (this.expiredUntilMs === undefined ? "" : " expired"), dotsShown(this.#live, nowMs)));
   }
 
   /**
@@ -106,7 +114,7 @@ export class KeyState {
   }
 
   #stored(type: Source["type"]): StoredMembers {
-    return new StoredMembers(this.#reading.reader, this.key, type, this.summary!, this.#reading.nowMs);
+    return new StoredMembers(this.#reading.reader, this.key, type, this.summary!, this.#reading.nowMs, this.expiredUntilMs);
   }
 }
 

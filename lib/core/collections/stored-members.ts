@@ -10,7 +10,7 @@ import { unlessCleared } from "./derived.ts";
 import { memberIn, memberKey } from "./entries.ts";
 import { afterScore, END, SCORE_BYTES, type Ends } from "./ids.ts";
 import { CLEARING, decodeClearing, orderPrefix, type Summary } from "./rows.ts";
-import type { Held, Source, Span } from "./source.ts";
+import { ALL_BY_NAME, type Held, type Source, type Span } from "./source.ts";
 
 export type RowReader = StorageReader & Pick<Storage, "rangeBack" | "count">;
 
@@ -27,9 +27,13 @@ export class StoredMembers implements Source {
   readonly #nowMs: number;
   readonly #prefix: StorageKey;
   readonly #cleared: Context | undefined;
+  readonly #afterMs: number | undefined;
   #expired: number | undefined;
+  #laterCount: number | undefined;
 
-  constructor(reader: RowReader, key: EntryKey, type: CollectionType, summary: Summary, nowMs: number) {
+  /** With `afterMs`, only writes with a later timestamp count. */
+  constructor(reader: RowReader, key: EntryKey, type: CollectionType, summary: Summary, nowMs: number, afterMs?: number) {
+    this.#afterMs = afterMs;
     this.type = type;
     this.ends = summary.ends;
     this.#reader = reader;
@@ -42,6 +46,7 @@ export class StoredMembers implements Source {
   }
 
   get count(): number {
+    if (this.#afterMs !== undefined) return (this.#laterCount ??= [...this.walk(ALL_BY_NAME)].length);
     return this.#summary.counts[this.type] - this.expired;
   }
 
@@ -65,7 +70,8 @@ export class StoredMembers implements Source {
   }
 
   memberOf(id: string, siblings: Siblings): Held | undefined {
-    return memberIn(this.type, id, siblings, this.#nowMs);
+    const afterMs = this.#afterMs;
+    return memberIn(this.type, id, afterMs === undefined ? siblings : siblings.filter(({ stamp }) => stamp.ms > afterMs), this.#nowMs);
   }
 
   *walk(span: Span): Iterable<Held> {
@@ -88,7 +94,7 @@ export class StoredMembers implements Source {
 
   /** Only in a sorted set is every row a member. */
   countIn(span: Span): number | undefined {
-    if (this.type !== "zset" || this.#cleared !== undefined || this.#reader.count === undefined) return undefined;
+    if (this.type !== "zset" || (this.#cleared ?? this.#afterMs) !== undefined || this.#reader.count === undefined) return undefined;
     const { from, to } = this.#rangeOf(span);
     let total = 0;
     for (let at: StorageKey | undefined = from; at !== undefined && at < to;) {

@@ -1,7 +1,7 @@
 /** Writes a collection's entries. Each change is an ordinary write or deletion of one entry, and replicates like any other. */
 import { siblingsIn } from "../data/codec.ts";
 import type { Dot } from "../data/dot.ts";
-import { dotsOf, isExpired, type Siblings } from "../data/entry.ts";
+import { dotsOf, isExpired, type Sibling, type Siblings } from "../data/entry.ts";
 import { ENTRY, entryAt, MARK, type EntryKey } from "../data/layout.ts";
 import { membersPrefix } from "../data/reserved-keys.ts";
 import type { Stamp } from "../data/time.ts";
@@ -116,8 +116,14 @@ export class CollectionWriter {
     } else this.removeSeen(() => true);
   }
 
+  /** Removes the deadline and what has expired with it, if later writes have outlived it (`KeyState.expiredUntilMs`). */
+  removeExpired(untilMs: number): void {
+    this.removeSeen(({ stamp }) => stamp.ms <= untilMs);
+    this.#remove(deadlineKey(this.#key));
+  }
+
   /** Removes the values that `isSeen` accepts from all entries, in one step. */
-  removeSeen(isSeen: (dot: Dot) => boolean): void {
+  removeSeen(isSeen: (value: Sibling) => boolean): void {
     for (let next: EntryKey | undefined = membersPrefix(this.#key); next !== undefined;) next = this.#removeSlice(next, isSeen);
   }
 
@@ -126,13 +132,13 @@ export class CollectionWriter {
     const { collections } = this.#store;
     const clearing = collections.clearingOf(this.#key);
     if (clearing === undefined) return false;
-    const next = this.#removeSlice(clearing.next, (dot) => clearing.seen.has(dot));
+    const next = this.#removeSlice(clearing.next, ({ dot }) => clearing.seen.has(dot));
     collections.setClearing(this.#key, next === undefined ? undefined : { ...clearing, next });
     return true;
   }
 
   /** Returns where to continue. The deadline goes last: without it, peers would show the rest of an expired collection again. */
-  #removeSlice(from: EntryKey, isSeen: (dot: Dot) => boolean): EntryKey | undefined {
+  #removeSlice(from: EntryKey, isSeen: (value: Sibling) => boolean): EntryKey | undefined {
     const deadline = deadlineKey(this.#key);
     const found: [EntryKey, Siblings][] = [];
     let [bytes, next]: [number, EntryKey | undefined] = [0, undefined];
@@ -146,7 +152,7 @@ export class CollectionWriter {
       if (key !== deadline) found.push([key, siblingsIn(row.value)]);
     }
     if (next === undefined) found.push([deadline, this.#store.read(deadline)]);
-    for (const [key, siblings] of found) this.#remove(key, dotsOf(siblings).filter(isSeen));
+    for (const [key, siblings] of found) this.#remove(key, dotsOf(siblings.filter(isSeen)));
     return next;
   }
 

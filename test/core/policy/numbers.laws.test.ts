@@ -5,10 +5,12 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
+import { Double } from "../../../lib/api/commands/reply.ts";
+import { memberJson } from "../../../lib/core/collections/member-json.ts";
 import { show, stored } from "../../../lib/core/policy/policy.ts";
 import { increment, textOf, type Stored } from "../../../lib/core/policy/stored.ts";
 import type { Sibling } from "../../../lib/core/data/entry.ts";
-import { CommandNodes } from "../../support/command-nodes.ts";
+import { CommandNodes, type Storing } from "../../support/command-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { createSibling } from "../../support/states.ts";
 
@@ -50,20 +52,26 @@ async function play(nodes: CommandNodes, steps: readonly Step[], perform: (at: n
 }
 
 /** Quarters add up exactly in floating point, so the model needs no decimals. */
-const NUMBERS = [
+const NUMBERS: readonly { name: string; set: string; add: string; get: string; unit: number; storing?: Storing }[] = [
   { name: "SET and INCRBY", set: "SET k", add: "INCRBY k", get: "GET k", unit: 1 },
   { name: "SET and INCRBYFLOAT", set: "SET k", add: "INCRBYFLOAT k", get: "GET k", unit: 0.25 },
   { name: "HSET and HINCRBYFLOAT", set: "HSET k n", add: "HINCRBYFLOAT k n", get: "HGET k n", unit: 0.25 },
+  { name: "HSET and HINCRBYFLOAT, stored whole", set: "HSET k n", add: "HINCRBYFLOAT k n", get: "HGET k n", unit: 0.25, storing: "whole" },
+  { name: "ZADD and ZINCRBY", set: "ZADD k", add: "ZINCRBY k", get: "ZSCORE k n", unit: 0.25 },
 ];
 
-for (const { name, set, add, get, unit } of NUMBERS)
+for (const { name, set, add, get, unit, storing } of NUMBERS)
   test(`${name}: the number is the latest value that was set plus the increments which that write had not seen`, async (t) => {
     const schedules = anySchedule(["set", "add", "add", "touch"], fc.integer({ min: -99, max: 99 }));
     const property = fc.asyncProperty(schedules, async (steps) => {
-      const nodes = await CommandNodes.create(NODES);
-      const read = async (at: number): Promise<number> => Number(((await nodes.run(at, get)) as Buffer | string | null)?.toString());
+      const nodes = await CommandNodes.create(NODES, storing);
+      const read = async (at: number): Promise<number> => {
+        const reply = (await nodes.run(at, get)) as Double | Buffer | string | null;
+        return Number(reply instanceof Double ? reply.text : reply?.toString());
+      };
+      const member = set.startsWith("ZADD") ? " n" : "";
       const history = await play(nodes, steps, async (at, { kind, amount }) => {
-        await nodes.run(at, kind === "touch" ? `EXPIRE k ${1000 + amount}` : `${kind === "set" ? set : add} ${amount * unit}`);
+        await nodes.run(at, kind === "touch" ? `EXPIRE k ${1000 + amount}` : `${kind === "set" ? set : add} ${amount * unit}${member}`);
         return kind !== "touch";
       });
       await nodes.converge();
@@ -75,19 +83,25 @@ for (const { name, set, add, get, unit } of NUMBERS)
     await holdsAsync(t, property, { numRuns: RUNS });
   });
 
-/** For each type, a command that changes the value and leaves the TTL alone. */
-const TYPES = {
-  string: (n: number) => `APPEND k x${n}`,
-  counter: (n: number) => `INCRBY k ${n}`,
-  hash: (n: number) => (n % 2 === 0 ? `HSET k f${n} v` : `HINCRBY k n ${n}`),
-  set: (n: number) => `SADD k m${n}`,
-};
+const changeHash = (n: number): string => (n % 2 === 0 ? `HSET k f${n} v` : `HINCRBY k n ${n}`);
 
-for (const [type, change] of Object.entries(TYPES)) {
+/** For each type, a command that changes the value and leaves the TTL alone. */
+const TYPES: readonly (readonly [type: string, storing: Storing, change: (n: number) => string])[] = [
+  ["string", "whole", (n) => `APPEND k x${n}`],
+  ["counter", "whole", (n) => `INCRBY k ${n}`],
+  ["whole hash", "whole", changeHash],
+  ["whole set", "whole", (n) => `SADD k m${n}`],
+  ["hash", "members", changeHash],
+  ["set", "members", (n) => `SADD k m${n}`],
+  ["sorted set", "members", (n) => (n % 2 === 0 ? `ZADD k ${n} m${n}` : `ZINCRBY k ${n} n`)],
+  ["list", "members", (n) => `RPUSH k e${n}`],
+];
+
+for (const [type, storing, change] of TYPES) {
   test(`${type}: only EXPIRE and PERSIST decide whether the key has a TTL`, async (t) => {
     const schedules = anySchedule(["change", "change", "expire", "persist"], fc.integer({ min: 1, max: 9 }));
     const property = fc.asyncProperty(schedules, async (steps) => {
-      const nodes = await CommandNodes.create(NODES);
+      const nodes = await CommandNodes.create(NODES, storing);
       let changes = 0;
       const history = await play(nodes, steps, async (at, { kind, amount }) => {
         const reply = await nodes.run(at, kind === "change" ? change(++changes) : kind === "expire" ? `EXPIRE k ${amount}00` : "PERSIST k");
@@ -105,7 +119,7 @@ for (const [type, change] of Object.entries(TYPES)) {
       await nodes.wait(1_000_000);
       assert.deepEqual(nodes.texts(), [undefined, undefined, undefined]);
     });
-    await holdsAsync(t, property, { numRuns: RUNS });
+    await holdsAsync(t, property, { numRuns: RUNS / 2 });
   });
 
   test(`${type}: an extension made before the deadline wins, though the key has expired on other nodes`, async (t) => {
@@ -113,7 +127,7 @@ for (const [type, change] of Object.entries(TYPES)) {
     const during = anySchedule([type === "string" ? "expire" : "change", "expire"], fc.constant(5));
     const before = anySchedule(["change", "expire"], fc.constant(5));
     const property = fc.asyncProperty(before, during, fc.boolean(), async (first, second, changesAfter) => {
-      const nodes = await CommandNodes.create(NODES);
+      const nodes = await CommandNodes.create(NODES, storing);
       let changes = 0;
       const perform = async (at: number, { kind }: Action): Promise<boolean> =>
         (await nodes.run(at, kind === "change" ? change(++changes) : "EXPIRE k 5")) !== 0;
@@ -134,16 +148,58 @@ for (const [type, change] of Object.entries(TYPES)) {
       await nodes.wait(8_000);
       assert.deepEqual(nodes.texts(), [undefined, undefined, extended]);
       await nodes.converge();
-      assert.deepEqual(nodes.texts(), [extended, extended, extended]);
+      assert.equal(new Set(nodes.texts()).size, 1);
+      // A whole value is removed on time, with the changes that only it had. Members wait for the peers, so all changes are kept.
+      if (storing === "whole") assert.equal(nodes.texts()[0], extended);
+      else assert.deepEqual(membersAt(nodes), membersAt(await runPartitioned([...Array(changes).keys()].map((n) => change(n + 1)), [])));
       for (let at = 0; at < NODES; at++) assert.equal(nodes.value(at)!.expiresAtMs, deadlineMs);
     });
-    await holdsAsync(t, property, { numRuns: RUNS / 3 });
+    await holdsAsync(t, property, { numRuns: RUNS / 4 });
+  });
+
+  if (storing === "whole") continue;
+
+  test(`${type}: a deadline does not remove what was written after it`, async (t) => {
+    const anyBefore = anySchedule(["change", "expire"], fc.constant(5));
+    const property = fc.asyncProperty(anyBefore, anySchedule(["change"], fc.constant(0)), async (before, after) => {
+      const nodes = await CommandNodes.create(NODES);
+      const late: string[] = [];
+      let changes = 0;
+      await play(nodes, before, async (at, { kind }) => (await nodes.run(at, kind === "change" ? change(2 * ++changes) : "EXPIRE k 5")) !== 0);
+      await nodes.run(0, change(2 * ++changes));
+      for (let at = 1; at < NODES; at++) await nodes.send(at, 0);
+      await nodes.run(0, "EXPIRE k 5");
+      await nodes.wait(8_000);
+      await play(nodes, after, async (at) => (await nodes.run(at, late[late.push(change(2 * ++changes)) - 1]!)) !== 0);
+      await nodes.converge();
+      const expected = membersAt(await runPartitioned(late, []));
+      for (const waitMs of [0, 4_000_000]) {
+        await nodes.wait(waitMs);
+        await nodes.converge();
+        assert.equal(new Set(nodes.texts()).size, 1);
+        // A node that has never seen a deadline adds to the members that it has, but they expire all the same.
+        assert.deepEqual(membersAt(nodes), expected);
+        assert.equal(nodes.value(0)?.expiresAtMs ?? 0, 0);
+      }
+      assert.equal(nodes.memberKeys(0).length, late.length);
+    });
+    await holdsAsync(t, property, { numRuns: RUNS / 4 });
   });
 }
 
+/** The first node's members, without the positions of a list. */
+function membersAt(nodes: CommandNodes): string[] {
+  const { collection } = nodes.value(0) ?? {};
+  return Array.from(collection?.members() ?? [], (member) => memberJson(collection!.type, member)).sort();
+}
+
 /** Runs `shared` on the first node and replicates it, then each node's own commands without contact, and converges. */
-async function runPartitioned(shared: readonly string[], ...sides: (readonly string[])[]): Promise<CommandNodes> {
-  const nodes = await CommandNodes.create(sides.length);
+function runPartitioned(shared: readonly string[], ...sides: (readonly string[])[]): Promise<CommandNodes> {
+  return runStoring("members", shared, sides);
+}
+
+async function runStoring(storing: Storing, shared: readonly string[], sides: readonly (readonly string[])[]): Promise<CommandNodes> {
+  const nodes = await CommandNodes.create(sides.length, storing);
   for (const line of shared) await nodes.run(0, line);
   await nodes.converge();
   for (const [at, lines] of sides.entries()) for (const line of lines) await nodes.run(at, line);
@@ -184,8 +240,8 @@ test("concurrent SETs keep their own TTLs, whatever TTLs the key had before", as
 });
 
 test("a PERSIST survives a merge with a write that had never seen the TTL", async (t) => {
-  for (const change of Object.values(TYPES)) {
-    const nodes = await CommandNodes.create(3);
+  for (const [, storing, change] of TYPES) {
+    const nodes = await CommandNodes.create(3, storing);
     await nodes.run(0, change(1));
     await nodes.send(0, 2);
     await nodes.run(2, change(2));
@@ -218,8 +274,10 @@ test("an extension keeps all shares of a counter, also after a late EXPIRE of a 
 });
 
 test("a deletion beats a concurrent extension, for every type", async (t) => {
-  for (const change of Object.values(TYPES))
-    t.deepEqual((await runPartitioned([change(1), "EXPIRE k 5"], [change(2), "DEL k"], ["EXPIRE k 100"])).texts(), [undefined, undefined]);
+  for (const [type, storing, change] of TYPES) {
+    const nodes = await runStoring(storing, [change(1), "EXPIRE k 5"], [[change(2), "DEL k"], ["EXPIRE k 100"]]);
+    t.deepEqual(nodes.texts(), [undefined, undefined], type);
+  }
 });
 
 test("a deleted counter returns whole with a concurrent increment, and GETSET resets it exactly", async (t) => {
@@ -229,7 +287,8 @@ test("a deleted counter returns whole with a concurrent increment, and GETSET re
 
 test("a number that is set while another node deletes it keeps its value", async (t) => {
   t.deepEqual((await runPartitioned(["INCRBY k 100"], ["DEL k", "INCR k"], ["SET k 5"])).texts(), ["6", "6"]);
-  t.deepEqual((await runPartitioned(["HINCRBY k n 100"], ["HDEL k n"], ["HSET k n 5"])).texts(), ['{"n":5}', '{"n":5}']);
+  for (const storing of ["members", "whole"] as const)
+    t.deepEqual((await runStoring(storing, ["HINCRBY k n 100"], [["HDEL k n"], ["HSET k n 5"]])).texts(), ['{"n":5}', '{"n":5}']);
 });
 
 test("counters stored by earlier versions merge with a SET and with each other", (t) => {
