@@ -6,6 +6,7 @@
  */
 import { Clients } from "./world/clients.ts";
 import { checkCollections, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
+import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
 import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
@@ -71,6 +72,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   for (const fault of plan.faults) world.events.at(fault.atMs, () => faults.perform(fault));
   for (const operation of plan.operations) world.events.at(operation.atMs, () => clients.perform(operation));
   if (hasCollections(plan)) scheduleCollectionClients(world, [...machines.values()]);
+  if (hasExpiringCollections(plan)) scheduleExpiringClients(world, [...machines.values()]);
   await drain();
   await run(world, plan.endMs);
   faults.heal();
@@ -104,6 +106,7 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
     if (machines.every(({ isSound }) => isSound) && whyDifferent() === undefined) {
       (isRing ? checkRing : checkConvergence)(world, machines);
       if (hasCollections(world.plan)) checkCollections(world, machines);
+      if (hasExpiringCollections(world.plan)) checkExpiringCollections(world, machines);
       checkPeers(world, machines);
       const equalMs = world.events.nowMs;
       await run(world, equalMs + NEXT_SWEEP_MS);

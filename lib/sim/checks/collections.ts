@@ -18,6 +18,7 @@ import type { Operation } from "../../cluster/replica/replica.ts";
 import type { Kv } from "../../core/interface/kv.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world/world.ts";
+import { isOfExpiringCollection } from "./expiring-collections.ts";
 
 /** The part of a simulated machine that these clients and checks use. */
 interface Machine {
@@ -36,7 +37,7 @@ export function hasCollections({ seed, ring }: Plan): boolean {
 }
 
 export function isOfCollection(key: EntryKey): boolean {
-  return ownerOf(key) === KEY;
+  return ownerOf(key) === KEY || isOfExpiringCollection(key);
 }
 
 export function scheduleCollectionClients(world: World, machines: readonly Machine[]): void {
@@ -62,7 +63,8 @@ export function scheduleCollectionClients(world: World, machines: readonly Machi
 }
 
 /** Runs the replica's step for one operation, and compares the entries before and after. */
-export function checkCollectionStep(world: World, store: Store, { collection }: Operation, step: () => Output[]): Output[] {
+export function checkCollectionStep(world: World, store: Store, { key, collection }: Operation, step: () => Output[]): Output[] {
+  if (key !== KEY) return step();
   const before = dotsByMember(store);
   const outputs = step();
   const after = dotsByMember(store);

@@ -1,0 +1,80 @@
+/**
+ * Clients that change a hash with a TTL and a list during the faults. The ledger follows their entries. Here, in the end, each node must
+ * count what it shows, and show every member that no deadline covers.
+ */
+import { deadlineIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
+import { membersPrefix, ownerOf } from "../../core/data/reserved-keys.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { CollectionType, MemberChange } from "../../core/interface/collections.ts";
+import type { Kv, KvOperation } from "../../core/interface/kv.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { Plan } from "../plan.ts";
+import type { World } from "../world/world.ts";
+
+interface Machine {
+  readonly name: string;
+  readonly store: Store | undefined;
+  readonly running: { readonly kv: Kv } | undefined;
+  whenAwake(task: () => void): void;
+}
+
+const [HASH, LIST] = ["members/session", "members/queue"];
+
+/** One seed in twenty, among those that no test pins. */
+export function hasExpiringCollections({ seed, ring }: Plan): boolean {
+  return ring === undefined && seed >= 1_000 && seed % 20 === 6;
+}
+
+export function isOfExpiringCollection(key: EntryKey): boolean {
+  return [HASH, LIST].includes(ownerOf(key));
+}
+
+function changeOf(key: string, type: CollectionType, change: MemberChange): KvOperation {
+  return { key, value: undefined, collection: { type, changes: [change] } };
+}
+
+export function scheduleExpiringClients(world: World, machines: readonly Machine[]): void {
+  const prng = world.prng.fork("expiring collections");
+  for (let left = 80; left > 0; left--) {
+    const [machine, name, value] = [prng.pick(machines), Buffer.from(prng.pick(["p", "q", "r"])), Buffer.from(String(left))];
+    const operation = prng.pick<KvOperation | "pop">([
+      changeOf(HASH, "hash", { kind: "set", name, value }),
+      changeOf(HASH, "hash", { kind: "increment", name, by: 1 }),
+      changeOf(HASH, "hash", { kind: "remove", name }),
+      { key: HASH, value: undefined, touch: true, ttlMs: prng.chance(0.2) ? undefined : prng.between(100, 3_000) },
+      changeOf(LIST, "list", { kind: "push", end: "right", value }),
+      changeOf(LIST, "list", { kind: "push", end: "left", value }),
+      prng.chance(0.2) ? { key: prng.pick([HASH, LIST]), value: undefined } : "pop",
+    ]);
+    const perform = async (kv: Kv): Promise<void> => {
+      const [first] = operation === "pop" ? (kv.get(LIST)?.collection?.slice(0, 0) ?? []) : [];
+      if (operation !== "pop") await kv.write([operation]);
+      else if (first !== undefined) await kv.write([changeOf(LIST, "list", { kind: "remove", name: first.name })]);
+    };
+    const start = (): void => {
+      world.hasPromisesToRun = true;
+      if (machine.running === undefined) return;
+      perform(machine.running.kv).catch((error: unknown) => {
+        if (!(error instanceof ConcordError) || error.code === "invalid") world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
+      });
+    };
+    world.events.at(prng.between(0, world.plan.endMs - 1), () => machine.whenAwake(start));
+  }
+}
+
+/** Call this when the nodes have converged. */
+export function checkExpiringCollections(world: World, machines: readonly Machine[]): void {
+  for (const { name, store, running } of machines)
+    for (const key of [HASH, LIST]) {
+      const collection = running!.kv.get(key)?.collection;
+      const shown = Array.from(collection?.members() ?? [], (member) => member.name.toString("latin1"));
+      const deadline = deadlineIn(store!.read(deadlineKey(key)));
+      const coveredMs = deadline === undefined || deadline.expiresAtMs === 0 ? -1 : deadline.coversUntilMs;
+      const stored = [...store!.collections.entriesUnder(membersPrefix(key))].filter(([entry]) => entry !== deadlineKey(key));
+      const ids = stored.map(([entry]) => placeOf(entry).id);
+      const isMissing = stored.some(([, siblings], at) => siblings.some(({ stamp }) => stamp.ms > coveredMs) && !shown.includes(ids[at]!));
+      if (isMissing || shown.some((id) => !ids.includes(id)) || shown.length !== (collection?.count ?? 0))
+        world.fail("wrong-members", `${name} stores ${ids.join()} in ${key}, but shows ${shown.join()} and counts ${collection?.count}`);
+    }
+}

@@ -1,0 +1,10 @@
+/** Seeds that play a hash with a TTL and a list. The few hundred seeds of `npm test` do not reach them. */
+import test from "ava";
+import { hasExpiringCollections } from "../../lib/sim/checks/expiring-collections.ts";
+import { generatePlan } from "../../lib/sim/generate/generate.ts";
+import { simulate } from "../../lib/sim/simulate.ts";
+
+test("a hash with a TTL and a list keep their members through the faults", async (t) => {
+  const plans = Array.from({ length: 8 }, (_, at) => generatePlan(1_006 + 20 * at)).filter(hasExpiringCollections);
+  for (const plan of plans) t.is((await simulate(plan)).failure, undefined, `seed ${plan.seed}`);
+});
