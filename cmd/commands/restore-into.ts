@@ -11,6 +11,7 @@ import type { Client } from "../../lib/client/sdk/client.ts";
 import { decode } from "../../lib/client/formats/encoding.ts";
 import { linesOf } from "../../lib/client/formats/lines.ts";
 import { parseLine } from "../../lib/client/formats/pairs.ts";
+import { EXPORTED_CHARS_MAX } from "../../lib/client/formats/records.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNode } from "../../lib/server/embedded.ts";
@@ -48,7 +49,7 @@ export async function restoreInto(client: Client, { file, prefix, overwrites, st
       if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
       const loader = createLoader({ client, hasFailover: false, dryRun: false, onlyNew: !overwrites, keys: undefined, onWait });
       let number = 0;
-      for await (const { lines } of linesOf(decode(response.body!, "utf-8"))) {
+      for await (const { lines } of linesOf(decode(response.body!, "utf-8"), EXPORTED_CHARS_MAX)) {
         stopping.throwIfAborted();
         // Skip values that were already lost to disk damage when the backup was made.
         const intact = lines.filter((line) => !WAITING.test(line));

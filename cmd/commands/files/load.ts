@@ -9,6 +9,7 @@ import { ClientError, type ClientErrorCode } from "../../../lib/client/sdk/error
 import { isRecord, toImportLine, type ImportRecord, type Parsed, type Rejection } from "../../../lib/client/formats/records.ts";
 import type { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { EXIT, Failure } from "../../cli/exit.ts";
+import { partsOf } from "../../../lib/client/formats/collection-parts.ts";
 
 export interface LoadOptions {
   readonly client: Client;
@@ -104,6 +105,14 @@ export function createLoader(options: LoadOptions): Loader {
     if (failure !== undefined) throw failure; // eslint-disable-line @typescript-eslint/only-throw-error -- rethrown unchanged
   };
 
+  const sendInParts = async (record: ImportRecord, parts: readonly string[]): Promise<void> => {
+    await flush();
+    await Promise.all(inFlight);
+    const outcome = await postParts(post, parts, options);
+    if (typeof outcome === "string") tally[outcome]++;
+    else refuse({ line: record.line, key: record.key, why: outcome.why });
+  };
+
   return {
     async add(batch) {
       for (const record of batch) {
@@ -117,7 +126,7 @@ export function createLoader(options: LoadOptions): Loader {
         }
         const line = toImportLine(record);
         if (line.length * 3 > LINE_BYTES_MAX && Buffer.byteLength(line) > LINE_BYTES_MAX) {
-          refuse({ line: record.line, key: record.key, why: "the record is over 16 MiB, which is more than a node accepts" });
+          await sendInParts(record, partsOf(record) ?? []);
           continue;
         }
         if (chars + line.length > CHARS_MAX) await flush();
@@ -135,6 +144,24 @@ export function createLoader(options: LoadOptions): Loader {
       return tally;
     },
   };
+}
+
+/** The first part decides the outcome, as a whole record would. */
+async function postParts(
+  post: (body: string) => Promise<ImportResponse>,
+  [first, ...others]: readonly string[],
+  { dryRun, onlyNew }: LoadOptions,
+): Promise<"new" | "changed" | "kept" | { readonly why: string }> {
+  if (first === undefined) return { why: "the record is over 16 MiB, which is more than a node accepts" };
+  const response = await post(first);
+  if (response.refused[0] !== undefined) return response.refused[0];
+  if (onlyNew && response.new === 0) return "kept";
+  for (const part of dryRun ? [] : others) {
+    const { refused, ignored } = await post(part);
+    const why = ignored?.includes("continues") === true ? "the node is too old for it; upgrade it" : refused[0]?.why;
+    if (why !== undefined) return { why: `only a part of the collection was imported: ${why}` };
+  }
+  return response.new > 0 ? "new" : "changed";
 }
 
 /** Errors that a restart or another node may cure. */

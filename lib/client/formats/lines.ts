@@ -10,7 +10,7 @@ export interface Lines {
 }
 
 /** Yields the lines that each chunk completes. The last line needs no line end. */
-export async function* linesOf(text: Text): AsyncGenerator<Lines> {
+export async function* linesOf(text: Text, charsMax = RECORD_CHARS_MAX): AsyncGenerator<Lines> {
   let from = 1;
   let pending = "";
   let afterReturn = false;
@@ -21,8 +21,8 @@ export async function* linesOf(text: Text): AsyncGenerator<Lines> {
     afterReturn = chunk.endsWith("\r");
     const lines = fresh.split(fresh.includes("\r") ? LINE_END : "\n");
     lines[0] = pending + lines[0];
-    const tooLong = lines.findIndex((line) => line.length > RECORD_CHARS_MAX);
-    if (tooLong >= 0) throw recordTooLong(from + tooLong);
+    const tooLong = lines.findIndex((line) => line.length > charsMax);
+    if (tooLong >= 0) throw recordTooLong(from + tooLong, charsMax);
     pending = lines.pop()!;
     if (lines.length > 0) yield { from, lines };
     from += lines.length;

@@ -6,7 +6,7 @@
 import { createHash } from "node:crypto";
 import { isBlank, linesOf } from "./lines.ts";
 import { parseLine } from "./pairs.ts";
-import { FormatError, type Parsed, type Report, type Text } from "./records.ts";
+import { EXPORTED_CHARS_MAX, FormatError, type Parsed, type Report, type Text } from "./records.ts";
 import { tryParse } from "./values.ts";
 
 const HEADER = '{"concord":"export"';
@@ -56,7 +56,7 @@ export async function* readNative(text: Text, { incomplete }: Report): AsyncGene
   let hashedLines = 0;
   let lastLine = 0;
   let trailer: string | undefined;
-  for await (const { from, lines } of linesOf(text)) {
+  for await (const { from, lines } of linesOf(text, EXPORTED_CHARS_MAX)) {
     const batch: Parsed[] = [];
     let hashed = "";
     for (const [i, line] of lines.entries()) {

@@ -49,8 +49,12 @@ export class FormatError extends Error {}
 /** Bounds the memory for one line, row or JSON value. Far more than a node accepts. */
 export const RECORD_CHARS_MAX = 64 * 1024 * 1024;
 
-export function recordTooLong(line: number): FormatError {
-  return new FormatError(`the record that starts on line ${line} is longer than 64 MiB; check for a missing quote, bracket or line break`);
+/** In an export, one line holds a whole collection. A string can have about 512 Mi characters. */
+export const EXPORTED_CHARS_MAX = 400 * 1024 * 1024;
+
+export function recordTooLong(line: number, charsMax = RECORD_CHARS_MAX): FormatError {
+  const limit = `${charsMax / 2 ** 20} MiB`;
+  return new FormatError(`the record that starts on line ${line} is longer than ${limit}; check for a missing quote, bracket or line break`);
 }
 
 /** Names for a message, shortened. */

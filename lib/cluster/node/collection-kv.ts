@@ -16,6 +16,7 @@ import type { Clock } from "../../core/ports.ts";
 import { wholeTypeOf } from "../../core/collections/whole.ts";
 import type { Changed } from "../../core/store/change.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
+import { ringOf } from "../ring/ring.ts";
 import { CollectionValue, tokenKeyOf } from "./collection-value.ts";
 import type { KvStores } from "./kv-stores.ts";
 import { tokenOf } from "./kv-view.ts";
@@ -92,7 +93,9 @@ export class KvCollections {
         return first !== 1 || last < counter;
       }) === true;
     let missing = collections.has(key) || seen !== undefined ? copies - 1 : 0;
-    for (const { address, isUp } of this.#node.replica.membership.members()) {
+    const { replica } = this.#node;
+    const ring = ringOf(replica);
+    for (const { address, isUp } of ring?.serversOf(ring.stores.partitionOf(key)) ?? replica.membership.members()) {
       if (missing <= 0 && !isBehind()) break;
       if (!isUp) continue;
       try {

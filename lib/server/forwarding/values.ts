@@ -1,6 +1,6 @@
 /** Turns results into plain data that can travel, and back. A node's own values compute most properties on demand. */
 import { membersInJson } from "../../core/collections/member-json.ts";
-import { sourceOf } from "../../core/collections/source.ts";
+import { sourceOf, type Held } from "../../core/collections/source.ts";
 import { CollectionView } from "../../core/collections/view.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Collection, CollectionResult, Member } from "../../core/interface/collections.ts";
@@ -54,8 +54,12 @@ export function receivedValue(sent: SentValue): KvValue {
     throw new ConcordError("too-large", "the members of this collection were not sent along; read its key");
   };
   let parsed: Collection | undefined;
-  const view = (): Collection =>
-    (parsed ??= new CollectionView(sourceOf(head.type, membersInJson(head.type, Buffer.from(json()).toString("utf8")) ?? [])));
+  const members = (): Held[] => {
+    const all = membersInJson(head.type, Buffer.from(json()).toString("utf8")) ?? [];
+    // JSON has no positions, and elements without an id of their own would count as one.
+    return head.type === "list" ? all.map((element, at) => ({ ...element, id: String(at).padStart(12, "0") })) : all;
+  };
+  const view = (): Collection => (parsed ??= new CollectionView(sourceOf(head.type, members())));
   return {
     ...sent,
     get value() {

@@ -9,6 +9,8 @@ import * as v from "valibot";
 import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { json } from "../exchange/http-response.ts";
+import { streamPages } from "../exchange/keys.ts";
+import { chunksOf, isLargeCollection, isText, type Part } from "./collection-body.ts";
 import { etagOf } from "./conditions.ts";
 import { ApiError } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -34,7 +36,7 @@ const reversed = v.pipe(
 
 export const entry = v.object({
   key: v.string(),
-  bytes: v.pipe(v.number(), v.description("The value's size.")),
+  bytes: v.pipe(v.number(), v.description("The value's size; an estimate for a collection of over 256 KiB.")),
   siblings: v.optional(v.pipe(v.number(), v.description("How many values the key holds, when there are several."))),
   expiresIn: v.optional(v.pipe(v.number(), v.description("Seconds until the value expires."))),
   ...schemas.valueMembers,
@@ -82,11 +84,12 @@ export function createList({ keyspace }: OperationDeps): Operation {
       const scope = scopeOf(range);
       const after = given === undefined ? {} : { after: decodeCursor(given, scope) };
       return andThen(keyspace.list({ ...range, limit, bytesMax: PAGE_BYTES, ...after }), (listing) => {
-        const entries = listing.entries.map(({ key, value }) => entryText(key, value, values));
+        const entries = listing.entries.flatMap(({ key, value }, at) => [at === 0 ? "" : ",\n", ...entryParts(key, value, values)]);
         const next = listing.cursor === undefined ? "" : `,"cursor":"${encodeCursor(listing.cursor, scope)}"`;
         const folders = listing.folders === undefined ? "" : `,"folders":${JSON.stringify(listing.folders)}`;
         const waiting = listing.waiting === undefined ? "" : `,"waiting":${JSON.stringify(listing.waiting)}`;
-        return json(`{"entries":[${entries.join(",\n")}]${folders}${next}${waiting}}`);
+        const parts = ['{"entries":[', ...entries, `]${folders}${next}${waiting}}`];
+        return isText(parts) ? json(parts.join("")) : streamPages("application/json", chunksOf(parts));
       });
     },
   });
@@ -100,6 +103,13 @@ function charactersOf(text: string | undefined): readonly string[] | undefined {
 function scopeOf({ prefix = "", separator, start, end, reverse }: Omit<KvRangeOptions, "limit">): string {
   const isPrefixOnly = separator === undefined && start === undefined && end === undefined && reverse !== true;
   return isPrefixOnly ? prefix : JSON.stringify([prefix, separator ?? null, start ?? null, end ?? null, reverse]);
+}
+
+function entryParts(key: string, value: KvValue, withValue: boolean): Part[] {
+  if (!isLargeCollection(value)) return [entryText(key, value, withValue)];
+  const about = JSON.stringify({ key, bytes: value.approximateBytes, expiresIn: expiresIn(value) });
+  const names = JSON.stringify({ etag: etagOf(value.tag), token: value.token });
+  return withValue ? [`${about.slice(0, -1)},"value":`, value.collection!, `,${names.slice(1)}`] : [about];
 }
 
 export function entryText(key: string, value: KvValue, withValue: boolean): string {

@@ -6,6 +6,7 @@ import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
+import { isLargeCollection } from "./collection-body.ts";
 
 /** Larger values are reported by size only, because a person reads the explanation. */
 const VALUE_BYTES_MAX = 64 * 1024;
@@ -103,6 +104,7 @@ function goneText({ dot, writer, writtenMs, held, by }: KvWhyGone): string {
 }
 
 function valueText(value: KvValue): string {
+  if (isLargeCollection(value)) return `"bytes":${value.approximateBytes}`;
   const bytes = `"bytes":${value.value.length}`;
   return value.value.length > VALUE_BYTES_MAX ? bytes : `${bytes},${valueField(value)}`;
 }

@@ -12,6 +12,7 @@ import { validateJson } from "../../../../core/json/json.ts";
 import { textOfType } from "../../../../core/json/text.ts";
 import { streamPages, type Chunk } from "../../exchange/keys.ts";
 import { exactField, expiresIn } from "../../exchange/value.ts";
+import { chunksOf, isLargeCollection, isText, type Part } from "../collection-body.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
 
@@ -47,6 +48,9 @@ export const exportedLine = v.pipe(
     key: v.string(),
     ...members,
     siblings: v.optional(v.pipe(v.array(v.object(members)), v.description("The other values of a key that holds several."))),
+    continues: v.optional(
+      v.pipe(v.number(), v.description("Only in an import: adds the members to a collection, of which earlier lines held this many.")),
+    ),
     waiting: v.optional(
       v.pipe(v.literal(true), v.description("Replaces the value if this node's disk has lost it and no peer has repaired it yet.")),
     ),
@@ -81,28 +85,42 @@ export function createExport({ keyspace }: OperationDeps): Operation {
 
 function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => MaybePromise<Chunk> {
   const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
+  let restOfPage: (() => Promise<Chunk>) | undefined;
+  const firstChunk = (parts: readonly Part[], isLastPage: boolean): MaybePromise<Chunk> => {
+    if (isText(parts)) return { text: parts.join(""), isLast: isLastPage };
+    const next = chunksOf(parts);
+    restOfPage = async () => {
+      const { text, isLast } = await next();
+      if (isLast) restOfPage = undefined;
+      return { text, isLast: isLast && isLastPage };
+    };
+    return restOfPage();
+  };
   // Listed values of this node are only valid until the next await.
   return () =>
+    restOfPage?.() ??
     andThen(nextPage(), (page) => {
       const conflicting = page.entries.filter(({ value }) => hasSiblingLines(value)).map(({ key }) => key);
-      return andThen(keyspace.reader(conflicting, { withSiblings: true }), (reader) => linesOf(page, reader));
+      const reading = keyspace.reader(conflicting, { withSiblings: true });
+      return andThen(reading, (reader) => firstChunk(linesOf(page, reader), page.cursor === undefined));
     });
 }
 
-function linesOf(page: KvListing, reader: KeyReader): Chunk {
+function linesOf(page: KvListing, reader: KeyReader): Part[] {
   const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value) }));
   for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
   // A client resumes after the last key that it received, so lost keys must be in order too.
   if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
-  return { text: lines.map(({ line }) => line).join(""), isLast: page.cursor === undefined };
+  return lines.flatMap(({ line }) => line);
 }
 
 function hasSiblingLines({ siblings, rule }: KvValue): boolean {
   return siblings > 1 && !isMerge(rule);
 }
 
-function lineOf(reader: KeyReader, key: string, value: KvValue): string {
+function lineOf(reader: KeyReader, key: string, value: KvValue): string | Part[] {
   const name = `{"key":${JSON.stringify(key)},`;
+  if (isLargeCollection(value)) return [`${name}"value":`, value.collection!, `${metadataOf(value)}}\n`];
   if (!hasSiblingLines(value)) return `${name}${membersOf(value)}}\n`;
   const values = reader.siblings(key);
   // Some policies show a sibling other than the latest.
@@ -115,11 +133,16 @@ function lineOf(reader: KeyReader, key: string, value: KvValue): string {
 const SIBLING_DEPTH_MAX = 62;
 
 function membersOf(value: KvValue, depthMax?: number): string {
+  return valueMember(value, depthMax) + metadataOf(value);
+}
+
+/** Empty, or members that start with a comma. */
+function metadataOf(value: KvValue): string {
   const { rule } = value;
   const ttl = expiresIn(value);
   const fields = rule === "fields" ? value.partsExpireInMs : undefined;
   const collection = isMerge(rule) ? undefined : value.collection?.type;
-  if (ttl === undefined && !isMerge(rule) && collection === undefined) return valueMember(value, depthMax);
+  if (ttl === undefined && !isMerge(rule) && collection === undefined) return "";
   const fieldTtls =
     fields === undefined || fields.size === 0 ? undefined : Object.fromEntries([...fields].map(([name, ms]) => [name, secondsOf(ms)]));
   const metadata = JSON.stringify({
@@ -128,7 +151,7 @@ function membersOf(value: KvValue, depthMax?: number): string {
     collection,
     fieldTtls,
   });
-  return metadata === "{}" ? valueMember(value, depthMax) : `${valueMember(value, depthMax)},${metadata.slice(1, -1)}`;
+  return metadata === "{}" ? "" : `,${metadata.slice(1, -1)}`;
 }
 
 /** At least a millisecond, because a TTL of 0 is not valid in an import. */

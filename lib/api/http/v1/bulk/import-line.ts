@@ -23,6 +23,8 @@ export interface WantedValue {
   readonly merge?: Merge | undefined;
   /** Set if the value must be written member by member. */
   readonly collection?: CollectionType | undefined;
+  /** The members are added to the collection, of which earlier lines have written this many. */
+  readonly continues?: number | undefined;
   /** The time to live of each expiring property, keyed by its name. */
   readonly fieldTtlsMs?: ReadonlyMap<string, number> | undefined;
 }
@@ -45,6 +47,7 @@ const KNOWN: ReadonlySet<string> = new Set([
   "expiresIn",
   "merge",
   "collection",
+  "continues",
   "fieldTtls",
   "siblings",
 ]);
@@ -84,14 +87,17 @@ function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): W
   for (const name of members.keys()) if (!KNOWN.has(name)) onIgnored(name);
   const { contentType, value } = bytesIn(members);
   const bytes = bytesOver(value, contentType === "", valueBytesMax);
-  const collection = collectionIn(members, { contentType, value }, bytes !== undefined);
+  const continues = members.has("continues") ? Number(members.get("continues")) : undefined;
+  const collection = collectionIn(members, { contentType, value }, bytes !== undefined || continues !== undefined);
+  if (continues !== undefined && (collection === undefined || !Number.isSafeInteger(continues) || continues < 1 || members.has("siblings")))
+    throw new HttpError(400, '"continues" must be the number of members in the earlier lines of a hash, set, sorted set or list');
   if (bytes !== undefined && collection === undefined)
     throw new HttpError(413, `the value has ${bytes} bytes; the limit is ${valueBytesMax}`);
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
   const ttlMs = seconds === "null" ? undefined : millisecondsOf(JSON.parse(seconds));
   const merge = mergeIn(members, { contentType, value });
   if (merge !== "fields" && members.has("fieldTtls")) onIgnored("fieldTtls");
-  return { contentType, value, ttlMs, merge, collection, fieldTtlsMs: merge === "fields" ? fieldTtlsIn(members) : undefined };
+  return { contentType, value, ttlMs, merge, collection, continues, fieldTtlsMs: merge === "fields" ? fieldTtlsIn(members) : undefined };
 }
 
 function bytesIn(members: Members): Pick<WantedValue, "contentType" | "value"> {

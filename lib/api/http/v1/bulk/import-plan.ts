@@ -7,7 +7,7 @@
 import { additionOf } from "../../../../core/collections/changes.ts";
 import { membersInJson, textOfBytes } from "../../../../core/collections/member-json.ts";
 import type { Condition } from "../../../../core/data/condition.ts";
-import { MEMBER_CHANGES_MAX, type CollectionType } from "../../../../core/interface/collections.ts";
+import { MEMBER_CHANGES_MAX, type CollectionType, type MemberChange } from "../../../../core/interface/collections.ts";
 import type { KvOperation, KvValue } from "../../../../core/interface/kv.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { ConcordError } from "../../../../core/errors.ts";
@@ -22,6 +22,8 @@ export interface KeyPlan {
   readonly found: "new" | "changed" | "equal";
   /** To be applied in order. */
   readonly operations: readonly KvOperation[];
+  /** Why the line cannot be applied. */
+  readonly refusal?: string;
 }
 
 const EQUAL: KeyPlan = { found: "equal", operations: [] };
@@ -29,9 +31,23 @@ const EQUAL: KeyPlan = { found: "equal", operations: [] };
 /** `condition` applies to the first operation. */
 export function planKey(kv: KeyReader, { key, values }: WantedKey, condition: Condition | undefined): KeyPlan {
   const current = readCurrent(kv, key);
+  if (values[0]!.continues !== undefined) return planContinuation(key, values[0]!, current === "damaged" ? undefined : current);
   if (current === undefined) return { found: "new", operations: operationsFor(key, values, undefined, condition) };
   if (current !== "damaged" && isUpToDate(kv, key, current, values)) return EQUAL;
   return { found: "changed", operations: operationsFor(key, values, current === "damaged" ? undefined : current, condition) };
+}
+
+/** A repeated line must not push a list's elements twice, so those that the list already has are skipped. */
+function planContinuation(key: string, wanted: WantedValue, current: KvValue | undefined): KeyPlan {
+  const type = wanted.collection!;
+  const count = current?.collection?.type === type ? current.collection.count : 0;
+  const skipped = type === "list" ? count - wanted.continues! : 0;
+  if (count === 0 || skipped < 0)
+    return { found: "changed", operations: [], refusal: "the key lacks the members of the earlier lines; import it again from its first line" };
+  const operations = inSlices(additionsIn(type, wanted).slice(skipped), MEMBERS_PER_WRITE).map(
+    (changes): KvOperation => ({ key, value: undefined, collection: { type, changes } }),
+  );
+  return { found: "changed", operations };
 }
 
 /** A damaged key that is waiting for repair may be overwritten. */
@@ -96,21 +112,24 @@ function writesOf(key: string, wanted: WantedValue, current: KvValue | undefined
 /** Each write takes the node a few tens of milliseconds. */
 const MEMBERS_PER_WRITE = 4_096;
 
-function replaceCollection(
-  key: string,
-  type: CollectionType,
-  { value, ttlMs, fieldTtlsMs }: WantedValue,
-  condition: Condition | undefined,
-): KvOperation[] {
-  const changes = membersInJson(type, textOf(value))!.map((member) =>
-    additionOf(type, { ...member, expiresAtMs: fieldTtlsMs?.get(textOfBytes(member.name)) ?? 0 }, 0),
-  );
+function replaceCollection(key: string, type: CollectionType, wanted: WantedValue, condition: Condition | undefined): KvOperation[] {
   // A condition would guard only the first of several writes.
   const size = condition === undefined ? MEMBERS_PER_WRITE : MEMBER_CHANGES_MAX + 1;
-  return Array.from({ length: Math.max(1, Math.ceil(changes.length / size)) }, (_, at) => {
-    const collection = { type, changes: changes.slice(at * size, (at + 1) * size), replaces: at === 0 };
-    return { key, value: undefined, collection, ...(at === 0 && { ttlMs, condition }) };
+  return inSlices(additionsIn(type, wanted), size).map((changes, at) => {
+    const collection = { type, changes, replaces: at === 0 };
+    return { key, value: undefined, collection, ...(at === 0 && { ttlMs: wanted.ttlMs, condition }) };
   });
+}
+
+function additionsIn(type: CollectionType, { value, fieldTtlsMs }: WantedValue): MemberChange[] {
+  return membersInJson(type, textOf(value))!.map((member) =>
+    additionOf(type, { ...member, expiresAtMs: fieldTtlsMs?.get(textOfBytes(member.name)) ?? 0 }, 0),
+  );
+}
+
+/** At least one slice, which may be empty. */
+function inSlices<T>(items: readonly T[], size: number): T[][] {
+  return Array.from({ length: Math.max(1, Math.ceil(items.length / size)) }, (_, at) => items.slice(at * size, (at + 1) * size));
 }
 
 function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): KvOperation {

@@ -167,9 +167,10 @@ async function writeBatch({ keyspace, tally, dryRun, onlyNew }: ImportState, { k
   const names = keys.map(({ key }) => key);
   const reader = await keyspace.reader(names, { withSiblings: true });
   for (let at = 0; at < keys.length; at++) {
-    const { found, operations: own } = planKey(reader, keys[at]!, condition);
-    if (found === "equal") tally.equal++;
-    else if (found === "changed" && onlyNew) tally.kept++;
+    const { found, operations: own, refusal } = planKey(reader, keys[at]!, condition);
+    if (refusal !== undefined && !dryRun) tally.refused.push({ line: lines[at]!, key: keys[at]!.key, why: refusal });
+    else if (found === "equal") tally.equal++;
+    else if (found === "changed" && onlyNew && keys[at]!.values[0]!.continues === undefined) tally.kept++;
     else if (dryRun) tally[found]++;
     else {
       writing.push({ at, found, from: operations.length });
