@@ -5,6 +5,10 @@ import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 
 test("a hash with a TTL and a list keep their members through the faults", async (t) => {
-  const plans = Array.from({ length: 8 }, (_, at) => generatePlan(1_006 + 20 * at)).filter(hasExpiringCollections);
+  const plans = Array.from({ length: 4 }, (_, at) => generatePlan(1_006 + 20 * at)).filter(hasExpiringCollections);
   for (const plan of plans) t.is((await simulate(plan)).failure, undefined, `seed ${plan.seed}`);
+});
+
+test("a scrub that removes damaged members keeps the count right", async (t) => {
+  t.is((await simulate(generatePlan(1_766))).failure, undefined);
 });

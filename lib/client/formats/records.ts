@@ -54,7 +54,9 @@ export const EXPORTED_CHARS_MAX = 400 * 1024 * 1024;
 
 export function recordTooLong(line: number, charsMax = RECORD_CHARS_MAX): FormatError {
   const limit = `${charsMax / 2 ** 20} MiB`;
-  return new FormatError(`the record that starts on line ${line} is longer than ${limit}; check for a missing quote, bracket or line break`);
+  return new FormatError(
+    `the record that starts on line ${line} is longer than ${limit}; check for a missing quote, bracket or line break`,
+  );
 }
 
 /** Names for a message, shortened. */

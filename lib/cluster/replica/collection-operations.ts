@@ -270,6 +270,10 @@ export class CollectionOperation {
     const members = [...result.walk(ALL_BY_NAME)].flatMap((member) => (before.has(member.id) ? (before.get(member.id) ?? []) : member));
     const keptExpiryMs = expiresAtMs === undefined && current !== undefined ? ttl.expiresAtMs : undefined;
     const expiries = changedExpiries(steps.filter(({ id }) => written.has(id)));
+    // Naming a field makes it a new write even if its value is the same, so that it wins over earlier concurrent ones.
+    for (const { id, before: old, after } of result.type === "hash" ? steps : [])
+      if (written.has(id) && after !== undefined && old?.value.equals(after.value) === true)
+        expiries.set(textOfBytes(after.name), result.get(id)?.expiresAtMs ?? 0);
     const value = Buffer.from(collectionJson(result.type, members), "utf8");
     const write = { contentType: "", value, parts, expiries, expiresAtMs: keptExpiryMs ?? expiresAtMs ?? 0, keptExpiryMs };
     checkWrite(this.#store.planWrite(key, write, this.#nowMs));

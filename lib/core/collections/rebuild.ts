@@ -89,8 +89,9 @@ function isNeeded(derived: DerivedRows, at: StorageKey): boolean {
   const [kind, rest] = [at.slice(0, SUMMARY.length), at.slice(SUMMARY.length)];
   if (kind === ORDER) return isOrderRowNeeded(derived, at);
   if (kind === SUMMARY || kind === CLEARING) {
-    const prefix = entryAt(membersPrefix(rest));
-    return readPastDamage(derived.overlay, prefix, `${prefix}\xff`, 1).rows.length > 0;
+    // A page ends at a damaged row, so an empty first page does not mean that the key has no entries.
+    const [first] = derived.entriesUnder(membersPrefix(rest));
+    return first !== undefined;
   }
   const key = kind === DUE ? rest.slice(SCORE_BYTES) : rest;
   const summary = derived.summaryOf(key);

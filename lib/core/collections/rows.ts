@@ -54,7 +54,17 @@ const ZERO_SUM = new Digest().toHash();
 
 export function emptySummary(): Summary {
   const counts = { hash: 0, set: 0, zset: 0, list: 0 };
-  return { sum: ZERO_SUM, counts, expiring: 0, bytes: 0, latestMs: 0, ends: NO_ENDS, writers: new Map(), deadline: undefined, isClearing: false };
+  return {
+    sum: ZERO_SUM,
+    counts,
+    expiring: 0,
+    bytes: 0,
+    latestMs: 0,
+    ends: NO_ENDS,
+    writers: new Map(),
+    deadline: undefined,
+    isClearing: false,
+  };
 }
 
 export function memberCount({ counts }: Summary): number {
@@ -107,7 +117,8 @@ export function decodeSummary(row: Uint8Array): Summary {
   const writers: Summary["writers"] = new Map();
   for (let left = number(); left > 0; left--) writers.set(reader.knownChars(8), { live: number(), highest: number() });
   const isClearing = reader.uint8() === 1;
-  const deadline = reader.left === 0 ? undefined : { version: number(), expiresAtMs: number(), coversUntilMs: number(), writer: reader.text(reader.left) };
+  const deadline =
+    reader.left === 0 ? undefined : { version: number(), expiresAtMs: number(), coversUntilMs: number(), writer: reader.text(reader.left) };
   return { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing };
 }
 

@@ -83,7 +83,11 @@ export class KeyState {
   get tag(): string {
     const { digestKey, nowMs } = this.#reading;
     const members = this.summary && !this.isPlain ? `${this.summary.sum} ${this.#stored("hash").expired}` : "";
-    return (this.#tag ??= tagOf(digestKey, this.key + members + (this.expiredUntilMs === undefined ? "" : " expired"), dotsShown(this.#live, nowMs)));
+    return (this.#tag ??= tagOf(
+      digestKey,
+      this.key + members + (this.expiredUntilMs === undefined ? "" : " expired"),
+      dotsShown(this.#live, nowMs),
+    ));
   }
 
   /**

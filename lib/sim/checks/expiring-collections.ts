@@ -2,7 +2,8 @@
  * Clients that change a hash with a TTL and a list during the faults. The ledger follows their entries. Here, in the end, each node must
  * count what it shows, and show every member that no deadline covers.
  */
-import { deadlineIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
+import { additionsIn, deadlineIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
+import type { Siblings } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { membersPrefix, ownerOf } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -56,7 +57,8 @@ export function scheduleExpiringClients(world: World, machines: readonly Machine
       world.hasPromisesToRun = true;
       if (machine.running === undefined) return;
       perform(machine.running.kv).catch((error: unknown) => {
-        if (!(error instanceof ConcordError) || error.code === "invalid") world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
+        if (!(error instanceof ConcordError) || error.code === "invalid")
+          world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
       });
     };
     world.events.at(prng.between(0, world.plan.endMs - 1), () => machine.whenAwake(start));
@@ -73,8 +75,11 @@ export function checkExpiringCollections(world: World, machines: readonly Machin
       const coveredMs = deadline === undefined || deadline.expiresAtMs === 0 ? -1 : deadline.coversUntilMs;
       const stored = [...store!.collections.entriesUnder(membersPrefix(key))].filter(([entry]) => entry !== deadlineKey(key));
       const ids = stored.map(([entry]) => placeOf(entry).id);
-      const isMissing = stored.some(([, siblings], at) => siblings.some(({ stamp }) => stamp.ms > coveredMs) && !shown.includes(ids[at]!));
-      if (isMissing || shown.some((id) => !ids.includes(id)) || shown.length !== (collection?.count ?? 0))
+      const isLate = (siblings: Siblings): boolean => additionsIn(siblings).some(({ stamp }) => stamp.ms > coveredMs);
+      const isMissing = stored.some(([, siblings], at) => isLate(siblings) && !shown.includes(ids[at]!));
+      // A hash that was stored whole, before all peers had answered, has members and a TTL of its own.
+      const isWrong = store!.read(key).length === 0 && (isMissing || shown.some((id) => !ids.includes(id)));
+      if (isWrong || shown.length !== (collection?.count ?? 0))
         world.fail("wrong-members", `${name} stores ${ids.join()} in ${key}, but shows ${shown.join()} and counts ${collection?.count}`);
     }
 }

@@ -16,7 +16,12 @@ const CASES: Record<string, readonly [before: Lines, atA: Lines, atB: Lines, jso
   "SADD of a present member wins over SREM": [["SADD k x"], ["SREM k x"], ["SADD k x"], ["x"]],
   "HSET wins over SADD on a new key": [[], ["HSET k f v"], ["SADD k x"], { f: "v" }],
   "HSET does not remove a TTL": [["HSET k f v"], ["EXPIRE k 60"], ["HSET k f w"], { f: "w" }, 60],
-  "an expiry spares what a node added later without knowing of it": [[SESSION], ["EXPIRE k 5"], [8_000, "HSET k seen now"], { seen: "now" }],
+  "an expiry spares what a node added later without knowing of it": [
+    [SESSION],
+    ["EXPIRE k 5"],
+    [8_000, "HSET k seen now"],
+    { seen: "now" },
+  ],
   "an expiry spares the key's next life": [["RPUSH k old", "EXPIRE k 5"], ["RPUSH k older"], [8_000, "RPUSH k new"], ["new"]],
   "an expiry covers what was added before its time": [[SESSION], ["EXPIRE k 5"], ["HSET k seen now", 8_000], undefined, -2],
 };

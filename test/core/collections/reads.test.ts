@@ -141,3 +141,13 @@ test("a damaged summary or index row is rebuilt", async (t) => {
     );
   }
 });
+
+test("a collection whose first member is damaged keeps the others", async (t) => {
+  const { nodes, tick } = await startNodes(1);
+  const node = nodes[0]!;
+  await change(node, "set", set("a"), set("b"), set("c"));
+  damage(node.storage as MemoryStorage, rowKeys(node, "e")[0]!);
+  node.kv.scrub();
+  for (let i = 0; i < 5; i++) await tick();
+  t.deepEqual([jsonAt(node), node.kv.get("k")?.collection?.count, node.kv.status().keys], [["b", "c"], 2, 1]);
+});

@@ -151,7 +151,16 @@ for (const [type, storing, change] of TYPES) {
       assert.equal(new Set(nodes.texts()).size, 1);
       // A whole value is removed on time, with the changes that only it had. Members wait for the peers, so all changes are kept.
       if (storing === "whole") assert.equal(nodes.texts()[0], extended);
-      else assert.deepEqual(membersAt(nodes), membersAt(await runPartitioned([...Array(changes).keys()].map((n) => change(n + 1)), [])));
+      else
+        assert.deepEqual(
+          membersAt(nodes),
+          membersAt(
+            await runPartitioned(
+              [...Array(changes).keys()].map((n) => change(n + 1)),
+              [],
+            ),
+          ),
+        );
       for (let at = 0; at < NODES; at++) assert.equal(nodes.value(at)!.expiresAtMs, deadlineMs);
     });
     await holdsAsync(t, property, { numRuns: RUNS / 4 });
@@ -165,7 +174,11 @@ for (const [type, storing, change] of TYPES) {
       const nodes = await CommandNodes.create(NODES);
       const late: string[] = [];
       let changes = 0;
-      await play(nodes, before, async (at, { kind }) => (await nodes.run(at, kind === "change" ? change(2 * ++changes) : "EXPIRE k 5")) !== 0);
+      await play(
+        nodes,
+        before,
+        async (at, { kind }) => (await nodes.run(at, kind === "change" ? change(2 * ++changes) : "EXPIRE k 5")) !== 0,
+      );
       await nodes.run(0, change(2 * ++changes));
       for (let at = 1; at < NODES; at++) await nodes.send(at, 0);
       await nodes.run(0, "EXPIRE k 5");
@@ -289,6 +302,11 @@ test("a number that is set while another node deletes it keeps its value", async
   t.deepEqual((await runPartitioned(["INCRBY k 100"], ["DEL k", "INCR k"], ["SET k 5"])).texts(), ["6", "6"]);
   for (const storing of ["members", "whole"] as const)
     t.deepEqual((await runStoring(storing, ["HINCRBY k n 100"], [["HDEL k n"], ["HSET k n 5"]])).texts(), ['{"n":5}', '{"n":5}']);
+});
+
+test("setting a field to the value that it has wins over an earlier concurrent write", async (t) => {
+  for (const storing of ["members", "whole"] as const)
+    t.deepEqual((await runStoring(storing, ["HSET k n 1"], [["HSET k n 2"], ["HSET k n 1"]])).texts(), ['{"n":1}', '{"n":1}']);
 });
 
 test("counters stored by earlier versions merge with a SET and with each other", (t) => {

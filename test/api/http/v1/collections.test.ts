@@ -53,7 +53,10 @@ test.serial("a large collection of each type is streamed, and a PUT writes only 
     const { headers } = await send(node.url, "GET", `/v1/kv/${key}`);
     await run({ hash: "HSET hash unseen 1", list: "LPUSH list unseen", set: "SADD set unseen", zset: "ZADD zset 1 unseen" }[key]!);
     const body = JSON.stringify(Array.isArray(value) ? value.slice(2) : Object.fromEntries(Object.entries(value).slice(2)));
-    await send(node.url, "PUT", `/v1/kv/${key}`, { body, headers: { "content-type": "application/json", "concord-token": String(headers["concord-token"]) } });
+    await send(node.url, "PUT", `/v1/kv/${key}`, {
+      body,
+      headers: { "content-type": "application/json", "concord-token": String(headers["concord-token"]) },
+    });
     t.deepEqual([await run(`TYPE ${key}`), node.kv.get(key)?.collection?.count], [`+${key}`, 299]);
     t.regex((await send(node.url, "GET", `/v1/why/${key}`)).json.because, / of 299: /);
   }
@@ -73,16 +76,26 @@ test.serial("a watch reports a collection as one key", async (t) => {
     if (lines.length === 0) break;
     await run(lines.shift()!);
   }
-  t.deepEqual(seen, [["q", ["a", "b"]], ["q", ["b"]], ["q", undefined], ["z", { m: 1.5 }], ["z", undefined]]);
+  t.deepEqual(seen, [
+    ["q", ["a", "b"]],
+    ["q", ["b"]],
+    ["q", undefined],
+    ["z", { m: 1.5 }],
+    ["z", undefined],
+  ]);
 });
 
 test.serial("the client's patch, add and remove do not undo a deletion that comes between their read and their write", async (t) => {
-  const merge = [{ prefix: "session", policy: "fields" }, { prefix: "tags", policy: "union" }] as const;
+  const merge = [
+    { prefix: "session", policy: "fields" },
+    { prefix: "tags", policy: "union" },
+  ] as const;
   const node = await startTestNode(t, { merge });
   const direct = connect(node.url);
-  const racing = connect(node.url, {
+  const racing = connect({
+    nodes: [node.url],
     async fetch(url, init) {
-      if (init?.method === "PUT") await Promise.all([direct.delete("session"), direct.delete("tags")]);
+      if (init.method === "PUT") await Promise.all([direct.delete("session"), direct.delete("tags")]);
       return fetch(url, init);
     },
   });
@@ -101,7 +114,13 @@ test.serial("an export and a backup keep all types, binary members and TTLs", as
   const folder = await secretFolder(t);
   const source = await startTestNode(t, { folder: join(folder, "data") });
   const run = await connectLines(t, source.port);
-  const writes = ["HSET h \xff \xfe\0 n 007", "HEXPIRE h 9000 FIELDS 1 \xff", "SADD s \xc0 1", "ZADD z -inf \xff 0.1 m", "RPUSH l b \x80 b 1.10"];
+  const writes = [
+    "HSET h \xff \xfe\0 n 007",
+    "HEXPIRE h 9000 FIELDS 1 \xff",
+    "SADD s \xc0 1",
+    "ZADD z -inf \xff 0.1 m",
+    "RPUSH l b \x80 b 1.10",
+  ];
   for (const line of [...writes, ...["h", "z", "l"].map((key) => `EXPIRE ${key} 5000`)]) await run(line);
   const read = async ({ port }: TestNode): Promise<string[]> => {
     const reads = ["HGETALL h", "SMEMBERS s", "ZRANGE z 0 -1 WITHSCORES", "LRANGE l 0 -1", "HTTL h FIELDS 2 \xff n"];
@@ -164,7 +183,10 @@ test.serial("on a ring, every node serves every collection, also after a move", 
 
 test.serial("on a ring, a collection can be read from two copies at any node", async (t) => {
   const nodes = await startRing(t, 3);
-  await send(nodes[0]!.url, "PUT", "/v1/kv/tags?w=2", { body: '["a"]', headers: { "content-type": "application/json", "concord-changed": "0" } });
+  await send(nodes[0]!.url, "PUT", "/v1/kv/tags?w=2", {
+    body: '["a"]',
+    headers: { "content-type": "application/json", "concord-changed": "0" },
+  });
   for (const { url } of nodes) t.deepEqual((await send(url, "GET", "/v1/kv/tags?r=2")).json, ["a"]);
   t.is(await (await connectLines(t, nodes[1]!.port))("TYPE tags"), "+set");
 });

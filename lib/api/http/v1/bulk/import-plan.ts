@@ -43,10 +43,16 @@ function planContinuation(key: string, wanted: WantedValue, current: KvValue | u
   const count = current?.collection?.type === type ? current.collection.count : 0;
   const skipped = type === "list" ? count - wanted.continues! : 0;
   if (count === 0 || skipped < 0)
-    return { found: "changed", operations: [], refusal: "the key lacks the members of the earlier lines; import it again from its first line" };
-  const operations = inSlices(additionsIn(type, wanted).slice(skipped), MEMBERS_PER_WRITE).map(
-    (changes): KvOperation => ({ key, value: undefined, collection: { type, changes } }),
-  );
+    return {
+      found: "changed",
+      operations: [],
+      refusal: "the key lacks the members of the earlier lines; import it again from its first line",
+    };
+  const operations = inSlices(additionsIn(type, wanted).slice(skipped), MEMBERS_PER_WRITE).map((changes): KvOperation => ({
+    key,
+    value: undefined,
+    collection: { type, changes },
+  }));
   return { found: "changed", operations };
 }
 
