@@ -10,6 +10,7 @@ import { KeyQueue } from "../../core/key-queue.ts";
 import type { Clock } from "../../core/ports.ts";
 import { isEtcdError } from "../client/error.ts";
 import type { Compare, Operation, RangeResult, TxnResult } from "../client/messages.ts";
+import { SharedIncrements } from "./increments.ts";
 import type { Lease, Leases } from "./leases.ts";
 import type { Link } from "./link.ts";
 import { LIMITS, planWithoutReading, planWrite, type Draft, type Plan } from "./plan.ts";
@@ -27,8 +28,7 @@ export interface Backend {
 
 export type Held = ReadonlyMap<string, StoredRecord | undefined>;
 
-export interface Committed {
-  readonly changed: readonly boolean[];
+export interface Committed extends Omit<Plan, "changes"> {
   /** The keys after the write. It lacks keys that were neither read nor written. */
   readonly held: Held;
 }
@@ -47,20 +47,31 @@ export class Committer {
   readonly #backend: Backend;
   /** Writes to one key would otherwise make each other retry. */
   readonly #queue = new KeyQueue();
+  readonly #increments = new SharedIncrements((key, operations, onTurn) =>
+    this.#queue.run([key], async () => {
+      onTurn?.();
+      return this.#loop(operations, [key], await readRecords(this.#backend, [key]));
+    }),
+  );
 
   constructor(backend: Backend) {
     this.#backend = backend;
   }
 
-  /** The operations must have been validated. `reads`: the result must include keys that the write leaves unchanged. */
-  async write(operations: readonly KvOperation[], reads: boolean): Promise<Committed> {
+  /**
+   * The operations must have been validated. `reads`: the result must include keys that the write leaves unchanged. `onRead` receives the
+   * records on which the conditions are about to be checked.
+   */
+  async write(operations: readonly KvOperation[], reads: boolean, onRead?: (held: Held) => void): Promise<Committed> {
+    const only = operations.length === 1 ? operations[0] : undefined;
+    if (only?.increment !== undefined && only.condition === undefined && this.#queue.has(only.key)) return this.#increments.add(only);
     const keys = [...new Set(operations.map(({ key }) => key))];
     const direct = planWithoutReading(operations, this.#backend.link.clusterId);
     if (direct === undefined || (reads && direct.changes.size < keys.length))
-      return this.#queue.run(keys, async () => this.#loop(operations, keys, await readRecords(this.#backend, keys)));
+      return this.#queue.run(keys, async () => this.#loop(operations, keys, await readRecords(this.#backend, keys), onRead));
     const attempt = async (): Promise<Committed> => {
       const outcome = await this.#commit(direct, direct.revisions, keys);
-      if (!("deleted" in outcome)) return this.#loop(operations, keys, outcome.current);
+      if (!("deleted" in outcome)) return this.#loop(operations, keys, outcome.current, onRead);
       const { held, deleted } = outcome;
       return { held, changed: operations.map(({ key, value }, at) => direct.changed[at]! && (value !== undefined || deleted.has(key))) };
     };
@@ -68,13 +79,14 @@ export class Committer {
     return keys.some((key) => this.#queue.has(key)) ? this.#queue.run(keys, attempt) : attempt();
   }
 
-  async #loop(operations: readonly KvOperation[], keys: readonly string[], first: Held): Promise<Committed> {
+  async #loop(operations: readonly KvOperation[], keys: readonly string[], first: Held, onRead?: (held: Held) => void): Promise<Committed> {
     const deadlineMs = performance.now() + CONTENTION_MS_MAX;
     for (let held = first; performance.now() < deadlineMs;) {
+      onRead?.(held);
       const plan = planWrite(operations, held, this.#backend.link.clusterId);
       if (plan.changes.size === 0) return { changed: plan.changed, held };
       const outcome = await this.#commit(plan, new Map(keys.map((key) => [key, held.get(key)?.revision ?? 0])), keys);
-      if ("deleted" in outcome) return { changed: plan.changed, held: new Map([...held, ...outcome.held]) };
+      if ("deleted" in outcome) return { changed: plan.changed, steps: plan.steps, held: new Map([...held, ...outcome.held]) };
       held = outcome.current;
     }
     throw new ConcordError("overloaded", "other writes kept changing the agreed key, so this one was not applied; try again");

@@ -1,9 +1,11 @@
 /** The `RemoteKv` of agreed keys. etcd is their only store, and every read is linearizable. */
+import { ConcordError } from "../../core/errors.ts";
 import { checkKey } from "../../core/interface/checks.ts";
 import type { KvCount, KvCountOptions, KvHolder, KvListing, KvOperation, KvValue, KvWhy } from "../../core/interface/kv.ts";
 import type { KeyWatcher, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import type { RemoteReceipt, RemoteSnapshot, RemoteWriteOptions } from "../../core/interface/remote.ts";
 import type { Clock } from "../../core/ports.ts";
+import { noteAbsence } from "./absence.ts";
 import { Changes } from "./changes.ts";
 import { Committer, readRecords, type Backend, type Held } from "./commit.ts";
 import { Leases } from "./leases.ts";
@@ -49,13 +51,21 @@ export class EtcdKv implements RemoteKv {
     return { values: await this.#valuesOf(keys, await readRecords(this.backend, distinct)), copies: this.#majority() };
   }
 
-  async write(operations: readonly KvOperation[], { withValues = false }: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
+  async write(operations: readonly KvOperation[], { withValues = false, onConflict }: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
     checkOperations(operations, this.#valueBytesMax);
-    const { changed, held } = await this.#committer.write(operations, withValues);
     const keys = operations.map(({ key }) => key);
+    let read: Held | undefined;
+    const { changed, held } = await this.#committer.write(operations, withValues, onConflict && ((records) => (read = records))).catch(async (error: unknown) => {
+      if (read !== undefined && error instanceof ConcordError && error.code === "condition-failed") onConflict!(await this.#valuesOf(keys, read));
+      throw error;
+    });
     const tags = keys.map((key) => tagOf(this.backend.link.clusterId, held.get(key)?.revision ?? 0));
     const values = withValues ? await this.#valuesOf(keys, held) : undefined;
     return { changed, tags, tokens: keys.map((key, at) => tokenOf(key, tags[at]!)), values, copies: this.#majority() };
+  }
+
+  noteAbsence(keys: readonly string[]): Promise<() => Promise<boolean>> {
+    return noteAbsence(this.backend, keys);
   }
 
   async list(options: RemoteRangeOptions): Promise<RemoteListing> {

@@ -23,6 +23,8 @@ export interface Plan {
   readonly changes: ReadonlyMap<string, Draft | undefined>;
   /** For each operation. */
   readonly changed: readonly boolean[];
+  /** For each operation that changes its key: the state after it. */
+  readonly steps?: readonly (Draft | undefined)[] | undefined;
 }
 
 /** Throws `invalid` or `too-large`. */
@@ -82,6 +84,7 @@ export function planWrite(
   clusterId: string,
 ): Plan {
   const changes = new Map<string, Draft | undefined>();
+  const steps: (Draft | undefined)[] = [];
   const changed = operations.map((operation, at) => {
     const { key, value, condition, token, ttlMs } = operation;
     const record = held.get(key);
@@ -98,10 +101,10 @@ export function planWrite(
     else if (isRelative(operation)) after = { ...incremented(operation, before, at), expiry: ttlMs ?? before?.expiry };
     else after = value && putOf(operation, value, record);
     if (before === undefined && after === undefined) return false;
-    changes.set(key, after);
+    changes.set(key, (steps[at] = after));
     return true;
   });
-  return { changes: checkSize(changes), changed };
+  return { changes: checkSize(changes), changed, steps };
 }
 
 function isRelative({ touch, increment: by, increments }: KvOperation): boolean {

@@ -68,6 +68,7 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys): R
     limits: etcd.limits,
     read: (keys) => whenActive(keys, () => etcd.read(keys)),
     why: (key) => whenActive([key], () => etcd.why(key)),
+    noteAbsence: (keys) => etcd.noteAbsence(keys),
     holders: () => etcd.holders(),
     conflicts: () => etcd.conflicts(),
     count: (options) => etcd.count(options),

@@ -46,6 +46,8 @@ export interface RemoteSnapshot {
 export interface RemoteWriteOptions extends KvWriteOptions {
   /** Also returns the resulting values, such as the sum after an increment. */
   readonly withValues?: boolean | undefined;
+  /** Before it rejects with `condition-failed`, a source may report each operation's current value, which saves the next attempt a read. */
+  readonly onConflict?: ((values: readonly (KvValue | undefined)[]) => void) | undefined;
 }
 
 export interface RemoteReceipt extends KvReceipt {
@@ -96,6 +98,8 @@ export interface RemoteKv extends AsyncKv {
   readonly limits?: { readonly keys: number; readonly bytes: number } | undefined;
   /** Whether a write of the last `withinMs` was accepted by another holder than the one that answers now. */
   hasLeftWrites?(withinMs: number): boolean;
+  /** For WATCH on absent keys. Resolves with a function that reports whether any of them may have existed since this call. */
+  noteAbsence?(keys: readonly string[]): Promise<() => Promise<boolean>>;
   /**
    * Has the holder run a Redis command, transaction or script whole: it passes `request` to `CommandRunner.runForwarded`, and returns the
    * result. Without this method, commands run on this node over a snapshot, and commit with a condition on each key that they read.

@@ -2,7 +2,6 @@
  * Runs commands on keys of a source that cannot run them itself, such as etcd: read a snapshot, run the commands on a draft over it, and
  * commit with a condition on every key that they read. After a conflict, or a read of a key that was not fetched, they run again.
  */
-import { setTimeout as pause } from "node:timers/promises";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Kv, KvOperation, KvValue } from "../../../core/interface/kv.ts";
 import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
@@ -41,9 +40,6 @@ const CONFLICTS_MIN = 3;
 
 /** For a source without a limit of its own. */
 const KEYS_MAX = 1_000;
-
-/** The longest pause after a conflict. Pauses are random, so that two nodes do not collide again. */
-const PAUSE_MS_MAX = 20;
 
 export class SnapshotRunner {
   readonly #router: KeyRouter;
@@ -113,16 +109,22 @@ export class SnapshotRunner {
     const { source } = job;
     const keys = [...new Set(job.keys)];
     const untilMs = performance.now() + CONFLICTS_MS_MAX;
+    // A conflict brings the current values. The loser then needs no read, and so gets ahead of the winner's next attempt.
+    let current = new Map<string, KvValue | undefined>();
+    const write: Kv["write"] = (operations) =>
+      source.write(operations, { onConflict: (values) => (current = new Map(operations.map(({ key }, at) => [key, values[at]]))) });
     for (let conflicts = 0; conflicts < CONFLICTS_MIN || performance.now() < untilMs;) {
       const keysMax = source.limits?.keys ?? KEYS_MAX;
       if (keys.length > keysMax) throw new ConcordError("too-large", `a command or transaction can use at most ${keysMax} agreed keys`);
-      const { values } = await source.read(keys);
+      const isCurrent = current.size > 0 && keys.every((key) => current.has(key));
+      const values = isCurrent ? keys.map((key) => current.get(key)) : (await source.read(keys)).values;
+      current.clear();
       keys.forEach((key, at) => snapshot.set(key, values[at]));
       try {
         const proposal = await attempt();
         const writes = proposal.writes.map((operation) => withSum(operation, snapshot.get(operation.key)));
-        if (await commit(kv, { reads: proposal.reads, writes })) return proposal.result;
-        if (++conflicts > 1) await pause(Math.random() * Math.min(PAUSE_MS_MAX, conflicts * 2));
+        if (await commit({ ...kv, write }, { reads: proposal.reads, writes })) return proposal.result;
+        conflicts++;
       } catch (error) {
         if (!(error instanceof ElsewhereError) || snapshot.has(error.key)) throw error;
         keys.push(error.key);

@@ -3,8 +3,9 @@
  * show a part of it.
  */
 import { andThen } from "../../../core/routing/keyspace.ts";
+import { callsOf, sharesOf } from "../../../core/routing/spread.ts";
 import { keysOf, type Command, type Queued, type Store } from "../command.ts";
-import { OK, CommandError, Status, type Reply } from "../reply.ts";
+import { NULL_ARRAY, OK, CommandError, Status, type Reply } from "../reply.ts";
 import { runTogether } from "./together.ts";
 import { keyOf } from "../values.ts";
 import { WatchedKeys } from "./watched-keys.ts";
@@ -58,8 +59,16 @@ export class Transaction {
     const [names, watched] = [keys.map(keyOf), this.#watched];
     return andThen(this.#store.keyspace.reader(names), (reader) => {
       // The connection may have closed meanwhile.
-      if (watched === this.#watched) for (const name of names) watched.add(name, reader.get(name)?.tag);
-      return OK;
+      if (watched !== this.#watched) return OK;
+      const { keyspace } = this.#store;
+      const isNew = (name: string): boolean => !watched.tags.has(name) && reader.get(name) === undefined;
+      const absent = names.filter((name) => keyspace.route(name)?.noteAbsence !== undefined && isNew(name));
+      for (const name of names) watched.add(name, reader.get(name)?.tag);
+      if (absent.length === 0) return OK;
+      const notes = sharesOf(keyspace.router!, absent).flatMap((share) =>
+        callsOf(share).map((positions) => share.source!.noteAbsence!(positions.map((at) => absent[at]!))),
+      );
+      return Promise.all(notes).then((checks) => (watched.remoteChecks.push(...checks), OK));
     });
   }
 
@@ -77,6 +86,7 @@ export class Transaction {
     this.#end();
     try {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
+      for (const wasCreated of watched.remoteChecks) if (await wasCreated()) return NULL_ARRAY;
       const together = { queue, watched: watched.tags, wasCreated: () => watched.wasCreated };
       return await (this.#store.routed?.runTogether(this.#store, together) ?? runTogether(this.#store, together));
     } finally {

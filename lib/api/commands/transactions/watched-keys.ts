@@ -11,6 +11,8 @@ export class WatchedKeys {
   readonly #tags = new Map<string, string | undefined>();
   /** Deleted keys leave no trace, so an absent key that is created and deleted again only shows in the change events. */
   #wasCreated = false;
+  /** The same for agreed keys. Each asks its source. */
+  readonly remoteChecks: (() => Promise<boolean>)[] = [];
   #stops: readonly (() => void)[] | undefined;
 
   constructor(kv: Kv) {
@@ -41,6 +43,7 @@ export class WatchedKeys {
   clear(): void {
     this.#tags.clear();
     this.#wasCreated = false;
+    this.remoteChecks.length = 0;
     this.#stops?.forEach((stop) => stop());
     this.#stops = undefined;
   }
