@@ -23,7 +23,7 @@ export interface Calls {
   readonly method: "GET" | "POST";
   /** May hold %d. */
   readonly path: string;
-  /** May hold %d. */
+  /** May hold %d, also twice. */
   readonly body?: string;
   readonly stride: number;
   readonly of: number;
@@ -57,7 +57,7 @@ async function runAutocannon(url: string, { method, path, body, stride, of, tags
   const setupRequest = (earlier: object): object => {
     const number = String(FIRST + ((sent++ * stride) % of));
     const made = { ...earlier, method, path: path.replace("%d", number), headers };
-    return body === undefined ? made : { ...made, body: body.replace("%s", tags?.[sent % tags.length]).replace("%d", number) };
+    return body === undefined ? made : { ...made, body: body.replace("%s", tags?.[sent % tags.length]).replaceAll("%d", number) };
   };
   const result = await autocannon({ url, connections: CONNECTIONS, duration: SECONDS, requests: [{ setupRequest }] });
   if (result.non2xx > 0 || result.errors > 0) throw new Error(`${url}: ${result.non2xx} rejected, ${result.errors} failed`);
@@ -78,7 +78,7 @@ async function runWrk(folder: string, url: string, calls: Calls): Promise<Figure
 }
 
 function luaOf({ method, path, body, stride, of, tags = [] }: Calls): string {
-  const made = (text: string) => `string.format(${JSON.stringify(text)}, ${text.includes("%s") ? "tags[i % #tags + 1], " : ""}n)`;
+  const made = (text: string) => `string.format(${JSON.stringify(text)}, ${text.includes("%s") ? "tags[i % #tags + 1], " : ""}n, n)`;
   const parts = [JSON.stringify(method), path.includes("%d") ? made(path) : JSON.stringify(path), "headers"];
   if (body !== undefined) parts.push(made(body));
   return [

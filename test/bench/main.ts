@@ -16,6 +16,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   sketch: () => import("./sketch-cells.ts"),
   wire: () => import("./wire.ts"),
   redis: () => import("./redis.ts"),
+  agree: () => import("./agree.ts"),
   files: () => import("./files.ts"),
   ring: () => import("./ring/ring.ts"),
   members: () => import("./members.ts"),

@@ -18,7 +18,9 @@ interface WrongSolution {
   readonly missing: readonly [string, string];
 }
 
-/** By lesson. */
+const WITH_NODES = LESSONS.flatMap(({ exercises }, number) => (exercises === undefined ? [] : number));
+
+/** In the order of `WITH_NODES`. */
 const WRONG: readonly WrongSolution[] = [
   {
     writes: [
@@ -95,6 +97,13 @@ const WRONG: readonly WrongSolution[] = [
     ],
     missing: ["seat/2 has no owner yet", '"b" has both the seat and the refund'],
   },
+  {
+    writes: [
+      [1, "lock:report", { holder: "ada", fence: 1 }],
+      [1, "name:sun", "ada"],
+    ],
+    missing: ["lock:report is not an agreed key", "name:sun is not an agreed key"],
+  },
 ];
 
 async function startPair(t: ExecutionContext): Promise<TestNode[]> {
@@ -114,10 +123,11 @@ async function assertMissing(t: ExecutionContext, argv: readonly string[], expec
 }
 
 test("every lesson with nodes has a wrong solution here", (t) => {
-  t.is(WRONG.length, LESSONS.filter(({ exercises }) => exercises !== undefined).length);
+  t.is(WRONG.length, WITH_NODES.length);
 });
 
-for (const [number, { writes, missing }] of WRONG.entries()) {
+for (const [position, { writes, missing }] of WRONG.entries()) {
+  const number = WITH_NODES[position]!;
   test.serial(`lesson ${number} rejects a wrong solution of each exercise`, async (t) => {
     const nodes = await startPair(t);
     for (const [at, key, value, ttl] of writes) {

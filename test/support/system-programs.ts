@@ -8,7 +8,7 @@ const NEEDS: readonly (readonly [files: RegExp, install: () => unknown])[] = [
   [/^test\/net\/mqtt\/mosquitto\./, () => needTool("mosquitto")],
   [/^test\/api\/(scripting\/compatibility|redis\/differential)\./, () => needTool("redis-server")],
   [/^test\/cmd\/import-redis\./, () => needTool("redis-server")],
-  [/^test\/agree\//, () => needTool("etcd")],
+  [/^test\/(agree\/|torture\/agree\/campaign|examples\/12-)/, () => needTool("etcd")],
   [/^test\/(web\/browser|agree\/member\/page)\./, findBrowser],
   [/^test\/torture\/(power|disk)\./, () => needTool("strace")],
   [/^test\/(torture\/clock|e2e\/clocks)\./, () => needTool("faketime")],

@@ -1,6 +1,7 @@
 /** The lessons in order, each with its folder under examples/ and its exercises. */
 import {
   A_NODE_DIES,
+  AGREED_KEYS,
   CONFLICTS,
   DELETES,
   EMBEDDING,
@@ -35,4 +36,5 @@ export const LESSONS: readonly Lesson[] = [
   { title: "One key in a hundred thousand", folder: "9-one-key-in-a-hundred-thousand", exercises: ONE_KEY },
   { title: "What it does not promise", folder: "10-what-it-does-not-promise", exercises: NOT_PROMISED },
   { title: "Your own merge rule", folder: "11-your-own-merge-rule", exercises: undefined },
+  { title: "Agreed keys", folder: "12-agreed-keys", exercises: AGREED_KEYS },
 ];

@@ -202,6 +202,38 @@ export const NOT_PROMISED: readonly Exercise[] = [
   },
 ];
 
+export const AGREED_KEYS: readonly Exercise[] = [
+  {
+    goal: "lock:report is held, and its holder has renewed it.",
+    async check({ why }) {
+      const lock = await why("lock:report");
+      const { holder, fence } = (lock.value ?? {}) as { readonly holder?: string; readonly fence?: number };
+      if (!isAgreed(lock)) return notAgreed(lock);
+      if (holder === undefined) return "nobody holds lock:report";
+      // A renewal copies the fencing number into the value.
+      return fence === undefined ? `${holder} has not renewed lock:report: repeat the request` : undefined;
+    },
+  },
+  {
+    goal: "name:sun was taken while a node was stopped, and that node is up again.",
+    async check(view) {
+      const name = await view.why("name:sun");
+      if (!isAgreed(name)) return notAgreed(name);
+      if (name.writes.length === 0) return "nobody has name:sun yet";
+      return startedSince(view, name).length === 0 ? "no node has started since name:sun was written" : undefined;
+    },
+  },
+];
+
+/** A missing key has no `rule`. */
+function isAgreed({ because }: Why): boolean {
+  return because.includes("policy of the key is agreed");
+}
+
+function notAgreed({ key }: Why): Missing {
+  return `${key} is not an agreed key: start the nodes with the command of this lesson`;
+}
+
 /** The dots of the values that a deletion removed. A deletion is a dot that never had a value. */
 function deletedIn({ writes, gone }: Why): string[] {
   const values = new Set([...writes, ...gone].map(({ dot }) => dot));

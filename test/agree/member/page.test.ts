@@ -3,7 +3,7 @@ import test from "ava";
 import { renderStatus } from "../../../cmd/commands/status.ts";
 import type { NodeReport } from "../../../lib/client/sdk/client.ts";
 import { openPage } from "../../support/browser.ts";
-import { startCluster, until } from "../../support/nodes.ts";
+import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { findVisualFaults } from "../../web/visual-faults.ts";
 
 test("the page and the status show members, leader and majority, and the remedy for its loss", async (t) => {
@@ -25,4 +25,26 @@ test("the page and the status show members, leader and majority, and the remedy 
   t.deepEqual([await findVisualFaults(page), faults], [[], []]);
   const text = renderStatus(await status(), Date.now(), { write: () => true });
   t.regex(text, new RegExp(`^${second.name} +https://127.0.0.1:\\d+ +voter +down$`, "m"));
+});
+
+test("the Keys view lists, edits and deletes an agreed key, and follows its changes", async (t) => {
+  const node = await startTestNode(t, { agree: { port: 0 }, merge: [{ prefix: "lock", policy: "agreed" }] });
+  await until(t, "a write", async () => (await node.command("SET locked 41")) === "OK", [node]);
+  const { page, faults } = await openPage(t, `${node.url}/#keys`);
+  const press = (name: string) => page.getByRole("button", { name, exact: true }).click();
+  const shows = (hasText: RegExp) => page.locator("pre", { hasText }).waitFor();
+  await page.getByRole("treeitem", { name: "locked" }).click();
+  await press("Add one");
+  await shows(/^42$/);
+  await node.command("INCR locked");
+  await shows(/^43$/);
+  await press("Edit");
+  await page.getByRole("textbox", { name: "Value" }).fill("7");
+  await press("Save");
+  await shows(/^7$/);
+  t.is(await node.command("GET locked"), '"7"');
+  await press("Delete");
+  await press("Really delete it?");
+  await page.getByRole("treeitem", { name: "locked" }).waitFor({ state: "detached" });
+  t.deepEqual([await node.command("EXISTS locked"), faults], ["(integer) 0", []]);
 });

@@ -1,0 +1,132 @@
+/** Agreed keys in a real etcd through the remaining interfaces: each is written at one node and read at another. */
+import { randomUUID } from "node:crypto";
+import test, { type ExecutionContext } from "ava";
+import { withClient } from "../../../cmd/cli/client.ts";
+import { localBackend, remoteBackend } from "../../../cmd/commands/console/backends.ts";
+import { execute } from "../../../cmd/commands/console/commands.ts";
+import { lesson } from "../../../cmd/commands/lesson/lesson.ts";
+import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
+import { grpcClient } from "../../api/grpc/support.ts";
+import { connectLines } from "../../api/redis/resp-client.ts";
+import { runCommand } from "../../cmd/terminal.ts";
+import { entry, externalStore, openBroker, startAt } from "../../net/mqtt/support.ts";
+import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
+import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+
+let etcd: TestEtcd;
+test.before(async () => void (etcd = await startEtcd()));
+test.after.always(() => etcd.stop());
+
+const fresh = (): Partial<ServeOptions> => ({
+  agree: { endpoints: [etcd.url], namespace: `${randomUUID()}/` },
+  merge: ["lock:", "name:"].map((prefix) => ({ prefix, policy: "agreed" })),
+});
+
+const untilActive = (t: ExecutionContext, node: RunningNode): Promise<void> =>
+  until(t, "the prefixes", async () => (await node.command("EXISTS lock:a name:a")) === "(integer) 0", [node]);
+
+/** The nodes are no peers, so only etcd can carry a key from one to the other. */
+async function startTwo(t: ExecutionContext): Promise<[TestNode, TestNode]> {
+  const options = fresh();
+  const nodes = await Promise.all([startTestNode(t, options), startTestNode(t, options)]);
+  for (const node of nodes) await untilActive(t, node);
+  return nodes;
+}
+
+async function connectTwo(t: ExecutionContext) {
+  const [one, two] = await startTwo(t);
+  return [await connectLines(t, one.port), await connectLines(t, two.port)] as const;
+}
+
+test.serial("WATCH on a missing key notices that it was created and deleted, and ignores other keys", async (t) => {
+  const [a, b] = await connectTwo(t);
+  const transaction = async (meanwhile: readonly string[]): Promise<string> => {
+    await a("WATCH lock:other lock:w");
+    for (const line of meanwhile) await b(line);
+    return (await Promise.all(["MULTI", "EXISTS lock:w", "EXEC"].map(a))).at(-1)!;
+  };
+  const noise = Array.from({ length: 70 }, () => "SET lock:noise 1");
+  t.is(await transaction(["SET lock:w 1", "DEL lock:w"]), "nil *");
+  t.is(await transaction([]), "[:0]");
+  t.is(await transaction([...noise, "DEL lock:noise"]), "[:0]");
+  t.is(await transaction([...noise, "SET lock:w 1", "DEL lock:w", "SET lock:noise 1"]), "nil *");
+});
+
+test.serial("increments of one key from two nodes each get their own sum, and only the stored sum has a matching tag", async (t) => {
+  const nodes = await startTwo(t);
+  const increment = async ({ keys }: TestNode) => (await keys.write([{ key: "lock:n", value: undefined, increment: 1 }], { withValues: true })).values![0]!;
+  const sums = await Promise.all(Array.from({ length: 240 }, (_, at) => increment(nodes[at % 2]!)));
+  const byCommand = await Promise.all(Array.from({ length: 240 }, (_, at) => nodes[at % 2]!.command("INCR lock:m")));
+  const all = Array.from({ length: 240 }, (_, at) => at + 1);
+  for (const texts of [sums.map(({ value }) => Buffer.from(value).toString()), byCommand.map((text) => text.split(" ")[1])])
+    t.deepEqual(texts.map(Number).sort((x, y) => x - y), all);
+  const { tag } = (await nodes[0].keys.read(["lock:n"])).values[0]!;
+  t.deepEqual(sums.filter((sum) => sum.tag === tag).map(({ value }) => Buffer.from(value).toString()), ["240"]);
+});
+
+test.serial("a prefix is agreed in every database, and each database has its own keys", async (t) => {
+  const [a, b] = await connectTwo(t);
+  for (const line of ["SET lock:a zero", "SELECT 3"]) await a(line);
+  t.deepEqual([await a("SET lock:a three NX"), await a("INCR lock:n"), await b("KEYS *"), await b("DBSIZE")], ["+OK", ":1", "[$lock:a]", ":1"]);
+  await b("SELECT 3");
+  t.deepEqual([await b("SET lock:a again NX"), await b("KEYS lock:*"), await b("DBSIZE")], ["nil $", "[$lock:a $lock:n]", ":2"]);
+  t.is(await b("EVAL return(redis.call('GET',KEYS[1])) 1 lock:a"), "$three");
+  t.deepEqual([await b("MOVE lock:n 0"), await b("FLUSHDB"), await a("DBSIZE")], [":1", "+OK", ":0"]);
+  await a("SELECT 0");
+  t.is(await a("MGET lock:a lock:n"), "[$zero $1]");
+});
+
+test.serial("hashes and sets are stored whole, and lists, sorted sets and field expiry are refused with the reason", async (t) => {
+  const [a, b] = await connectTwo(t);
+  t.deepEqual((await Promise.all([a("HSETNX lock:h f a"), b("HSETNX lock:h f b")])).sort(), [":0", ":1"]);
+  t.deepEqual((await Promise.all([a("HINCRBY lock:h n 1"), b("HINCRBY lock:h n 1")])).sort(), [":1", ":2"]);
+  t.is(await a("SADD lock:s x y"), ":2");
+  t.deepEqual((await Promise.all([a("SPOP lock:s"), b("SPOP lock:s")])).sort(), ["$x", "$y"]);
+  const refused = ["RPUSH lock:l x", "ZADD lock:z 1 x", "HEXPIRE lock:h 100 FIELDS 1 f", "ZUNIONSTORE lock:z 1 lock:s"];
+  await a("SADD lock:s x");
+  for (const line of refused) t.regex(await a(line), /^-ERR .*agreed/, line);
+  t.deepEqual([await b("KEYS *"), await b("HTTL lock:h FIELDS 1 f"), await b("TYPE lock:s")], ["[$lock:h $lock:s]", "[:-1]", "+set"]);
+  await a("RPUSH plain x");
+  t.regex(await a("RENAME plain lock:l"), /^-CROSSSLOT .*agreed/);
+  t.is(await a("BLPOP lock:l 0.01"), "nil *");
+});
+
+test.serial("gRPC and the console read and write agreed keys", async (t) => {
+  const [one, two] = await startTwo(t);
+  const commands = grpcClient(t, one.port, "clusterpb.proto", "clusterpb.ClusterNode");
+  const store = grpcClient(t, two.port, "kvstore.proto", "kvstore.KvStore");
+  t.like(await commands.call("RunCommand", { command: "INCR", key: "lock:g" }), { number: "1" });
+  t.like(await store.call("Get", { key: "lock:g" }), { versions: [{ value: "1", writer_node_id: one.name }] });
+  t.like(await store.call("Put", { key: "lock:g", value: "text" }), { success: true });
+  t.like(await commands.call("RunCommand", { command: "GET", key: "lock:g" }), { value: Buffer.from("text") });
+  await withClient({ node: two.url, "token-file": undefined, "tls-ca": undefined }, async (client, connection) => {
+    const backends = [localBackend(one), remoteBackend(client, "two", connection)];
+    for (const [writer, reader] of [backends, backends.toReversed()]) {
+      t.is((await execute(writer!, "put lock:c two words")).text, "OK");
+      t.regex((await execute(reader!, "get lock:c")).text, /^Value: two words, /);
+      t.is((await execute(reader!, "setnx lock:c other")).text, "(integer) 0");
+      t.is((await execute(reader!, "delete lock:c")).text, "OK");
+      t.is((await execute(writer!, "get lock:c")).text, "Key not found.");
+    }
+  });
+});
+
+test.serial("the MQTT bridge neither publishes nor accepts agreed keys", async (t) => {
+  const { url } = await openBroker(t);
+  const [other, node] = await Promise.all([externalStore(t, url), startAt(t, url, fresh())]);
+  await untilActive(t, node);
+  for (const line of ["SET lock:a mine", "SET plain 1"]) await node.command(line);
+  await other.receives("plain", "1");
+  t.deepEqual(other.received.map(({ Key }) => Key), ["plain"]);
+  for (const key of ["lock:a", "lock:b", "last"]) await other.publish(entry(key, { value: "theirs", clock: { go: 1 } }));
+  await until(t, "the last message", () => node.kv.get("last"));
+  t.is(await node.command("MGET lock:a lock:b"), '1) "mine"\n2) (nil)');
+  t.is(node.kv.status().keys, 2);
+});
+
+test.serial("lesson 12 rejects a lock that was not renewed, and a name that was taken with all nodes up", async (t) => {
+  const [node] = await startTwo(t);
+  for (const path of ["locks/lock:report?holder=ada&ttl=600", "kv/name:sun"]) await fetch(`${node.url}/v1/${path}`, { method: "PUT" });
+  const { stdout } = await runCommand(lesson, ["12", "--check", `--node=${node.url}`]);
+  t.regex(stdout, /ada has not renewed lock:report[^]*no node has started since name:sun/);
+});
