@@ -54,7 +54,10 @@ const WORKLOADS: readonly Workload[] = [
     // The baseline is only the write, with a comparison that holds. A client of etcd would have to read first too.
     what: "read, then write",
     aim: 0.4,
-    bare: post("/v3/kv/txn", { compare: [{ key: BARE_KEY, target: "MOD", result: "GREATER", mod_revision: 0 }], success: [{ request_put: BARE_PUT }] }),
+    bare: post("/v3/kv/txn", {
+      compare: [{ key: BARE_KEY, target: "MOD", result: "GREATER", mod_revision: 0 }],
+      success: [{ request_put: BARE_PUT }],
+    }),
     node: (prefix) => post(`/v1/kv/${prefix}n%d/increment`, { by: 1 }),
   },
 ];
@@ -79,7 +82,11 @@ export async function run(): Promise<void> {
       const targets = targetsOf(workload);
       const singleMs: number[] = [];
       for (const [, at, calls] of targets) singleMs.push(median(await timeEach(at, calls, SINGLE_CALLS)));
-      const loads = targets.map(([, at, calls]) => () => generators[0]!.load(at, calls));
+      const loads = targets.map(
+        ([, at, calls]) =>
+          () =>
+            generators[0]!.load(at, calls),
+      );
       const results = await alternate(nodes, rounds, loads);
       const ratio = median(results[1]!.map(({ rate }, round) => rate / results[0]![round]!.rate));
       for (const [at, [name]] of targets.entries()) {
@@ -91,7 +98,11 @@ export async function run(): Promise<void> {
       [`one key from three nodes, HTTP, ${name}`, () => incrementOverHttp(nodes, generators, `${prefix}hot`)] as const,
       [`one key from three nodes, Redis, ${name}`, () => incrementOverRedis(nodes, `${prefix}hotter`)] as const,
     ]);
-    const results = await alternate(nodes, rounds, hot.map(([, load]) => load));
+    const results = await alternate(
+      nodes,
+      rounds,
+      hot.map(([, load]) => load),
+    );
     for (const [at, [what]] of hot.entries()) report(what, results[at]!);
   });
 }
@@ -120,7 +131,11 @@ async function timeEach(url: string, { method, path, body }: Calls, count: numbe
   const times: number[] = [];
   for (let number = FIRST; number < FIRST + count; number++) {
     const startMs = performance.now();
-    const answer = await client.request({ method, path: path.replace("%d", `${number}`), body: body?.replaceAll("%d", `${number}`) ?? null });
+    const answer = await client.request({
+      method,
+      path: path.replace("%d", `${number}`),
+      body: body?.replaceAll("%d", `${number}`) ?? null,
+    });
     const text = await answer.body.text();
     if (answer.statusCode !== 200) throw new Error(`${url}${path}: ${answer.statusCode} ${text}`);
     times.push(performance.now() - startMs);
@@ -158,7 +173,11 @@ async function incrementOverRedis(nodes: readonly AgreeNode[], key: string): Pro
 /** Three members with TLS between them, like the nodes' own. Resolves with the leader's URL. */
 async function startBareEtcd(t: Teardown): Promise<string> {
   const [folder, ports] = [await temporaryFolder(t), await freePorts(6)];
-  const members = [0, 1, 2].map((at) => ({ name: `m${at}`, url: `http://127.0.0.1:${ports[at]!}`, peer: `https://127.0.0.1:${ports[3 + at]!}` }));
+  const members = [0, 1, 2].map((at) => ({
+    name: `m${at}`,
+    url: `http://127.0.0.1:${ports[at]!}`,
+    peer: `https://127.0.0.1:${ports[3 + at]!}`,
+  }));
   for (const { name, url, peer } of members) {
     const args = [
       ...[`--name=${name}`, `--listen-client-urls=${url}`, `--advertise-client-urls=${url}`, "--peer-auto-tls"],

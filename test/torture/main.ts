@@ -32,7 +32,11 @@ const kinds: Readonly<Record<string, Torture>> = {
     load: () => import("./backup.ts"),
   },
   members: { count: 1, what: "nine nodes in network namespaces: partition, move, leave and power-off", load: () => import("./members.ts") },
-  agree: { count: 110, what: "agreed keys under kills, pauses, cuts and clock skew, checked for linearizability", load: () => import("./agree/campaign.ts") },
+  agree: {
+    count: 110,
+    what: "agreed keys under kills, pauses, cuts and clock skew, checked for linearizability",
+    load: () => import("./agree/campaign.ts"),
+  },
   "agree-members": { count: 9, what: "an etcd group that grows, loses members and its majority", load: () => import("./agree-members.ts") },
   ring: {
     count: 22,

@@ -188,4 +188,3 @@ function call(program: string, argv: readonly string[]): void {
   const { status, stderr, error } = spawnSync(program, argv, { encoding: "utf8" });
   if (status !== 0) throw new Error(`${program} ${argv.join(" ")}: ${error?.message ?? stderr.trim()}`);
 }
-

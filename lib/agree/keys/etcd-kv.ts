@@ -55,10 +55,13 @@ export class EtcdKv implements RemoteKv {
     checkOperations(operations, this.#valueBytesMax);
     const keys = operations.map(({ key }) => key);
     let read: Held | undefined;
-    const { changed, held } = await this.#committer.write(operations, withValues, onConflict && ((records) => (read = records))).catch(async (error: unknown) => {
-      if (read !== undefined && error instanceof ConcordError && error.code === "condition-failed") onConflict!(await this.#valuesOf(keys, read));
-      throw error;
-    });
+    const { changed, held } = await this.#committer
+      .write(operations, withValues, onConflict && ((records) => (read = records)))
+      .catch(async (error: unknown) => {
+        if (read !== undefined && error instanceof ConcordError && error.code === "condition-failed")
+          onConflict!(await this.#valuesOf(keys, read));
+        throw error;
+      });
     const tags = keys.map((key) => tagOf(this.backend.link.clusterId, held.get(key)?.revision ?? 0));
     const values = withValues ? await this.#valuesOf(keys, held) : undefined;
     return { changed, tags, tokens: keys.map((key, at) => tokenOf(key, tags[at]!)), values, copies: this.#majority() };

@@ -31,6 +31,8 @@ export async function openExternal(options: AgreeOptions): Promise<Backend> {
   throw new ConcordError("invalid", `the etcd at ${endpoints.join(", ")} ${problem}`);
 }
 
+const CERTIFICATE_HINT = "if etcd requires a client certificate, check --agree-cert and --agree-key";
+
 class External implements Backend {
   readonly client: EtcdClient;
   readonly #namespace: string;
@@ -54,7 +56,12 @@ class External implements Backend {
     } catch (error) {
       if (!isEtcdError(error)) throw error;
       this.#why = error.message;
-      if (error.kind === "denied") return `refuses this node (${error.message}): give --agree-login-file a file that holds USER:PASSWORD`;
+      // With TLS 1.3, a server that misses a client certificate closes the connection after the handshake.
+      if (/https:.*(?:other side closed|ECONNRESET|EPIPE|alert)/s.test(error.message)) this.#why += `; ${CERTIFICATE_HINT}`;
+      const remedy = error.message.includes("permission denied")
+        ? `let its user read and write the prefix ${JSON.stringify(this.#namespace)}, or choose another with --agree-namespace`
+        : "give --agree-login-file a file that holds USER:PASSWORD";
+      if (error.kind === "denied") return `refuses this node (${error.message}): ${remedy}`;
     }
     return this.#status === undefined ? undefined : versionProblem(this.#status.version);
   }

@@ -54,20 +54,30 @@ test.serial("WATCH on a missing key notices that it was created and deleted, and
 
 test.serial("increments of one key from two nodes each get their own sum, and only the stored sum has a matching tag", async (t) => {
   const nodes = await startTwo(t);
-  const increment = async ({ keys }: TestNode) => (await keys.write([{ key: "lock:n", value: undefined, increment: 1 }], { withValues: true })).values![0]!;
+  const increment = async ({ keys }: TestNode) =>
+    (await keys.write([{ key: "lock:n", value: undefined, increment: 1 }], { withValues: true })).values![0]!;
   const sums = await Promise.all(Array.from({ length: 240 }, (_, at) => increment(nodes[at % 2]!)));
   const byCommand = await Promise.all(Array.from({ length: 240 }, (_, at) => nodes[at % 2]!.command("INCR lock:m")));
   const all = Array.from({ length: 240 }, (_, at) => at + 1);
   for (const texts of [sums.map(({ value }) => Buffer.from(value).toString()), byCommand.map((text) => text.split(" ")[1])])
-    t.deepEqual(texts.map(Number).sort((x, y) => x - y), all);
+    t.deepEqual(
+      texts.map(Number).sort((x, y) => x - y),
+      all,
+    );
   const { tag } = (await nodes[0].keys.read(["lock:n"])).values[0]!;
-  t.deepEqual(sums.filter((sum) => sum.tag === tag).map(({ value }) => Buffer.from(value).toString()), ["240"]);
+  t.deepEqual(
+    sums.filter((sum) => sum.tag === tag).map(({ value }) => Buffer.from(value).toString()),
+    ["240"],
+  );
 });
 
 test.serial("a prefix is agreed in every database, and each database has its own keys", async (t) => {
   const [a, b] = await connectTwo(t);
   for (const line of ["SET lock:a zero", "SELECT 3"]) await a(line);
-  t.deepEqual([await a("SET lock:a three NX"), await a("INCR lock:n"), await b("KEYS *"), await b("DBSIZE")], ["+OK", ":1", "[$lock:a]", ":1"]);
+  t.deepEqual(
+    [await a("SET lock:a three NX"), await a("INCR lock:n"), await b("KEYS *"), await b("DBSIZE")],
+    ["+OK", ":1", "[$lock:a]", ":1"],
+  );
   await b("SELECT 3");
   t.deepEqual([await b("SET lock:a again NX"), await b("KEYS lock:*"), await b("DBSIZE")], ["nil $", "[$lock:a $lock:n]", ":2"]);
   t.is(await b("EVAL return(redis.call('GET',KEYS[1])) 1 lock:a"), "$three");
@@ -117,7 +127,10 @@ test.serial("the MQTT bridge neither publishes nor accepts agreed keys", async (
   await untilActive(t, node);
   for (const line of ["SET lock:a mine", "SET plain 1"]) await node.command(line);
   await other.receives("plain", "1");
-  t.deepEqual(other.received.map(({ Key }) => Key), ["plain"]);
+  t.deepEqual(
+    other.received.map(({ Key }) => Key),
+    ["plain"],
+  );
   for (const key of ["lock:a", "lock:b", "last"]) await other.publish(entry(key, { value: "theirs", clock: { go: 1 } }));
   await until(t, "the last message", () => node.kv.get("last"));
   t.is(await node.command("MGET lock:a lock:b"), '1) "mine"\n2) (nil)');

@@ -38,10 +38,11 @@ test("a user who may use only the namespace is enough, and another namespace is 
     ...["root", "shop"].map((user) => ["user/grant", { user, role: user }] as const),
     ["enable", {}],
   ];
-  for (const [path, body] of setup) t.true((await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).ok, path);
+  for (const [path, body] of setup)
+    t.true((await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).ok, path);
   const loginFile = await secretFile(t, "shop:secret\n");
   await useKeys(t, { ...agree, loginFile, namespace: "shop/" });
-  await t.throwsAsync(startTestNode(t, { agree: { ...agree, loginFile }, merge }), { message: /permission denied/ });
+  await t.throwsAsync(startTestNode(t, { agree: { ...agree, loginFile }, merge }), { message: /permission denied.*"concord\/"/ });
 });
 
 test("a client certificate is sent, and without one the node says why it cannot serve", async (t) => {

@@ -47,7 +47,9 @@ const REGISTER: Kind["calls"] = {
   "GET /v1/kv": getOverHttp,
   GET: getOverRedis,
   "GET /key": ({ to, key, record }) =>
-    record(read, async () => String((JSON.parse((await to.http("GET", `/key/${key}`, [200, 404])).text) as Record<string, number>)[key] ?? "")),
+    record(read, async () =>
+      String((JSON.parse((await to.http("GET", `/key/${key}`, [200, 404])).text) as Record<string, number>)[key] ?? ""),
+    ),
   PUT: (turn) => turn.record(write(turn.value), () => putIf(turn, {})),
   "PUT If-None-Match": (turn) => turn.record(create(turn.value), () => putIf(turn, { "if-none-match": "*" })),
   async "PUT If-Match"(turn) {
@@ -59,14 +61,23 @@ const REGISTER: Kind["calls"] = {
     record(write(value), () => to.http("POST", "/store", [200], { key, value: Number(value) }).then(() => "ok")),
   "POST /key": ({ to, key, value, record }) =>
     record(create(value), async () => okIf((await to.http("POST", "/key", [200, 409], { [key]: Number(value) })).status === 200)),
-  "DELETE /key": ({ to, key, record }) => record(remove, async () => okIf((await to.http("DELETE", `/key/${key}`, [200, 404])).status === 200)),
-  "SET NX": ({ to, key, value, record }) => record(create(value), async () => okIf((await to.redis((r) => r.set(key, value, "NX"))) === "OK")),
+  "DELETE /key": ({ to, key, record }) =>
+    record(remove, async () => okIf((await to.http("DELETE", `/key/${key}`, [200, 404])).status === 200)),
+  "SET NX": ({ to, key, value, record }) =>
+    record(create(value), async () => okIf((await to.redis((r) => r.set(key, value, "NX"))) === "OK")),
   "SET NX PX": ({ to, key, value, record }) =>
     record(create(value), async () => okIf((await to.redis((r) => r.set(key, value, "PX", 86_400_000, "NX"))) === "OK")),
   GETSET: ({ to, key, value, record }) => record(exchange(value), async () => (await to.redis((r) => r.getset(key, value))) ?? ""),
   DEL: ({ to, key, record }) => record(remove, async () => okIf((await to.redis((r) => r.del(key))) === 1)),
   async "WATCH, GET, MULTI"({ to, key, value, record }) {
-    const seen = await record(read, () => to.redis((r) => r.watch(key).then(() => r.get(key)).then((found) => found ?? "")));
+    const seen = await record(read, () =>
+      to.redis((r) =>
+        r
+          .watch(key)
+          .then(() => r.get(key))
+          .then((found) => found ?? ""),
+      ),
+    );
     await record(replace(seen, value), async () => {
       // The key may have changed between WATCH and GET, so an abort says nothing about its value.
       if ((await to.redis((r) => execute(r.multi().set(key, value)), true)) === undefined) throw new NotApplied("aborted");
@@ -83,7 +94,9 @@ const COUNTER: Kind["calls"] = {
   INCR: ({ to, key, record }) => record(increment, () => to.redis((r) => r.incr(key)).then(String)),
   "EVAL increment": ({ to, key, record }) => record(increment, () => to.redis((r) => r.eval(INCREMENT, 1, key)).then(String)),
   "POST increment": ({ to, key, record }) =>
-    record(increment, async () => String((JSON.parse((await to.http("POST", `/v1/kv/${key}/increment`, [200], { by: 1 })).text) as { value: number }).value)),
+    record(increment, async () =>
+      String((JSON.parse((await to.http("POST", `/v1/kv/${key}/increment`, [200], { by: 1 })).text) as { value: number }).value),
+    ),
 };
 
 const SWAP = `local a, b = redis.call('GET', KEYS[1]) or '', redis.call('GET', KEYS[2]) or ''
@@ -94,7 +107,9 @@ const PAIR: Kind["calls"] = {
   MSET: ({ to, key, value, record }) =>
     record(write(`${value},-${value}`), () => to.redis((r) => r.mset(`${key}a`, value, `${key}b`, `-${value}`)).then(() => "ok")),
   MULTI: ({ to, key, value, record }) =>
-    record(exchange(`${value},-${value}`), async () => (await to.redis((r) => execute(r.multi().getset(`${key}a`, value).getset(`${key}b`, `-${value}`))))!.join()),
+    record(exchange(`${value},-${value}`), async () =>
+      (await to.redis((r) => execute(r.multi().getset(`${key}a`, value).getset(`${key}b`, `-${value}`))))!.join(),
+    ),
   "EVAL swap": ({ to, key, record }) => record(swap, () => to.redis((r) => r.eval(SWAP, 2, `${key}a`, `${key}b`)).then(String)),
   "POST /v1/batch": ({ to, key, value, record }) => {
     const operations = [Number(value), -Number(value)].map((one, at) => ({ op: "put", key: key + "ab"[at]!, value: one }));

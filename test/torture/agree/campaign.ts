@@ -52,20 +52,34 @@ export function runCampaign(plan: Plan, log: Log, site?: Site): Promise<Figures>
     const group = await startGroup(t, site);
     const startClients = async (name: string): Promise<Workload> => {
       await group.settled();
-      const clients = new Workload(group.nodes.map(({ url }) => url), name, plan.thinkMs);
+      const clients = new Workload(
+        group.nodes.map(({ url }) => url),
+        name,
+        plan.thinkMs,
+      );
       t.teardown(() => clients.stop());
       return clients;
     };
     const clients = await startClients("faults");
     for (let seed = plan.from; seed < plan.from + plan.count; seed++) {
-      await serve(group, clients, REPLIES_BETWEEN_FAULTS);
-      log(`${seed}. ${await inject(group, plan.faults[(seed - 1) % plan.faults.length]!, seed, plan.faultMs)}`);
+      const fault = plan.faults[(seed - 1) % plan.faults.length]!;
+      try {
+        await serve(group, clients, REPLIES_BETWEEN_FAULTS);
+        log(`${seed}. ${await inject(group, fault, seed, plan.faultMs)}`);
+      } catch (error) {
+        await clients.stop();
+        const broken = [`${seed}. ${fault.what}: ${String(error)}`, ...clients.violations(), ...clients.errors];
+        broken.forEach((line) => log(line));
+        return { broken, found: [], ...clients.counts };
+      }
     }
     await serve(group, clients, REPLIES_BETWEEN_FAULTS);
     const figures: Figures = { broken: [...(await clients.check()), ...clients.errors], found: [], ...clients.counts };
     for (const violation of figures.broken) log(violation);
     const { replies, refused, unknown, locks, broken } = figures;
-    log(`${plan.count} faults: ${replies} replies, ${refused} refusals, ${unknown} unknown outcomes, ${locks} locks; ${broken.length} violations`);
+    log(
+      `${plan.count} faults: ${replies} replies, ${refused} refusals, ${unknown} unknown outcomes, ${locks} locks; ${broken.length} violations`,
+    );
 
     for (const [at, name] of plan.plants.entries()) {
       await group.plant(name);

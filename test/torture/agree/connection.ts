@@ -28,8 +28,20 @@ export class Connection {
   }
 
   /** Throws a plain Error for a status that is neither in `expected` nor an outage. */
-  async http(method: string, path: string, expected: readonly number[], json?: unknown, more: Record<string, string> = {}): Promise<Answer> {
-    const request = { method, path, body: JSON.stringify(json) ?? null, headers: { "content-type": "application/json", ...more }, idempotent: false };
+  async http(
+    method: string,
+    path: string,
+    expected: readonly number[],
+    json?: unknown,
+    more: Record<string, string> = {},
+  ): Promise<Answer> {
+    const request = {
+      method,
+      path,
+      body: JSON.stringify(json) ?? null,
+      headers: { "content-type": "application/json", ...more },
+      idempotent: false,
+    };
     const answer = await this.#http
       .request(request)
       .then(async ({ statusCode, headers, body }) => ({ status: statusCode, text: await body.text(), tag: String(headers["etag"]) }))
@@ -60,7 +72,13 @@ export class Connection {
   }
 
   async #connect(): Promise<void> {
-    const plain = { lazyConnect: true, enableReadyCheck: false, disableClientInfo: true, enableOfflineQueue: false, retryStrategy: () => null };
+    const plain = {
+      lazyConnect: true,
+      enableReadyCheck: false,
+      disableClientInfo: true,
+      enableOfflineQueue: false,
+      retryStrategy: () => null,
+    };
     this.#redis = new Redis({ host: this.#url.hostname, port: Number(this.#url.port), commandTimeout: TIMEOUT_MS, ...plain });
     await this.#redis.on("error", () => undefined).connect();
   }

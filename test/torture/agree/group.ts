@@ -47,14 +47,17 @@ export async function startGroup(t: Teardown, site: Site | undefined): Promise<G
     const name = `n${at + 1}`;
     const node = new Host(t, ports[at]!, { name, folder: join(home, name), peers, address, program });
     const [machine, clock] = [site?.machines[at], site && (await createSetClock(join(home, `clock${at}`), "UTC"))];
-    const wrap = [...(machine?.wrap ?? []), ...(clock?.wrap ?? ["env"]), `TORTURE_PLANT=${plantFile}`];
+    // Reading the offset's file at every use of the clock would slow the node down several times.
+    const variables = ["FAKETIME_NO_CACHE=0", "FAKETIME_CACHE_DURATION=1", `TORTURE_PLANT=${plantFile}`];
+    const wrap = [...(machine?.wrap ?? []), ...(clock?.wrap ?? ["env"]), ...variables];
     const moreFlags = [`--host=${hosts[at]!}`, `--cluster-key-file=${keyFile}`, "--insecure"];
     nodes.push(Object.assign(node, { etcdPort: ports[3 + at]!, machine, clock, wrap, moreFlags }));
     // A node that stops cleanly ends its etcd first, which would otherwise write into the folder during its removal.
     t.teardown(() => node.end("SIGTERM"));
   }
   await Promise.all(nodes.map((node) => node.start()));
-  const isWhole = (view: AgreementView | undefined) => view?.hasMajority === true && view.voters === 3 && view.members.every(({ isUp }) => isUp);
+  const isWhole = (view: AgreementView | undefined) =>
+    view?.hasMajority === true && view.voters === 3 && view.members.every(({ isUp }) => isUp);
   const findLeader = async () => {
     const views = await Promise.all(nodes.map((node) => node.view()));
     if (!views.every(isWhole)) return undefined;

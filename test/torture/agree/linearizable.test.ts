@@ -6,7 +6,12 @@ import { holds } from "../../support/property.ts";
 import { findLockViolation, findViolation, type Call, type Hold, type Step } from "./linearizable.ts";
 import { create, increment, read, write } from "./steps.ts";
 
-const call = (step: Step, startMs: number, ms?: number, reply = "ok"): Call => ({ text: "call", step, startMs, end: ms === undefined ? undefined : { ms, reply } });
+const call = (step: Step, startMs: number, ms?: number, reply = "ok"): Call => ({
+  text: "call",
+  step,
+  startMs,
+  end: ms === undefined ? undefined : { ms, reply },
+});
 const isLinearizable = (...calls: Call[]): boolean => findViolation(calls, "") === undefined;
 
 test("a read may miss a concurrent write, but not a finished one, nor one that an earlier read has seen", (t) => {
@@ -46,7 +51,13 @@ test("the checker agrees with a search of all orders", (t) => {
 });
 
 test("holders of a lock must not overlap, and their fencing numbers must grow", (t) => {
-  const hold = (askedMs: number, untilMs: number, fence?: number): Hold => ({ holder: "h", askedMs, grantedMs: askedMs + 1, untilMs, fence });
+  const hold = (askedMs: number, untilMs: number, fence?: number): Hold => ({
+    holder: "h",
+    askedMs,
+    grantedMs: askedMs + 1,
+    untilMs,
+    fence,
+  });
   t.is(findLockViolation([hold(0, 5, 1), hold(4, 9), hold(8, 12, 2)]), undefined);
   t.regex(findLockViolation([hold(0, 5), hold(3, 9)])!, /both held/);
   t.regex(findLockViolation([hold(0, 5, 2), hold(6, 9, 1)])!, /followed/);

@@ -2,9 +2,16 @@
 import type { Step } from "./linearizable.ts";
 
 export const read: Step = (state) => [state, state];
-export const write = (value: string): Step => () => [value, "ok"];
-export const exchange = (value: string): Step => (state) => [value, state];
-export const replace = (expected: string, value: string): Step => (state) => (state === expected ? [value, "ok"] : [state, "no"]);
+export const write =
+  (value: string): Step =>
+  () => [value, "ok"];
+export const exchange =
+  (value: string): Step =>
+  (state) => [value, state];
+export const replace =
+  (expected: string, value: string): Step =>
+  (state) =>
+    state === expected ? [value, "ok"] : [state, "no"];
 export const create = (value: string): Step => replace("", value);
 export const remove: Step = (state) => ["", state === "" ? "no" : "ok"];
 export const increment: Step = (state) => [String(Number(state) + 1), String(Number(state) + 1)];

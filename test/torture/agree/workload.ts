@@ -66,6 +66,11 @@ export class Workload {
       }
       await to.close();
     }
+    return this.violations();
+  }
+
+  /** The clients must have stopped. */
+  violations(): string[] {
     const found = this.#histories.map(({ key, kind, calls }) => [key, findViolation(calls, kind.initial)]);
     return [...found, ["the lock", findLockViolation(this.#holds)]].flatMap(([what, why]) => (why === undefined ? [] : `${what}: ${why}`));
   }
