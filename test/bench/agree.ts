@@ -5,7 +5,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { Redis } from "ioredis";
-import { Client } from "undici";
+import { request } from "undici";
 import { EtcdClient } from "../../lib/agree/client/client.ts";
 import { freePorts, sameHash, temporaryFolder, waitFor, type Teardown } from "../e2e/support.ts";
 import { AgreeGroup, type AgreeNode } from "../support/agree-group.ts";
@@ -18,7 +18,7 @@ const KEYS = 1_000;
 const VALUE = "x".repeat(80);
 /** A saturated machine must not cause elections. */
 const ELECTION_MS = 3_000;
-const SINGLE_CALLS = 200;
+const SINGLE_MS = 500;
 const HOT = { clients: 16, ms: 2_000 };
 const PREFIXES = { agreed: "lock:", ordinary: "item:" } as const;
 
@@ -77,11 +77,11 @@ export async function run(): Promise<void> {
       ["bare etcd", bare, workload.bare],
       ...Object.entries(PREFIXES).map(([name, prefix]) => [name, url, workload.node(prefix)] as const),
     ];
-    await Promise.all(targetsOf(WRITE).map(([, at, calls]) => timeEach(at, calls, KEYS)));
+    await Promise.all(targetsOf(WRITE).map(([, at, calls]) => fill(at, calls)));
     for (const workload of WORKLOADS) {
       const targets = targetsOf(workload);
       const singleMs: number[] = [];
-      for (const [, at, calls] of targets) singleMs.push(median(await timeEach(at, calls, SINGLE_CALLS)));
+      for (const [, at, calls] of targets) singleMs.push(median(await timeEach(at, calls)));
       const loads = targets.map(
         ([, at, calls]) =>
           () =>
@@ -125,22 +125,25 @@ function report(what: string, rounds: readonly Figures[], more = ""): void {
   line(what, perSecondText(of("rate")), `p50 ${of("p50").toFixed(1)} ms, p99 ${of("p99").toFixed(1)} ms${more}`);
 }
 
+async function send(url: string, { method, path, body }: Calls, at: number): Promise<void> {
+  const number = String(FIRST + (at % KEYS));
+  const answer = await request(url + path.replace("%d", number), { method, body: body?.replaceAll("%d", number) ?? null });
+  const text = await answer.body.text();
+  if (answer.statusCode !== 200) throw new Error(`${url}${path}: ${answer.statusCode} ${text}`);
+}
+
+async function fill(url: string, calls: Calls): Promise<void> {
+  for (let from = 0; from < KEYS; from += 50) await Promise.all(Array.from({ length: 50 }, (_, at) => send(url, calls, from + at)));
+}
+
 /** Sends one request at a time, and returns their times in milliseconds. */
-async function timeEach(url: string, { method, path, body }: Calls, count: number): Promise<number[]> {
-  const client = new Client(url);
+async function timeEach(url: string, calls: Calls): Promise<number[]> {
   const times: number[] = [];
-  for (let number = FIRST; number < FIRST + count; number++) {
+  for (const untilMs = performance.now() + SINGLE_MS; performance.now() < untilMs;) {
     const startMs = performance.now();
-    const answer = await client.request({
-      method,
-      path: path.replace("%d", `${number}`),
-      body: body?.replaceAll("%d", `${number}`) ?? null,
-    });
-    const text = await answer.body.text();
-    if (answer.statusCode !== 200) throw new Error(`${url}${path}: ${answer.statusCode} ${text}`);
+    await send(url, calls, times.length);
     times.push(performance.now() - startMs);
   }
-  await client.close();
   return times;
 }
 
