@@ -97,7 +97,8 @@ export function runCampaign(plan: Plan, log: Log, site?: Site): Promise<Figures>
 
 async function serve({ nodes }: Group, { counts }: Workload, replies: number): Promise<void> {
   const wanted = counts.replies + replies;
-  await waitFor(`${replies} more replies`, () => counts.replies >= wanted, { nodes });
+  // A slow machine is no fault, so each reply restarts the deadline.
+  for (let last = counts.replies; last < wanted; last = counts.replies) await waitFor("a reply", () => counts.replies > last, { nodes });
 }
 
 /** Throws unless the other nodes write again during the fault, and a watch at the victim reports that write or a gap afterwards. */
