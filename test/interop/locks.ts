@@ -57,13 +57,14 @@ async function useRedlock(name: string, clients: readonly Redis[]): Promise<void
   }
 
   let count = 0;
-  const addUp = async (redlock: Redlock): Promise<void> => {
+  const addUp = async (redlock: Redlock, at: number): Promise<void> => {
     for (let round = 0; round < ROUNDS; round++) {
       const lock = await redlock.acquire([...keys, `lock:${name}:second`], LONG_MS);
       const before = count;
       await sleep(2);
       count = before + 1;
-      await redlock.release(lock);
+      // A patient client would repeat a failed release thousands of times.
+      await eager[at]!.release(lock);
     }
   };
   await Promise.all(patient.map(addUp));
