@@ -45,7 +45,7 @@ export async function startGroup(t: Teardown, site: Site | undefined): Promise<G
   const nodes: Host[] = [];
   for (const [at, address] of peers.entries()) {
     const name = `n${at + 1}`;
-    const node = new Host(t, ports[at]!, { name, folder: join(home, name), peers, address, program });
+    const node = new Host(t, ports[at]!, { name, folder: join(home, name), peers, address, program, timeout: 15 });
     const [machine, clock] = [site?.machines[at], site && (await createSetClock(join(home, `clock${at}`), "UTC"))];
     // Reading the offset's file at every use of the clock would slow the node down several times.
     const variables = ["FAKETIME_NO_CACHE=0", "FAKETIME_CACHE_DURATION=1", `TORTURE_PLANT=${plantFile}`];
