@@ -117,7 +117,7 @@ export const libraries: Readonly<Record<string, string | readonly string[]>> = {
   "node-cron": "lib/runtime/cron.ts",
   "object-hash": "lib/core/data/digest.ts",
   undici: ["lib/net/transport/", "lib/agree/client/endpoint.ts"],
-  valibot: "lib/api/http/v1/",
+  valibot: ["lib/api/http/v1/", "lib/server/forwarding/schemas.ts"],
   "@bufbuild/protobuf": "lib/api/grpc/",
   "@connectrpc/connect": "lib/api/grpc/",
   "@connectrpc/connect-node": "lib/api/grpc/server.ts",
