@@ -24,6 +24,17 @@ export function generateFaults(chosen: ReadonlySet<FaultName>, scene: Scene): Pl
   return faults.sort((a, b) => a.atMs - b.atMs);
 }
 
+function generateCrashInMove({ prng, diskMs }: Scene, atMs: number): PlannedFault {
+  const state = prng.pick(["filling", "closed", "dropping"] as const);
+  const afterMs = state === "filling" ? prng.skewed(0, 3_000) : prng.between(0, 3 * diskMs);
+  return { kind: "crash-in-move", atMs: Math.max(0, atMs - 5_000), state, afterMs, downMs: prng.skewed(1, 30_000) };
+}
+
+function generateWrongHour(prng: Scene["prng"], node: string, atMs: number): PlannedFault {
+  const sign = prng.chance(0.6) ? 1 : -1;
+  return { kind: "clock", atMs: prng.chance(0.5) ? 0 : atMs, node, offsetMs: sign * (HOUR_MS + prng.below(60_000)) };
+}
+
 function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
   const { prng, names, endMs } = scene;
   const { node, atMs } = momentOf(scene);
@@ -64,10 +75,8 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
       return [{ kind: "slow-disk", atMs, untilMs, node, delayMs: prng.between(200, 8_000) }];
     case "pause":
       return [{ kind: "pause", atMs, node, forMs: Math.min(prng.between(100, 30_000), endMs - atMs) }];
-    case "clock-hour": {
-      const sign = prng.chance(0.6) ? 1 : -1;
-      return [{ kind: "clock", atMs: prng.chance(0.5) ? 0 : atMs, node, offsetMs: sign * (HOUR_MS + prng.below(60_000)) }];
-    }
+    case "clock-hour":
+      return [generateWrongHour(prng, node, atMs)];
     case "restart-clock": {
       const { downMs } = restart("kept") as { readonly downMs: number };
       const offsetMs = prng.pick([HOUR_MS, -HOUR_MS, prng.between(-60_000, 60_000)]);
@@ -75,11 +84,8 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     }
     case "clock-back":
       return [{ kind: "clock", atMs, node, offsetMs: -prng.skewed(1, 600_000) }];
-    case "crash-in-move": {
-      const state = prng.pick(["filling", "closed", "dropping"] as const);
-      const afterMs = state === "filling" ? prng.skewed(0, 3_000) : prng.between(0, 3 * scene.diskMs);
-      return [{ kind: name, atMs: Math.max(0, atMs - 5_000), state, afterMs, downMs: prng.skewed(1, 30_000) }];
-    }
+    case "crash-in-move":
+      return [generateCrashInMove(scene, atMs)];
     case "forged":
       return [{ kind: "forged", atMs, node }];
     case "restart-twin":
