@@ -68,6 +68,7 @@ test("the page's commands start a ring of three, and a fourth node takes its sha
   const token = /\S{20,}/.exec(await shell("grep -v '^#' examples/containers/secrets/tokens"))![0];
   const [first, fourth] = [ports[0], ports[3]].map((port) => createClient({ node: `http://127.0.0.1:${port}`, token }));
   t.teardown(() => [first!, fourth!].forEach((client) => client.close()));
+  await waitFor("a ring of three", async () => (await first!.status()).partitions?.here.length === 64);
   await first!.request("POST", "/store", JSON.stringify(Array.from({ length: 400 }, (_, i) => ({ key: `key${i}`, value: i }))));
 
   await up(commandWith("--wait n").split(" ").at(-1)!);
