@@ -104,6 +104,7 @@ const WRONG: readonly WrongSolution[] = [
     ],
     missing: ["lock:report is not an agreed key", "name:sun is not an agreed key"],
   },
+  { writes: [[1, "key1", 1]], missing: ["these nodes are no ring", "these nodes are no ring"] },
 ];
 
 async function startPair(t: ExecutionContext): Promise<TestNode[]> {

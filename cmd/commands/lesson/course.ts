@@ -14,6 +14,7 @@ import {
   WRITTEN_APART,
   type Exercise,
 } from "./exercises.ts";
+import { RING } from "./ring-exercises.ts";
 
 export interface Lesson {
   readonly title: string;
@@ -37,4 +38,5 @@ export const LESSONS: readonly Lesson[] = [
   { title: "What it does not promise", folder: "10-what-it-does-not-promise", exercises: NOT_PROMISED },
   { title: "Your own merge rule", folder: "11-your-own-merge-rule", exercises: undefined },
   { title: "Agreed keys", folder: "12-agreed-keys", exercises: AGREED_KEYS },
+  { title: "More than one machine holds", folder: "13-more-than-one-machine-holds", exercises: RING },
 ];
