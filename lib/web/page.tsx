@@ -92,7 +92,7 @@ function Frame({ client, choice, see }: FrameProps) {
           <main>
             {isSeeView && see}
             {view === "run" && <RunView client={client} />}
-            {view === "keys" && value !== undefined && <KeysView client={client} hash={value.hash} keys={value.keys} place={place} />}
+            {view === "keys" && value !== undefined && <KeysView client={client} hash={versionOf(value)} keys={value.keys} place={place} />}
           </main>
         </>
       )}
@@ -174,4 +174,17 @@ function LogIn({ client, message, onToken }: LogInProps) {
       </form>
     </main>
   );
+}
+
+/** The hash leaves agreed keys out, so with them the Keys view reloads at every poll. */
+function versionOf({
+  hash,
+  agreement,
+  uptimeMs,
+}: {
+  readonly hash: string;
+  readonly agreement?: unknown;
+  readonly uptimeMs?: number;
+}): string {
+  return agreement === undefined ? hash : `${hash} ${uptimeMs}`;
 }
