@@ -13,7 +13,7 @@ import type { Compare, Operation, RangeResult, TxnResult } from "../client/messa
 import { SharedIncrements } from "./increments.ts";
 import type { Lease, Leases } from "./leases.ts";
 import type { Link } from "./link.ts";
-import { LIMITS, planWithoutReading, planWrite, type Draft, type Plan } from "./plan.ts";
+import { LIMITS, planWithoutReading, planWrite, type Committed, type Draft, type Plan } from "./plan.ts";
 import { decodeRecord, encodeRecord, type Names, type StoredRecord } from "./record.ts";
 
 /** What the parts of this folder share. */
@@ -27,11 +27,6 @@ export interface Backend {
 }
 
 export type Held = ReadonlyMap<string, StoredRecord | undefined>;
-
-export interface Committed extends Omit<Plan, "changes"> {
-  /** The keys after the write. It lacks keys that were neither read nor written. */
-  readonly held: Held;
-}
 
 /** How long a write keeps losing to other nodes' writes before it gives up. */
 const CONTENTION_MS_MAX = 5_000;

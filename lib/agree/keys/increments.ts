@@ -1,7 +1,7 @@
 /** Increments of one key that wait for their turn on this node share a commit. Otherwise each would cost a round of consensus. */
 import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
-import type { Committed } from "./commit.ts";
+import type { Committed } from "./plan.ts";
 
 /** Commits the operations when it is their key's turn. It calls `onTurn` before it reads them. */
 type Commit = (key: string, operations: readonly KvOperation[], onTurn?: () => void) => Promise<Committed>;

@@ -27,6 +27,11 @@ export interface Plan {
   readonly steps?: readonly (Draft | undefined)[] | undefined;
 }
 
+export interface Committed extends Omit<Plan, "changes"> {
+  /** The keys after the write. It lacks keys that were neither read nor written. */
+  readonly held: ReadonlyMap<string, StoredRecord | undefined>;
+}
+
 /** Throws `invalid` or `too-large`. */
 export function checkOperations(operations: readonly KvOperation[], valueBytesMax: number): void {
   for (const [at, operation] of operations.entries()) {
