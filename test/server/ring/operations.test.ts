@@ -154,3 +154,15 @@ test("a node that cannot be reached counts as down, and the status says why", as
   await until(t, "the node to be named", isNamed, [first!, hidden]);
   t.like(await statusOf(first!), { peers: [{ status: "dead" }], partitions: { here: [0, 1, 2, 3, 4, 5, 6, 7] } });
 });
+
+test("a node is not ready until its ring has a layout table", async (t) => {
+  const ports = await freePorts(2);
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const first = await startTestNode(t, { ...RING, port: ports[0]!, peers });
+  await first.ready;
+  const waiting = await send(first.url, "GET", "/readyz");
+  t.is(waiting.status, 503);
+  t.regex(JSON.stringify(waiting.json), /no layout table yet/);
+  await settled(t, [first, await startTestNode(t, { ...RING, port: ports[1]!, peers })]);
+  t.is((await send(first.url, "GET", "/readyz")).status, 200);
+});
