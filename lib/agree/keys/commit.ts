@@ -9,16 +9,18 @@ import type { KvOperation } from "../../core/interface/kv.ts";
 import { KeyQueue } from "../../core/key-queue.ts";
 import type { Clock } from "../../core/ports.ts";
 import { isEtcdError } from "../client/error.ts";
-import type { Compare, Operation, RangeResult, TxnResult } from "../client/messages.ts";
+import type { Compare, Operation, RangeResult, TxnRequest, TxnResult } from "../client/messages.ts";
 import { SharedIncrements } from "./increments.ts";
 import type { Lease, Leases } from "./leases.ts";
 import type { Link } from "./link.ts";
 import { LIMITS, planWithoutReading, planWrite, type Committed, type Draft, type Plan } from "./plan.ts";
 import { decodeRecord, encodeRecord, type Names, type StoredRecord } from "./record.ts";
+import { SharedTransactions } from "./shared-transactions.ts";
 
 /** What the parts of this folder share. */
 export interface Backend {
   readonly link: Link;
+  readonly reads: SharedTransactions;
   readonly leases: Leases;
   readonly names: Names;
   readonly clock: Clock;
@@ -32,9 +34,9 @@ export type Held = ReadonlyMap<string, StoredRecord | undefined>;
 const CONTENTION_MS_MAX = 5_000;
 
 /** Reads the keys at one revision. */
-export async function readRecords({ link, names }: Backend, keys: readonly string[]): Promise<Held> {
+export async function readRecords({ link, reads, names }: Backend, keys: readonly string[]): Promise<Held> {
   if (keys.length === 0) return new Map();
-  if (keys.length === 1) return heldOf(keys, [await link.read((client, options) => client.range({ key: names.keys + keys[0]! }, options))]);
+  if (keys.length === 1) return heldOf(keys, (await reads.add(keys[0]!, readsOf(names, keys)[0]!)).results);
   return heldOf(keys, (await link.read((client, options) => client.txn({ success: readsOf(names, keys) }, options))).results);
 }
 
@@ -48,6 +50,7 @@ export class Committer {
       return this.#loop(operations, [key], await readRecords(this.#backend, [key]));
     }),
   );
+  readonly #puts = new SharedTransactions((success) => this.#backend.link.send((client, options) => client.txn({ success }, options)));
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -100,7 +103,7 @@ export class Committer {
     const request = { compare, success: this.#operationsOf(id, records), failure: compare.length === 0 ? [] : readsOf(names, keys) };
     let result: TxnResult;
     try {
-      result = await link.send((client, options) => client.txn(request, options));
+      result = await this.#send(request);
     } catch (error) {
       const mayApply = isEtcdError(error, "unknown", "no-space") && records.size > 0;
       leases.settle(granted.values(), mayApply);
@@ -121,6 +124,13 @@ export class Committer {
       if (count > 0) deleted.add(key);
     }
     return { held: atRevision(records, result.header.revision), deleted };
+  }
+
+  /** A put with a lease goes alone: if the lease has ended, etcd refuses the whole transaction. */
+  #send(request: TxnRequest): Promise<TxnResult> {
+    const only = request.compare?.length === 0 && request.success.length === 1 ? request.success[0]! : undefined;
+    if (only !== undefined && "put" in only && only.lease === undefined) return this.#puts.add(String(only.put), only, only.value.length);
+    return this.#backend.link.send((client, options) => client.txn(request, options));
   }
 
   async #grant({ changes }: Plan): Promise<Map<string, Lease>> {

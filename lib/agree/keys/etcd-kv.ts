@@ -13,6 +13,7 @@ import { Link, type LinkDeps } from "./link.ts";
 import { countRecords, listRecords } from "./list.ts";
 import { checkKeyCount, checkOperations, LIMITS } from "./plan.ts";
 import { DEFAULT_NAMESPACE, namesIn, tagOf, tokenOf, viewOf, type StoredRecord } from "./record.ts";
+import { SharedTransactions } from "./shared-transactions.ts";
 
 export interface EtcdKvOptions extends LinkDeps {
   readonly clock: Clock;
@@ -37,7 +38,8 @@ export class EtcdKv implements RemoteKv {
   constructor(options: EtcdKvOptions) {
     const { clock, writer, namespace = DEFAULT_NAMESPACE, valueBytesMax = LIMITS.bytes, majority = () => 1 } = options;
     const link = new Link(options);
-    this.backend = { link, clock, writer, leases: new Leases(link, clock), names: namesIn(namespace) };
+    const reads = new SharedTransactions((success) => link.read((client, call) => client.txn({ success }, call)));
+    this.backend = { link, reads, clock, writer, leases: new Leases(link, clock), names: namesIn(namespace) };
     this.#committer = new Committer(this.backend);
     this.#changes = new Changes(this.backend);
     this.#valueBytesMax = valueBytesMax;

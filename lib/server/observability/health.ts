@@ -11,7 +11,9 @@ export function notReadyReason(node: Pick<Node, "stopped" | "replica">, gate: Pi
   if (node.stopped !== undefined) return node.stopped.message;
   if (!gate.isOpen) return "the first round with the peers is not over";
   const ring = ringOf(node.replica);
-  return ring !== undefined && ring.table === undefined ? "the ring has no layout table yet; it needs an answer from every listed peer" : undefined;
+  return ring !== undefined && ring.table === undefined
+    ? "the ring has no layout table yet; it needs an answer from every listed peer"
+    : undefined;
 }
 
 export interface RejectionCounts {

@@ -56,6 +56,25 @@ test.serial("bytes and content types come back unchanged, and namespaces are sep
   t.deepEqual((await kv.write([remove("é/1"), remove("none")])).changed, [true, false]);
 });
 
+test.serial("simultaneous reads and writes share transactions, and each gets its own result", async (t) => {
+  const kv = store(t)();
+  const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
+  const large = JSON.stringify("x".repeat(600_000));
+  const writes = [
+    ...keys.map((key, i) => put(key, String(i))),
+    put("a", large),
+    put("b", large),
+    put("c", large),
+    put("twice", "1"),
+    put("twice", "1"),
+  ];
+  const receipts = await Promise.all(writes.map((write) => kv.write([write])));
+  t.true(new Set(receipts.map(({ tags }) => tags[0])).size < 20);
+  const texts = await Promise.all([...writes.map(({ key }) => textOf(kv, key)), textOf(kv, "none")]);
+  t.true(writes.every(({ value }, at) => texts[at] === String(value)));
+  t.is(texts.at(-1), undefined);
+});
+
 test.serial("of concurrent creations and of concurrent replacements, exactly one succeeds", async (t) => {
   const open = store(t);
   const nodes = [open(), open(), open()];

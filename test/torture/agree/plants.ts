@@ -5,9 +5,9 @@
 import { readFileSync } from "node:fs";
 import { EtcdClient } from "../../../lib/agree/client/client.ts";
 
-type Calls = Pick<EtcdClient, "range" | "txn">;
+type Calls = Pick<EtcdClient, "txn">;
 
-const { range, txn } = EtcdClient.prototype as Calls;
+const { txn } = EtcdClient.prototype as Calls;
 let transactions = 0;
 
 export const PLANTS = {
@@ -23,8 +23,9 @@ export const PLANTS = {
     },
   },
   "a member answers reads by itself": {
-    range(this: EtcdClient, request, options) {
-      return range.call(this, { ...request, serializable: true }, options);
+    txn(this: EtcdClient, request, options) {
+      const success = request.success.map((one) => ("range" in one ? { range: { ...one.range, serializable: true } } : one));
+      return txn.call(this, { ...request, success }, options);
     },
   },
 } satisfies Record<string, Partial<Calls>>;
@@ -35,6 +36,6 @@ const file = process.env["TORTURE_PLANT"];
 if (file !== undefined)
   process.on("SIGUSR2", () => {
     const name = readFileSync(file, "utf8") as Plant;
-    Object.assign(EtcdClient.prototype, { range, txn }, PLANTS[name]);
+    Object.assign(EtcdClient.prototype, { txn }, PLANTS[name]);
     console.log(`planted: ${name}`);
   });
