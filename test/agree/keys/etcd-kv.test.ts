@@ -215,10 +215,11 @@ test.serial("later pages show the revision of the first, and other databases are
 test.serial("a write whose answer is lost is recognised by its id, and one that never arrived is unknown", async (t) => {
   const proxy = await startLossyProxy(t, etcd.url);
   const kv = store(t)({ url: proxy.url, whyUnavailable: () => "node2 is down" });
-  proxy.loseNext("/v3/kv/txn", "answer");
+  // An increment first reads the key, which is a transaction too.
+  proxy.loseNext("/v3/kv/txn", "answer", 1);
   const { values } = await kv.write([remove("n", { increment: 5 })], { withValues: true });
   t.deepEqual(values![0], await valueOf(kv, "n"));
-  proxy.loseNext("/v3/kv/txn", "request");
+  proxy.loseNext("/v3/kv/txn", "request", 1);
   await t.throwsAsync(kv.write([remove("n", { increment: 1 })]), { code: "unknown-outcome", message: /node2 is down/ });
   t.is(await textOf(kv, "n"), "5");
   proxy.loseNext("/v3/kv/txn", "answer");

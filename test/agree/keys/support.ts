@@ -16,18 +16,18 @@ export async function eventually(isTrue: () => boolean | Promise<boolean>): Prom
 
 export interface LossyProxy {
   readonly url: string;
-  /** Breaks the connection of the next request whose path starts like this, before or after the server has handled it. */
-  loseNext(path: string, what: "request" | "answer"): void;
+  /** Breaks the connection of the next request whose path starts like this, before or after the server has handled it. `skip` such requests pass first. */
+  loseNext(path: string, what: "request" | "answer", skip?: number): void;
   /** Breaks all connections, also new ones. */
   cut(): void;
   heal(): void;
 }
 
 export async function startLossyProxy(t: ExecutionContext, target: string): Promise<LossyProxy> {
-  let next: { path: string; what: "request" | "answer" } | undefined;
+  let next: { path: string; what: "request" | "answer"; skip: number } | undefined;
   let isCut = false;
   const server = createServer((request, response) => {
-    const what = next !== undefined && request.url!.startsWith(next.path) ? next.what : undefined;
+    const what = next !== undefined && request.url!.startsWith(next.path) && next.skip-- === 0 ? next.what : undefined;
     if (what !== undefined) next = undefined;
     if (isCut || what === "request") return void response.destroy();
     const forwarded = send(target + request.url!, { method: request.method!, headers: request.headers }, (answer) => {
@@ -42,7 +42,7 @@ export async function startLossyProxy(t: ExecutionContext, target: string): Prom
   t.teardown(() => server.close().closeAllConnections());
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    loseNext: (path, what) => void (next = { path, what }),
+    loseNext: (path, what, skip = 0) => void (next = { path, what, skip }),
     cut: () => ((isCut = true), server.closeAllConnections()),
     heal: () => void (isCut = false),
   };
