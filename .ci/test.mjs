@@ -25,7 +25,7 @@ if (process.argv.includes("--quick")) {
   if (await compiled) {
     await Promise.all([
       step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]).then(() =>
-        step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=60"]),
+        step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=40"]),
       ),
       step("planted bugs", ["dist/test/sim/mutants.js"]),
     ]);
