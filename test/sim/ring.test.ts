@@ -5,7 +5,7 @@ import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 
 test("a sample of rings passes all checks while copies move", async (t) => {
-  const { failed, coverage } = await runSeeds({ from: 1, count: 4, limits: { ring: true } });
+  const { failed, coverage } = await runSeeds({ from: 4, count: 4, limits: { ring: true } });
   t.is(failed?.outcome.failure, undefined);
   for (const name of ["filled", "closed", "dropped-copy", "split-batch"] as const) t.true(coverage.of(name) > 0, name);
 });
