@@ -298,7 +298,9 @@ export class CollectionOperation {
     const state = pendingState(this.#store, key, this.#nowMs);
     if (result !== undefined && state.base !== undefined && state.summary !== undefined && !isSilent)
       rememberCount(state.tag, result.count);
-    const dots: CollectionDots = Object.assign(state.seenDots(this.#store.context), { state, result, isChanged: !isSilent });
+    // As for a plain value, writing what the key already holds is reported as a change.
+    const isChanged = !isSilent || this.#operation.write !== undefined;
+    const dots: CollectionDots = Object.assign(state.seenDots(this.#store.context), { state, result, isChanged });
     return { key, before, after: state.own, gone: [], dots, entries: this.#writer.entries, isSilent };
   }
 }

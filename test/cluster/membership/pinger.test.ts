@@ -115,7 +115,7 @@ test("pings and pongs carry the node's identity and summary", (t) => {
         address: "a",
         instance: instanceOf("a"),
         summary: MINE,
-        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, takesDeltas: true },
+        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, takesDeltas: true, storesMembers: true },
       },
     },
   ]);

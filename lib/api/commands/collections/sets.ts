@@ -60,8 +60,10 @@ export const SET_COMMANDS: readonly Command[] = [
   scanCommand("set", "SSCAN", ({ name }) => [name]),
 ];
 
+/** An element that is named twice is written once, at its first position. */
 function additionsOf(names: Iterable<Buffer>): MemberChange[] {
-  return Array.from(names, (name) => ({ kind: "set", name }));
+  const distinct = new Map(Array.from(names, (name) => [name.toString("latin1"), name]));
+  return Array.from(distinct.values(), (name) => ({ kind: "set", name }));
 }
 
 function setsAt(store: Store, keys: Args): Collection[] {
