@@ -25,7 +25,9 @@ export const PLANTS = {
   "a member answers reads by itself": {
     txn(this: EtcdClient, request, options) {
       const success = request.success.map((one) => ("range" in one ? { range: { ...one.range, serializable: true } } : one));
-      return txn.call(this, { ...request, success }, options);
+      // Otherwise a member that is cut off refuses the read before the others have written anything.
+      const withoutLeader = { ...options, needsLeader: !success.every((one) => "range" in one) };
+      return txn.call(this, { ...request, success }, withoutLeader);
     },
   },
 } satisfies Record<string, Partial<Calls>>;
