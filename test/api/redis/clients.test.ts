@@ -395,7 +395,7 @@ test("node-redis: RESP2 and RESP3", async (t) => {
     await client.connect();
     t.teardown(() => client.destroy());
     t.is(await client.ping(), "PONG");
-    t.is(await client.set("a", "b", { expiration: { type: "EX", value: 10 } }), "OK");
+    t.is(await client.set("a", "b", { expiration: { type: "EX", value: 600 } }), "OK");
     t.is(await client.get("a"), "b");
     t.is(await client.get("none"), null);
     await client.hSet("h:a", { a: "1", b: "two" });
