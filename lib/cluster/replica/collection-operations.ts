@@ -162,7 +162,8 @@ export class CollectionOperation {
       const changes = [...write.increments].map(([name, by]): MemberChange => ({ kind: "increment", name: bytesOfText(name), by }));
       return this.#planChanges({ type: "hash", changes }, write.expiresAtMs || undefined);
     }
-    if (write.increment !== undefined && source !== undefined) throw new ConcordError("invalid", "the key does not hold a whole number");
+    if (write.increment !== undefined && source !== undefined)
+      throw new ConcordError("invalid", `the key does not hold ${typeof write.increment === "number" ? "a whole number" : "a number"}`);
     const isJson = write.contentType === "" && write.increment === undefined;
     const members = type !== undefined && isJson && this.#whyWhole(type) === undefined ? membersInJson(type, textOf(write)) : undefined;
     // A collection cannot be empty, so `{}` and `[]` are stored as plain values unless the client has removed the last members.

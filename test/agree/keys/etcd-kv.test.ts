@@ -198,7 +198,13 @@ test.serial("writes and listings give the same results as on a lone node", async
     assert.deepEqual(await listed((page) => kv.list(page), within), await listed((page) => node.kv.list(page), within));
     assert.equal((await kv.count({ prefix })).count, node.kv.count({ prefix }).count);
   });
-  await holdsAsync(t, property, { numRuns: 20 });
+  const onHash = [{ increments: new Map([["x", 1]]) }, { increment: "0.5" }].map((more) => ({
+    key: "a",
+    action: more,
+    condition: undefined,
+  }));
+  const all = { limit: 4, reverse: false, separator: undefined, start: undefined, end: undefined };
+  await holdsAsync(t, property, { numRuns: 20, examples: [[onHash, all]] });
 });
 
 test.serial("later pages show the revision of the first, and other databases are listed only by name", async (t) => {
