@@ -163,7 +163,16 @@ const time: fc.Arbitrary<TimeReport> = record({
 });
 
 const state = fc.constantFrom("filling" as const, "ready" as const, "closed" as const, "dropping" as const);
-const copy = record({ partition: fc.nat({ max: 255 }), state, isFrozen: flag, tag: chars(8), root: chars(16), count: ms, keyCount: ms });
+const copy = record({
+  partition: fc.nat({ max: 255 }),
+  state,
+  isFrozen: flag,
+  tag: chars(8),
+  root: chars(16),
+  count: ms,
+  keyCount: ms,
+  siblingCount: ms,
+});
 const positive = fc.integer({ min: 1, max: 255 });
 
 const ring: fc.Arbitrary<RingReport> = record({

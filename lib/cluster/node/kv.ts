@@ -334,7 +334,7 @@ function sizesOf(stores: KvStores): Pick<NodeStatus, "keys" | "count" | "hash" |
   const contexts = stores.serving().map(({ context }) => context);
   return {
     keys: totals.keyCount,
-    count: totals.count,
+    count: totals.keyCount + totals.siblingCount,
     hash: hashOf(totals),
     incarnations: Math.max(0, ...contexts.map(({ incarnationCount }) => incarnationCount)),
     exceptions: Math.max(0, ...contexts.map(({ exceptionCount }) => exceptionCount)),

@@ -187,6 +187,7 @@ export class Copies {
         root: summary.root,
         count: summary.count,
         keyCount: store.visibleKeyCount,
+        siblingCount: store.siblingCount,
       };
     });
   }
@@ -209,7 +210,15 @@ export class Copies {
 
 const TAG_BYTES = 8;
 
-const DROPPING = { state: "dropping", isFrozen: false, tag: "\0".repeat(TAG_BYTES), root: "\0".repeat(16), count: 0, keyCount: 0 } as const;
+const DROPPING = {
+  state: "dropping",
+  isFrozen: false,
+  tag: "\0".repeat(TAG_BYTES),
+  root: "\0".repeat(16),
+  count: 0,
+  keyCount: 0,
+  siblingCount: 0,
+} as const;
 
 /** The parts of a summary are independent hashes, so folding them loses only length. */
 function fingerprintOf({ root, dotRoot, context }: Summary): string {

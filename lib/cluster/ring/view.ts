@@ -24,6 +24,7 @@ export interface CopyView {
   /** The number of values. */
   readonly count: number;
   readonly keyCount: number;
+  readonly siblingCount: number;
 }
 
 export interface PartitionView {
@@ -66,15 +67,16 @@ export function viewPartition(node: NodeParts, own: Copies, table: Table, known:
   const viewOf = (id: NodeId): CopyView => {
     const isSeated = isHolder(table, partition, id);
     if (id === self.id) {
-      const { root, count = 0, keyCount = 0 } = own.stores.get(partition)?.durable ?? {};
-      const figures = { state: own.stores.stateOf(partition), root: root?.toHash(), count, keyCount };
+      const { root, count = 0, keyCount = 0, siblingCount = 0 } = own.stores.get(partition)?.durable ?? {};
+      const figures = { state: own.stores.stateOf(partition), root: root?.toHash(), count, keyCount, siblingCount };
       return { id, name: self.name, address: self.address, isSelf: true, isUp: true, isSeated, ...figures };
     }
     const peer = known.find((one) => one.id === id);
     const member: Member | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
-    const { state, root, count = 0, keyCount = 0 } = peer?.copies[partition] ?? {};
+    const { state, root, count = 0, keyCount = 0, siblingCount = 0 } = peer?.copies[partition] ?? {};
     const address = member?.currentAddress ?? table.nodes.find((one) => one.id === id)!.address;
-    return { id, name: member?.name ?? "", address, isSelf: false, isUp: member?.isUp === true, isSeated, state, root, count, keyCount };
+    const figures = { state, root, count, keyCount, siblingCount };
+    return { id, name: member?.name ?? "", address, isSelf: false, isUp: member?.isUp === true, isSeated, ...figures };
   };
   const others = known.flatMap(({ id, copies }) => (copies[partition] === undefined ? [] : id));
   const ids = new Set([...table.holders[partition]!, ...(own.stores.stateOf(partition) === undefined ? [] : [self.id]), ...others]);

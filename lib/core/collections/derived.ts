@@ -42,6 +42,8 @@ export class DerivedRows {
   isStale = false;
   /** The number of entries under reserved member keys. */
   entries = 0;
+  /** The number of values in those entries. */
+  values = 0;
   /** The number of `kl` rows. */
   listed = 0;
   /** A deletion in steps may be under way. */
@@ -77,6 +79,7 @@ export class DerivedRows {
     this.isStale = reader.fixedChars(16) !== dotRoot;
     this.entries = reader.varint(Number.MAX_SAFE_INTEGER);
     this.listed = reader.varint(Number.MAX_SAFE_INTEGER);
+    this.values = reader.varint(Number.MAX_SAFE_INTEGER);
   }
 
   /** What to add to the number of entries to get the number of keys that clients see. */
@@ -91,6 +94,7 @@ export class DerivedRows {
     writer.fixedChars(dotRoot.toHash());
     writer.varint(this.entries);
     writer.varint(this.listed);
+    writer.varint(this.values);
     this.overlay.set(TOTALS, this.entries === 0 ? undefined : writer.view());
   }
 
@@ -117,6 +121,7 @@ export class DerivedRows {
     }
     this.isUsed = true;
     this.entries += Math.sign(after.length) - Math.sign(before.length);
+    this.values += after.length - before.length;
     const place = placeOf(entryKey);
     const [oldRow, newRow] = [orderRowOf(place, before), orderRowOf(place, after)];
     if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);

@@ -31,7 +31,7 @@ const SLICE_ROWS = 4_096;
 export function* rebuildDerived(derived: DerivedRows): Generator<void> {
   derived.isStale = true;
   derived.overlay.set(TOTALS, undefined);
-  derived.entries = derived.listed = 0;
+  derived.entries = derived.values = derived.listed = 0;
   for (const pass of [addMissingRows, removeSurplusRows]) {
     for (const slices = pass(derived); slices.next().done !== true; yield) derived.touch();
   }
@@ -56,6 +56,7 @@ function* addMissingRows(derived: DerivedRows): Generator<void> {
     derived.count(current.summary, place, unlessCleared(siblings, current.clearing?.seen), 1);
     const order = orderRowOf(place, siblings);
     if (order !== undefined) ensure(derived, order, PRESENT);
+    derived.values += siblings.length;
     if (++derived.entries % SLICE_ROWS === 0) yield;
   }
   if (current !== undefined) writeSummary(derived, current.key, current.summary);

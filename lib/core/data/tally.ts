@@ -11,8 +11,11 @@ import type { Dot } from "./dot.ts";
 /** The numbers that the status shows. */
 export interface Totals {
   readonly root: Digest;
+  /** All values, including the members of collections. */
   readonly count: number;
   readonly keyCount: number;
+  /** The values in excess of one per key. Those of members do not count, because they merge without a conflict. */
+  readonly siblingCount: number;
 }
 
 interface Recorded {
@@ -88,10 +91,6 @@ export class Tally {
   }
 
   /** A copy. */
-  totals(): Totals {
-    return { root: this.root.clone(), count: this.count, keyCount: this.keyCount };
-  }
-
   /** Describes the first mismatch; undefined if there is none. */
   difference(recorded: Tally): string | undefined {
     if (this.count !== recorded.count) return `found ${this.count} values, expected ${recorded.count}`;

@@ -243,7 +243,7 @@ export interface NodeStatus {
   readonly name: string;
   readonly address: string;
   readonly keys: number;
-  /** The number of live values, counting each sibling. */
+  /** The number of live values, counting each sibling. A collection is one value. */
   readonly count: number;
   readonly hash: string;
   readonly incarnations: number;

@@ -241,13 +241,14 @@ export class PartitionStores {
 
   /** The sum of the durable totals of these partitions; by default, of all open copies. */
   durableTotals(partitions: readonly Partition[] = this.held()): Totals {
-    const sum = { root: new Digest(), count: 0, keyCount: 0 };
+    const sum = { root: new Digest(), count: 0, keyCount: 0, siblingCount: 0 };
     for (const partition of partitions) {
       const totals = this.get(partition)?.durable;
       if (totals === undefined) continue;
       sum.root.add(totals.root.toHash());
       sum.count += totals.count;
       sum.keyCount += totals.keyCount;
+      sum.siblingCount += totals.siblingCount;
     }
     return sum;
   }

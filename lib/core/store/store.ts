@@ -133,6 +133,12 @@ export class Store {
     return this.tally.keyCount + this.collections.keyCountOffset;
   }
 
+  /** See `Totals`. */
+  get siblingCount(): number {
+    const { tally, collections } = this;
+    return Math.max(0, tally.count - collections.values - (tally.keyCount - collections.entries));
+  }
+
   /** Number of entries. */
   get keyCount(): number {
     return this.tally.keyCount;
@@ -339,7 +345,7 @@ export class Store {
   }
 
   #totals(): Totals {
-    return { ...this.tally.totals(), keyCount: this.visibleKeyCount };
+    return { root: this.root.clone(), count: this.count, keyCount: this.visibleKeyCount, siblingCount: this.siblingCount };
   }
 
   #touch(): void {

@@ -12,6 +12,7 @@ export interface CopyReport {
   /** The number of values. */
   readonly count: number;
   readonly keyCount: number;
+  readonly siblingCount: number;
   /** The digest of all values. */
   readonly root: Hash128;
   /** If true, the copy is being handed off, and `tag` is its mark. */
@@ -79,12 +80,13 @@ export function writeRingReport(writer: ByteWriter, { number, partitions, layout
   }
   writer.varint(copies.length);
   let next = 0;
-  for (const { partition, state, isFrozen, tag, root, count, keyCount } of copies) {
+  for (const { partition, state, isFrozen, tag, root, count, keyCount, siblingCount } of copies) {
     writer.varint((partition - next) * GAP_UNIT + (isFrozen ? FROZEN : 0) + REPORTED_STATES.indexOf(state));
     writer.fixedChars(tag);
     writer.fixedChars(root);
     writer.varint(count);
     writer.varint(keyCount);
+    writer.varint(siblingCount);
     next = partition + 1;
   }
   writer.varint(receipts.length);
@@ -105,7 +107,7 @@ export function readRingReport(reader: ByteReader): RingReport {
     const [state, isFrozen] = [REPORTED_STATES[head % FROZEN]!, (head & FROZEN) !== 0];
     const [tag, root] = [reader.fixedChars(8), reader.fixedChars(16)];
     const [count, keyCount] = [reader.varint(Number.MAX_SAFE_INTEGER), reader.varint(Number.MAX_SAFE_INTEGER)];
-    return { partition, state, isFrozen, tag, root, count, keyCount };
+    return { partition, state, isFrozen, tag, root, count, keyCount, siblingCount: reader.varint(Number.MAX_SAFE_INTEGER) };
   });
   const receipts = Array.from({ length: reader.varint(RING_RECEIPTS_MAX) }, () => reader.fixedChars(8));
   return { number, partitions, layout, copies, receipts };

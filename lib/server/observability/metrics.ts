@@ -248,13 +248,13 @@ function storeMetrics({ stores, counters, file }: MetricsDeps): Family[] {
     ),
     gauge(
       "concord_values",
-      "Number of stored values, including siblings.",
+      "Number of stored values, including siblings and the members of collections.",
       sum((store) => store.durable.count),
     ),
     gauge(
       "concord_siblings",
       "Values in excess of one per key, caused by concurrent writes.",
-      sum((store) => Math.max(0, store.durable.count - store.durable.keyCount)),
+      sum((store) => store.durable.siblingCount),
     ),
     gauge(
       "concord_context_identities",

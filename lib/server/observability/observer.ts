@@ -195,8 +195,8 @@ function createStoreEvents({ kv, replica, agreed }: ObserverDeps, add: (name: st
   /** A partitioned node has an identity and a context per copy, which are not shown. */
   const about = (): object => {
     const { stores } = kv();
-    const { root, count, keyCount } = stores.totals();
-    const [hash, counts] = [storeHash(root, count), { keys: keyCount, values: count, agreement: preview?.group() }];
+    const { root, count, keyCount, siblingCount } = stores.totals();
+    const [hash, counts] = [storeHash(root, count), { keys: keyCount, values: keyCount + siblingCount, agreement: preview?.group() }];
     if (ring !== undefined) return { hashHere: hash, ...counts, partitions: ring.partitions, copies: copiesIn(ring) };
     const { incarnation, context } = stores.all()[0]!;
     return { hash, ...counts, writesAs: incarnation && formatIncarnation(incarnation), seen: seenIn(context) };

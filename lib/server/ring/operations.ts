@@ -190,10 +190,11 @@ export class RingOperations implements RingAdmin {
   #lastReported(): NodeCopies[] {
     const others = new Map<string, NodeCopies & { readonly copies: CopyTotals[] | undefined }>();
     for (const { partition, copies } of this.#view().all) {
-      for (const { id, name, address, isSelf, isUp, state, root, count, keyCount } of copies) {
+      for (const { id, name, address, isSelf, isUp, state, root, count, keyCount, siblingCount } of copies) {
         if (isSelf) continue;
         if (!others.has(id)) others.set(id, { id, name: name === "" ? address : name, address, copies: isUp ? [] : undefined });
-        if (state !== undefined) others.get(id)!.copies?.push({ partition, state, root: root ?? NO_ROOT, count, keys: keyCount });
+        if (state !== undefined)
+          others.get(id)!.copies?.push({ partition, state, root: root ?? NO_ROOT, count, keys: keyCount, siblingCount });
       }
     }
     return [this.#census.own(), ...others.values()];

@@ -15,6 +15,7 @@ export interface CopyTotals {
   readonly root: string;
   readonly count: number;
   readonly keys: number;
+  readonly siblingCount: number;
 }
 
 export interface NodeCopies {
@@ -66,6 +67,7 @@ export function describeRing(table: Table | undefined, mode: RingMode, nodes: re
 
 export interface ClusterTotals {
   readonly keys: number;
+  /** As in a node's status: a collection is one value. */
   readonly count: number;
   /** Equal to the hash of a single store with the same data. */
   readonly hash: string;
@@ -79,9 +81,9 @@ export function clusterTotals(nodes: readonly NodeCopies[], partitions: number):
   const copies = chosen.filter((copy) => copy !== undefined);
   const root = new Digest();
   for (const copy of copies) root.add(copy.root);
-  const count = sum(copies.map((copy) => copy.count));
+  const total = (name: "count" | "keys" | "siblingCount"): number => sum(copies.map((copy) => copy[name]));
   const missing = allPartitions(partitions).filter((partition) => chosen[partition] === undefined);
-  return { keys: sum(copies.map(({ keys }) => keys)), count, hash: storeHash(root, count), missing };
+  return { keys: total("keys"), count: total("keys") + total("siblingCount"), hash: storeHash(root, total("count")), missing };
 }
 
 /** A closed copy serves no clients, but still has all its data. */

@@ -7,7 +7,7 @@ import { databasePrefix, inDatabase, membersPrefix } from "../../../lib/core/dat
 import { keyFromBytes } from "../../../lib/core/data/layout.ts";
 import type { MemberChange } from "../../../lib/core/interface/collections.ts";
 import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { createTestNode } from "../../support/driven-nodes.ts";
+import { createTestNode, type TestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { damage } from "../../support/stores.ts";
 import { change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
@@ -150,4 +150,18 @@ test("a collection whose first member is damaged keeps the others", async (t) =>
   node.kv.scrub();
   for (let i = 0; i < 5; i++) await tick();
   t.deepEqual([jsonAt(node), node.kv.get("k")?.collection?.count, node.kv.status().keys], [["b", "c"], 2, 1]);
+});
+
+test("the status counts a collection as one value, also if two nodes have added the same member", async (t) => {
+  const { nodes, cut, heal } = await startNodes(2);
+  const counts = ({ kv }: TestNode): number[] => [kv.status().keys, kv.status().count];
+  cut();
+  for (const node of nodes) await change(node, "set", set("a"), set("b"));
+  await heal();
+  t.deepEqual(counts(nodes[0]!), [1, 1]);
+  cut();
+  for (const [at, node] of nodes.entries()) await write(node, { key: "plain", value: Buffer.from(String(at)) });
+  await heal();
+  for (const node of [nodes[0]!, await restarted(nodes[0]!), await restarted(nodes[0]!, (row) => row !== "km")])
+    t.deepEqual(counts(node), [2, 3]);
 });

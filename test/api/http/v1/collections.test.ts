@@ -175,6 +175,8 @@ test.serial("on a ring, every node serves every collection, also after a move", 
   await third.ready;
   await checkLarge(t, third);
   const run = await connectLines(t, third.port);
+  const { keys, count } = (await send(third.url, "GET", "/status")).json as { keys: number; count: number };
+  t.deepEqual([keys > 0, count], [true, keys]);
   const lines = ["ZRANK zset " + NAMES[0]!, "HLEN hash", "RPUSH list a", "RPOP list", "DEL set", "DBSIZE"];
   const replies = [];
   for (const line of lines) replies.push(await run(line));
