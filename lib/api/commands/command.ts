@@ -4,6 +4,7 @@
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
+import type { Absences } from "./transactions/absences.ts";
 import type { Changes } from "./transactions/changes.ts";
 import type { Channels } from "./pubsub/channels.ts";
 import type { Counters } from "./counters.ts";
@@ -30,6 +31,7 @@ export interface Store {
   readonly keyspace: Keyspace;
   /** Undefined if this node stores every key. */
   readonly routed: CommandRouting | undefined;
+  readonly absences: Absences;
   readonly replication: Replication | undefined;
   readonly changes: Changes;
   readonly groups: Groups;
@@ -95,6 +97,8 @@ export interface CommandRouting {
   /** Like `command.run`. A read of local keys returns without a promise. */
   run(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply>;
   runTogether(store: Store, together: Together): Promise<Reply>;
+  /** For WATCH on an absent key that another node of the ring stores: the holder's note (transactions/absences.ts). */
+  fetchNote(store: Store, key: string): Promise<string>;
 }
 
 export interface Queued {
@@ -112,6 +116,8 @@ export interface Together {
   readonly watched: ReadonlyMap<string, string | undefined>;
   /** Whether a watched key that was absent has existed since. */
   readonly wasCreated?: () => boolean;
+  /** The holder's notes for the absent keys that another node stored at the time of WATCH. */
+  readonly notes?: ReadonlyMap<string, string>;
 }
 
 export interface Command {

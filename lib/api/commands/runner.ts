@@ -23,6 +23,7 @@ import { unknownCommandMessage } from "./unsupported.ts";
 import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
 import { RoutedCommands, runForwarded } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
+import { Absences } from "./transactions/absences.ts";
 import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
@@ -69,7 +70,7 @@ export function createCommandRunner({
   const channels = createChannels(toPeers, countAtPeers);
   const keyspace = new Keyspace(kv, router);
   const store: Store = {
-    ...{ keyspace, replication, routed: router && new RoutedCommands(router) },
+    ...{ keyspace, replication, routed: router && new RoutedCommands(router), absences: new Absences(kv) },
     ...{ groups: createGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
     ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },

@@ -9,6 +9,7 @@ import { FORWARD_PATH } from "../../../lib/server/forwarding/calls.ts";
 import { findMismatches } from "../../api/redis/compare.ts";
 import { anyProgram } from "../../api/redis/random-commands.ts";
 import { connectLines, connectResp } from "../../api/redis/resp-client.ts";
+import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { routerOver } from "../../support/remote-double.ts";
@@ -21,7 +22,7 @@ test.serial("random programs get the same replies through a node that holds noth
   const [plain, nodes] = await Promise.all([startTestNode(t), startRing(t, 2, () => ({ ...PATIENT, copies: 1, partitions: 1, router }))]);
   const forwarder = nodes.find((node) => !holds(node, "a"))!;
   const [expected, actual] = [await connectResp(t, plain.port), await connectResp(t, forwarder.port)];
-  for (const send of [expected, actual]) await send("HELLO", "3");
+  for (const client of [expected, actual]) await client("HELLO", "3");
   const property = fc.asyncProperty(anyProgram, async (program) => {
     for (const mismatch of await findMismatches(expected, actual, program))
       assert.fail(JSON.stringify({ ...mismatch, earlier: undefined }));
@@ -58,6 +59,28 @@ test.serial("transactions, scripts, databases, WAIT and notifications work on ke
   await until(t, "the subscription", () => received.includes("subscribe"));
   await nodes[1]!.command(`SET seen${tag} 1`);
   await until(t, "the notification", () => received.includes(`seen${tag}`));
+});
+
+test.serial("WATCH on a missing key notices that it was created and deleted, at any holder and after a move", async (t) => {
+  const nodes = await startRing(t, 2, () => ({ ...PATIENT, copies: 1 }));
+  const key = tagAwayFrom(nodes[0]!);
+  const [one, other] = await Promise.all([connectLines(t, nodes[0]!.port), connectLines(t, nodes[0]!.port)]);
+  const commit = async (client = one) => (await Promise.all(["MULTI", `EXISTS ${key}`, "EXEC"].map(client))).at(-1);
+  const createAndDelete = async () => [await nodes[1]!.command(`SET ${key} 1`), await nodes[1]!.command(`DEL ${key}`)];
+  await one(`WATCH ${key}`);
+  await nodes[1]!.command(`SET ${key}other 1`);
+  t.is(await commit(), "[:0]");
+
+  await one(`WATCH ${key}`);
+  await createAndDelete();
+  await other(`WATCH ${key}`);
+  t.deepEqual([await commit(), await commit(other)], ["nil *", "[:0]"]);
+
+  await one(`WATCH ${key}`);
+  await createAndDelete();
+  await send(nodes[0]!.url, "POST", "/v1/ring/copies?copies=2");
+  await until(t, "the partition to arrive", () => holds(nodes[0]!, key));
+  t.is(await commit(), "nil *");
 });
 
 test.serial("a blocking pop waits at the holder, ends with its client, and goes on at the next holder when that one stops", async (t) => {

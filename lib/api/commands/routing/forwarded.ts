@@ -10,21 +10,28 @@ export interface Forwarded {
   readonly databases: readonly number[];
   /** For a transaction: the watched keys and their tags, undefined for an absent key. Undefined for a single command. */
   readonly watched: ReadonlyMap<string, string | undefined> | undefined;
+  readonly notes?: ReadonlyMap<string, string> | undefined;
 }
 
-export function encodeForwarded({ commands, databases, watched }: Forwarded): Uint8Array {
+export function encodeForwarded({ commands, databases, watched, notes }: Forwarded): Uint8Array {
   const words = commands.map((command) => command.map((word) => word.toString("base64")));
-  return Buffer.from(JSON.stringify({ commands: words, databases, watched: watched && [...watched] }));
+  return Buffer.from(JSON.stringify({ commands: words, databases, watched: watched && [...watched], notes: notes && [...notes] }));
 }
 
 /** Throws `malformed`. */
 export function decodeForwarded(bytes: Uint8Array): Forwarded {
   return decode(bytes, (json) => {
-    const { commands, databases, watched } = json as { commands: string[][]; databases: number[]; watched?: [string, string | null][] };
+    const { commands, databases, watched, notes } = json as {
+      commands: string[][];
+      databases: number[];
+      watched?: [string, string | null][];
+      notes?: [string, string][];
+    };
     return {
       commands: commands.map((command) => command.map((word) => Buffer.from(word, "base64"))),
       databases: commands.map((_, at) => parseDatabase(Buffer.from(String(databases[at])))),
       watched: watched && new Map(watched.map(([key, tag]) => [key, tag ?? undefined])),
+      notes: new Map(notes),
     };
   });
 }

@@ -6,7 +6,17 @@ import { ConcordError } from "../../../core/errors.ts";
 import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
 import { callsOf, checkNotMixed, ElsewhereError, errorOfSplitWrite, isElsewhere, MOVES_MAX } from "../../../core/routing/spread.ts";
 import { sharesOf, sourceOfAll } from "../../../core/routing/spread.ts";
-import { checkArity, effectOf, keysOf, type Command, type CommandRouting, type Queued, type Store, type Together } from "../command.ts";
+import {
+  checkArity,
+  effectOf,
+  keysOf,
+  ONE_KEY,
+  type Command,
+  type CommandRouting,
+  type Queued,
+  type Store,
+  type Together,
+} from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, OK, toCommandError, type Reply } from "../reply.ts";
 import { runQueue, runTogether } from "../transactions/together.ts";
@@ -22,6 +32,19 @@ const BLIND_WRITES: ReadonlySet<string> = new Set(["SET", "SETEX", "PSETEX", "SE
 
 /** Commands that are split if their keys have several sources. */
 const SPLIT: ReadonlySet<string> = new Set(["MGET", "MSET", "DEL", "UNLINK", "EXISTS", "TOUCH"]);
+
+/** Only nodes send this form. */
+const WATCH_AT_HOLDER: Command = {
+  name: "WATCH",
+  usage: "key",
+  count: [1, 1],
+  effect: "read",
+  keys: ONE_KEY,
+  about: "Returns a note that stays valid until the key changes",
+  run: ({ absences }, [key]) => absences.note(keyOf(key!)),
+};
+
+const BETWEEN_NODES = new Map([WAIT_AT_HOLDER, WATCH_AT_HOLDER].map((command) => [command.name, command]));
 
 export class RoutedCommands implements CommandRouting {
   readonly #router: KeyRouter;
@@ -55,7 +78,8 @@ export class RoutedCommands implements CommandRouting {
     for (let moves = 0; ; moves++) {
       const source = sourceOfAll(this.#router, keys);
       try {
-        if (source === undefined) return await runTogether(store, together);
+        // The notes are those of a holder that the partition has left, and only it knew what happened to the absent keys.
+        if (source === undefined) return (together.notes?.size ?? 0) > 0 ? NULL_ARRAY : await runTogether(store, together);
         if (source.runCommands !== undefined) return await forwardTogether(source, store, together);
         const isWrite = together.queue.some(({ command }) => (COMMANDS.get(command.name)?.effect ?? "read") !== "read");
         return await this.#snapshots.run(store, { source, keys, isWrite, body: (draft) => runQueue(draft, together) });
@@ -64,6 +88,10 @@ export class RoutedCommands implements CommandRouting {
         if (error instanceof ElsewhereError) keys.push(error.key);
       }
     }
+  }
+
+  async fetchNote(store: Store, key: string): Promise<string> {
+    return (await this.run(store, WATCH_AT_HOLDER, [Buffer.from(key)])) as string;
   }
 
   #runAt(source: RemoteKv | undefined, store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
@@ -138,7 +166,7 @@ async function forward(source: RemoteKv, store: Store, command: Command, args: A
 }
 
 /** Commands about the connection, such as PING, are answered here. */
-async function forwardTogether(source: RemoteKv, store: Store, { queue, watched, wasCreated }: Together): Promise<Reply> {
+async function forwardTogether(source: RemoteKv, store: Store, { queue, watched, wasCreated, notes }: Together): Promise<Reply> {
   if (wasCreated?.() === true) return NULL_ARRAY;
   const sent = queue.filter(({ command }) => COMMANDS.has(command.name));
   const commands: Args[] = [];
@@ -147,7 +175,7 @@ async function forwardTogether(source: RemoteKv, store: Store, { queue, watched,
   const hasScript = sent.some(({ command }) => isScript(command));
   const databases = sent.map(({ database = store.database }) => database);
   const reply = unlessError(
-    decodeForwardedReply(await source.runCommands!(encodeForwarded({ commands, databases, watched }), { isWrite, hasScript })),
+    decodeForwardedReply(await source.runCommands!(encodeForwarded({ commands, databases, watched, notes }), { isWrite, hasScript })),
   );
   if (reply === NULL_ARRAY) return reply;
   const replies: Reply[] = [];
@@ -171,11 +199,11 @@ async function wordsOf({ scripts, values }: Store, { command: { name }, args }: 
 
 /** Runs what another node has forwarded. Rejects with `elsewhere`, having written nothing, if this node does not store its keys. */
 export async function runForwarded(store: Store, request: Uint8Array): Promise<Uint8Array> {
-  const { commands, databases, watched } = decodeForwarded(request);
+  const { commands, databases, watched, notes } = decodeForwarded(request);
   let declared: readonly string[] = [];
   try {
     const queue = commands.map(([name, ...args], at) => {
-      const command = String(name) === WAIT_AT_HOLDER.name ? WAIT_AT_HOLDER : COMMANDS.get(String(name));
+      const command = BETWEEN_NODES.get(String(name)) ?? COMMANDS.get(String(name));
       if (command === undefined) throw new CommandError(`ERR the node that holds the key does not know ${String(name).slice(0, 40)}`);
       checkArity(command, args);
       return { command, args, keys: keysOf(command, args), database: databases[at]! };
@@ -183,7 +211,10 @@ export async function runForwarded(store: Store, request: Uint8Array): Promise<U
     declared = [...(watched?.keys() ?? []), ...queue.flatMap(({ keys }) => keys.map(keyOf))];
     const away = declared.find((key) => store.keyspace.route(key) !== undefined);
     if (away !== undefined) throw new ElsewhereError(away);
-    if (watched !== undefined) return encodeForwardedReply(await runTogether(store, { queue, watched }));
+    if (watched !== undefined) {
+      const wasCreated = () => [...watched].some(([key, tag]) => tag === undefined && !store.absences.isUnchanged(key, notes?.get(key)));
+      return encodeForwardedReply(await runTogether(store, { queue, watched, wasCreated }));
+    }
     if (queue.length !== 1) throw new ConcordError("malformed", "several forwarded commands must be a transaction");
     return encodeForwardedReply(await queue[0]!.command.run({ ...store, database: queue[0]!.database }, queue[0]!.args));
   } catch (error) {

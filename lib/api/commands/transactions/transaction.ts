@@ -60,15 +60,23 @@ export class Transaction {
     return andThen(this.#store.keyspace.reader(names), (reader) => {
       // The connection may have closed meanwhile.
       if (watched !== this.#watched) return OK;
-      const { keyspace } = this.#store;
-      const isNew = (name: string): boolean => !watched.tags.has(name) && reader.get(name) === undefined;
-      const absent = names.filter((name) => keyspace.route(name)?.noteAbsence !== undefined && isNew(name));
+      const absent = names.filter((name) => !watched.tags.has(name) && reader.get(name) === undefined);
       for (const name of names) watched.add(name, reader.get(name)?.tag);
-      if (absent.length === 0) return OK;
-      const notes = sharesOf(keyspace.router!, absent).flatMap((share) =>
-        callsOf(share).map((positions) => share.source!.noteAbsence!(positions.map((at) => absent[at]!))),
-      );
-      return Promise.all(notes).then((checks) => (watched.remoteChecks.push(...checks), OK));
+      const calls = this.#noteAbsence(absent, watched);
+      return calls.length === 0 ? OK : Promise.all(calls).then(() => OK);
+    });
+  }
+
+  /** Has the sources of the keys that are stored elsewhere look out for their creation. */
+  #noteAbsence(keys: readonly string[], watched: WatchedKeys): Promise<unknown>[] {
+    const { keyspace, routed } = this.#store;
+    if (keyspace.router === undefined) return [];
+    return sharesOf(keyspace.router, keys).flatMap((share): Promise<unknown>[] => {
+      const { source } = share;
+      const calls = callsOf(share).map((positions) => positions.map((at) => keys[at]!));
+      if (source?.runCommands !== undefined)
+        return calls.flat().map(async (key) => watched.notes.set(key, await routed!.fetchNote(this.#store, key)));
+      return source?.noteAbsence === undefined ? [] : calls.map(async (some) => watched.remoteChecks.push(await source.noteAbsence!(some)));
     });
   }
 
@@ -87,7 +95,7 @@ export class Transaction {
     try {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
       for (const wasCreated of watched.remoteChecks) if (await wasCreated()) return NULL_ARRAY;
-      const together = { queue, watched: watched.tags, wasCreated: () => watched.wasCreated };
+      const together = { queue, watched: watched.tags, notes: watched.notes, wasCreated: () => watched.wasCreated };
       return await (this.#store.routed?.runTogether(this.#store, together) ?? runTogether(this.#store, together));
     } finally {
       watched.clear();

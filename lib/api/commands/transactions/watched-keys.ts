@@ -13,6 +13,8 @@ export class WatchedKeys {
   #wasCreated = false;
   /** The same for agreed keys. Each asks its source. */
   readonly remoteChecks: (() => Promise<boolean>)[] = [];
+  /** For keys on other nodes of the ring, their holder checks these (absences.ts). */
+  readonly notes = new Map<string, string>();
   #stops: readonly (() => void)[] | undefined;
 
   constructor(kv: Kv) {
@@ -44,6 +46,7 @@ export class WatchedKeys {
     this.#tags.clear();
     this.#wasCreated = false;
     this.remoteChecks.length = 0;
+    this.notes.clear();
     this.#stops?.forEach((stop) => stop());
     this.#stops = undefined;
   }
