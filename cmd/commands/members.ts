@@ -43,6 +43,8 @@ export const leave = createCommand({
     "The member stops accepting writes and waits until a remaining member confirms that it has stored all the data. It then " +
       "announces that it is leaving, and stops. The confirming member must be up and run version 0.3.0 or later.",
     "If there is no confirmation within two minutes, the node stays in the cluster and accepts writes again.",
+    "In a partitioned cluster the member serves its partitions until their new holders have them. It stays only after two minutes " +
+      "without progress, or if a new holder is down.",
     "The data folder is not deleted. If you start the node again, it rejoins the cluster.",
   ],
   args: {

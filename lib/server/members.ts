@@ -143,7 +143,9 @@ export function createMembers(deps: MembersDeps): Members {
           "invalid",
           `${row.name} is down, so it cannot leave gracefully; if it will not come back, use concord forget`,
         );
-      const { status, body } = await links.request(member.route, { method: "POST", path: "/v1/members/leave" });
+      // The member is silent while it waits for the result, which may be longer than this node's timeout.
+      const frame = { headers: {}, body: undefined, waitMs: RESPONSE_WAIT_MS };
+      const { status, body } = await links.request(member.route, { method: "POST", path: "/v1/members/leave", frame });
       if (status === 202) forwarded.set(name, row.id);
       if (status === 200 || status === 202) return status === 200;
       const detail = /"detail":"((?:[^"\\]|\\.){1,300})/.exec(Buffer.from(body).toString("utf8"))?.[1];

@@ -6,6 +6,7 @@ import { join } from "node:path";
 import test from "ava";
 import { renderRing } from "../../../cmd/commands/ring.ts";
 import { renderStatus } from "../../../cmd/commands/status.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { findingsIn } from "../../../lib/web/run/findings.ts";
 import { temporaryFolder } from "../../e2e/support.ts";
 import { send } from "../../support/http.ts";
@@ -68,6 +69,16 @@ test("the number of copies changes on a running cluster, in both directions", as
     t.is(await hashAt(nodes[0]!), hash);
   }
   for (const copies of ["0", "256", "x"]) t.is((await send(nodes[0]!.url, "POST", `/v1/ring/copies?copies=${copies}`)).status, 400);
+});
+
+test("a leave through another node may take longer than that node's timeout", async (t) => {
+  const disk = createMemoryStorage();
+  let [stalled, resume] = [Promise.resolve(), (): void => undefined];
+  const storage: typeof disk = { ...disk, write: (batch) => stalled.then(() => disk.write(batch)) };
+  const nodes = await startRing(t, 3, (at) => (at === 2 ? { storage } : {}));
+  stalled = new Promise((resolve) => (resume = resolve));
+  const { status } = await send(nodes[0]!.url, "POST", "/v1/members/leave?name=node2").finally(resume);
+  t.is(status, 202);
 });
 
 test("partitions without a holder in reach are named, and are served again only when declared lost", async (t) => {
