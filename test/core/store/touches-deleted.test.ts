@@ -1,6 +1,7 @@
 /** The record of values deleted before their expiry: it is bounded and survives a restart. */
 import test from "ava";
-import { EarlyDeletions } from "../../../lib/core/store/touches.ts";
+import { StoreBudget } from "../../../lib/core/store/budget.ts";
+import { EarlyDeletions, TouchState } from "../../../lib/core/store/touches.ts";
 import { Overlay } from "../../../lib/core/rows/overlay.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createSibling } from "../../support/states.ts";
@@ -19,6 +20,17 @@ test("a value deleted before its expiry is recorded by timestamp, and an expired
   t.true(deletions.has("k", { ms: 7, tick: 0 }), "a late copy of an older value was deleted after it");
   deletions.onDeleted("l", [createSibling(dot, at(5))], 1_000);
   t.false(deletions.has("l", { ms: 5, tick: 0 }));
+});
+
+test("a store and a partition remember as many deletions as the guarantees state", (t) => {
+  const remembered = [undefined, 64, 256].map((partitions) => {
+    const budget = partitions === undefined ? undefined : new StoreBudget(partitions, 1);
+    const { earlyDeletions } = new TouchState(new Overlay(createMemoryStorage()), budget);
+    const keys = Array.from({ length: 17_000 }, (_, i) => `k${i}`);
+    for (const key of keys) earlyDeletions.onDeleted(key, [createSibling(dot, at(1))], 0);
+    return keys.filter((key) => earlyDeletions.has(key, { ms: 1, tick: 0 })).length;
+  });
+  t.deepEqual(remembered, [16_384, 1_024, 256]);
 });
 
 test("only the most recent deletions are kept, also across a restart", async (t) => {
