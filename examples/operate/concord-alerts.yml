@@ -23,6 +23,27 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left for its data"
           description: "A node with a full disk serves reads and deletions, but rejects other writes."
+      - alert: ConcordPartitionsUnavailable
+        expr: concord_ring_partitions_unavailable > 0
+        for: 1m
+        labels: { severity: urgent }
+        annotations:
+          summary: "{{ $labels.instance }} reaches no complete copy of {{ $value }} partitions"
+          description: "Requests for their keys fail. concord ring names the holders; start one of them."
+      - alert: ConcordNoMajority
+        expr: concord_agree_majority == 0
+        for: 1m
+        labels: { severity: urgent }
+        annotations:
+          summary: "{{ $labels.instance }} does not reach a majority of the etcd group"
+          description: "Requests for agreed keys and locks fail. concord status lists the members; start those that are down."
+      - alert: ConcordPartitionsShort
+        expr: max by (job) (concord_ring_partitions_short) > 0
+        for: 30m
+        labels: { severity: look }
+        annotations:
+          summary: "{{ $value }} partitions are short of copies"
+          description: "Nothing replaces the copies of a node that is down. Start it, or remove it with concord forget. concord ring shows the running moves."
       - alert: ConcordNodesDiffer
         expr: max by (instance, peer) (concord_peer_lag_seconds) > 600
         labels: { severity: look }

@@ -15,11 +15,9 @@ test("the deployment and container files use only flags and metrics that exist",
       [],
     );
   }
-  const metrics = new Set(
-    [
-      ...(readText("lib/server/observability/metrics.ts") + readText("lib/server/maintenance/maintenance.ts")).matchAll(/"(concord_\w+)"/g),
-    ].map(([, name]) => name),
-  );
+  const sources = ["observability/metrics", "observability/agreement-metrics", "maintenance/maintenance", "ring/operations"];
+  const code = sources.map((name) => readText(`lib/server/${name}.ts`)).join("");
+  const metrics = new Set([...code.matchAll(/"(concord_\w+)"/g)].map(([, name]) => name));
   const used = [...readText("examples/operate/concord-alerts.yml").matchAll(/concord_\w+/g)].map(([name]) => name);
   t.true(used.length > 5);
   t.deepEqual(

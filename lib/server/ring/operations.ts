@@ -151,21 +151,25 @@ export class RingOperations implements RingAdmin {
   get families(): Family[] {
     const gauge = (name: string, help: string, read: (status: RingStatus) => number): Family => ({
       kind: "gauge",
-      name: `concord_ring_${name}`,
+      name,
       help,
       read: () => [{ value: read(this.about()) }],
     });
     return [
-      gauge("table_version", "Version of this node's layout table; 0 without one.", ({ partitions }) => partitions.version),
-      gauge("copies", "Wanted number of copies of each key.", ({ partitions }) => partitions.copies),
-      gauge("partitions_here", "Partitions that serve clients on this node.", ({ partitions }) => partitions.here.length),
+      gauge("concord_ring_table_version", "Version of this node's layout table; 0 without one.", ({ partitions }) => partitions.version),
+      gauge("concord_ring_copies", "Wanted number of copies of each key.", ({ partitions }) => partitions.copies),
+      gauge("concord_ring_partitions_here", "Partitions that serve clients on this node.", ({ partitions }) => partitions.here.length),
       gauge(
-        "partitions_short",
+        "concord_ring_partitions_short",
         "Partitions with fewer complete copies in reach than holders.",
         ({ partitions }) => partitions.short.length,
       ),
-      gauge("partitions_unavailable", "Partitions without a complete copy in reach.", ({ partitions }) => partitions.unavailable.length),
-      gauge("moves", "Partitions that are moving to this node or off it.", ({ moves }) => moves.length),
+      gauge(
+        "concord_ring_partitions_unavailable",
+        "Partitions without a complete copy in reach.",
+        ({ partitions }) => partitions.unavailable.length,
+      ),
+      gauge("concord_ring_moves", "Partitions that are moving to this node or off it.", ({ moves }) => moves.length),
     ];
   }
 
