@@ -109,6 +109,26 @@ test.serial(
   },
 );
 
+test.serial("one backup of a ring holds its partitions and its agreed keys, and both are restored from shares", async (t) => {
+  const [home, stopping] = [folderFor(t), new AbortController().signal];
+  const start = async (folderOf: (at: number) => string | undefined) => {
+    const shared = { ...freshEtcd(), merge, copies: 1 };
+    const nodes = await startRing(t, 2, (at) => ({ ...shared, folder: folderOf(at) }));
+    await untilActive(t, nodes);
+    return nodes;
+  };
+  const keys = Array.from({ length: 20 }, (_, i) => [`plain:${i}`, `lock:${i}`]).flat();
+  const source = await start(() => undefined);
+  for (const key of keys) await source[0]!.command(`SET ${key} ${key}`);
+  const file = join(home, "backup");
+  writeFileSync(file, Buffer.from(await (await fetch(`${source[1]!.url}/backup`, { method: "POST" })).arrayBuffer()));
+
+  for (const at of [0, 1]) await restoreBackup({ file, folder: join(home, String(at)), stopping, share: { number: at + 1, of: 2 } });
+  const restored = await start((at) => join(home, String(at)));
+  for (const node of restored) t.deepEqual(await Promise.all(keys.map((key) => textAt(node, key))), keys);
+  t.is(restored[0]!.kv.count({ prefix: "" }).count + restored[1]!.kv.count({ prefix: "" }).count, 20);
+});
+
 test.serial("a prefix stays pending while a member runs without --agree", async (t) => {
   const plain = await startTestNode(t, { name: "plain" });
   const node = await startTestNode(t, { ...freshEtcd(), merge, peers: [plain.address] });
