@@ -64,7 +64,8 @@ export const why = createCommand({
 });
 
 const HOLDS: Readonly<Record<string, string>> = {
-  here: "this node",
+  // In a ring this may be another node than the one that was asked.
+  here: "gave this answer",
   same: "holds the same",
   nothing: "does not have the key",
   unknown: "did not answer in time",

@@ -37,7 +37,7 @@ test("why draws the history of a key, as plain text in a pipe", async (t) => {
   t.regex(stdout, /^k {2}"\\u001b\[31m"\n {2}it is the only value/);
   t.is(stdout.match(/replaced/g)!.length, 2);
   t.regex(stdout, /\n {2}\* [0-9a-f]{16}:3 .*\n {2}\|-- replaced [0-9a-f]{16}:2 .*\n {2}\| {2}-- replaced [0-9a-f]{16}:1 /);
-  t.regex(stdout, /replicas\n.*this node\n$/);
+  t.regex(stdout, /replicas\n.*gave this answer\n$/);
   t.like(JSON.parse((await runCommand(why, ["k", `--node=${url}`, "--json"])).stdout), { key: "k", rule: "latest" });
   await kv.write([{ key: "n", value: Buffer.from("[9007199254740993, 1.0]") }]);
   t.regex((await runCommand(why, ["n", `--node=${url}`])).stdout, /^n {2}\[9007199254740993, ?1\.0\]\n/);
