@@ -28,3 +28,7 @@ for (const [title, seeds] of Object.entries(FOUND)) {
     for (const seed of seeds) t.is((await simulate(generatePlan(seed))).failure, undefined, `seed ${seed}`);
   });
 }
+
+test.serial("a ring's first node is not expected back after it has left without knowing any peer", async (t) => {
+  t.is((await simulate(generatePlan(665, { ring: true }))).failure, undefined);
+});

@@ -3,7 +3,7 @@
  * With everything enabled at once, faults mask each other; a run with only restarts finds different bugs than a run with only lost
  * deletions.
  */
-import type { FaultName, Plan, PlannedNode, PlannedOperation, PlannedPart, Settings } from "../plan.ts";
+import type { FaultName, Plan, PlannedFault, PlannedNode, PlannedOperation, PlannedPart, Settings } from "../plan.ts";
 import { FAULT_NAMES } from "../plan.ts";
 import { generateMerging } from "./merging.ts";
 import { generateSessions, isSessions } from "./sessions.ts";
@@ -54,7 +54,10 @@ function generateRingPlan(seed: number, limits: PlanLimits): Plan {
   const changes = generateChanges(prng.fork("changes"), chosen, { names, endMs, operations });
   const moments = [...operations, ...duringMoves(prng.fork("moments"), nodes, changes)];
   const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations: moments });
-  const all = [...faults, ...changes].sort((a, b) => a.atMs - b.atMs);
+  // No member calls a node that has left. If it also lists no peers and loses its member list, it is rightly a cluster of its own.
+  const cannotReturn = (fault: PlannedFault) =>
+    fault.kind === "left" && nodes.some(({ name, peers }) => name === fault.node && peers.length === 0);
+  const all = [...faults.filter((fault) => !cannotReturn(fault)), ...changes].sort((a, b) => a.atMs - b.atMs);
   return { seed, nodes: nodes.map(addSpellings(prng, chosen)), settings, ring, operations, faults: all, endMs };
 }
 
