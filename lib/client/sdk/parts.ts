@@ -19,6 +19,13 @@ const TRIES = 10;
 /** Merge policies only change when a node restarts, so they can be cached. */
 const RULES_CACHE_MS = 60_000;
 
+interface Update {
+  readonly text: string;
+  /** The positions of the parts that the caller named. Unchanged ones are written too, so that they survive a concurrent removal. */
+  readonly written: readonly number[];
+  readonly isChanged: boolean;
+}
+
 /** Pass `memory` to run the methods in a session. */
 export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls<Record<string, unknown>> {
   // Work on JSON text, so that untouched parts stay exactly as they were written.
@@ -35,26 +42,26 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
     throw problem;
   };
 
-  /** `next` computes the new text from the old one, or returns undefined if there is nothing to write. */
+  /** `next` computes the update from the old text, or returns undefined if there is nothing to write. */
   const change = async (
     key: string,
     policy: string,
     { signal, copies = 1, ttlMs }: PartOptions,
-    next: (text: string | undefined) => string | undefined,
+    next: (text: string | undefined) => Update | undefined,
   ): Promise<boolean> => {
     await checkPolicy(key, policy, signal);
     for (let triesLeft = TRIES; ; triesLeft--) {
       const requestedMs = performance.now();
       const current = await store.read(key, { signal });
       // A binary value becomes "", which is rejected as neither an array nor an object.
-      const text = next(current === undefined ? undefined : typeof current.value === "string" ? current.value : "");
-      if (text === undefined) return false;
-      const headers = { "concord-changed": changedPositions(typeof current?.value === "string" ? current.value : "[]", text) };
+      const update = next(current === undefined ? undefined : typeof current.value === "string" ? current.value : "");
+      if (update === undefined) return false;
+      const headers = { "concord-changed": positionsText(update.written) };
       const options: PutWithHeaders = { signal, copies, headers, ttlMs: ttlMs ?? timeLeft(current?.expiresInMs, requestedMs) };
       const precondition = current === undefined ? { ifAbsent: true } : { token: current.token };
       try {
-        await store.put(key, text, { ...options, ...precondition });
-        return true;
+        await store.put(key, update.text, { ...options, ...precondition });
+        return update.isChanged;
       } catch (error) {
         const wasCreated = current === undefined && error instanceof ClientError && error.code === "condition-failed";
         if (!wasCreated || triesLeft === 1) throw error;
@@ -66,16 +73,18 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
     add: (key, elements, options = {}) =>
       change(key, "union", options, (text) => {
         const current = partsIn(key, text, "[");
-        const known = new Set(current.map((slice) => canonical(JSON.parse(slice))));
-        const more = elements.filter((element) => !known.has(canonical(element)));
-        return more.length === 0 ? undefined : `[${[...current, ...more.map(jsonOf)].join(",")}]`;
+        if (elements.length === 0) return undefined;
+        const positions = new Map(current.map((slice, at) => [canonical(JSON.parse(slice)), at]));
+        const all = [...current];
+        const written = elements.map((element) => positions.get(canonical(element)) ?? all.push(jsonOf(element)) - 1);
+        return { text: `[${all.join(",")}]`, written, isChanged: all.length > current.length };
       }),
     remove: (key, elements, options = {}) =>
       change(key, "union", options, (text) => {
         const current = partsIn(key, text, "[");
         const unwanted = new Set(elements.map(canonical));
         const rest = current.filter((slice) => !unwanted.has(canonical(JSON.parse(slice))));
-        return rest.length === current.length ? undefined : `[${rest.join(",")}]`;
+        return rest.length === current.length ? undefined : { text: `[${rest.join(",")}]`, written: [], isChanged: true };
       }),
     patch: (key, changes, options = {}) =>
       change(key, "fields", options, (text) => {
@@ -89,7 +98,8 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
           if (slice === undefined) current.delete(name);
           else current.set(name, slice);
         }
-        return isSame ? undefined : `{${[...current.values()].join(",")}}`;
+        const written = [...current.keys()].flatMap((name, at) => (Object.hasOwn(changes, name) ? at : []));
+        return isSame && written.length === 0 ? undefined : { text: `{${[...current.values()].join(",")}}`, written, isChanged: !isSame };
       }),
   };
 }
@@ -98,9 +108,7 @@ export function createPartCalls(nodes: Nodes, memory?: SessionMemory): PartCalls
 const POSITIONS_MAX = 1_000;
 
 /** Tells the node which parts to write, so that the others are not restored if they have been deleted since the read. */
-function changedPositions(before: string, after: string): string {
-  const old = new Set(slicesOf(before));
-  const positions = slicesOf(after).flatMap((slice, at) => (old.has(slice) ? [] : at));
+function positionsText(positions: readonly number[]): string {
   return positions.length === 0 ? "none" : positions.length > POSITIONS_MAX ? "any" : positions.join(",");
 }
 

@@ -410,7 +410,7 @@ export interface ManyCalls<S = Record<string, unknown>> {
   folders(options?: FolderOptions): Promise<string[]>;
 }
 
-/** Updates to part of a value, which merge with concurrent updates. Each method returns false if there was nothing to change. */
+/** Updates to part of a value, which merge with concurrent updates. Each method returns false if the value is the same as before. */
 export interface PartCalls<S> {
   /** Adds elements to a set, stored as an unordered array. The key must have the merge policy `union`. */
   add<const K extends Key<S>>(key: K, elements: readonly ElementOf<S[K]>[], options?: PartOptions): Promise<boolean>;

@@ -108,6 +108,10 @@ test.serial("the client's patch, add and remove do not undo a deletion that come
   await direct.add("tags", ["a", "b"]);
   await racing.remove("tags", ["a"]);
   t.is(await direct.get("tags"), undefined);
+  await direct.add("tags", ["a", "b"]);
+  t.deepEqual([await racing.add("tags", ["b"]), await direct.get("tags")], [false, ["b"]]);
+  await direct.patch("session", { user: "ann", role: "admin" });
+  t.deepEqual([await racing.patch("session", { user: "ann" }), await direct.get("session")], [false, { user: "ann" }]);
 });
 
 test.serial("an export and a backup keep all types, binary members and TTLs", async (t) => {
