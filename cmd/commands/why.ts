@@ -22,6 +22,7 @@ export interface Why {
     readonly dot: string;
     readonly node: string;
     readonly time: string;
+    readonly member?: string;
     readonly expired?: boolean;
     readonly replaced: readonly string[];
     readonly seen?: readonly string[];
@@ -29,7 +30,13 @@ export interface Why {
     readonly contentType?: string;
     readonly bytes: number;
   }[];
-  readonly gone: readonly { readonly dot: string; readonly node?: string; readonly time?: string; readonly by: readonly string[] }[];
+  readonly gone: readonly {
+    readonly dot: string;
+    readonly node?: string;
+    readonly time?: string;
+    readonly member?: string;
+    readonly by: readonly string[];
+  }[];
   readonly holders: readonly {
     readonly name: string;
     readonly address: string;
@@ -44,6 +51,7 @@ export const why = createCommand({
   details: [
     "Lists each write that the key holds, with the node that accepted it and the time on that node's clock. Below each write are " +
       "the values that it replaced. The output also names the merge rule that chose the result, and what each peer holds now.",
+    "Each member of a hash, set, sorted set or list is a write of its own. The first 100 members are listed.",
     "A node remembers replaced values only for a while, and forgets them when it restarts.",
     "A dot identifies a write. It consists of the incarnation of the node that accepted the write, and a counter.",
   ],
@@ -77,18 +85,22 @@ export function renderWhy(about: Why, paint: Paint): string {
   const title = about.rule === undefined ? paint("gray", "(nothing)") : valueOf(about);
   const lines = [`${paint("bold", printable(key))}  ${title}`, `  ${because}`, ""];
   const shown = new Set<string>();
-  for (const { dot, node, time, expired, replaced, seen, ...value } of writes) {
+  for (const { dot, node, time, expired, replaced, seen, member, ...value } of writes) {
     const ended = expired === true ? paint("yellow", "  expired") : "";
-    lines.push(`  * ${paint("cyan", dot)}  ${printable(node)}  ${time}  ${valueOf(value)}${ended}`);
+    lines.push(
+      `  * ${paint("cyan", dot)}  ${printable(node)}  ${time}  ${member === undefined ? "" : `${shortened(member)}: `}${valueOf(value)}${ended}`,
+    );
     if (seen !== undefined && seen.length > 0) lines.push(`  |   includes the writes up to ${seen.join(", ")}`);
     lines.push(...replacedLines(replaced, gone, shown, "  |", 1));
-    if (replaced.length === 0) lines.push("  |   no record of what it replaced");
+    if (replaced.length === 0 && member === undefined) lines.push("  |   no record of what it replaced");
   }
   const rest = gone.filter(({ dot }) => !shown.has(dot));
   if (rest.length > 0) lines.push("  removed by a deletion, or by a write that was later removed");
   for (const entry of rest) lines.push(`    x ${goneText(entry)}, by ${entry.by.join(", ")}`);
+  const isCollection = writes.some(({ member }) => member !== undefined);
   const rows = holders.map(({ name, address, holds, writes: theirs = [] }) => {
-    return [`  ${printable(name)}`, printable(address), holds === "other" ? `holds ${theirs.join(", ")}` : (HOLDS[holds] ?? holds)];
+    const other = isCollection || theirs.length === 0 ? "holds other members" : `holds ${theirs.join(", ")}`;
+    return [`  ${printable(name)}`, printable(address), holds === "other" ? other : (HOLDS[holds] ?? holds)];
   });
   return `${[...lines, "", "replicas", ...table(rows)].join("\n")}\n`;
 }
@@ -104,13 +116,16 @@ function replacedLines(dots: readonly string[], gone: Why["gone"], shown: Set<st
   });
 }
 
-function goneText({ dot, node, time }: Why["gone"][number]): string {
-  return [dot, ...(node === undefined ? [] : [printable(node)]), ...(time === undefined ? [] : [time])].join("  ");
+function goneText({ dot, node = "", time = "", member = "" }: Why["gone"][number]): string {
+  return [dot, printable(node), time, shortened(member)].filter((part) => part !== "").join("  ");
 }
 
 function valueOf({ value, contentType, bytes }: Pick<Why, "value" | "contentType" | "bytes">): string {
   if (contentType !== undefined) return `${bytes} bytes of ${printable(contentType)}`;
   if (value === undefined) return `${bytes} bytes of JSON`;
-  const text = typeof value === "string" ? value : JSON.stringify(value);
+  return shortened(typeof value === "string" ? value : JSON.stringify(value));
+}
+
+function shortened(text: string): string {
   return printable(text.length > SHOWN_CHARS_MAX ? `${text.slice(0, SHOWN_CHARS_MAX)}…` : text);
 }

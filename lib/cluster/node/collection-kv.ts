@@ -4,7 +4,7 @@ import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
 import { KeyState } from "../../core/collections/state.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import { isExpired, type Siblings } from "../../core/data/entry.ts";
-import type { EntryKey } from "../../core/data/layout.ts";
+import { markAt, type EntryKey } from "../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX, isMemberKey } from "../../core/data/reserved-keys.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -14,13 +14,24 @@ import { validateJson } from "../../core/json/json.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import type { Clock } from "../../core/ports.ts";
 import { wholeTypeOf } from "../../core/collections/whole.ts";
+import { DamagedRecordError, damagedReadError } from "../../core/rows/damaged.ts";
+import { valueAt } from "../../core/rows/walk.ts";
+import { hasLostMembers, lostMembersError } from "../../core/store/quarantine.ts";
+import type { RowReader } from "../../core/collections/stored-members.ts";
 import type { Changed } from "../../core/store/change.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
 import { ringOf } from "../ring/ring.ts";
 import { CollectionValue, tokenKeyOf } from "./collection-value.ts";
+import type { OperatorRepairs } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
 import { tokenOf } from "./kv-view.ts";
 import type { Node } from "./node.ts";
+
+interface Lag {
+  readonly differing: readonly string[];
+  readonly missing: number;
+  readonly seen: readonly Dot[] | undefined;
+}
 
 export class KvCollections {
   readonly #node: Node;
@@ -39,19 +50,41 @@ export class KvCollections {
     const reader = this.#stores.readerOf(key);
     const row = collections.isUsed ? reader.get(SUMMARY + key) : undefined;
     if (row === undefined) return undefined;
-    const reading = { reader, digestKey: options.digestKey, policies, nowMs: nowMs ?? this.#clock.now().wallMs };
+    const reading = {
+      reader: scrubbingOnDamage(this.#node, reader),
+      digestKey: options.digestKey,
+      policies,
+      nowMs: nowMs ?? this.#clock.now().wallMs,
+    };
     return new KeyState(reading, key, own, decodeSummary(row));
   }
 
-  /** What a key shows, given what its own values show. A plain value wins, so reading one costs no further lookup. */
+  /** What a key shows, given what its own values show. A plain value wins, so reading one costs no further lookup. Throws `damaged`. */
   readonly show = (key: EntryKey, own: Siblings, shown: KvValue | undefined): KvValue | undefined => {
-    if (shown !== undefined && (shown.contentType !== "" || wholeTypeOf(shown, this.#policyOf(key)) === undefined)) return shown;
+    if (this.#isPlain(key, shown)) return shown;
     const store = this.#stores.storeOf(key);
+    if (this.hasLostMembers(key)) throw lostMembersError(key);
     if (!store.collections.isUsed) return shown;
     const nowMs = this.#clock.now().wallMs;
     const state = this.stateOf(key, own, nowMs);
     return state === undefined ? shown : state.source && new CollectionValue(state, store, nowMs);
   };
+
+  hasLostMembers(key: EntryKey): boolean {
+    return this.#stores.storeOf(key).quarantine.isUsed && hasLostMembers(this.#stores.readerOf(key), key);
+  }
+
+  /** Like `show` for lists, which leave out a key that has lost a member or its own value. */
+  readonly showIfIntact = (key: EntryKey, own: Siblings, shown: KvValue | undefined): KvValue | undefined => {
+    if (this.#isPlain(key, shown)) return shown;
+    const { quarantine } = this.#stores.storeOf(key);
+    const isLost = quarantine.isUsed && own.length === 0 && valueAt(this.#stores.readerOf(key), markAt(key)) !== undefined;
+    return isLost || this.hasLostMembers(key) ? undefined : this.show(key, own, shown);
+  };
+
+  #isPlain(key: EntryKey, shown: KvValue | undefined): boolean {
+    return shown !== undefined && (shown.contentType !== "" || wholeTypeOf(shown, this.#policyOf(key)) === undefined);
+  }
 
   #policyOf(key: EntryKey): PolicyName {
     return this.#stores.options.policies?.of(key) ?? "latest";
@@ -77,38 +110,40 @@ export class KvCollections {
   }
 
   /**
-   * A quorum read fetches one entry, so members are fetched by repairs: from enough peers for `copies`, and until this node has the writes
-   * in `seen`. Rejects with `behind` or `too-few-copies`.
+   * A quorum read fetches only the key's own entry. Members are fetched by repairs: from the `differing` peers, until `missing` of them
+   * are read in full, and from any peers until this node has the writes in `seen`. Rejects with `behind` or `too-few-copies`.
    */
-  async catchUp(
-    key: EntryKey,
-    copies: number,
-    seen: readonly Dot[] | undefined,
-    repair: (peer: string) => Promise<unknown>,
-  ): Promise<void> {
-    const { collections, context } = this.#stores.storeOf(key);
+  async catchUp(key: EntryKey, { differing, missing, seen }: Lag, repairs: OperatorRepairs): Promise<void> {
+    let left = missing;
+    for (const peer of differing) if (left > 0 && (await this.#repairFrom(peer, repairs))) left--;
+    if (left > 0) throw new ConcordError("too-few-copies", "this node could not fetch the collection's members from enough nodes in time");
+    if (seen === undefined) return;
+    const { context } = this.#stores.storeOf(key);
     const isBehind = (): boolean =>
-      seen?.some(({ incarnation, counter }) => {
+      seen.some(({ incarnation, counter }) => {
         const [first, last = 0] = context.rangesOf(incarnation);
         return first !== 1 || last < counter;
-      }) === true;
-    let missing = collections.has(key) || seen !== undefined ? copies - 1 : 0;
+      });
     const { replica } = this.#node;
     const ring = ringOf(replica);
-    for (const { address, isUp } of ring?.serversOf(ring.stores.partitionOf(key)) ?? replica.membership.members()) {
-      if (missing <= 0 && !isBehind()) break;
-      if (!isUp) continue;
-      try {
-        await repair(address);
-        missing--;
-      } catch (error) {
-        if (!(error instanceof ConcordError)) throw error;
-      }
-    }
+    for (const { address, isUp } of ring?.serversOf(ring.stores.partitionOf(key)) ?? replica.membership.members())
+      if (isUp && isBehind()) await this.#repairFrom(address, repairs);
     if (isBehind()) throw new ConcordError("behind", "this node has not received all members that the token has seen; try again");
-    if (missing > 0) throw new ConcordError("too-few-copies", `${copies} nodes were to be read, but only ${copies - missing} answered`);
     // What a push has delivered may not be durable yet.
-    if (seen !== undefined) await this.#node.write([], 1);
+    await this.#node.write([], 1);
+  }
+
+  /** Resolves with true if this node now has everything that the peer held at the time of the call. */
+  async #repairFrom(peer: string, repairs: OperatorRepairs): Promise<boolean> {
+    try {
+      // A repair that is already running may have passed the key.
+      if (this.#node.replica.repairingWith === peer && "underWay" in (await repairs.repair(peer))) return false;
+      const receipt = await repairs.repair(peer);
+      return "result" in receipt && receipt.result === "joined";
+    } catch (error) {
+      if (error instanceof ConcordError) return false;
+      throw error;
+    }
   }
 
   /** Whether a change may have affected a collection, so that its event must be built from the key's state. */
@@ -156,6 +191,27 @@ export class KvCollections {
       driven.delete(key);
     }
   }
+}
+
+/** If a read finds a damaged record, starts a scrub and rejects the read. */
+export function rejectIfDamaged<T>(node: Node, read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof DamagedRecordError)) throw error;
+    node.scrub("damage");
+    throw damagedReadError(error);
+  }
+}
+
+/** Members are read lazily, after the call that returned their collection. */
+function scrubbingOnDamage(node: Node, reader: RowReader): RowReader {
+  return {
+    get: (key) => rejectIfDamaged(node, () => reader.get(key)),
+    range: (from, to, limit) => rejectIfDamaged(node, () => reader.range(from, to, limit)),
+    rangeBack: reader.rangeBack && ((from, to, limit) => rejectIfDamaged(node, () => reader.rangeBack!(from, to, limit))),
+    count: reader.count && ((from, to, limit) => rejectIfDamaged(node, () => reader.count!(from, to, limit))),
+  };
 }
 
 function isArrival({ key, before }: Changed): boolean {

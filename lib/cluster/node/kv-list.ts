@@ -6,7 +6,18 @@
  */
 import { decodeSiblings } from "../../core/data/codec.ts";
 import type { KvCount, KvCountOptions, KvListing, KvRangeOptions, KvValue, KvListOptions } from "../../core/interface/kv.ts";
-import { prefixEnd, ENTRY, keyFromBytes, keyToBytes, MARK, entryAt, SEVERAL, severalAt, type EntryKey } from "../../core/data/layout.ts";
+import {
+  prefixEnd,
+  ENTRY,
+  keyFromBytes,
+  keyToBytes,
+  MARK,
+  markAt,
+  entryAt,
+  SEVERAL,
+  severalAt,
+  type EntryKey,
+} from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { RangeReader } from "../../core/partitions/merged-reader.ts";
 import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
@@ -80,15 +91,24 @@ function countByReading(storage: RangeReader, from: StorageKey, to: StorageKey):
   return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
 }
 
-/** Keys that the page omits because their value is damaged on disk. Clients must not mistake them for deleted keys. */
-export function damagedKeysIn(storage: RangeReader, options: KvRangeOptions, to: string | undefined): string[] | undefined {
+/**
+ * Keys that the page omits because their value is damaged on disk. Clients must not mistake them for deleted keys. `incomplete`: the
+ * collections that have lost members.
+ */
+export function damagedKeysIn(
+  storage: RangeReader,
+  options: KvRangeOptions,
+  to: string | undefined,
+  incomplete: readonly EntryKey[],
+): string[] | undefined {
   const whole = remainingRange(MARK, options);
   const left = to === undefined ? undefined : remainingRange(MARK, { ...options, after: to });
   const page = left === undefined ? whole : options.reverse === true ? { ...whole, from: left.to } : { ...whole, to: left.from };
   if (page.from >= page.to) return undefined;
   const { rows, damaged } = readPastDamage(storage, page.from, page.to, WAITING_MAX);
-  const marks = [...rows.map(({ key }) => key), ...(damaged === undefined ? [] : [damaged])];
-  return marks.length === 0 ? undefined : marks.map((mark) => keyFromBytes(mark.slice(MARK.length)));
+  const collections = incomplete.map(markAt).filter((mark) => mark >= page.from && mark < page.to);
+  const marks = new Set([...rows.map(({ key }) => key), ...(damaged === undefined ? [] : [damaged]), ...collections.slice(0, WAITING_MAX)]);
+  return marks.size === 0 ? undefined : [...marks].sort().map((mark) => keyFromBytes(mark.slice(MARK.length)));
 }
 
 /** The first key after all keys with this prefix. */

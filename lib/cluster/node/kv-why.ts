@@ -4,8 +4,14 @@
  *
  * Nothing is stored for this purpose. It uses the current siblings and the node's in-memory list of recent removals.
  */
+import { additionsIn, memberIn, memberKey, placeOf, REMOVAL_MARK } from "../../core/collections/entries.ts";
+import { isHashed } from "../../core/collections/ids.ts";
+import { textOfBytes, valueJson } from "../../core/collections/member-json.ts";
+import type { Held as HeldMember } from "../../core/collections/source.ts";
 import { formatDot, includesDot, type Dot } from "../../core/data/dot.ts";
-import { byTime, dotsOf, isExpired, type Siblings } from "../../core/data/entry.ts";
+import { byTime, isExpired, type Sibling, type Siblings } from "../../core/data/entry.ts";
+import { isMemberKey, membersPrefix } from "../../core/data/reserved-keys.ts";
+import { COLLECTION_TYPES, type Collection, type CollectionType } from "../../core/interface/collections.ts";
 import type { KvHolder, KvValue, KvWhy, KvWhyGone, KvWhyWrite } from "../../core/interface/kv.ts";
 import { isTextType } from "../../core/json/text.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
@@ -14,11 +20,21 @@ import { show as shownBy } from "../../core/policy/policy.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import { seenOf } from "../../core/policy/stored.ts";
 import type { Removal } from "../../core/store/removals.ts";
+import type { Store } from "../../core/store/store.ts";
 import type { Member } from "../replica/replica.ts";
 import { KvView, show, type ShowOptions } from "./kv-view.ts";
 
 /** The maximum number of replaced values listed. */
 const GONE_MAX = 100;
+
+/** The writes of a collection's members are listed up to these limits. */
+const MEMBERS_MAX = 100;
+const MEMBER_BYTES_MAX = 1024 * 1024;
+
+interface MemberWrites {
+  readonly writes: readonly KvWhyWrite[];
+  readonly isPartial: boolean;
+}
 
 const EXPLANATIONS: Readonly<Record<PolicyName, string>> = {
   latest: "the value with the latest time is shown; if the times are equal, the node with the greater name wins",
@@ -35,13 +51,14 @@ export interface WhyAbout {
   readonly showing: ShowOptions;
   readonly key: EntryKey;
   readonly siblings: Siblings;
-  readonly gone: readonly Removal[];
+  readonly store: Store;
 }
 
-export function explain({ showing, key, siblings, gone }: WhyAbout): KvWhy {
+export function explain({ showing, key, siblings, store }: WhyAbout): KvWhy {
   const shown = show(showing, key, siblings);
-  const own =
-    shown?.collection !== undefined && siblings.length === 0 ? [{ value: shown, isExpired: false, replaced: [], seen: undefined }] : [];
+  const removedMembers = [...store.recentRemovals.under(membersPrefix(key)).values()].flat().filter(isOfMember);
+  const gone = [...removedMembers.sort((a, b) => (a.written?.stamp.ms ?? 0) - (b.written?.stamp.ms ?? 0)), ...store.recentRemovals.of(key)];
+  const members = shown?.collection === undefined ? undefined : memberWrites({ showing, key, siblings, store }, shown.collection, gone);
   const writes = [...siblings]
     .sort((a, b) => byTime(b, a))
     .map((sibling): KvWhyWrite => {
@@ -49,18 +66,72 @@ export function explain({ showing, key, siblings, gone }: WhyAbout): KvWhy {
       // Show an expired value as it was just before it expired.
       const atMs = expired ? sibling.expiresAtMs - 1 : showing.nowMs;
       const alone = shownBy(showing.policies.of(key), [sibling], atMs)!;
-      const replaced = gone.filter(({ by }) => includesDot(by, sibling.dot)).map(({ dot }) => formatDot(dot));
-      return { value: new KvView(showing, key, siblings, alone), isExpired: expired, replaced, seen: seenOf(sibling) };
+      return {
+        value: new KvView(showing, key, siblings, alone),
+        isExpired: expired,
+        replaced: replacedBy(sibling, gone),
+        seen: seenOf(sibling),
+      };
     });
   const goneLast = gone.slice(-GONE_MAX).reverse().map(goneOf);
-  return { shown, because: becauseOf(shown, siblings, showing.nowMs), writes: [...own, ...writes], gone: goneLast };
+  const because = becauseOf(shown, siblings, showing.nowMs) + (members?.isPartial === true ? "; only the first members are listed" : "");
+  return { shown, because, writes: [...(members?.writes ?? []), ...writes], gone: goneLast };
 }
 
-function goneOf({ dot, by, written }: Removal): KvWhyGone {
+function replacedBy(sibling: Sibling, gone: readonly Removal[]): string[] {
+  return gone.filter(({ by }) => includesDot(by, sibling.dot)).map(({ dot }) => formatDot(dot));
+}
+
+function memberWrites({ showing, key, store }: WhyAbout, collection: Collection, gone: readonly Removal[]): MemberWrites {
+  const { type } = collection;
+  const writes: KvWhyWrite[] = [];
+  let [index, bytes] = [0, 0];
+  for (const { id, name } of collection.members() as Iterable<HeldMember>) {
+    const member = type === "list" ? String(index) : textOfBytes(name);
+    const held = store.read(memberKey(key, type, id));
+    for (const latest of additionsIn(held)) {
+      const value = Buffer.from(valueJson(type, memberIn(type, id, [latest], 0)!));
+      const view = new KvView(showing, key, [latest], { contentType: "", value, rule: "latest", latest });
+      writes.push({
+        member,
+        value: view,
+        isExpired: isExpired(latest, showing.nowMs),
+        replaced: replacedBy(latest, gone),
+        seen: undefined,
+      });
+      bytes += name.length + value.length;
+    }
+    if (++index >= MEMBERS_MAX || bytes > MEMBER_BYTES_MAX) break;
+  }
+  writes.sort(({ value: a }, { value: b }) => b.writtenMs - a.writtenMs || b.writtenTick! - a.writtenTick!);
+  return { writes, isPartial: index < collection.count };
+}
+
+/** Leaves out deadlines and removal marks. */
+function isOfMember({ key, written }: Removal): boolean {
+  return COLLECTION_TYPES.some((type) => type === placeOf(key).part) && written?.contentType !== REMOVAL_MARK.contentType;
+}
+
+function goneOf(removal: Removal): KvWhyGone {
+  const { dot, key, by, written } = removal;
+  const about = {
+    dot: formatDot(dot),
+    writer: written?.writer,
+    writtenMs: written?.stamp.ms,
+    by: by.map((write: Dot) => formatDot(write)),
+  };
+  if (isMemberKey(key)) return { ...about, ...goneMemberOf(removal) };
   const { contentType = "", value } = written ?? {};
   // Values that merge by parts are stored in an internal format, which is not shown.
-  const held = value !== undefined && (contentType === "" || isTextType(contentType)) ? { contentType, value } : undefined;
-  return { dot: formatDot(dot), writer: written?.writer, writtenMs: written?.stamp.ms, held, by: by.map((write: Dot) => formatDot(write)) };
+  return { ...about, held: value !== undefined && (contentType === "" || isTextType(contentType)) ? { contentType, value } : undefined };
+}
+
+function goneMemberOf({ dot, key, written }: Removal): Pick<KvWhyGone, "member" | "held"> {
+  const { part, id } = placeOf(key);
+  const type = part as CollectionType;
+  const old = written?.value && memberIn(type, id, [{ ...written, value: written.value, dot, expiresAtMs: 0, digest: "" }], 0);
+  const member = type === "list" || isHashed(type, id) ? "" : textOfBytes(Buffer.from(id, "latin1"));
+  return { member, held: old && { contentType: "", value: Buffer.from(valueJson(type, old)) } };
 }
 
 function becauseOf(shown: KvValue | undefined, siblings: Siblings, nowMs: number): string {
@@ -77,21 +148,20 @@ function becauseOf(shown: KvValue | undefined, siblings: Siblings, nowMs: number
 
 export function holdersOf(
   self: { readonly name: string; readonly address: string },
-  siblings: Siblings,
+  own: Omit<Held, "peer">,
   members: readonly Member[],
   held: readonly Held[],
 ): KvHolder[] {
-  const own = dotsOf(siblings).map((dot) => formatDot(dot));
+  const writesOf = ({ dots }: typeof own): string[] => dots.map((dot) => formatDot(dot));
   const peers = members.map(({ address, name, isUp }): KvHolder => {
-    const writes = held.find(({ peer }) => peer === address)?.dots.map((dot) => formatDot(dot));
-    const holds = writes === undefined ? (isUp ? "unknown" : "away") : compareWrites(own, writes);
-    return { name: name === "" ? address : name, address, holds, writes };
+    const theirs = held.find(({ peer }) => peer === address);
+    const holds = theirs === undefined ? (isUp ? "unknown" : "away") : compareWrites(own, theirs);
+    return { name: name === "" ? address : name, address, holds, writes: theirs && writesOf(theirs) };
   });
-  return [{ name: self.name, address: self.address, holds: "here", writes: own }, ...peers];
+  return [{ name: self.name, address: self.address, holds: "here", writes: writesOf(own) }, ...peers];
 }
 
-/** Compares two sorted lists of writes. */
-function compareWrites(own: readonly string[], writes: readonly string[]): "same" | "other" | "nothing" {
-  if (own.length === writes.length && own.every((dot, at) => dot === writes[at])) return "same";
-  return writes.length === 0 ? "nothing" : "other";
+function compareWrites(own: Omit<Held, "peer">, { dots, memberSum }: Held): "same" | "other" | "nothing" {
+  if (own.memberSum === memberSum && own.dots.length === dots.length && own.dots.every((dot) => includesDot(dots, dot))) return "same";
+  return dots.length === 0 && memberSum === undefined ? "nothing" : "other";
 }

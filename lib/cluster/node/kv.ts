@@ -6,9 +6,9 @@
 import { bytesOfChange } from "../../core/collections/changes.ts";
 import { isMemberKey, ownerOf } from "../../core/data/reserved-keys.ts";
 import { decodeSiblings, siblingsIn } from "../../core/data/codec.ts";
-import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { storeHash } from "../../core/data/digest.ts";
-import { isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/data/entry.ts";
+import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
 import type { Changed, LocalWrite } from "../../core/store/change.ts";
@@ -22,14 +22,14 @@ import { Policies, type PolicyName } from "../../core/policy/names.ts";
 import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
 import { policyError } from "../../core/policy/policy.ts";
 import { mergesByParts } from "../../core/policy/stored.ts";
-import { refuseIfWaiting } from "../../core/store/quarantine.ts";
+import { keysWithLostMembers, refuseIfWaiting } from "../../core/store/quarantine.ts";
 import { ENTRY_BYTES_MAX } from "../../core/store/capacity.ts";
 import type { MemberView } from "../../core/interface/status.ts";
 import type { Totals } from "../../core/data/tally.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
 import { clientKeys, isCoveredBy } from "./collection-keys.ts";
-import { checkCollectionWrite, KvCollections } from "./collection-kv.ts";
+import { checkCollectionWrite, KvCollections, rejectIfDamaged } from "./collection-kv.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { partitionedStores, singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
@@ -37,6 +37,7 @@ import { show, showEach, tokenOf, WriteReceipt, writeErrorOf, type ShowOptions }
 import type { Node } from "./node.ts";
 import { BATCH_INPUTS_MAX } from "./write-batch.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
+import { memberSumOf } from "../replica/reads.ts";
 import type { Member, Operation } from "../replica/replica.ts";
 import { ringOf } from "../ring/ring.ts";
 
@@ -113,13 +114,20 @@ export function createKv(deps: KvDeps): NodeKv {
     list: (options) =>
       rejectIfDamaged(node, () => {
         const storage = rowsOf(partitions, options);
-        const listing = listKeys(storage, showing(), options);
-        const isQuarantineUsed = stores.serving(partitions).some(({ quarantine }) => quarantine.isUsed);
-        return isQuarantineUsed ? { ...listing, waiting: damagedKeysIn(storage, options, listing.cursor) } : listing;
+        if (!stores.serving(partitions).some(({ quarantine }) => quarantine.isUsed)) return listKeys(storage, showing(), options);
+        const listing = listKeys(storage, { ...showing(), withMembers: collections.showIfIntact }, options);
+        const incomplete = [...keysWithLostMembers(stores.merged(partitions))].filter((key) =>
+          isCoveredBy(keyToBytes(options.prefix ?? ""), key),
+        );
+        return { ...listing, waiting: damagedKeysIn(storage, options, listing.cursor, incomplete) };
       }),
     count: (options) => rejectIfDamaged(node, () => countKeys(rowsOf(partitions, options), options)),
     conflicts: (options) =>
-      rejectIfDamaged(node, () => listConflicts(rowsOf(partitions, options), showing(), options, (key) => stores.readerOf(key))),
+      rejectIfDamaged(node, () =>
+        listConflicts(rowsOf(partitions, options), { ...showing(), withMembers: collections.showIfIntact }, options, (key) =>
+          stores.readerOf(key),
+        ),
+      ),
   });
 
   return {
@@ -147,8 +155,10 @@ export function createKv(deps: KvDeps): NodeKv {
       const seen = token === undefined || vector !== undefined ? [] : decodeToken(digestKey, bytes, token);
       const result = await node.read(bytes, copies, seen);
       if (!result.ok) throw result.error;
-      await collections.catchUp(bytes, copies, vector, (peer) => operatorRepairs.repair(peer));
-      return result.copies;
+      const { differing = [] } = result;
+      const equal = result.copies - differing.length;
+      await collections.catchUp(bytes, { differing, missing: copies - equal, seen: vector }, operatorRepairs);
+      return Math.max(copies, equal);
     },
 
     write,
@@ -157,14 +167,16 @@ export function createKv(deps: KvDeps): NodeKv {
 
     why(key) {
       const bytes = checkKey(key);
-      return explain({ showing: showing(), key: bytes, siblings: read(bytes), gone: stores.storeOf(bytes).recentRemovals.of(bytes) });
+      const siblings = read(bytes);
+      return rejectIfDamaged(node, () => explain({ showing: showing(), key: bytes, siblings, store: stores.storeOf(bytes) }));
     },
 
     async holders(key) {
       const bytes = checkKey(key);
       const result = await node.queryHolders(bytes);
       if (!result.ok) throw result.error;
-      return holdersOf(deps, read(bytes), membersWith(node, bytes), result.held ?? []);
+      const own = { dots: dotsOf(read(bytes)), memberSum: rejectIfDamaged(node, () => memberSumOf(stores.storeOf(bytes), bytes)) };
+      return holdersOf(deps, own, membersWith(node, bytes), result.held ?? []);
     },
 
     watch(prefix, listener) {
@@ -217,6 +229,9 @@ export function createKv(deps: KvDeps): NodeKv {
       operatorRepairs.onEvent(event);
       if (event.kind === "lost-deleted" && !isMemberKey(event.key))
         notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
+      // Watchers got no events while the collection was incomplete.
+      else if (event.kind === "lost-deleted" && watchers.size > 0)
+        notifyChanges([{ key: event.key, before: NO_SIBLINGS, after: NO_SIBLINGS }]);
       if (event.kind === "repair-answered") lastAnswered = addSent(event, lastAnswered, clock.now());
     },
   };
@@ -259,8 +274,8 @@ export function createKv(deps: KvDeps): NodeKv {
         const event = collections.eventOf(key, own, show({ digestKey, policies, nowMs: clock.now().wallMs }, key, own), together);
         if (event !== undefined) notifyWatchers(key, event);
       } catch (error) {
-        if (!(error instanceof DamagedRecordError)) throw error;
-        node.scrub("damage");
+        if (error instanceof DamagedRecordError) node.scrub("damage");
+        else if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
       }
     }
   }
@@ -364,17 +379,6 @@ async function writeEach(write: Kv["write"], operations: readonly KvOperation[])
   for (let at = 0; at < operations.length; at += BATCH_INPUTS_MAX)
     errors.push(...(await Promise.all(operations.slice(at, at + BATCH_INPUTS_MAX).map(errorOf))));
   return errors.some((error) => error !== undefined) ? errors : undefined;
-}
-
-/** If a read finds a damaged record, starts a scrub and rejects the read. */
-function rejectIfDamaged<T>(node: Node, read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    if (!(error instanceof DamagedRecordError)) throw error;
-    node.scrub("damage");
-    throw damagedReadError(error);
-  }
 }
 
 function expires(sibling: Sibling): boolean {

@@ -6,6 +6,7 @@ import { siblingsIn } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
 import { dotKey, type Dot } from "../../core/data/dot.ts";
 import { indexAt, keyFromBytes, keyOfRow, type EntryKey } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { DifferingKeys } from "../../core/interface/status.ts";
 import type { WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -51,9 +52,14 @@ export class DifferenceNames {
   }
 }
 
-/** Removes duplicates, because a key may hold several values. */
+/** Removes duplicates, because a key may hold several values or members. */
 function keyNames(dots: readonly Dot[], keyOf: (dot: Dot) => EntryKey | undefined): string[] {
-  const keys = new Set(dots.map(keyOf).filter((key) => key !== undefined));
+  const keys = new Set(
+    dots
+      .map(keyOf)
+      .filter((key) => key !== undefined)
+      .map(ownerOf),
+  );
   return [...keys].sort().map((key) => keyFromBytes(key));
 }
 

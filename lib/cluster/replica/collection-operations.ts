@@ -24,10 +24,11 @@ import { ConcordError } from "../../core/errors.ts";
 import type { CollectionResult, CollectionType, CollectionWrite, MemberChange } from "../../core/interface/collections.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import { mergesValues } from "../../core/policy/policy.ts";
-import { textOf } from "../../core/policy/stored.ts";
+import { NOT_AN_OBJECT, notANumber, textOf } from "../../core/policy/stored.ts";
 import { checkIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { LocalWrite } from "../../core/store/change.ts";
-import { checkWrite } from "../../core/store/local-write.ts";
+import { checkWrite, isIncrement } from "../../core/store/local-write.ts";
+import { lostMembersError } from "../../core/store/quarantine.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Applied, CollectionDots, Operation } from "./input.ts";
 
@@ -39,7 +40,7 @@ type ApplyOwn = (operation: Operation) => Applied | undefined;
 const NO_TTL: Ttl = { version: 0, expiresAtMs: 0 };
 
 export function concernsCollection(store: Store, { key, collection }: Operation): boolean {
-  return collection !== undefined || store.collections.has(key);
+  return collection !== undefined || store.collections.has(key) || store.quarantine.hasLostMembers(key);
 }
 
 export class CollectionOperation {
@@ -64,6 +65,8 @@ export class CollectionOperation {
   /** Throws ConcordError. `at`: the operation's index in its request. */
   plan(at: number): Apply | undefined {
     const { key, touch, condition, collection: request } = this.#operation;
+    if (request?.continuesClearing !== true && this.#store.quarantine.hasLostMembers(key) && !this.#state.isPlain)
+      return this.#planOverDamage();
     if (this.#isOrdinary) return undefined;
     checkIncarnationCapacity(this.#store);
     if (request?.continuesClearing === true) return () => (this.#writer.continueClearing() ? this.#applied(undefined, true) : undefined);
@@ -76,6 +79,24 @@ export class CollectionOperation {
     return () => {
       this.#writer.removeExpired(expiredUntilMs);
       return apply();
+    };
+  }
+
+  /** Only an operation that does not depend on the present members can run while some are lost. It removes the lost ones too. */
+  #planOverDamage(): Apply {
+    const { key, write, touch, condition, collection: request } = this.#operation;
+    const isWhole = request?.write === undefined ? write === undefined || !isIncrement(write) : request.write.replaces === true;
+    if (!isWhole || (touch ?? condition ?? request?.changed) !== undefined || (this.#seen?.length ?? 0) > 0) throw lostMembersError(key);
+    checkIncarnationCapacity(this.#store);
+    const apply = this.#planKind();
+    return () => {
+      const { quarantine } = this.#store;
+      for (const lost of quarantine.lostMembers(key)) {
+        const change = this.#store.remove(lost, undefined, this.#nowMs);
+        if (change !== undefined) this.#writer.entries.push({ key: lost, gone: change.entry.gone });
+        quarantine.giveUp(lost);
+      }
+      return apply() ?? this.#applied();
     };
   }
 
@@ -131,11 +152,12 @@ export class CollectionOperation {
 
   #planDelete(): Apply {
     const { key, exists } = this.#state;
+    const hadLostMembers = this.#store.quarantine.hasLostMembers(key);
     const removeMembers = this.#planRemoval();
     return () => {
       this.#own({ key, write: undefined, observed: this.#observedOwn });
       removeMembers();
-      return this.#writer.entries.length > 0 ? this.#applied(undefined, !exists) : undefined;
+      return this.#writer.entries.length > 0 ? this.#applied(undefined, !exists && !hadLostMembers) : undefined;
     };
   }
 
@@ -158,12 +180,11 @@ export class CollectionOperation {
     const { source } = this.#state;
     const type = parts === undefined ? source?.type : parts === "fields" ? "hash" : "set";
     if (write.increments !== undefined) {
-      if (this.#state.isPlain || (source ?? { type }).type !== "hash") throw new ConcordError("invalid", "the key does not hold an object");
+      if (this.#state.isPlain || (source ?? { type }).type !== "hash") throw new ConcordError("invalid", NOT_AN_OBJECT);
       const changes = [...write.increments].map(([name, by]): MemberChange => ({ kind: "increment", name: bytesOfText(name), by }));
       return this.#planChanges({ type: "hash", changes }, write.expiresAtMs || undefined);
     }
-    if (write.increment !== undefined && source !== undefined)
-      throw new ConcordError("invalid", `the key does not hold ${typeof write.increment === "number" ? "a whole number" : "a number"}`);
+    if (write.increment !== undefined && source !== undefined) throw new ConcordError("invalid", notANumber(write.increment));
     const isJson = write.contentType === "" && write.increment === undefined;
     const members = type !== undefined && isJson && this.#whyWhole(type) === undefined ? membersInJson(type, textOf(write)) : undefined;
     // A collection cannot be empty, so `{}` and `[]` are stored as plain values unless the client has removed the last members.
@@ -293,6 +314,14 @@ export class CollectionOperation {
     return applied;
   }
 
+  /** A removal leaves no member with its dot. The token must still cover it, so that another node catches up before it answers. */
+  #seenAfter(state: KeyState): Dot[] {
+    const { context, incarnation, counter } = this.#store;
+    const seen = state.seenDots(context);
+    if (incarnation === undefined || this.#writer.entries.length === 0) return seen;
+    return [...seen.filter((dot) => dot.incarnation !== incarnation), { incarnation, counter }];
+  }
+
   /** `isSilent`: clients see no change. */
   #applied(result?: CollectionResult, isSilent = false): Applied {
     const { key, own: before } = this.#state;
@@ -301,7 +330,7 @@ export class CollectionOperation {
       rememberCount(state.tag, result.count);
     // As for a plain value, writing what the key already holds is reported as a change.
     const isChanged = !isSilent || this.#operation.write !== undefined;
-    const dots: CollectionDots = Object.assign(state.seenDots(this.#store.context), { state, result, isChanged });
+    const dots: CollectionDots = Object.assign(this.#seenAfter(state), { state, result, isChanged });
     return { key, before, after: state.own, gone: [], dots, entries: this.#writer.entries, isSilent };
   }
 }

@@ -69,7 +69,8 @@ export class CollectionSweep {
     const isSettled = this.#peers().every(({ agreedMs = -Infinity }) => agreedMs > leftovers.sinceMs);
     if (!isSettled && leftovers.keys.length > 0 && this.#deliveredUntil(now, false) < now.wallMs - (now.monotonicMs - leftovers.sinceMs))
       return swept;
-    for (const key of leftovers.keys) if (store.reader.get(LEFTOVER + key) !== undefined) run(key, (writer) => writer.clear());
+    for (const key of leftovers.keys)
+      if (store.reader.get(LEFTOVER + key) !== undefined && !store.quarantine.hasLostMembers(key)) run(key, (writer) => writer.clear());
     this.#leftovers = undefined;
     return swept;
   }

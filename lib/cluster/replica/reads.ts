@@ -9,7 +9,7 @@ import type { MergeOutcome } from "../../core/store/change.ts";
 import { Context } from "../../core/data/context.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { includesDot, type Dot } from "../../core/data/dot.ts";
-import { dotsOf, sameSiblings, NO_SIBLINGS } from "../../core/data/entry.ts";
+import { dotsOf, sameSiblings } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { ReadAnswer, ReadRequest } from "../../core/wire/message.ts";
@@ -22,7 +22,8 @@ import type { Pusher } from "../repair/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { rejectClient } from "./operations.ts";
 import type { Input } from "./input.ts";
-import { decodeSiblings } from "../../core/data/codec.ts";
+import { valueCount } from "../../core/collections/rows.ts";
+import { siblingsIn } from "../../core/data/codec.ts";
 
 export interface ReadsOptions {
   /** How long a read waits for responses from other nodes. */
@@ -52,6 +53,7 @@ interface WaitingRead extends ReadInput {
   /** Peers with a pending request, each with its exchange number. */
   readonly pending: Map<string, number>;
   answered: number;
+  readonly differing: string[];
   readonly deadlineMs: number;
 }
 
@@ -106,6 +108,7 @@ export class Reads {
       others,
       pending: new Map<string, number>(),
       answered: 0,
+      differing: [],
       deadlineMs: now.monotonicMs + this.#options.copiesTimeoutMs,
     };
     // Any peer may hold the writes in the client's token, so all are queried if this node lacks some.
@@ -134,11 +137,15 @@ export class Reads {
 
   /** Handles a peer's read request. Sends no response while the value is lost to disk damage, so that the peer tries another node. */
   answer({ exchange, key, held }: ReadRequest): Output[] {
-    if (this.#store.quarantine.isQuarantined(key)) return [];
+    const { quarantine } = this.#store;
+    if (quarantine.isQuarantined(key) || quarantine.hasLostMembers(key)) return [];
     const live = dotsOf(this.#store.read(key));
     const gone = held.filter((dot) => this.#store.context.has(dot) && !includesDot(live, dot));
     const entry = this.#store.wireEntry(key, this.#withReasons(key, gone, live));
-    return [{ type: "reply", message: { kind: "read-answer", exchange, entry } }];
+    const memberSum = memberSumOf(this.#store, key);
+    return [
+      { type: "reply", message: { kind: "read-answer", exchange, entry, ...(memberSum !== undefined && { extras: { memberSum } }) } },
+    ];
   }
 
   /** Adds the dots of the writes that replaced or deleted `gone`, if still known. A node drops no value without that evidence. */
@@ -161,6 +168,7 @@ export class Reads {
       const read = this.#waiting.get(this.#tickets.get(exchange) ?? -1);
       if (read?.pending.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
       if (isFrozen) return { outputs: this.onPeerFailed(from), merged: [] };
+      const differs = answer.extras?.memberSum !== memberSumOf(this.#store, read.key);
       const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");
       this.#readRepair(from, outcome, outputs);
       // If the removal guard kept a value that the peer has removed, the local result does not reflect both nodes.
@@ -168,6 +176,7 @@ export class Reads {
       if (!isFullyMerged) return { outputs: [...outputs, ...this.onPeerFailed(from)], merged: [outcome] };
       this.#close(read, from);
       read.answered++;
+      if (differs) read.differing.push(from);
       outputs.push(...this.#replyIfDone(read));
       return { outputs, merged: [outcome] };
     } catch (error) {
@@ -218,7 +227,10 @@ export class Reads {
   #replyIfDone(read: WaitingRead): Output[] {
     if (1 + read.answered >= read.copies && this.#hasSeen(read)) {
       this.#forget(read);
-      return [{ type: "answer-client", ticket: read.ticket, result: { ok: true, dots: [], copies: 1 + read.answered } }];
+      const { ticket, answered, differing } = read;
+      return [
+        { type: "answer-client", ticket, result: { ok: true, dots: [], copies: 1 + answered, ...(differing.length > 0 && { differing }) } },
+      ];
     }
     return read.pending.size === 0 && read.others.length === 0 ? [this.#fail(read)] : [];
   }
@@ -247,6 +259,12 @@ export class Reads {
     this.#waiting.delete(read.ticket);
     for (const exchange of read.pending.values()) this.#tickets.delete(exchange);
   }
+}
+
+/** Equal on nodes that hold the same member entries of the key; undefined without any. Throws `damaged`. */
+export function memberSumOf({ collections }: Store, key: EntryKey): string | undefined {
+  const summary = collections.summaryOf(key);
+  return summary === undefined || valueCount(summary) === 0 ? undefined : summary.sum;
 }
 
 interface WaitingQuery extends HoldersInput {
@@ -283,11 +301,11 @@ export class HolderQueries {
   }
 
   /** Returns undefined if the response does not belong to a holder query. Throws `malformed`. */
-  onAnswer(from: string, { exchange, entry }: ReadAnswer): Output[] | undefined {
+  onAnswer(from: string, { exchange, entry, extras }: ReadAnswer): Output[] | undefined {
     for (const { ticket, key, pending, held } of this.#waiting.values()) {
       if (pending.get(from) !== exchange || entry.key !== key) continue;
       pending.delete(from);
-      held.push({ peer: from, dots: dotsOf(entry.record.length === 0 ? NO_SIBLINGS : decodeSiblings(entry.record)) });
+      held.push({ peer: from, dots: dotsOf(siblingsIn(entry.record)), memberSum: extras?.memberSum });
       return this.#replyIfDone(ticket);
     }
     return undefined;

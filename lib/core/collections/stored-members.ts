@@ -12,7 +12,7 @@ import { afterScore, END, SCORE_BYTES, type Ends } from "./ids.ts";
 import { CLEARING, decodeClearing, orderPrefix, type Summary } from "./rows.ts";
 import { ALL_BY_NAME, type Held, type Source, type Span } from "./source.ts";
 
-export type RowReader = StorageReader & Pick<Storage, "rangeBack" | "count">;
+export type RowReader = StorageReader & { readonly [Name in "rangeBack" | "count"]?: Storage[Name] | undefined };
 
 const PAGE_ROWS_MAX = 512;
 const PAGE_BYTES = 1024 * 1024;

@@ -8,7 +8,7 @@
  * keys are valid UTF-8 of at most 1,024 bytes, because older versions store and list no others.
  */
 import { ConcordError } from "../errors.ts";
-import { keyToBytes, type EntryKey } from "./layout.ts";
+import { keyFromBytes, keyToBytes, type EntryKey } from "./layout.ts";
 
 const RESERVED_TEXT = "\u{10FFFF}\uFDD0";
 
@@ -44,6 +44,11 @@ export function membersPrefix(key: EntryKey): EntryKey {
 /** The key that an entry belongs to, as the Kv names it: with its database prefix. Any other entry belongs to its own key. */
 export function ownerOf(key: EntryKey): EntryKey {
   return isMemberKey(key) ? key.slice(OWNER_AT, OWNER_AT + Number(key.slice(MEMBERS.length, OWNER_AT))) : key;
+}
+
+/** The name under which messages and reports show an entry. */
+export function nameOfEntry(key: EntryKey): string {
+  return keyFromBytes(ownerOf(key));
 }
 
 /** The key that an entry belongs to, as a Redis client spells it: without the database prefix. It decides slot and merge policy. */

@@ -181,6 +181,8 @@ export interface KvWhyWrite {
   readonly replaced: readonly string[];
   /** For a value that merges by parts: the latest dot of each incarnation that it includes. */
   readonly seen: readonly string[] | undefined;
+  /** Set if the write holds one member of a collection: its name, or in a list its index. */
+  readonly member?: string | undefined;
 }
 
 /** A value that this node recently saw replaced or deleted. */
@@ -192,6 +194,8 @@ export interface KvWhyGone {
   readonly held: Pick<KvValue, "contentType" | "value"> | undefined;
   /** The writes that replaced it, or through which this node learned of the replacement. */
   readonly by: readonly string[];
+  /** Set if it was a member of a collection: its name, or "" for a list's element and for a name of over 192 bytes. */
+  readonly member?: string | undefined;
 }
 
 export interface KvHolder {
@@ -202,7 +206,7 @@ export interface KvHolder {
    * down.
    */
   readonly holds: "here" | "same" | "other" | "nothing" | "unknown" | "away";
-  /** The dots of the writes that the node holds, if known. */
+  /** The dots of the writes that the node holds, if known. Those of a collection's members are compared, but not listed. */
   readonly writes: readonly string[] | undefined;
 }
 
@@ -210,7 +214,7 @@ export interface KvWhy {
   readonly shown: KvValue | undefined;
   /** One sentence that explains how the visible value was chosen. */
   readonly because: string;
-  /** The key's current writes, latest first. */
+  /** The key's current writes, latest first. Of a large collection, only those of its first members. */
   readonly writes: readonly KvWhyWrite[];
   /** Recently removed values, newest first. The list is bounded and does not survive a restart. */
   readonly gone: readonly KvWhyGone[];

@@ -37,6 +37,8 @@ export type WriteResult =
       readonly copies: number;
       /** For a `holders` request: the replies of the peers that answered in time. */
       readonly held?: readonly Held[];
+      /** For a read: the peers that replied, and hold other members of the key's collection than this node. */
+      readonly differing?: readonly string[];
     }
   /** `dots` is set if the write was stored despite the error. */
   | {
@@ -50,6 +52,8 @@ export type WriteResult =
 export interface Held {
   readonly peer: string;
   readonly dots: readonly Dot[];
+  /** Stands for the key's member entries, if it has any. */
+  readonly memberSum?: string | undefined;
 }
 
 /** The result and the cost of one repair from a peer. */

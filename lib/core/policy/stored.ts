@@ -133,10 +133,16 @@ export function increment(held: Siblings, dot: Dot, by: number | string): Stored
 export function incrementError(held: Siblings, by: number | string): string | undefined {
   const counter = counterOf(held);
   const total = counter && totalOf(counter);
-  const isWhole = typeof by === "number";
-  if (total === undefined || (isWhole && total.places > 0)) return `the key does not hold ${isWhole ? "a whole number" : "a number"}`;
+  if (total === undefined || (typeof by === "number" && total.places > 0)) return notANumber(by);
   return sumProblem(total, by);
 }
+
+/** The message for a key to which this increment cannot be added. */
+export function notANumber(by: number | string): string {
+  return `the key does not hold ${typeof by === "number" ? "a whole number" : "a number"}`;
+}
+
+export const NOT_AN_OBJECT = "the key does not hold an object";
 
 function sumProblem(total: Decimal, by: number | string): string | undefined {
   const added = typeof by === "number" && !Number.isSafeInteger(by) ? undefined : decimalOf(String(by));
@@ -152,7 +158,7 @@ export function incrementFields({ held, dot, stamp }: Pick<PolicyWrite, "held" |
 
 export function incrementFieldsError(held: Siblings, by: Increments, nowMs: number): string | undefined {
   const states = held.map((sibling) => FIELDS.read(sibling));
-  if (states.includes(undefined)) return "the key does not hold an object";
+  if (states.includes(undefined)) return NOT_AN_OBJECT;
   const shown = latestParts(unexpiredParts(joinParts(states as Parts[]), nowMs));
   for (const [name, one] of by) {
     const part = shown.get(propertyNamed(name));

@@ -1,6 +1,7 @@
 /** Errors for stored records whose checksum does not match. The error names the record, so that the other records remain usable. */
 import { ConcordError } from "../errors.ts";
-import { ENTRY, keyFromBytes } from "../data/layout.ts";
+import { ENTRY } from "../data/layout.ts";
+import { nameOfEntry } from "../data/reserved-keys.ts";
 import type { StorageKey } from "../ports.ts";
 
 export class DamagedRecordError extends ConcordError {
@@ -16,9 +17,7 @@ export class DamagedRecordError extends ConcordError {
 /** The error that clients get until the record has been quarantined. */
 export function damagedReadError({ key }: DamagedRecordError, more = ""): ConcordError {
   const isEntry = key.startsWith(ENTRY);
-  const what = isEntry
-    ? `the stored value of ${JSON.stringify(keyFromBytes(key.slice(ENTRY.length)))}`
-    : "a record that this request needs";
+  const what = isEntry ? `the stored value of ${JSON.stringify(nameOfEntry(key.slice(ENTRY.length)))}` : "a record that this request needs";
   return new ConcordError("damaged", `${what} is damaged on this node's disk and is being quarantined: try again in a moment${more}`);
 }
 

@@ -10,13 +10,16 @@
  * A client may write such a key. The new value becomes a sibling of the lost one, which the client cannot have seen. A delete, in contrast,
  * applies to the lost value.
  *
+ * A collection that has lost a member counts as damaged as a whole, because its size, its order and its ends are unknown.
+ *
  * The node also rotates its incarnation, so that it never reuses a lost dot.
  */
 import type { ScrubFix } from "./change.ts";
 import type { Context } from "../data/context.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import { ConcordError } from "../errors.ts";
-import { prefixEnd, entryAt, MARK, markAt, keyFromBytes, type EntryKey } from "../data/layout.ts";
+import { prefixEnd, entryAt, MARK, markAt, type EntryKey } from "../data/layout.ts";
+import { MEMBERS, membersPrefix, nameOfEntry, ownerOf } from "../data/reserved-keys.ts";
 import { decodeMark, encodeMark, joinMarks, readMark, type Mark } from "../rows/mark.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import type { StorageKey, StorageReader } from "../ports.ts";
@@ -75,6 +78,22 @@ export class Quarantine {
   /** Whether the key is in quarantine and has no value. */
   isQuarantined(key: EntryKey): boolean {
     return this.#size > 0 && valueAt(this.#overlay, markAt(key)) !== undefined && this.#overlay.get(entryAt(key)) === undefined;
+  }
+
+  hasLostMembers(key: EntryKey): boolean {
+    return this.#size > 0 && hasLostMembers(this.#overlay, key);
+  }
+
+  /** The member entries of the key that are in quarantine. */
+  lostMembers(key: EntryKey): EntryKey[] {
+    return this.#size === 0 ? [] : [...marksUnder(this.#overlay, membersPrefix(key))];
+  }
+
+  /** Stops waiting for a lost value. If a peer still has it, it returns like a concurrent write. */
+  giveUp(key: EntryKey): void {
+    if (valueAt(this.#overlay, markAt(key)) === undefined) return;
+    this.#remove(key, false);
+    this.#onMarksGone();
   }
 
   /** Throws `damaged` if the key is in quarantine. For operations that depend on the current value. */
@@ -137,7 +156,7 @@ export class Quarantine {
   someKeys(): string[] {
     if (this.#size === 0) return [];
     const { rows } = readPastDamage(this.#overlay, MARK, prefixEnd(MARK), NAMED_MAX);
-    return rows.map(({ key }) => keyFromBytes(key.slice(MARK.length)));
+    return [...new Set(rows.map(({ key }) => nameOfEntry(key.slice(MARK.length))))];
   }
 
   #areSeen({ dots }: Mark): boolean {
@@ -159,8 +178,38 @@ export function refuseIfWaiting(storage: StorageReader, key: EntryKey): void {
   }
 }
 
+export function hasLostMembers(reader: StorageReader, key: EntryKey): boolean {
+  const [first] = marksUnder(reader, membersPrefix(key), 1);
+  return first !== undefined;
+}
+
+/** The keys that have lost members. */
+export function* keysWithLostMembers(reader: StorageReader): Iterable<EntryKey> {
+  for (let from = MEMBERS; ;) {
+    const [first] = marksUnder(reader, MEMBERS, 1, from);
+    if (first === undefined) return;
+    yield ownerOf(first);
+    from = `${membersPrefix(ownerOf(first))}\xff`;
+  }
+}
+
+export function lostMembersError(key: EntryKey): ConcordError {
+  const what = `a member of ${JSON.stringify(nameOfEntry(key))} was damaged on this node's disk and waits for a peer that has it`;
+  return new ConcordError("damaged", `${what}; use another node, or replace or delete the whole key`);
+}
+
+/** Includes marks that are damaged themselves. */
+function* marksUnder(reader: StorageReader, prefix: EntryKey, pageRows = PAGE_ROWS, start = prefix): Iterable<EntryKey> {
+  for (let from: StorageKey | undefined = markAt(start); from !== undefined;) {
+    const { rows, damaged, next } = readPastDamage(reader, from, `${markAt(prefix)}\xff`, pageRows);
+    for (const { key } of rows) yield key.slice(MARK.length);
+    if (damaged !== undefined) yield damaged.slice(MARK.length);
+    from = next;
+  }
+}
+
 function damageMessage(key: EntryKey): string {
-  return `the value of ${JSON.stringify(keyFromBytes(key))} was damaged on this node's disk and waits for a peer that has it`;
+  return `the value of ${JSON.stringify(nameOfEntry(key))} was damaged on this node's disk and waits for a peer that has it`;
 }
 
 function countMarks(reader: StorageReader): number {

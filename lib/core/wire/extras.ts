@@ -43,6 +43,8 @@ export interface Extras {
   readonly channels?: readonly Uint8Array[] | undefined;
   /** In its acknowledgement: the number of subscribers of each of those channels. */
   readonly subscribers?: readonly number[] | undefined;
+  /** In a read-answer, if the key has member entries: the sum of the hashes of their dots. */
+  readonly memberSum?: string | undefined;
 }
 
 export interface NodeReport {
@@ -72,6 +74,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   reads: { number: 16, write: (writer, reads) => writer.uint8(reads), read: (reader) => reader.uint8() },
   takesDeltas: { number: 17, write: (writer, takes) => writer.uint8(takes ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   storesMembers: { number: 18, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  memberSum: { number: 19, write: (writer, sum) => writer.fixedChars(sum), read: (reader) => reader.fixedChars(16) },
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },

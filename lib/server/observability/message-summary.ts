@@ -3,6 +3,7 @@ import type { Context } from "../../core/data/context.ts";
 import { Digest, storeHash } from "../../core/data/digest.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { keyFromBytes, type EntryKey } from "../../core/data/layout.ts";
+import { isMemberKey, nameOfEntry } from "../../core/data/reserved-keys.ts";
 import type { Message, WireEntry } from "../../core/wire/message.ts";
 
 const NAMES_MAX = 10;
@@ -65,16 +66,17 @@ export function seenIn(context: Context): Record<string, string> {
 }
 
 export function namesOf(keys: Iterable<EntryKey>): string[] {
-  return [...keys].map((key) => keyFromBytes(key));
+  return [...new Set([...keys].map(nameOfEntry))];
 }
 
 function entriesIn(entries: readonly WireEntry[]): object {
-  const puts: string[] = [];
-  const deletes: string[] = [];
+  const puts = new Set<string>();
+  const deletes = new Set<string>();
   for (const { key, record } of entries) {
-    const names = record.length === 0 ? deletes : puts;
-    if (names.length < NAMES_MAX) names.push(keyFromBytes(key));
-    else if (puts.length + deletes.length >= 2 * NAMES_MAX) break;
+    // Removing a member changes its key, and need not delete it.
+    const names = record.length === 0 && !isMemberKey(key) ? deletes : puts;
+    if (names.size < NAMES_MAX) names.add(nameOfEntry(key));
+    else if (puts.size + deletes.size >= 2 * NAMES_MAX) break;
   }
-  return { entries: entries.length, puts, deletes };
+  return { entries: entries.length, puts: [...puts], deletes: [...deletes] };
 }

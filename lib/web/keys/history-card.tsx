@@ -19,15 +19,17 @@ const LETTER = 9.1;
 export function HistoryCard({ why }: { readonly why: Why }) {
   const drawing = drawingOf(why);
   if (drawing.writes.length === 0) return null;
+  const isCollection = why.writes.some(({ member }) => member !== undefined);
+  const unexplained = isCollection ? [] : unexplainedIn(drawing);
   return (
     <section class="card" aria-label="History">
       <h2>History</h2>
       <p class="soft">
         Each circle is a write, below the node that accepted it. A line leads to the write that replaced it
-        {why.writes.length > 1 && "; loose ends are concurrent values"}.
+        {isCollection ? "; loose ends are members" : why.writes.length > 1 && "; loose ends are concurrent values"}.
       </p>
-      <Graph {...drawing} />
-      {unexplainedIn(drawing).length > 0 && (
+      <Graph {...drawing} unexplained={unexplained} />
+      {unexplained.length > 0 && (
         <p class="soft">A dotted line: this node does not know what that write replaced. The node that accepted the write may know.</p>
       )}
       <Holders why={why} />
@@ -42,7 +44,7 @@ function unexplainedIn({ writes, lines }: Drawing): DrawnWrite[] {
   return siblings.filter((write) => lines.every(({ to }) => to !== write) && lines.some(({ from }) => from.row < write.row));
 }
 
-function Graph(drawing: Drawing) {
+function Graph({ unexplained, ...drawing }: Drawing & { readonly unexplained: readonly DrawnWrite[] }) {
   const { columns, writes, lines } = drawing;
   const container = useRef<HTMLDivElement>(null);
   const columnWidth = Math.max(COLUMN_MIN, Math.min(COLUMN_MAX, (useWidth(container) * REM - LEFT) / columns.length));
@@ -70,7 +72,7 @@ function Graph(drawing: Drawing) {
           const middle = (y(from) + y(to)) / 2;
           return <path key={at} class="line" d={`M${x(from)} ${y(from)}C${x(from)} ${middle} ${x(to)} ${middle} ${x(to)} ${y(to)}`} />;
         })}
-        {unexplainedIn(drawing).map((write) => (
+        {unexplained.map((write) => (
           <path key={write.dot} class="unknown" d={`M${x(write)} ${y(write)}q0 -28 -40 -40`} />
         ))}
         {writes.map((write) => (

@@ -26,18 +26,23 @@ const REPLACED_MAX = 8;
 
 const UNKNOWN = "another node";
 
-export function drawingOf({ writes, gone }: Why): Drawing {
+/** Of a collection, only the latest members are drawn. */
+const MEMBERS_MAX = 8;
+
+export function drawingOf(why: Why): Drawing {
+  const { gone } = why;
+  const writes = why.writes.filter(({ member }, at) => member === undefined || at < MEMBERS_MAX);
   const recent = gone.slice(0, REPLACED_MAX);
   const names = new Map<string, string>();
   for (const { dot, node } of [...writes, ...recent]) if (node !== undefined) names.set(writerOf(dot), node);
   const nodeOf = (dot: string): string => names.get(writerOf(dot)) ?? UNKNOWN;
-  const known = new Set([...writes, ...gone].map(({ dot }) => dot));
+  const known = new Set([...why.writes, ...gone].map(({ dot }) => dot));
   // A write that replaced something, but is neither current nor replaced itself, was a delete.
   const deletions = new Map<string, string | undefined>();
   for (const { by, time } of recent) for (const dot of by) if (!known.has(dot)) deletions.set(dot, later(deletions.get(dot), time));
 
   const all = [
-    ...recent.map(({ dot, time, value }) => ({ dot, time, value, order: time, is: "replaced" as const })),
+    ...recent.map((write) => ({ ...pointOf(write), is: "replaced" as const })),
     ...[...deletions].map(([dot, time]) => ({
       dot,
       time: undefined,
@@ -45,7 +50,10 @@ export function drawingOf({ writes, gone }: Why): Drawing {
       order: time === undefined ? undefined : `${time}~`,
       is: "deletion" as const,
     })),
-    ...writes.map(({ dot, time, value }, at) => ({ dot, time, value, order: time, is: at === 0 ? ("shown" as const) : ("held" as const) })),
+    ...writes.map((write, at) => ({
+      ...pointOf(write),
+      is: at === 0 || write.member !== undefined ? ("shown" as const) : ("held" as const),
+    })),
   ].sort(compareByTime);
   const columns = [...new Set(all.map(({ dot }) => nodeOf(dot)))].sort();
   const drawn = new Map<string, DrawnWrite>(
@@ -58,6 +66,10 @@ export function drawingOf({ writes, gone }: Why): Drawing {
     }),
   );
   return { columns, writes: [...drawn.values()], lines };
+}
+
+function pointOf({ dot, time, member = "", value }: Omit<Why["gone"][number], "by">) {
+  return { dot, time, value: member === "" ? value : `${member}: ${value ?? "…"}`, order: time };
 }
 
 /** A node knows only the replacements that it performed itself, so each side of a partition knows one branch. This joins the branches. */

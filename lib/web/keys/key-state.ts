@@ -119,6 +119,8 @@ interface KnownWrite {
   readonly dot: string;
   readonly node: string;
   readonly time: string;
+  /** Set if the write holds one member of a collection. */
+  readonly member?: string;
   /** The JSON or text as written. Missing for binary and long values. */
   readonly value?: string;
 }

@@ -1,6 +1,6 @@
 /** Collections on one node: their order, and how they appear among the other keys. */
 import assert from "node:assert/strict";
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
 import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
 import { databasePrefix, inDatabase, membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
@@ -10,7 +10,7 @@ import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createTestNode, type TestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { damage } from "../../support/stores.ts";
-import { change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
+import { change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write, type Cluster } from "./support.ts";
 
 const name = fc.uint8Array({ maxLength: 2 }).map((bytes) => Buffer.from(bytes));
 const score = fc.oneof(
@@ -142,14 +142,95 @@ test("a damaged summary or index row is rebuilt", async (t) => {
   }
 });
 
-test("a collection whose first member is damaged keeps the others", async (t) => {
-  const { nodes, tick } = await startNodes(1);
-  const node = nodes[0]!;
-  await change(node, "set", set("a"), set("b"), set("c"));
+/** Damages the key's first member entry, and reads the collection, which starts a scrub. */
+async function loseMember(t: ExecutionContext, node: TestNode, tick: Cluster["tick"]): Promise<void> {
   damage(node.storage as MemoryStorage, rowKeys(node, "e")[0]!);
-  node.kv.scrub();
+  t.throws(() => jsonAt(node), { code: "damaged", message: /"k" is damaged/ });
   for (let i = 0; i < 5; i++) await tick();
-  t.deepEqual([jsonAt(node), node.kv.get("k")?.collection?.count, node.kv.status().keys], [["b", "c"], 2, 1]);
+}
+
+test("a collection that has lost a member is refused until a peer has restored it", async (t) => {
+  for (const names of [["a"], ["a", "b", "c"]]) {
+    const { nodes, tick, cut, heal } = await startNodes(2);
+    const node = nodes[0]!;
+    await change(node, "set", ...names.map((one) => set(one)));
+    await write(node, { touch: true, ttlMs: 3_600_000 });
+    await heal();
+    cut();
+    await loseMember(t, node, tick);
+    const refusal = { code: "damaged", message: /a member of "k" was damaged/ };
+    for (const one of [node, await restarted(node)]) t.throws(() => one.kv.get("k"), refusal);
+    for (const one of [set("d"), remove("b")]) await t.throwsAsync(change(node, "set", one), refusal);
+    const { entries, waiting } = node.kv.list({ limit: 10 });
+    t.deepEqual([entries, waiting, node.kv.status().scrub.waitingKeys], [[], ["k"], ["k"]]);
+    t.is(node.kv.list({ limit: 10, prefix: "other" }).waiting, undefined);
+    await heal();
+    t.deepEqual(nodes.map(jsonAt), [names, names]);
+  }
+});
+
+test("a collection that has lost a member can be deleted or replaced, and the member does not return", async (t) => {
+  for (const value of [undefined, ["b", "d"]]) {
+    const { nodes, tick, cut, heal } = await startNodes(2);
+    await change(nodes[0]!, "set", set("a"), set("b"), set("c"));
+    await heal();
+    cut();
+    await loseMember(t, nodes[0]!, tick);
+    t.true(await write(nodes[0]!, { value: value && Buffer.from(JSON.stringify(value)) }));
+    t.deepEqual([jsonAt(nodes[0]!), nodes[0]!.kv.status().scrub.waiting], [value, 0]);
+    await heal();
+    t.deepEqual(nodes.map(jsonAt), [value, value]);
+  }
+});
+
+test("a read from two nodes, or with a token, gets the members and the removals that this node lacks", async (t) => {
+  for (const withToken of [false, true]) {
+    const { nodes, withoutPushes } = await startNodes(2);
+    const [a, b] = nodes as [TestNode, TestNode];
+    for (const [steps, expected] of [
+      [
+        [set("x"), set("y")],
+        ["x", "y"],
+      ],
+      [[remove("x")], ["y"]],
+      [[remove("y")], undefined],
+    ] as const) {
+      const stale = jsonAt(b);
+      const { tokens } = await withoutPushes(() => a.kv.write([{ key: "k", value: undefined, collection: { type: "set", changes: steps } }]));
+      t.deepEqual(jsonAt(b), stale);
+      await b.kv.refresh("k", withToken ? { copies: 1, token: tokens[0] } : { copies: 2 });
+      t.deepEqual(jsonAt(b), expected);
+    }
+    const repairs = b.node.replica.repairsEnded;
+    await a.kv.write([{ key: "k", value: undefined, collection: { type: "set", changes: [set("z")] } }], { copies: 2 });
+    t.deepEqual([await b.kv.refresh("k", { copies: 2 }), b.node.replica.repairsEnded], [2, repairs], "equal copies need no repair");
+  }
+});
+
+test("why lists the writes of members, and compares them with those of the peers", async (t) => {
+  const { nodes, heal, withoutPushes } = await startNodes(2);
+  const [a, b] = nodes as [TestNode, TestNode];
+  const holds = async (): Promise<string> => (await a.kv.holders("k"))[1]!.holds;
+  await withoutPushes(() => change(a, "hash", set("name", "ann"), set("role", "guest"), set("old", "1")));
+  t.is(await holds(), "nothing");
+  await heal();
+  await change(b, "hash", set("role", "admin"), remove("old"));
+  await heal();
+  const { writes, gone } = a.kv.why("k");
+  t.deepEqual(
+    writes.map(({ member, value, replaced }) => [member, String(value.value), value.writer, replaced.length]),
+    [
+      ["role", '"admin"', "b", 1],
+      ["name", '"ann"', "a", 0],
+    ],
+  );
+  t.deepEqual(gone.map(({ member, held }) => `${member} ${String(held?.value)}`).sort(), ["old 1", 'role "guest"']);
+  t.is(await holds(), "same");
+  await withoutPushes(() => change(b, "hash", remove("name")));
+  t.is(await holds(), "other");
+  await change(a, "hash", ...Array.from({ length: 150 }, (_, at) => set(String(at))));
+  t.is(a.kv.why("k").writes.length, 100);
+  t.regex(a.kv.why("k").because, /only the first members are listed/);
 });
 
 test("the status counts a collection as one value, also if two nodes have added the same member", async (t) => {

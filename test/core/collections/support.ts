@@ -48,6 +48,8 @@ export interface Cluster {
   readonly nodes: readonly TestNode[];
   readonly tick: (ms?: number) => Promise<void>;
   readonly cut: () => void;
+  /** Loses the pushes to the other nodes, which stay up. */
+  readonly withoutPushes: <T>(work: () => Promise<T>) => Promise<T>;
   /** Restores the links, and returns when all nodes hold the same entries. */
   readonly heal: () => Promise<void>;
 }
@@ -64,6 +66,20 @@ export async function startNodes(count: number): Promise<Cluster> {
         const receive = (from: string): void => nodes[names.indexOf(from)]!.node.unreachable(name, "the link is cut");
         network.attach(name, { receive, unreachable: (to, why) => nodes[at]!.node.unreachable(to, why) });
       }
+    },
+    async withoutPushes(work) {
+      for (const [at, name] of names.entries()) {
+        const { node } = nodes[at]!;
+        const receive: typeof node.receive = (from, message, reply) => {
+          if (message.kind !== "push") node.receive(from, message, reply);
+          else reply?.({ kind: "push-ack", exchange: message.exchange, accepted: true });
+        };
+        network.attach(name, { receive, unreachable: (to, why) => node.unreachable(to, why) });
+      }
+      const result = await work();
+      await tick(0);
+      for (const [at, name] of names.entries()) network.attach(name, nodes[at]!.node);
+      return result;
     },
     async heal() {
       for (const [at, name] of names.entries()) network.attach(name, nodes[at]!.node);

@@ -10,6 +10,7 @@ import type { Kv, KvOperation, KvReceipt, KvValue } from "../../../core/interfac
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO, type Decimal } from "../../../core/policy/decimal.ts";
 import type { PolicyName } from "../../../core/policy/names.ts";
+import { NOT_AN_OBJECT, notANumber } from "../../../core/policy/stored.ts";
 import { asWholeWrite, collectionValue, DraftedCollection, planOn } from "./draft-collection.ts";
 import { unquoteJson, textOf } from "../values.ts";
 
@@ -175,15 +176,14 @@ function isIncrement({ increment, increments }: KvOperation): boolean {
 /** Applies an increment to the current value. Throws `invalid`. */
 function incremented(current: KvValue | undefined, by: number | string): string {
   const number = current === undefined ? ZERO : decimalOf(textOf(current.value));
-  if (number === undefined || (typeof by === "number" && number.places > 0))
-    throw new ConcordError("invalid", `the key does not hold ${typeof by === "number" ? "a whole number" : "a number"}`);
+  if (number === undefined || (typeof by === "number" && number.places > 0)) throw new ConcordError("invalid", notANumber(by));
   return sumOf(number, by);
 }
 
 function fieldsAfter(current: KvValue | undefined, increments: Increments): string {
   const fields =
     current === undefined ? new Map<string, string>() : current.contentType === "" ? membersOf(textOf(current.value)) : undefined;
-  if (fields === undefined) throw new ConcordError("invalid", "the key does not hold an object");
+  if (fields === undefined) throw new ConcordError("invalid", NOT_AN_OBJECT);
   for (const [name, by] of increments) {
     const number = decimalOf(unquoteJson(fields.get(name) ?? "0"));
     if (number === undefined) throw new ConcordError("invalid", `the property ${name} is not a number`);

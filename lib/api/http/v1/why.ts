@@ -26,6 +26,7 @@ const responseSchema = v.object({
       dot: v.pipe(v.string(), v.description("The id of the write: the incarnation of the node that accepted it, and a counter.")),
       node: v.string(),
       time: v.pipe(v.string(), v.isoTimestamp(), v.description("The time of the write, by that node's clock.")),
+      member: v.optional(v.pipe(v.string(), v.description("For a member of a collection: its name, or in a list its index."))),
       expired: v.optional(v.boolean()),
       expiresIn: v.optional(v.number()),
       replaced: dots("The writes that it is known to have replaced."),
@@ -38,6 +39,7 @@ const responseSchema = v.object({
     v.array(
       v.object({
         ...{ dot: v.string(), node: v.optional(v.string()), time: v.optional(v.string()), by: v.array(v.string()) },
+        member: v.optional(v.string()),
         ...schemas.valueMembers,
       }),
     ),
@@ -53,7 +55,7 @@ const responseSchema = v.object({
           "Whether the node currently holds the same writes, other writes or nothing. unknown if it did not respond within 2 s.",
         ),
       ),
-      writes: v.optional(dots("Which writes it holds.")),
+      writes: v.optional(dots("Which writes it holds, apart from those of a collection's members.")),
     }),
   ),
 });
@@ -83,13 +85,14 @@ export function createWhy({ keyspace }: OperationDeps): Operation {
   });
 }
 
-function writeText({ value, isExpired, replaced, seen }: KvWhyWrite): string {
+function writeText({ value, isExpired, replaced, seen, member }: KvWhyWrite): string {
   const { dot, writer: node, writtenMs } = value;
   const expired = isExpired ? true : undefined;
   const about = {
     dot,
     node,
     time: new Date(writtenMs).toISOString(),
+    member,
     expired,
     expiresIn: isExpired ? 0 : expiresIn(value),
     replaced,
@@ -98,8 +101,9 @@ function writeText({ value, isExpired, replaced, seen }: KvWhyWrite): string {
   return `${JSON.stringify(about).slice(0, -1)},${valueText(value)}}`;
 }
 
-function goneText({ dot, writer, writtenMs, held, by }: KvWhyGone): string {
-  const text = JSON.stringify({ dot, node: writer, time: writtenMs === undefined ? undefined : new Date(writtenMs).toISOString(), by });
+function goneText({ dot, writer, writtenMs, held, by, member }: KvWhyGone): string {
+  const time = writtenMs === undefined ? undefined : new Date(writtenMs).toISOString();
+  const text = JSON.stringify({ dot, node: writer, time, member, by });
   return held === undefined ? text : `${text.slice(0, -1)},${valueField(held)}}`;
 }
 
