@@ -1,4 +1,4 @@
-/** Seeds that play a hash with a TTL and a list. The few hundred seeds of `npm test` do not reach them. */
+/** Seeds that play collections, which the few hundred seeds of `npm test` do not reach. */
 import test from "ava";
 import { hasExpiringCollections } from "../../lib/sim/checks/expiring-collections.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
@@ -11,4 +11,8 @@ test("a hash with a TTL and a list keep their members through the faults", async
 
 test("a scrub that removes damaged members keeps the count right", async (t) => {
   t.is((await simulate(generatePlan(1_766))).failure, undefined);
+});
+
+test("collections keep their members while the partitions of a ring move", async (t) => {
+  for (const seed of [100, 120, 1_006]) t.is((await simulate(generatePlan(seed, { ring: true }))).failure, undefined, `seed ${seed}`);
 });

@@ -15,25 +15,16 @@ import type { Output } from "../../core/interface/output.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Operation } from "../../cluster/replica/replica.ts";
-import type { Kv } from "../../core/interface/kv.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world/world.ts";
-import { isOfExpiringCollection } from "./expiring-collections.ts";
-
-/** The part of a simulated machine that these clients and checks use. */
-interface Machine {
-  readonly name: string;
-  readonly store: Store | undefined;
-  readonly running: { readonly kv: Kv } | undefined;
-  whenAwake(task: () => void): void;
-}
+import { holdersOf, isOfExpiringCollection, type Machine } from "./expiring-collections.ts";
 
 const KEY = "members/scores";
 const NAMES = ["p", "q", "r", "s", "t"];
 
 /** One seed in twenty, chosen by remainder so that pinned seeds keep their schedules. */
-export function hasCollections({ seed, ring }: Plan): boolean {
-  return ring === undefined && seed >= 100 && seed % 20 === 0;
+export function hasCollections({ seed }: Plan): boolean {
+  return seed >= 100 && seed % 20 === 0;
 }
 
 export function isOfCollection(key: EntryKey): boolean {
@@ -98,14 +89,14 @@ function dotsByMember(store: Store): string[] | undefined {
 
 /** Call this when the nodes have converged. */
 export function checkCollections(world: World, machines: readonly Machine[]): void {
-  const versions = machines.map(({ name, store, running }) => {
-    const stored = NAMES.filter((_, at) => dotsByMember(store!)?.[at] !== "");
-    const value = running!.kv.get(KEY);
+  const versions = holdersOf(world, machines, KEY).map(({ name, store, kv }) => {
+    const stored = NAMES.filter((_, at) => dotsByMember(store)?.[at] !== "");
+    const value = kv.get(KEY);
     const members = [...(value?.collection?.members() ?? [])].map((member) => `${String(member.name)}=${member.score}`);
     const shown = members.map((member) => member.charAt(0)).sort();
     if (shown.join() !== stored.join() || (value?.collection?.count ?? 0) !== stored.length)
       world.fail("wrong-members", `${name} stores ${stored.join()}, but shows ${shown.join()} and counts ${value?.collection?.count}`);
-    if (stored.length === 0 && store!.reader.range(COLLECTION_ROWS, prefixEnd(COLLECTION_ROWS), 1).rows.length > 0)
+    if (stored.length === 0 && store.reader.range(COLLECTION_ROWS, prefixEnd(COLLECTION_ROWS), 1).rows.length > 0)
       world.fail("wrong-members", `${name} keeps rows of an empty collection`);
     return `${value?.tag} ${members.join()}`;
   });

@@ -2,6 +2,7 @@
  * Clients that change a hash with a TTL and a list during the faults. The ledger follows their entries. Here, in the end, each node must
  * count what it shows, and show every member that no deadline covers.
  */
+import type { NodeKv } from "../../cluster/node/kv.ts";
 import { additionsIn, deadlineIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
 import type { Siblings } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
@@ -13,18 +14,38 @@ import type { Store } from "../../core/store/store.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world/world.ts";
 
-interface Machine {
+/** The part of a simulated machine that the clients and checks of collections use. */
+export interface Machine {
   readonly name: string;
-  readonly store: Store | undefined;
-  readonly running: { readonly kv: Kv } | undefined;
+  readonly running: { readonly kv: NodeKv } | undefined;
   whenAwake(task: () => void): void;
+}
+
+/**
+ * The machines that serve the key: in a ring, the holders of its partition. All must be running. One that has lost a member which no peer
+ * had is left out, and must refuse the key.
+ */
+export function holdersOf(world: World, machines: readonly Machine[], key: EntryKey): { name: string; store: Store; kv: Kv }[] {
+  return machines.flatMap(({ name, running }) => {
+    const { kv } = running!;
+    if (!kv.stores.isHere(key)) return [];
+    const store = kv.stores.storeOf(key);
+    if (!store.quarantine.hasLostMembers(key)) return { name, store, kv };
+    try {
+      kv.get(key);
+      world.fail("lost-said-to-be-missing", `${name} shows ${key} without a member that its disk lost`);
+    } catch (error) {
+      if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
+    }
+    return [];
+  });
 }
 
 const [HASH, LIST] = ["members/session", "members/queue"];
 
 /** One seed in twenty, among those that no test pins. */
-export function hasExpiringCollections({ seed, ring }: Plan): boolean {
-  return ring === undefined && seed >= 1_000 && seed % 20 === 6;
+export function hasExpiringCollections({ seed }: Plan): boolean {
+  return seed >= 1_000 && seed % 20 === 6;
 }
 
 export function isOfExpiringCollection(key: EntryKey): boolean {
@@ -67,18 +88,18 @@ export function scheduleExpiringClients(world: World, machines: readonly Machine
 
 /** Call this when the nodes have converged. */
 export function checkExpiringCollections(world: World, machines: readonly Machine[]): void {
-  for (const { name, store, running } of machines)
-    for (const key of [HASH, LIST]) {
-      const collection = running!.kv.get(key)?.collection;
+  for (const key of [HASH, LIST])
+    for (const { name, store, kv } of holdersOf(world, machines, key)) {
+      const collection = kv.get(key)?.collection;
       const shown = Array.from(collection?.members() ?? [], (member) => member.name.toString("latin1"));
-      const deadline = deadlineIn(store!.read(deadlineKey(key)));
+      const deadline = deadlineIn(store.read(deadlineKey(key)));
       const coveredMs = deadline === undefined || deadline.expiresAtMs === 0 ? -1 : deadline.coversUntilMs;
-      const stored = [...store!.collections.entriesUnder(membersPrefix(key))].filter(([entry]) => entry !== deadlineKey(key));
+      const stored = [...store.collections.entriesUnder(membersPrefix(key))].filter(([entry]) => entry !== deadlineKey(key));
       const ids = stored.map(([entry]) => placeOf(entry).id);
       const isLate = (siblings: Siblings): boolean => additionsIn(siblings).some(({ stamp }) => stamp.ms > coveredMs);
       const isMissing = stored.some(([, siblings], at) => isLate(siblings) && !shown.includes(ids[at]!));
       // A hash that was stored whole, before all peers had answered, has members and a TTL of its own.
-      const isWrong = store!.read(key).length === 0 && (isMissing || shown.some((id) => !ids.includes(id)));
+      const isWrong = store.read(key).length === 0 && (isMissing || shown.some((id) => !ids.includes(id)));
       if (isWrong || shown.length !== (collection?.count ?? 0))
         world.fail("wrong-members", `${name} stores ${ids.join()} in ${key}, but shows ${shown.join()} and counts ${collection?.count}`);
     }

@@ -7,6 +7,7 @@ import { openPartitions } from "../../core/partitions/open-partitions.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Storage } from "../../core/ports.ts";
 import type { Store, StoreOptions } from "../../core/store/store.ts";
+import { checkCollectionStep, isOfCollection } from "../checks/collections.ts";
 import { checkWrite, StoreObserver, type Observer, type Submitted } from "../checks/store-observer.ts";
 import type { PlannedRing } from "../plan.ts";
 import type { NodeClock } from "../world/clock.ts";
@@ -45,8 +46,14 @@ class RingObserver implements Observer {
     const create = stores.create.bind(stores);
     stores.create = (partition, state) => this.#observe(create(partition, state));
     const step = replica.step.bind(replica);
-    replica.step = (input, now) =>
-      input.type === "write" ? this.#onWrite(input.ticket, input.operations.length, () => step(input, now)) : step(input, now);
+    replica.step = (input, now) => {
+      if (input.type !== "write") return step(input, now);
+      const [first] = input.operations;
+      if (first === undefined || !isOfCollection(first.key))
+        return this.#onWrite(input.ticket, input.operations.length, () => step(input, now));
+      const store = stores.get(stores.partitionOf(first.key));
+      return store === undefined ? step(input, now) : checkCollectionStep(world, store, first, () => step(input, now));
+    };
   }
 
   recordMetPeers(): void {
