@@ -52,7 +52,7 @@ function checksOn(node: RunningNode): Check[] {
   ];
 }
 
-/** Commands with deterministic replies. Sets are unordered, so their elements are checked one by one. */
+/** Commands with deterministic replies. Sets are unordered, so their elements are checked one by one. Fields are added in byte order. */
 const SAID = `
 SET a 1
 GET a
@@ -77,7 +77,7 @@ DEL x none
 TYPE y
 INCRBYFLOAT f 10.5
 INCRBYFLOAT f 0.1
-HSET h name Ann age 7
+HSET h age 7 name Ann
 HSET h age 8
 HGET h age
 HINCRBY h age 2
