@@ -227,7 +227,13 @@ function isExpiry(owner: EntryKey, change: Changed, nowMs: number): boolean {
 }
 
 /** Throws `invalid` or `too-large`. */
-export function checkCollectionWrite({ type, changes }: CollectionWrite, policy: PolicyName, bytesMax: number, operation: number): void {
+export function checkCollectionWrite(
+  { type, changes, dropsLost }: CollectionWrite,
+  policy: PolicyName,
+  bytesMax: number,
+  operation: number,
+): void {
+  if (dropsLost === true) return;
   const invalid = (message: string): ConcordError => new ConcordError("invalid", message, { operation });
   if (!COLLECTION_TYPES.includes(type)) throw invalid(`the type of a collection is one of ${COLLECTION_TYPES.join(", ")}`);
   if (

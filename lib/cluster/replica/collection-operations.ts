@@ -65,11 +65,12 @@ export class CollectionOperation {
   /** Throws ConcordError. `at`: the operation's index in its request. */
   plan(at: number): Apply | undefined {
     const { key, touch, condition, collection: request } = this.#operation;
-    if (request?.continuesClearing !== true && this.#store.quarantine.hasLostMembers(key) && !this.#state.isPlain)
-      return this.#planOverDamage();
-    if (this.#isOrdinary) return undefined;
+    const isDamaged = !this.#state.isPlain && this.#store.quarantine.hasLostMembers(key);
+    if (!isDamaged && this.#isOrdinary) return undefined;
     checkIncarnationCapacity(this.#store);
     if (request?.continuesClearing === true) return () => (this.#writer.continueClearing() ? this.#applied(undefined, true) : undefined);
+    if (request?.write?.dropsLost === true) return () => (this.#removeLost() ? this.#applied() : undefined);
+    if (isDamaged) return this.#planOverDamage();
     if (condition !== undefined || request?.write !== undefined) this.#store.quarantine.checkKnown(key);
     if (condition !== undefined && !isMetBy(condition, this.#state.exists ? () => this.#state.tag : undefined))
       throw new ConcordError("condition-failed", unmetText(condition), { operation: at });
@@ -87,17 +88,23 @@ export class CollectionOperation {
     const { key, write, touch, condition, collection: request } = this.#operation;
     const isWhole = request?.write === undefined ? write === undefined || !isIncrement(write) : request.write.replaces === true;
     if (!isWhole || (touch ?? condition ?? request?.changed) !== undefined || (this.#seen?.length ?? 0) > 0) throw lostMembersError(key);
-    checkIncarnationCapacity(this.#store);
     const apply = this.#planKind();
     return () => {
-      const { quarantine } = this.#store;
-      for (const lost of quarantine.lostMembers(key)) {
-        const change = this.#store.remove(lost, undefined, this.#nowMs);
-        if (change !== undefined) this.#writer.entries.push({ key: lost, gone: change.entry.gone });
-        quarantine.giveUp(lost);
-      }
+      this.#removeLost();
       return apply() ?? this.#applied();
     };
+  }
+
+  /** Returns false if no member is lost. */
+  #removeLost(): boolean {
+    const { quarantine } = this.#store;
+    const keys = quarantine.lostMembers(this.#operation.key);
+    for (const key of keys) {
+      const change = this.#store.remove(key, undefined, this.#nowMs);
+      if (change !== undefined) this.#writer.entries.push({ key, gone: change.entry.gone });
+      quarantine.giveUp(key);
+    }
+    return keys.length > 0;
   }
 
   #planKind(): Apply {

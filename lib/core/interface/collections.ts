@@ -84,6 +84,8 @@ export interface CollectionWrite {
   readonly changes: readonly MemberChange[];
   /** First deletes whatever the key holds, with its TTL. */
   readonly replaces?: boolean | undefined;
+  /** Only deletes the members that this node's disk has lost, which makes the others readable again. `type` and `changes` are ignored. */
+  readonly dropsLost?: boolean | undefined;
 }
 
 /** The most changes in one write. They are applied in one step, during which the node serves nobody else. */

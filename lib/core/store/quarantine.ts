@@ -195,7 +195,7 @@ export function* keysWithLostMembers(reader: StorageReader): Iterable<EntryKey> 
 
 export function lostMembersError(key: EntryKey): ConcordError {
   const what = `a member of ${JSON.stringify(nameOfEntry(key))} was damaged on this node's disk and waits for a peer that has it`;
-  return new ConcordError("damaged", `${what}; use another node, or replace or delete the whole key`);
+  return new ConcordError("damaged", `${what}; use another node, or delete the lost members with DELETE /v1/kv/<key>?lost`);
 }
 
 /** Includes marks that are damaged themselves. */

@@ -6,6 +6,7 @@ import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
 import { databasePrefix, inDatabase, membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
 import { keyFromBytes } from "../../../lib/core/data/layout.ts";
 import type { MemberChange } from "../../../lib/core/interface/collections.ts";
+import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createTestNode, type TestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -169,14 +170,19 @@ test("a collection that has lost a member is refused until a peer has restored i
   }
 });
 
-test("a collection that has lost a member can be deleted or replaced, and the member does not return", async (t) => {
-  for (const value of [undefined, ["b", "d"]]) {
+test("a lost member can be deleted, alone or with its collection, and does not return", async (t) => {
+  const cases: [Partial<KvOperation>, unknown][] = [
+    [{}, undefined],
+    [{ value: Buffer.from('["b","d"]') }, ["b", "d"]],
+    [{ collection: { type: "hash", changes: [], dropsLost: true } }, ["b", "c"]],
+  ];
+  for (const [operation, value] of cases) {
     const { nodes, tick, cut, heal } = await startNodes(2);
     await change(nodes[0]!, "set", set("a"), set("b"), set("c"));
     await heal();
     cut();
     await loseMember(t, nodes[0]!, tick);
-    t.true(await write(nodes[0]!, { value: value && Buffer.from(JSON.stringify(value)) }));
+    t.true(await write(nodes[0]!, operation));
     t.deepEqual([jsonAt(nodes[0]!), nodes[0]!.kv.status().scrub.waiting], [value, 0]);
     await heal();
     t.deepEqual(nodes.map(jsonAt), [value, value]);
@@ -196,7 +202,9 @@ test("a read from two nodes, or with a token, gets the members and the removals 
       [[remove("y")], undefined],
     ] as const) {
       const stale = jsonAt(b);
-      const { tokens } = await withoutPushes(() => a.kv.write([{ key: "k", value: undefined, collection: { type: "set", changes: steps } }]));
+      const { tokens } = await withoutPushes(() =>
+        a.kv.write([{ key: "k", value: undefined, collection: { type: "set", changes: steps } }]),
+      );
       t.deepEqual(jsonAt(b), stale);
       await b.kv.refresh("k", withToken ? { copies: 1, token: tokens[0] } : { copies: 2 });
       t.deepEqual(jsonAt(b), expected);

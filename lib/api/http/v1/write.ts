@@ -3,6 +3,7 @@ import type { IncomingMessage } from "node:http";
 import * as v from "valibot";
 import type { Condition } from "../../../core/data/condition.ts";
 import { withoutBom } from "../../../core/json/text.ts";
+import type { CollectionWrite } from "../../../core/interface/collections.ts";
 import type { KvOperation } from "../../../core/interface/kv.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
@@ -32,6 +33,12 @@ const changedParts = v.pipe(
       "changed: only these are written, and members that the body lacks are removed. With any, the node compares.",
   ),
 );
+
+const onlyLost = schemas.flag(
+  "Deletes only the members of a collection that this node's disk has lost, which makes the others readable again. 404 if there are none.",
+);
+
+const DROP_LOST: CollectionWrite = { type: "hash", changes: [], dropsLost: true };
 
 function partsOf(changed: string | undefined, value: Uint8Array): Pick<KvOperation, "parts" | "changedParts"> | undefined {
   if (changed === undefined) return undefined;
@@ -70,7 +77,7 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
 
   const remove = createOperation({
     summary: "Deletes a key",
-    query: { w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
+    query: { w: v.optional(schemas.w, "1"), token: v.optional(schemas.token), lost: v.optional(onlyLost, "false") },
     headers: writeHeaders,
     responses: { 200: deleted },
     errorStatuses: [404, 412, 503, 504, 507],
@@ -78,6 +85,7 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     handle({ key, query, headers, incoming, outgoing }) {
       rejectBody(incoming);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
+      if (query.lost) return write(keyspace, { key, value: undefined, collection: DROP_LOST }, query.w, outgoing);
       return write(keyspace, { key, value: undefined, token: query.token ?? headers["concord-token"], condition }, query.w, outgoing);
     },
   });
@@ -108,12 +116,16 @@ async function write(keyspace: Keyspace, operation: KvOperation, copies: number,
       throw missing(key);
     throw apiError ?? error;
   });
-  if (receipt.changed[0] !== true) throw missing(key);
+  if (receipt.changed[0] !== true) throw operation.collection === DROP_LOST ? nothingLost(key) : missing(key);
   const token = receipt.tokens[0]!;
   const isDeletion = operation.value === undefined && operation.touch !== true;
   const etag = isDeletion ? undefined : etagOf(receipt.tags[0]!);
   const headers = { "content-type": "application/json", "concord-token": token, ...(etag === undefined ? {} : { etag }) };
   return httpResponse(JSON.stringify({ key, copies: receipt.copies, token, etag }), headers);
+}
+
+function nothingLost(key: string): ApiError {
+  return new ApiError("key-not-found", `${JSON.stringify(key)} has no lost members on this node`);
 }
 
 function missing(key: string): ApiError {

@@ -114,6 +114,14 @@ test.serial("the client's patch, add and remove do not undo a deletion that come
   t.deepEqual([await racing.patch("session", { user: "ann" }), await direct.get("session")], [false, { user: "ann" }]);
 });
 
+test.serial("DELETE with lost removes nothing from an intact key", async (t) => {
+  const { url, port } = await startTestNode(t);
+  const run = await connectLines(t, port);
+  for (const line of ["RPUSH list a", "SET plain 1"]) await run(line);
+  for (const key of ["list", "plain"]) t.regex((await send(url, "DELETE", `/v1/kv/${key}?lost`)).text, /has no lost members/);
+  t.is(await run("EXISTS list plain"), ":2");
+});
+
 test.serial("an export and a backup keep all types, binary members and TTLs", async (t) => {
   const folder = await secretFolder(t);
   const source = await startTestNode(t, { folder: join(folder, "data") });
