@@ -33,7 +33,7 @@ const operation = v.object({
   increments: v.optional(v.map(v.string(), amount)),
   parts: v.optional(v.picklist(["fields", "union"])),
   partTtlsMs: v.optional(v.map(v.string(), number)),
-  collection: v.optional(v.object({ type: v.picklist(COLLECTION_TYPES), changes: v.array(change), replaces: flag })),
+  collection: v.optional(v.object({ type: v.picklist(COLLECTION_TYPES), changes: v.array(change), replaces: flag, dropsLost: flag })),
 });
 
 const scope = v.object({ partitions: v.array(whole), total: whole });
