@@ -27,6 +27,9 @@ import type { KvStores } from "./kv-stores.ts";
 import { tokenOf } from "./kv-view.ts";
 import type { Node } from "./node.ts";
 
+/** While both nodes accept writes, a repair may end without proof that it is complete. */
+const REPAIRS_MAX = 4;
+
 interface Lag {
   readonly differing: readonly string[];
   readonly missing: number;
@@ -136,10 +139,14 @@ export class KvCollections {
   /** Resolves with true if this node now has everything that the peer held at the time of the call. */
   async #repairFrom(peer: string, repairs: OperatorRepairs): Promise<boolean> {
     try {
-      // A repair that is already running may have passed the key.
-      if (this.#node.replica.repairingWith === peer && "underWay" in (await repairs.repair(peer))) return false;
-      const receipt = await repairs.repair(peer);
-      return "result" in receipt && receipt.result === "joined";
+      for (let attempt = 0; attempt < REPAIRS_MAX; attempt++) {
+        // A repair that is already running may have passed the key.
+        const isLate = attempt === 0 && this.#node.replica.repairingWith === peer;
+        const receipt = await repairs.repair(peer);
+        if ("underWay" in receipt) return false;
+        if (receipt.result === "joined" && !isLate) return true;
+      }
+      return false;
     } catch (error) {
       if (error instanceof ConcordError) return false;
       throw error;
