@@ -12,6 +12,7 @@ import { decode } from "../../lib/client/formats/encoding.ts";
 import { linesOf } from "../../lib/client/formats/lines.ts";
 import { parseLine } from "../../lib/client/formats/pairs.ts";
 import { EXPORTED_CHARS_MAX } from "../../lib/client/formats/records.ts";
+import { OTHER_DATABASES } from "../../lib/core/data/reserved-keys.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNode } from "../../lib/server/embedded.ts";
@@ -45,15 +46,18 @@ export async function restoreInto(client: Client, { file, prefix, overwrites, st
     const node = await createNode({ folder, merge: rules, log: { silent: true } });
     try {
       await node.ready;
-      const response = await node.fetch(new Request(`http://localhost/v1/export?prefix=${encodeURIComponent(prefix)}`));
-      if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
       const loader = createLoader({ client, hasFailover: false, dryRun: false, onlyNew: !overwrites, keys: undefined, onWait });
       let number = 0;
-      for await (const { lines } of linesOf(decode(response.body!, "utf-8"), EXPORTED_CHARS_MAX)) {
-        stopping.throwIfAborted();
-        // Skip values that were already lost to disk damage when the backup was made.
-        const intact = lines.filter((line) => !WAITING.test(line));
-        await loader.add(intact.map((line) => parseLine(line, ++number)));
+      // The empty prefix covers only database 0.
+      for (const start of prefix === "" ? ["", OTHER_DATABASES] : [prefix]) {
+        const response = await node.fetch(new Request(`http://localhost/v1/export?prefix=${encodeURIComponent(start)}`));
+        if (response.status !== 200) throw new Error(`the restored node failed to export: ${await response.text()}`);
+        for await (const { lines } of linesOf(decode(response.body!, "utf-8"), EXPORTED_CHARS_MAX)) {
+          stopping.throwIfAborted();
+          // Skip values that were already lost to disk damage when the backup was made.
+          const intact = lines.filter((line) => !WAITING.test(line));
+          await loader.add(intact.map((line) => parseLine(line, ++number)));
+        }
       }
       return await loader.end();
     } finally {

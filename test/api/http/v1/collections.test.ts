@@ -122,7 +122,7 @@ test.serial("DELETE with lost removes nothing from an intact key", async (t) => 
   t.is(await run("EXISTS list plain"), ":2");
 });
 
-test.serial("an export and a backup keep all types, binary members and TTLs", async (t) => {
+test.serial("an export and a backup keep all types, binary members, TTLs and databases", async (t) => {
   const folder = await secretFolder(t);
   const source = await startTestNode(t, { folder: join(folder, "data") });
   const run = await connectLines(t, source.port);
@@ -132,20 +132,24 @@ test.serial("an export and a backup keep all types, binary members and TTLs", as
     "SADD s \xc0 1",
     "ZADD z -inf \xff 0.1 m",
     "RPUSH l b \x80 b 1.10",
+    "SELECT 3",
+    "RPUSH l three",
+    "SELECT 0",
   ];
   for (const line of [...writes, ...["h", "z", "l"].map((key) => `EXPIRE ${key} 5000`)]) await run(line);
   const read = async ({ port }: TestNode): Promise<string[]> => {
     const reads = ["HGETALL h", "SMEMBERS s", "ZRANGE z 0 -1 WITHSCORES", "LRANGE l 0 -1", "HTTL h FIELDS 2 \xff n"];
-    const replies = await Promise.all([...reads, ...["h", "s", "z", "l"].map((key) => `TTL ${key}`)].map(await connectLines(t, port)));
+    const lines = [...reads, ...["h", "s", "z", "l"].map((key) => `TTL ${key}`), "SELECT 3", "LRANGE l 0 -1"];
+    const replies = await Promise.all(lines.map(await connectLines(t, port)));
     return replies.map((reply) => reply.replace(/:(\d{4})/, (_, seconds) => `:${Math.round(Number(seconds) / 1_000)}k`));
   };
   const expected = await read(source);
-  t.deepEqual(expected.slice(3), ["[$b $\x80 $b $1.10]", "[:9k :-1]", ":5k", ":-1", ":5k", ":5k"]);
+  t.deepEqual(expected.slice(3), ["[$b $\x80 $b $1.10]", "[:9k :-1]", ":5k", ":-1", ":5k", ":5k", "+OK", "[$three]"]);
   const [lines, file, restored] = [join(folder, "all.jsonl"), join(folder, "backup"), join(folder, "restored")];
   await runWithStreams(exportCommand, [`--out=${lines}`, `--node=${source.url}`]);
   await runCommand(backup, [file, `--node=${source.url}`]);
   const [imported, running] = [await startTestNode(t), await startTestNode(t)];
-  for (const counts of [/^4 new/m, /^0 new, 0 changed, 4 equal/m])
+  for (const counts of [/^5 new/m, /^0 new, 0 changed, 5 equal/m])
     t.regex((await runWithStreams(importCommand, [lines, `--node=${imported.url}`])).stdout, counts);
   await runCommand(restore, [file, `--node=${running.url}`]);
   await runCommand(restore, [file, `--data=${restored}`]);
