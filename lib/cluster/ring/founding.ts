@@ -2,13 +2,14 @@
  * Founding a ring: the only moment at which an empty copy becomes `ready` without a repair.
  *
  * Silence never shows that there is no ring. A node founds one only when all its configured peers and all members have answered, none of
- * them has a table or still waits for a peer, and its id is the lowest. It takes all partitions, and the ordinary moves spread them.
+ * them has a table or still waits for a peer, and none precedes it. It takes all partitions, and the ordinary moves spread them.
  *
  * A wiped node without peers in its flags cannot tell that it had a cluster. So a founder first waits for a moment, while the members
  * of a ring ping their absent holders each second. If they are cut off for longer, its ring loses when they meet (layout.ts).
  */
 import { newIncarnation } from "../../core/data/dot.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import { PARTITIONS_DEFAULT } from "../../core/partitions/slots.ts";
 import type { Now } from "../../core/ports.ts";
 import type { NodeParts } from "../replica/placement.ts";
 import type { RingPeer } from "./peers.ts";
@@ -32,7 +33,7 @@ export function isConverted(stores: PartitionStores): boolean {
 /** Why this node does not found a ring now, as a clause. Undefined if it may. */
 export function whyNotFounding(
   { self, membership, members }: NodeParts,
-  hasCopies: boolean,
+  stores: PartitionStores,
   live: readonly RingPeer[],
 ): string | undefined {
   const reported = new Set(live.map(({ member }) => member));
@@ -43,10 +44,21 @@ export function whyNotFounding(
   const isKnown = (id: string) => id === self.id || live.some((peer) => peer.id === id);
   const unknown = members.rows.some(({ id, belongs }) => belongs === "here" && !isKnown(id));
   if (unknown || live.some(({ settledMembers }) => settledMembers !== members.hash)) return "the members are still finding each other";
-  // A node whose table was damaged on disk still has copies, so the ring is not new.
-  const precedes = ({ id, report }: RingPeer) => (report.copies.length > 0 === hasCopies ? id < self.id : !hasCopies);
+  const own = claimOf(stores.held().length > 0, stores.partitions);
+  const precedes = ({ id, report }: RingPeer): boolean => {
+    const theirs = claimOf(report.copies.length > 0, report.partitions);
+    return theirs === own ? id < self.id : theirs > own;
+  };
   const founder = live.find((peer) => peer.report.layout !== undefined || precedes(peer));
   return founder && `it waits for the table from ${founder.member.address}`;
+}
+
+/** The node with the highest claim founds the ring, which gets its number of partitions. */
+function claimOf(hasCopies: boolean, partitions: number): number {
+  // A node whose table was damaged on disk still has copies, so the ring is not new.
+  if (hasCopies) return Infinity;
+  // `--partitions` must take effect even if only one node has the flag.
+  return partitions === PARTITIONS_DEFAULT ? 0 : partitions;
 }
 
 export function foundRing(

@@ -464,7 +464,7 @@ export class Ring implements Placement {
   }
 
   #whyNotFounding(): string | undefined {
-    return whyNotFounding(this.#node, this.stores.held().length > 0, this.#peers.live);
+    return whyNotFounding(this.#node, this.stores, this.#peers.live);
   }
 
   #found(live: readonly RingPeer[], now: Now): void {

@@ -141,6 +141,11 @@ test("a partitioned node refuses the base protocol, and unpartitioned nodes", as
   t.regex((await send(whole.url, "GET", "/v1/ring")).json.detail, /not partitioned.*--copies=3/);
 });
 
+test("a new ring gets the number of partitions that one of its founders was given", async (t) => {
+  const nodes = await startRing(t, 5, (at) => ({ partitions: at === 3 ? 8 : undefined }));
+  t.is((await statusOf(nodes[0]!)).partitions.total, 8);
+});
+
 test("a new node adopts the cluster's number of partitions, and one with data of another number is refused", async (t) => {
   const [first] = await startRing(t, 1, () => ({ cluster: "one" }));
   const joined = await startTestNode(t, { copies: 2, cluster: "one", join: [first!.address] });
