@@ -53,6 +53,8 @@ export interface ConnectionDeps {
   readonly about: NodeInfo;
   readonly log: Log;
   readonly limits: ReaderLimits;
+  /** Runs a task when all sockets that have input now have been read. */
+  readonly afterInput: (task: () => void) => void;
 }
 
 /** A slot in the queue of replies; undefined while its command is running. */
@@ -226,6 +228,7 @@ export class Connection implements Session, Subscriber {
   recheckToken(): void {
     const tokens = this.#deps.access?.tokens;
     if (tokens === undefined || this.#token === undefined || dataRoleOf(tokens(), this.#token) !== undefined) return;
+    this.#flush();
     this.#socket.end("-NOAUTH the token has been revoked\r\n", () => this.#socket.destroy());
   }
 
@@ -273,16 +276,22 @@ export class Connection implements Session, Subscriber {
     this.#isWorking = true;
     const hasMore = this.#runCommands();
     this.#isWorking = false;
-    this.#flush();
+    if (this.#replies.length > 0) this.#flushSoon();
     if (this.#slots.length === 0 && (this.#isEnding || (this.#isInputClosed && !hasMore))) this.#closeGracefully();
     // Backpressure: unread input stays in the kernel's buffers and with the client.
     // Behind a waiting command the input is read further, because only its end shows that the client has gone.
-    else if (hasMore && (this.#bytesBehindWait ?? Infinity) > this.#deps.limits.bytesMax) this.#socket.pause();
+    else if (hasMore && this.#hasInput && (this.#bytesBehindWait ?? Infinity) > this.#deps.limits.bytesMax) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
+  }
+
+  /** Most clients send nothing until they have their reply, and pausing their sockets would only cost time. */
+  get #hasInput(): boolean {
+    return this.#next !== undefined || this.#reader.hasPartialCommand;
   }
 
   /** Reads and discards input for a moment before closing, so that a TCP reset does not destroy the last reply. */
   #closeGracefully(): void {
+    this.#flush();
     if (!this.#socket.writableEnded) this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
     this.#isEnding = true;
     this.#socket.resume();
@@ -479,25 +488,32 @@ export class Connection implements Session, Subscriber {
       slot.reply = reply;
       if (isExclusive) this.#isExclusive = false;
       this.#bytesBehindWait = undefined;
-      if (this.#isScheduled) return;
-      // The replies of one group commit are sent together.
-      this.#isScheduled = true;
-      process.nextTick(() => this.#sendReady());
+      this.#flushSoon();
     };
     work.then(onReply, (error: unknown) => onReply(this.#errorReply(error)));
   }
 
-  #sendReady(): void {
-    this.#isScheduled = false;
+  #flushSoon(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#deps.afterInput(this.#sendReady);
+  }
+
+  /** Sends the finished replies, together with those of the commands that waited for them. */
+  readonly #sendReady = (): void => {
     let ready = 0;
     for (; ready < this.#slots.length; ready++) {
       const { reply } = this.#slots[ready]!;
       if (reply === undefined) break;
       this.#send(reply);
     }
-    this.#slots.splice(0, ready);
-    this.#work();
-  }
+    if (ready > 0) {
+      this.#slots.splice(0, ready);
+      this.#work();
+    }
+    this.#isScheduled = false;
+    this.#flush();
+  };
 
   #send(reply: Reply): void {
     this.#replies.push(reply);

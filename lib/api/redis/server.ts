@@ -58,7 +58,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   };
   const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
-  const connectionDeps: ConnectionDeps = { counts, store, access, gate, about, log, limits };
+  const connectionDeps: ConnectionDeps = { counts, store, access, gate, about, log, limits, afterInput: createAfterInput() };
   let lastId = 0;
 
   stopping.addEventListener("abort", () => {
@@ -97,6 +97,17 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
     get connections() {
       return sockets.size;
     },
+  };
+}
+
+/** The replies to all clients are written in a row. Between reads, each write would wake a client on its own, which costs more than a GET. */
+function createAfterInput(): ConnectionDeps["afterInput"] {
+  const tasks: (() => void)[] = [];
+  const runAll = (): void => {
+    for (const task of tasks.splice(0)) task();
+  };
+  return (task) => {
+    if (tasks.push(task) === 1) setImmediate(runAll);
   };
 }
 

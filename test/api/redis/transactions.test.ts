@@ -180,7 +180,7 @@ test("a pipelined write does not overtake one that a reservation delays", async 
   const gate = { isOpen: true, opened: Promise.resolve() };
   const limits = { argumentsMax: 10, bytesMax: 1_000 };
   const deps = { store, counts, gate, limits, access: undefined, about: { statistics: new Statistics() } as NodeInfo, log: logInto([]) };
-  const connection = new Connection(1, new PassThrough() as unknown as Socket, deps);
+  const connection = new Connection(1, new PassThrough() as unknown as Socket, { ...deps, afterInput: queueMicrotask });
   const written: string[] = [];
   node.kv.watch("", ({ key }) => written.push(key));
   let runs = 0;
