@@ -103,7 +103,7 @@ function isSame(name: string, redis: Resp, node: Resp): boolean {
 }
 
 const UNORDERED = /^(?:KEYS|HKEYS|HVALS|HRANDFIELD|SPOP|SRANDMEMBER|ZRANDMEMBER|SMEMBERS|SUNION|SINTER|SDIFF|SSCAN)$/;
-const UNORDERED_PAIRS = /^(?:HGETALL|HSCAN)$/;
+const UNORDERED_PAIRS = /^(?:HGETALL|HSCAN|ZSCAN)$/;
 
 /** Removes what Redis itself leaves unspecified: the order within a collection. */
 function normalize(name: string, reply: Resp): unknown {
