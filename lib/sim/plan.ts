@@ -33,6 +33,8 @@ export interface PlannedRing {
   readonly partitions: number;
   /** Often so low that a crash or a new table meets a half-dropped copy. */
   readonly dropRowsMax: number;
+  /** As in `RingOptions`. */
+  readonly moveRest?: number;
 }
 
 /** Many plans set these limits low, so that a few dozen keys reach code that needs millions in production. */

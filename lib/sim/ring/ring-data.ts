@@ -18,7 +18,7 @@ import type { World } from "../world/world.ts";
 export async function openRingData(world: World, ring: PlannedRing, storage: Storage, options: StoreOptions): Promise<NodeData> {
   const { stores, rebuilt, healed } = await openPartitions(storage, options, ring.partitions, ring.copies);
   return {
-    forReplica: onRing(stores, { copies: ring.copies, dropRowsMax: ring.dropRowsMax }),
+    forReplica: onRing(stores, { copies: ring.copies, dropRowsMax: ring.dropRowsMax, moveRest: ring.moveRest }),
     partitions: stores,
     count: stores.durableTotals().count,
     rebuilt: [...rebuilt.values()][0],
