@@ -6,12 +6,9 @@ import { keyAt, runClients, setStep } from "./clients.ts";
 import { redisCli } from "./redis-programs.ts";
 import type { Setup } from "./setup.ts";
 import { remove, settle, startConcord, startReplicated, type System } from "./systems.ts";
-import { diskBytes, megabytes, memoryBytes, untilQuiet } from "./usage.ts";
+import { diskBytes, megabytes, memoryBytes, REST_MS, untilQuiet } from "./usage.ts";
 
 const PIPELINE = 50;
-
-/** Longer than a node takes to end a burst of writes and truncate its WAL. */
-const REST_MS = 40_000;
 
 export async function runSize({ program, folder, redis, sizes }: Setup): Promise<void> {
   console.log("\nOne server at rest; random keys of 16 bytes, 80-byte values");

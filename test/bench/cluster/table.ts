@@ -35,7 +35,8 @@ interface Side {
 
 const HASH_FIELDS = 10;
 const FILL_PIPELINE = 20;
-const WARM_UP_ROUNDS = 2;
+/** Code that runs once per batch takes this long to be compiled. */
+const WARM_UP_ROUNDS = 4;
 /** Assumed for the first round. */
 const FIRST_RATE = 2_000;
 

@@ -6,6 +6,9 @@ import { pause, type Server } from "../servers.ts";
 /** The unit of /proc/PID/stat. */
 const TICK_US = 10_000;
 
+/** Longer than a node takes to end a burst of writes and truncate its WAL. */
+export const REST_MS = 40_000;
+
 const QUIET_MS = 200;
 const QUIET_POLLS_MAX = 25;
 

@@ -1,27 +1,23 @@
 /** `npm run bench -- collections`: the cost of changing one member as a collection grows, beside Redis. README.md has the method. */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { WAL_LIMITS } from "../../../lib/storage/wal/wal-segment.ts";
 import { versionOf } from "../cluster/systems.ts";
 import { untilQuiet } from "../cluster/usage.ts";
-import { build, killAll, pause } from "../servers.ts";
+import { positive, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, sizesIn, type Program } from "../harness.ts";
+import { pause } from "../servers.ts";
 import { startNodes, startPrimaryAndReplica, type Pair, type Usage } from "./pairs.ts";
 
 const USAGE = `Usage: npm run bench -- collections [flags]
   --sizes=100,10000,1000000  members of each collection
   --types=hash,set,zset,list
   --rounds=100               pipelines of each command at each size
-  --program=dist/cmd/main.js measure this compiled program instead of building one
-  --profile=FOLDER           let each node write a CPU profile there`;
+${PROGRAM_USAGE}`;
 
 const FLAGS = {
   sizes: { type: "string", default: "100,10000,1000000" },
   types: { type: "string", default: "hash,set,zset,list" },
   rounds: { type: "string", default: "100" },
-  program: { type: "string" },
-  profile: { type: "string" },
+  ...PROGRAM_FLAGS,
 } as const;
 
 /** Commands in one measured pipeline. */
@@ -53,53 +49,32 @@ const TYPES: readonly Type[] = [
   { key: "list", add: "lpush", remove: "rpop", count: "llen", added: name, removed: () => [] },
 ];
 
-interface Plan {
+interface Plan extends Program {
   readonly sizes: readonly number[];
   readonly types: readonly Type[];
   readonly rounds: number;
-  readonly needsBuild: boolean;
-  readonly program: readonly string[];
 }
 
 /** The usage of one call of each command. */
 type Costs = Map<string, Usage>;
 
-export async function run(): Promise<void> {
-  let plan: Plan;
-  try {
-    plan = readPlan(process.argv.slice(3));
-  } catch (error) {
-    console.error(`${(error as Error).message}\n\n${USAGE}`);
-    process.exitCode = 2;
-    return;
-  }
-  if (plan.needsBuild) build();
-  const folder = await mkdtemp(join(tmpdir(), "concord-bench-"));
-  try {
+export function run(): Promise<void> {
+  return runBenchmark(USAGE, readPlan, async (plan, folder) => {
     const redis = await measureSizes("Redis", await startPrimaryAndReplica(folder), plan, 0);
     const concord = await measureSizes("Concord", await startNodes(plan.program, folder), plan, WAL_LIMITS.burst.forMs);
     report(plan, concord, redis);
-  } finally {
-    killAll();
-    await rm(folder, { recursive: true, force: true, maxRetries: 3 });
-  }
+  });
 }
 
 function readPlan(args: string[]): Plan {
   const { values } = parseArgs({ args, options: FLAGS });
-  if (process.platform !== "linux") throw new Error("This benchmark needs Linux: it reads CPU time from /proc.");
   if (versionOf("redis-server") === "") throw new Error("redis-server is missing. Run apt-get install redis-server.");
-  const sizes = values.sizes.split(",").map(Number);
-  const rounds = Number(values.rounds);
-  if (![...sizes, rounds].every((n) => Number.isSafeInteger(n) && n > 0)) throw new Error("--sizes and --rounds need positive integers.");
   const types = values.types.split(",").map((key) => {
     const type = TYPES.find((one) => one.key === key);
     if (type === undefined) throw new Error(`There is no type "${key}".`);
     return type;
   });
-  const profiling = values.profile === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${values.profile}`];
-  const program = [...profiling, values.program ?? "dist/cmd/main.js"];
-  return { sizes: sizes.sort((a, b) => a - b), types: [...new Set(types)], rounds, program, needsBuild: values.program === undefined };
+  return { ...programOf(values), sizes: sizesIn(values.sizes), types: [...new Set(types)], rounds: positive("rounds", values.rounds) };
 }
 
 /** Each collection holds the members from `oldest` up to, but not including, `next`. */

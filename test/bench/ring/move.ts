@@ -20,12 +20,12 @@ export interface JoinFigures {
 
 const CLIENTS = 4;
 const THINK_MS = 10;
-const REST_MS = 4_000;
+const AT_REST_MS = 12_000;
 
 /** Stops the new node afterwards. The time runs from its first response until the old holders have dropped their copies. */
 export async function measureJoin(home: string, ring: readonly BenchNode[], flags: readonly string[], keys: number): Promise<JoinFigures> {
-  await p99During(ring, keys, pause(REST_MS / 4));
-  const restP99Ms = await p99During(ring, keys, pause(REST_MS));
+  await p99During(ring, keys, pause(AT_REST_MS / 4));
+  const restP99Ms = await p99During(ring, keys, pause(AT_REST_MS));
   const added = await startMember(home, [Number(new URL(ring[0]!.url).port)], flags);
   const startedMs = performance.now();
   const moveP99Ms = await p99During(ring, keys, settle([...ring, added], false));

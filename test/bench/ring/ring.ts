@@ -1,54 +1,55 @@
-/**
- * `npm run bench -- ring [--keys=5000000] [--rounds=3] [--only=balance,writes,sizes] [--built]`: a partitioned cluster beside an
- * unpartitioned one. README.md describes the method. `--built` uses dist/ as it is.
- */
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+/** `npm run bench -- ring`: a partitioned cluster beside an unpartitioned one. README.md describes the method. */
+import { rm } from "node:fs/promises";
 import { parseArgs } from "node:util";
+import { oneOf, positive, runBenchmark } from "../harness.ts";
 import { chooseGenerator, type Load } from "../load.ts";
 import { line, perSecondText } from "../measure.ts";
-import { build, killAll, stop } from "../servers.ts";
+import { pause, stop } from "../servers.ts";
 import { printBalance } from "./balance.ts";
-import { diskBytes, memoryBytes } from "../cluster/usage.ts";
+import { diskBytes, memoryBytes, REST_MS } from "../cluster/usage.ts";
 import { fill, startCluster, type BenchNode } from "./clusters.ts";
 import { measureJoin } from "./move.ts";
 import { measureWrites, type WriteFigures } from "./writes.ts";
 
 const RING = ["--copies=3"];
 
+const PARTS = ["balance", "writes", "sizes"] as const;
+
+const USAGE = `Usage: npm run bench -- ring [flags]
+  --only=${PARTS.join(",")}
+  --keys=5000000   the larger of the two sizes
+  --rounds=5       rounds of writes
+  --built          measure dist/ as it is`;
+
+const FLAGS = {
+  only: { type: "string", default: PARTS.join(",") },
+  keys: { type: "string", default: "5000000" },
+  rounds: { type: "string", default: "5" },
+  built: { type: "boolean", default: false },
+} as const;
+
 /** By name, which includes the unit. */
 type Figures = Record<string, number>;
 
-export async function run(): Promise<void> {
-  const { values } = parseArgs({
-    args: process.argv.slice(3),
-    options: {
-      keys: { type: "string", default: "5000000" },
-      rounds: { type: "string", default: "3" },
-      only: { type: "string", default: "balance,writes,sizes" },
-      built: { type: "boolean", default: false },
-    },
-  });
-  const [keys, rounds, parts] = [Number(values.keys), Number(values.rounds), values.only.split(",")];
-  if (!(keys >= 1_000 && rounds >= 1)) throw new Error("--keys must be at least 1000, and --rounds at least 1");
-  if (parts.includes("balance")) printBalance();
-  if (!parts.includes("writes") && !parts.includes("sizes")) return;
-  if (!values.built) build();
-  const home = await mkdtemp(join(tmpdir(), "concord-bench-"));
-  try {
-    const { name, load } = chooseGenerator(home);
-    console.log(`\nload: ${name}`);
+export function run(): Promise<void> {
+  return runBenchmark(USAGE, readPlan, async ({ parts, keys, rounds }, home) => {
+    if (parts.includes("balance")) printBalance();
+    const { load } = chooseGenerator(home);
     if (parts.includes("writes")) for (const count of [1, 3]) await compareWrites(home, load, count, rounds);
     if (!parts.includes("sizes")) return;
     const sizes = [Math.round(keys / 10), keys];
-    const [small, large] = [await measureSize(home, load, sizes[0]!), await measureSize(home, load, keys)];
+    const [small, large] = [await measureSize(home, load, sizes[0]!, rounds), await measureSize(home, load, keys, rounds)];
     printRow("", [...sizes.map((size) => `${size.toLocaleString("en")} keys`), "growth"]);
     for (const [what, figure] of Object.entries(small)) printRow(what, [figure, large[what]!, large[what]! / figure].map(figureText));
-  } finally {
-    killAll();
-    await rm(home, { recursive: true, force: true });
-  }
+  });
+}
+
+function readPlan(args: string[]) {
+  const { values } = parseArgs({ args, options: FLAGS });
+  const parts = values.only.split(",").map((name) => oneOf(PARTS, name));
+  const keys = positive("keys", values.keys);
+  if (keys < 1_000) throw new Error("--keys must be at least 1000.");
+  return { parts, keys, rounds: positive("rounds", values.rounds), needsBuild: !values.built && parts.some((part) => part !== "balance") };
 }
 
 /** As many copies as nodes, so that both clusters store the same, and the difference is the cost of partitioning. */
@@ -69,14 +70,14 @@ async function compareWrites(home: string, load: Load, count: number, rounds: nu
   await discard(clusters.flat());
 }
 
-async function measureSize(home: string, load: Load, keys: number): Promise<Figures> {
+async function measureSize(home: string, load: Load, keys: number, rounds: number): Promise<Figures> {
   const whole = await startCluster(home, 1, []);
   const figures = await fillAndWeigh("unpartitioned node", whole, keys, 1);
-  const [alone] = await measureWrites(load, [{ nodes: whole }], 1);
+  const [alone] = await measureWrites(load, [{ nodes: whole }], rounds);
   await discard(whole);
   const nodes = await startCluster(home, 5, RING);
   Object.assign(figures, await fillAndWeigh("ring of five", nodes, keys, 3));
-  const [held, forwarded] = await measureWrites(load, [{ nodes }, { nodes, isForwarded: true }], 1);
+  const [held, forwarded] = await measureWrites(load, [{ nodes }, { nodes, isForwarded: true }], rounds);
   const joined = await measureJoin(home, nodes, RING, keys);
   await discard(nodes);
   return {
@@ -100,9 +101,13 @@ async function fillAndWeigh(what: string, nodes: readonly BenchNode[], keys: num
   await fill(nodes, keys, copies);
   const seconds = (performance.now() - startedMs) / 1_000;
   line(`loaded ${keys.toLocaleString("en")} keys: ${what}`, `${seconds.toFixed(1)} s`);
+  const largestMb = (): number => Math.max(...nodes.map(memoryBytes)) / 1e6;
+  const loadedMb = largestMb();
+  await pause(REST_MS);
   return {
     [`${what}: load, keys/s`]: keys / seconds,
-    [`${what}: memory per node, MB`]: Math.max(...nodes.map(memoryBytes)) / 1e6,
+    [`${what}: memory after the load, MB`]: loadedMb,
+    [`${what}: memory at rest, MB`]: largestMb(),
     [`${what}: disk per node, MB`]: Math.max(...nodes.map(({ folder }) => diskBytes(folder))) / 1e6,
   };
 }
