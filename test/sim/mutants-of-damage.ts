@@ -31,7 +31,7 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "an unreadable record is reported as absent",
-    file: "lib/cluster/node/kv.ts",
+    file: "lib/cluster/node/collection-kv.ts",
     find: "    throw damagedReadError(error);",
     replace: "    return undefined as never;",
     from: 28,

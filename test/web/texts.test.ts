@@ -153,6 +153,15 @@ test("the histories of both sides of a partition combine into two branches", (t)
   );
 });
 
+test("the history of a collection names its latest members, and shows them all as current", (t) => {
+  const member = (at: number) => ({ dot: `a:${20 - at}`, node: "node1", time: `00:${59 - at}`, member: `m${at}`, value: "1" });
+  const { writes } = drawingOf({ because: "", holders: [], writes: Array.from({ length: 12 }, (_, at) => member(at)), gone: [] });
+  t.deepEqual(
+    writes.map(({ value, is }) => `${value} ${is}`),
+    [7, 6, 5, 4, 3, 2, 1, 0].map((at) => `m${at}: 1 shown`),
+  );
+});
+
 test("fingerprints are deterministic, and differ in colour and word when shown together", (t) => {
   holds(
     t,

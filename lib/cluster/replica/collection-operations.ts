@@ -87,7 +87,7 @@ export class CollectionOperation {
   #planOverDamage(): Apply {
     const { key, write, touch, condition, collection: request } = this.#operation;
     const isWhole = request?.write === undefined ? write === undefined || !isIncrement(write) : request.write.replaces === true;
-    if (!isWhole || (touch ?? condition ?? request?.changed) !== undefined || (this.#seen?.length ?? 0) > 0) throw lostMembersError(key);
+    if (!isWhole || (touch ?? condition ?? request?.changed ?? this.#seen) !== undefined) throw lostMembersError(key);
     const apply = this.#planKind();
     return () => {
       this.#removeLost();

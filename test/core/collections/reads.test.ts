@@ -162,6 +162,7 @@ test("a collection that has lost a member is refused until a peer has restored i
     const refusal = { code: "damaged", message: /a member of "k" was damaged/ };
     for (const one of [node, await restarted(node)]) t.throws(() => one.kv.get("k"), refusal);
     for (const one of [set("d"), remove("b")]) await t.throwsAsync(change(node, "set", one), refusal);
+    await t.throwsAsync(write(node, { value: Buffer.from("1"), beside: true }), refusal);
     const { entries, waiting } = node.kv.list({ limit: 10 });
     t.deepEqual([entries, waiting, node.kv.status().scrub.waitingKeys], [[], ["k"], ["k"]]);
     t.is(node.kv.list({ limit: 10, prefix: "other" }).waiting, undefined);
