@@ -156,9 +156,10 @@ export function createKv(deps: KvDeps): NodeKv {
       const result = await node.read(bytes, copies, seen);
       if (!result.ok) throw result.error;
       const { differing = [] } = result;
-      const equal = result.copies - differing.length;
-      await collections.catchUp(bytes, { differing, missing: copies - equal, seen: vector }, operatorRepairs);
-      return Math.max(copies, equal);
+      // More peers than needed may have answered. Their members are not fetched.
+      const spare = Math.min(differing.length, Math.max(0, result.copies - copies));
+      await collections.catchUp(bytes, { differing, missing: differing.length - spare, seen: vector }, operatorRepairs);
+      return result.copies - spare;
     },
 
     write,
