@@ -220,7 +220,7 @@ test("the health summary describes availability and sync state", (t) => {
     "All three nodes are up. a has been out of sync with the others for 14 s, and is being repaired.",
   );
   t.is(summaryOf(a, b, node("c", down)), "c has been down for 7 min. The other two are up. Both hold the same data.");
-  t.is(summaryOf(a, node("b", down), node("c", down)), "b and c have been down. Only a is up.");
+  t.is(summaryOf(a, node("b", down), node("c", down)), "b and c are down. Only a is up.");
   t.is(summaryOf(a, node("", { state: "unknown", address: "http://d" })), "http://d has not responded yet. Only a is up.");
 });
 

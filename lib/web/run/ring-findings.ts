@@ -22,7 +22,7 @@ export function ringFindings(partitions: PartitionsReport | undefined): { what: 
     findings.push({ what: `${some(short)} short of copies`, isBad: true, text: `Partitions ${rangesText(short)}. ${advice}` });
   }
   if (nodes < copies) {
-    const text = `Each key is stored ${nodes === 1 ? "once" : `${nodes} times`}. Add nodes, or lower the number with concord ring --copies.`;
+    const text = `Each key is stored ${nodes === 1 ? "once" : `${nodes} times`}. Add or convert nodes, or lower the number with concord ring --copies.`;
     findings.push({ what: `${copies} copies need ${copies} nodes, and the cluster has ${nodes}`, isBad: false, text });
   }
   return findings;

@@ -37,8 +37,9 @@ function describeAvailability({ nodes, nowMs }: Cluster): string {
   const down = nodes.filter(({ state }) => state === "down");
   if (nodes.length === 1) return `${nameOf(nodes[0]!)} is up, and knows no other node.`;
   if (up.length === nodes.length) return up.length === 2 ? "Both nodes are up." : `All ${inWords(up.length)} nodes are up.`;
-  const since = down.length === 1 && down[0]!.sinceMs !== undefined ? ` for ${duration(nowMs - down[0]!.sinceMs)}` : "";
-  const downText = `${listed(down.map(nameOf))} ${down.length === 1 ? "has" : "have"} been down${since}`;
+  const sinceMs = down.length === 1 ? down[0]!.sinceMs : undefined;
+  const isDown = sinceMs === undefined ? `${down.length === 1 ? "is" : "are"} down` : `has been down for ${duration(nowMs - sinceMs)}`;
+  const downText = `${listed(down.map(nameOf))} ${isDown}`;
   const unknownText = `${listed(unknown.map(nameOf))} ${unknown.length === 1 ? "has" : "have"} not responded yet`;
   const away = [...(down.length > 0 ? [downText] : []), ...(unknown.length > 0 ? [unknownText] : [])].join(", and ");
   return `${away}. ${up.length === 1 ? `Only ${nameOf(up[0]!)} is` : `The other ${inWords(up.length)} are`} up.`;
