@@ -79,7 +79,9 @@ export class DerivedRows {
     this.isStale = reader.fixedChars(16) !== dotRoot;
     this.entries = reader.varint(Number.MAX_SAFE_INTEGER);
     this.listed = reader.varint(Number.MAX_SAFE_INTEGER);
-    this.values = reader.varint(Number.MAX_SAFE_INTEGER);
+    // Early builds did not record this number.
+    if (reader.left === 0) this.isStale = true;
+    else this.values = reader.varint(Number.MAX_SAFE_INTEGER);
   }
 
   /** What to add to the number of entries to get the number of keys that clients see. */

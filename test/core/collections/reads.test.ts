@@ -143,6 +143,16 @@ test("a damaged summary or index row is rebuilt", async (t) => {
   }
 });
 
+test("totals without the number of values are rebuilt", async (t) => {
+  const { nodes } = await startNodes(1);
+  const node = nodes[0]!;
+  await change(node, "zset", scored("x", 2), scored("y", 1));
+  await node.storage.write([{ key: "km", value: node.storage.get("km")!.slice(0, -1) }]);
+  const reopened = await restarted(node);
+  t.deepEqual(jsonAt(reopened), { x: 2, y: 1 });
+  t.like(reopened.kv.status(), { keys: 1, count: 1 });
+});
+
 /** Damages the key's first member entry, and reads the collection, which starts a scrub. */
 async function loseMember(t: ExecutionContext, node: TestNode, tick: Cluster["tick"]): Promise<void> {
   damage(node.storage as MemoryStorage, rowKeys(node, "e")[0]!);
