@@ -21,6 +21,7 @@ const FOUND: Record<string, readonly number[]> = {
   "a poller gets its plain address back when its suffixed route has been dropped": [17_307],
   "an expired value that the last repair delivered is removed by the next sweep": [44_907, 45_967, 46_661],
   "a push that waited for a reverse poll may name a write that the disk has lost since": [49_621],
+  "a rebuilt store does not count a collection's only member, which the disk has lost": [2500],
 };
 
 for (const [title, seeds] of Object.entries(FOUND)) {

@@ -14,6 +14,7 @@ import { additionsIn, deadlineIn, memberIn, placeOf, type Place } from "./entrie
 import { endsWith, scoreChars } from "./ids.ts";
 import {
   CLEARING,
+  COLLECTION_ROWS,
   decodeClearing,
   decodeSummary,
   DUE,
@@ -70,8 +71,8 @@ export class DerivedRows {
     if (dotRoot === undefined) return;
     const totals = valueAt(overlay, TOTALS);
     if (totals === undefined || totals === "damaged") {
-      const { rows, damaged } = readPastDamage(overlay, ENTRY + MEMBERS, prefixEnd(ENTRY + MEMBERS), 1);
-      this.isUsed = this.isStale = totals !== undefined || rows.length > 0 || damaged !== undefined;
+      // Derived rows without entries remain if the disk has lost the last member.
+      this.isUsed = this.isStale = hasRows(overlay, ENTRY + MEMBERS) || hasRows(overlay, COLLECTION_ROWS);
       return;
     }
     const reader = new ByteReader(totals);
@@ -235,6 +236,11 @@ export class DerivedRows {
       if (kind === LISTED) this.listed = Math.max(0, this.listed + (isWanted ? 1 : -1));
     }
   }
+}
+
+function hasRows(overlay: Overlay, prefix: StorageKey): boolean {
+  const { rows, damaged } = readPastDamage(overlay, prefix, prefixEnd(prefix), 1);
+  return rows.length > 0 || damaged !== undefined;
 }
 
 /** No siblings if a deletion under way has seen them all. */

@@ -153,6 +153,14 @@ test("totals without the number of values are rebuilt", async (t) => {
   t.like(reopened.kv.status(), { keys: 1, count: 1 });
 });
 
+test("a store that is rebuilt without any member entry drops the rows that described them", async (t) => {
+  const { nodes } = await startNodes(1);
+  await change(nodes[0]!, "zset", scored("lost", 1));
+  const rebuilt = await restarted(nodes[0]!, (row) => row.startsWith("k"));
+  await change(rebuilt, "zset", scored("x", 2));
+  t.deepEqual([rebuilt.kv.get("k")!.collection!.count, rowKeys(rebuilt, "ko").length], [1, 1]);
+});
+
 /** Damages the key's first member entry, and reads the collection, which starts a scrub. */
 async function loseMember(t: ExecutionContext, node: TestNode, tick: Cluster["tick"]): Promise<void> {
   damage(node.storage as MemoryStorage, rowKeys(node, "e")[0]!);
