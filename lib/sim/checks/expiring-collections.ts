@@ -22,15 +22,15 @@ export interface Machine {
 }
 
 /**
- * The machines that serve the key: in a ring, the holders of its partition. All must be running. One that has lost a member which no peer
- * had is left out, and must refuse the key.
+ * The machines that serve the key: in a ring, the holders of its partition. All must be running. One that has lost a member or the key's
+ * own value, which no peer had, is left out, and must refuse the key.
  */
 export function holdersOf(world: World, machines: readonly Machine[], key: EntryKey): { name: string; store: Store; kv: Kv }[] {
   return machines.flatMap(({ name, running }) => {
     const { kv } = running!;
     if (!kv.stores.isHere(key)) return [];
     const store = kv.stores.storeOf(key);
-    if (!store.quarantine.hasLostMembers(key)) return { name, store, kv };
+    if (!store.quarantine.hasLostMembers(key) && !store.quarantine.isQuarantined(key)) return { name, store, kv };
     try {
       kv.get(key);
       world.fail("lost-said-to-be-missing", `${name} shows ${key} without a member that its disk lost`);
