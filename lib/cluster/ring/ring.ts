@@ -49,11 +49,11 @@ export interface RingOptions {
 /** Two of the pings that a ring sends to an absent holder. */
 const FOUND_AFTER_MS = 2_000;
 
-/** Leaves at least half of the time to clients. */
-const MOVE_REST = 1;
+/** Leaves three quarters of the time to clients. */
+const MOVE_REST = 3;
 
-/** The pause between two slices of dropping, each about a millisecond. */
-const DROP_PAUSE_MS = 4;
+/** The pace of dropping. Removals that come faster than checkpoints absorb them would make the clients' writes wait. */
+const [DROP_PAUSE_MS_MIN, DROP_ROWS_PER_MS] = [4, 16];
 
 /** A move runs for minutes beside the clients, so its steps are shorter than those of an unpartitioned repair: about a millisecond. */
 const [PAGE_BYTES_MAX, STEP_ENTRIES_MAX, ANSWER_STEP_MAX] = [256 * 1024, 96, 256];
@@ -310,7 +310,7 @@ export class Ring implements Placement {
     if (!this.#isDropping) return outputs;
     if (now.monotonicMs >= this.#nextDropMs) {
       this.stores.dropSlice(this.#options.dropRowsMax);
-      this.#nextDropMs = now.monotonicMs + DROP_PAUSE_MS;
+      this.#nextDropMs = now.monotonicMs + Math.max(DROP_PAUSE_MS_MIN, this.stores.pendingRows / DROP_ROWS_PER_MS);
     }
     return [...outputs, ...this.#alarm.at(this.#nextDropMs, now)];
   }

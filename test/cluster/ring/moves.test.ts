@@ -34,7 +34,7 @@ test("a join moves the newcomer's share, shows progress, and leaves every key se
   t.is(cluster.world.coverage.of("filled") - filled, 4);
 });
 
-test("a move rests after each page for as long as the page took", async (t) => {
+test("a move rests after each page for a multiple of the time that the page took", async (t) => {
   const virtualMsToFill = async (tuning: { moveRest?: number }): Promise<number> => {
     const cluster = await ringBeforeJoin(2, { copies: 1, partitions: 2, ...tuning }, 400);
     await cluster.start("n2");
@@ -44,7 +44,7 @@ test("a move rests after each page for as long as the page took", async (t) => {
     return cluster.world.events.nowMs - beganMs;
   };
   const ratio = (await virtualMsToFill({})) / (await virtualMsToFill({ moveRest: 0 }));
-  t.true(ratio > 1.3 && ratio < 2.5, `${ratio} times as long as without rests`);
+  t.true(ratio > 2 && ratio < 5, `${ratio} times as long as without rests`);
 });
 
 for (const [side, victim] of [
