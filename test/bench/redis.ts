@@ -21,14 +21,13 @@ interface Measured {
   readonly pipeline: number;
   /** A round lasts under a second, because many short rounds are more reliable than a few long ones. */
   readonly requests: number;
-  readonly aim: number;
 }
 
 const MEASURED: readonly Measured[] = [
-  { command: "get", pipeline: 1, requests: 20_000, aim: 0.9 },
-  { command: "set", pipeline: 1, requests: 20_000, aim: 1 },
-  { command: "get", pipeline: 16, requests: 100_000, aim: 0.5 },
-  { command: "set", pipeline: 16, requests: 40_000, aim: 0.7 },
+  { command: "get", pipeline: 1, requests: 20_000 },
+  { command: "set", pipeline: 1, requests: 20_000 },
+  { command: "get", pipeline: 16, requests: 100_000 },
+  { command: "set", pipeline: 16, requests: 40_000 },
 ];
 
 interface Figures {
@@ -92,7 +91,7 @@ function mainThreadUs(pid: number | undefined): number {
   }
 }
 
-function report({ command, pipeline, aim }: Measured, found: readonly (readonly [Figures, Figures])[]): void {
+function report({ command, pipeline }: Measured, found: readonly (readonly [Figures, Figures])[]): void {
   const what = `${command === "set" ? "durable SET" : "GET"}${pipeline === 1 ? "" : `, pipeline of ${pipeline}`}`;
   const of = (side: 0 | 1, pick: (figures: Figures) => number) => median(found.map((round) => pick(round[side])));
   const ratios = found.map(([redis, node]) => node.rate / redis.rate).sort((a, b) => a - b);
@@ -103,6 +102,6 @@ function report({ command, pipeline, aim }: Measured, found: readonly (readonly 
   // Both servers defer some work to a few rounds, which the median hides. Report the overall ratio too.
   const seconds = (side: 0 | 1) => found.reduce((sum, round) => sum + 1 / round[side].rate, 0);
   const together = (seconds(0) / seconds(1)).toFixed(2);
-  const compared = `${median(ratios).toFixed(2)} of Redis (middle half of ${ROUNDS} rounds: ${low} to ${high}; overall: ${together}; aim: ${aim})`;
+  const compared = `${median(ratios).toFixed(2)} of Redis (middle half of ${ROUNDS} rounds: ${low} to ${high}; overall: ${together})`;
   line(`${what}, one node`, perSecondText(of(1, (f) => f.rate)), `${compared}; ${latencies(1)}`);
 }
