@@ -1,4 +1,7 @@
-/** What operators see of a partitioned cluster, and what they can do with it. */
+/**
+ * What operators see of a partitioned cluster, and what they can do with it. The tests run one at a time: their thirty nodes would share
+ * one thread, and miss each other's pings on a busy machine.
+ */
 import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -18,7 +21,7 @@ const KEYS = keysUpTo(100);
 const PLAIN = { write: () => true };
 const statusOf = async ({ url }: { url: string }) => (await send(url, "GET", "/status")).json;
 
-test("all nodes report the hash of a single store with the same data, and how many keys each holds", async (t) => {
+test.serial("all nodes report the hash of a single store with the same data, and how many keys each holds", async (t) => {
   const clusterKeyFile = join(await temporaryFolder(t), "cluster.key");
   await writeFile(clusterKeyFile, `${"k".repeat(43)}\n`, { mode: 0o600 });
   const nodes = await startRing(t, 3, () => ({ clusterKeyFile }));
@@ -54,7 +57,7 @@ test("all nodes report the hash of a single store with the same data, and how ma
     t.is((await send(nodes[0]!.url, "POST", `/peer/ring/${path}`)).status, 401);
 });
 
-test("the number of copies changes on a running cluster, in both directions", async (t) => {
+test.serial("the number of copies changes on a running cluster, in both directions", async (t) => {
   const nodes = await startRing(t, 3);
   await writeAtHolders(nodes, KEYS, "1");
   const hash = await hashAt(nodes[0]!);
@@ -71,7 +74,7 @@ test("the number of copies changes on a running cluster, in both directions", as
   for (const copies of ["0", "256", "x"]) t.is((await send(nodes[0]!.url, "POST", `/v1/ring/copies?copies=${copies}`)).status, 400);
 });
 
-test("a leave through another node may take longer than that node's timeout", async (t) => {
+test.serial("a leave through another node may take longer than that node's timeout", async (t) => {
   const disk = createMemoryStorage();
   let [stalled, resume] = [Promise.resolve(), (): void => undefined];
   const storage: typeof disk = { ...disk, write: (batch) => stalled.then(() => disk.write(batch)) };
@@ -81,7 +84,7 @@ test("a leave through another node may take longer than that node's timeout", as
   t.is(status, 202);
 });
 
-test("partitions without a holder in reach are named, and are served again only when declared lost", async (t) => {
+test.serial("partitions without a holder in reach are named, and are served again only when declared lost", async (t) => {
   const [first, second, gone] = await startRing(t, 3, () => ({ copies: 1 }));
   const left = [first!, second!];
   await writeAtHolders([...left, gone!], KEYS, "1");
@@ -108,7 +111,7 @@ test("partitions without a holder in reach are named, and are served again only 
   t.is((await ringReport(second!)).keys, 100 - keysHere!);
 });
 
-test("a holder that is down leaves its partitions short of copies", async (t) => {
+test.serial("a holder that is down leaves its partitions short of copies", async (t) => {
   const [first, second, down] = await startRing(t, 3);
   const { here } = (await statusOf(down!)).partitions;
   await down!.stop();
@@ -118,7 +121,7 @@ test("a holder that is down leaves its partitions short of copies", async (t) =>
   t.true(findings.some(({ what }) => what === `${here.length} of 8 partitions are short of copies`));
 });
 
-test("a partitioned node refuses the base protocol, and unpartitioned nodes", async (t) => {
+test.serial("a partitioned node refuses the base protocol, and unpartitioned nodes", async (t) => {
   const requests: string[] = [];
   const base = createServer(({ url }, response) => {
     requests.push(url!);
@@ -141,12 +144,12 @@ test("a partitioned node refuses the base protocol, and unpartitioned nodes", as
   t.regex((await send(whole.url, "GET", "/v1/ring")).json.detail, /not partitioned.*--copies=3/);
 });
 
-test("a new ring gets the number of partitions that one of its founders was given", async (t) => {
+test.serial("a new ring gets the number of partitions that one of its founders was given", async (t) => {
   const nodes = await startRing(t, 5, (at) => ({ partitions: at === 3 ? 8 : undefined }));
   t.is((await statusOf(nodes[0]!)).partitions.total, 8);
 });
 
-test("a new node adopts the cluster's number of partitions, and one with data of another number is refused", async (t) => {
+test.serial("a new node adopts the cluster's number of partitions, and one with data of another number is refused", async (t) => {
   const [first] = await startRing(t, 1, () => ({ cluster: "one" }));
   const joined = await startTestNode(t, { copies: 2, cluster: "one", join: [first!.address] });
   await settled(t, [first!, joined]);
@@ -162,7 +165,7 @@ test("a new node adopts the cluster's number of partitions, and one with data of
   t.is((await ringReport(first!)).keys, 0);
 });
 
-test("a node that cannot be reached counts as down, and the status says why", async (t) => {
+test.serial("a node that cannot be reached counts as down, and the status says why", async (t) => {
   const [first] = await startRing(t, 1);
   const address = `http://localhost:${(await freePorts(1))[0]}`;
   const hidden = await startTestNode(t, { ...RING, address, join: [first!.address] });
@@ -171,7 +174,7 @@ test("a node that cannot be reached counts as down, and the status says why", as
   t.like(await statusOf(first!), { peers: [{ status: "dead" }], partitions: { here: [0, 1, 2, 3, 4, 5, 6, 7] } });
 });
 
-test("a node is not ready until its ring has a layout table", async (t) => {
+test.serial("a node is not ready until its ring has a layout table", async (t) => {
   const ports = await freePorts(2);
   const peers = ports.map((port) => `http://localhost:${port}`);
   const first = await startTestNode(t, { ...RING, port: ports[0]!, peers });
