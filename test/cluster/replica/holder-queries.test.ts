@@ -43,8 +43,8 @@ test("each peer is queried once, and the query ends with the last response", asy
     dots: [],
     copies: 3,
     held: [
-      { peer: "b", dots: [dot] },
-      { peer: "c", dots: [] },
+      { peer: "b", dots: [dot], memberSum: undefined },
+      { peer: "c", dots: [], memberSum: undefined },
     ],
   } as const;
   t.deepEqual(queries.onAnswer("c", answer(2)), [{ type: "answer-client", ticket: 7, result }]);
@@ -57,7 +57,7 @@ test("failed and silent peers are omitted, and late responses are ignored", (t) 
   t.deepEqual(queries.onAnswer("d", answer(3)), []);
   t.deepEqual(queries.onPeerFailed("c"), []);
   t.deepEqual(queries.onTick(at(1_999)), []);
-  const result = { ok: true, dots: [], copies: 2, held: [{ peer: "d", dots: [] }] } as const;
+  const result = { ok: true, dots: [], copies: 2, held: [{ peer: "d", dots: [], memberSum: undefined }] } as const;
   t.deepEqual(queries.onTick(at(2_000)), [{ type: "answer-client", ticket: 7, result }]);
   t.is(queries.onAnswer("b", answer(1)), undefined);
 });

@@ -75,7 +75,7 @@ test("collections convert with their members, and count as one key each", async 
   const valuesAt = ({ kv }: TestNode) =>
     kv.list({ limit: 100 }).entries.map(({ key, value }) => [key, Buffer.from(value.value).toString()]);
   const [values, hash] = [valuesAt(before), before.kv.hash()];
-  t.is(before.kv.status().count, 30);
+  t.like(before.kv.status(), { keys: 10, count: 10 });
   await before.stop();
   const after = await startTestNode(t, { ...RING, folder });
   t.deepEqual([valuesAt(after), await hashAt(after), (await ringReport(after)).keys], [values, hash, 10]);
