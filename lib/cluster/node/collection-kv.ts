@@ -8,9 +8,7 @@ import { markAt, type EntryKey } from "../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX, isMemberKey } from "../../core/data/reserved-keys.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { COLLECTION_TYPES, type CollectionWrite } from "../../core/interface/collections.ts";
 import type { KvEvent, KvValue } from "../../core/interface/kv.ts";
-import { validateJson } from "../../core/json/json.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import type { Clock } from "../../core/ports.ts";
 import { wholeTypeOf } from "../../core/collections/whole.ts";
@@ -232,40 +230,3 @@ function isExpiry(owner: EntryKey, change: Changed, nowMs: number): boolean {
   const { expiresAtMs = 0 } = deadlineIn(change.before) ?? {};
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
-
-/** Throws `invalid` or `too-large`. */
-export function checkCollectionWrite(
-  { type, changes, dropsLost }: CollectionWrite,
-  policy: PolicyName,
-  bytesMax: number,
-  operation: number,
-): void {
-  if (dropsLost === true) return;
-  const invalid = (message: string): ConcordError => new ConcordError("invalid", message, { operation });
-  if (!COLLECTION_TYPES.includes(type)) throw invalid(`the type of a collection is one of ${COLLECTION_TYPES.join(", ")}`);
-  if (
-    policy !== "latest" &&
-    policy !== "siblings" &&
-    policy !== "agreed" &&
-    policy !== (type === "hash" ? "fields" : type === "set" ? "union" : "")
-  )
-    throw invalid(`the merge policy of this key is ${policy}, so its value must be ${NEEDS[policy]}`);
-  for (const change of changes) {
-    const json = "json" in change ? change.json : undefined;
-    const checked = json === undefined ? undefined : validateJson(json);
-    if (checked?.ok === false) throw invalid(`a member is not JSON (${checked.problem})`);
-    const value = json === undefined ? ("value" in change ? (change.value?.length ?? 0) : 0) : Buffer.byteLength(json) - 2;
-    const name = "name" in change && type !== "list" ? change.name.length : 0;
-    if (Math.max(name, value) > bytesMax && change.kind !== "remove") {
-      const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value)`;
-      throw new ConcordError("too-large", message, { operation });
-    }
-    if (name + value > MEMBER_BYTES_MAX)
-      throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, { operation });
-  }
-}
-
-/** Like any entry, a member must fit into one message. */
-const MEMBER_BYTES_MAX = 8 * 1024 * 1024;
-
-const NEEDS = { fields: "a JSON object", union: "a JSON array", max: "a number", min: "a number", counter: "a whole number" } as const;

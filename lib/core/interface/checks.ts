@@ -6,6 +6,8 @@ import { ConcordError } from "../errors.ts";
 import { validateJson } from "../json/json.ts";
 import { checkBytes } from "../json/text.ts";
 import { decimalOf, PLACES_MAX } from "../policy/decimal.ts";
+import type { PolicyName } from "../policy/names.ts";
+import { COLLECTION_TYPES, type CollectionWrite } from "./collections.ts";
 import type { KvOperation } from "./kv.ts";
 
 const TTL_MAX_MS = 100 * 366 * 86_400_000;
@@ -44,3 +46,39 @@ function checkJson(value: Uint8Array): void {
   const checked = validateJson(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8"));
   if (!checked.ok) throw new ConcordError("invalid", `the value is not JSON (${checked.problem}); set a content type to store other data`);
 }
+
+export function checkCollectionWrite(
+  { type, changes, dropsLost }: CollectionWrite,
+  policy: PolicyName,
+  bytesMax: number,
+  operation: number,
+): void {
+  if (dropsLost === true) return;
+  const invalid = (message: string): ConcordError => new ConcordError("invalid", message, { operation });
+  if (!COLLECTION_TYPES.includes(type)) throw invalid(`the type of a collection is one of ${COLLECTION_TYPES.join(", ")}`);
+  if (
+    policy !== "latest" &&
+    policy !== "siblings" &&
+    policy !== "agreed" &&
+    policy !== (type === "hash" ? "fields" : type === "set" ? "union" : "")
+  )
+    throw invalid(`the merge policy of this key is ${policy}, so its value must be ${NEEDS[policy]}`);
+  for (const change of changes) {
+    const json = "json" in change ? change.json : undefined;
+    const checked = json === undefined ? undefined : validateJson(json);
+    if (checked?.ok === false) throw invalid(`a member is not JSON (${checked.problem})`);
+    const value = json === undefined ? ("value" in change ? (change.value?.length ?? 0) : 0) : Buffer.byteLength(json) - 2;
+    const name = "name" in change && type !== "list" ? change.name.length : 0;
+    if (Math.max(name, value) > bytesMax && change.kind !== "remove") {
+      const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value)`;
+      throw new ConcordError("too-large", message, { operation });
+    }
+    if (name + value > MEMBER_BYTES_MAX)
+      throw new ConcordError("too-large", `a name and its value can have ${MEMBER_BYTES_MAX} bytes together`, { operation });
+  }
+}
+
+/** Like any entry, a member must fit into one message. */
+const MEMBER_BYTES_MAX = 8 * 1024 * 1024;
+
+const NEEDS = { fields: "a JSON object", union: "a JSON array", max: "a number", min: "a number", counter: "a whole number" } as const;
