@@ -2,7 +2,7 @@
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import type { Values } from "./command.ts";
 import { usageFailure } from "./exit.ts";
-import { readCount, readHost, readPort } from "./settings.ts";
+import { readBytes, readCount, readHost, readPort } from "./settings.ts";
 
 export const AGREE_ARGS = {
   agree: {
@@ -22,6 +22,11 @@ export const AGREE_ARGS = {
     valueHint: "750",
     description: "Milliseconds before the etcd members replace a silent leader. Raise it on slow disks and between regions. Default: 750.",
   },
+  "agree-quota": {
+    type: "string",
+    valueHint: "2GiB",
+    description: "The size of agreed keys and their history at which etcd refuses writes. Use the same on all nodes. Default: 2GiB.",
+  },
   "agree-recover": {
     type: "string",
     valueHint: "GROUP",
@@ -34,6 +39,9 @@ export const AGREE_ARGS = {
   "agree-login-file": { type: "string", valueHint: "FILE", description: "File with USER:PASSWORD for the cluster in --agree=URL." },
 } as const;
 
+/** The largest size that etcd recommends. */
+const QUOTA_BYTES_MAX = 8 * 1024 ** 3;
+
 /** Whether the value of `--agree` or its variable switches agreement on. */
 export function isAgreeOn(text: string | undefined): text is string {
   return text !== undefined && !/^(?:|false|0|no|off)$/i.test(text);
@@ -45,7 +53,7 @@ export function runsMember(text: string): boolean {
 }
 
 export function readAgree(values: Values<typeof AGREE_ARGS>): ServeOptions["agree"] {
-  const { agree, "agree-election": election } = values;
+  const { agree, "agree-election": election, "agree-quota": quota } = values;
   if (!isAgreeOn(agree)) {
     const flags = Object.keys(AGREE_ARGS) as (keyof typeof AGREE_ARGS)[];
     const dependent = flags.find((flag) => flag.startsWith("agree-") && values[flag] !== undefined);
@@ -58,6 +66,7 @@ export function readAgree(values: Values<typeof AGREE_ARGS>): ServeOptions["agre
     program: runsMember(agree) ? values.etcd : undefined,
     ...readListen(values["agree-listen"]),
     electionMs: election === undefined ? undefined : readCount("agree-election", election, 100, 50_000),
+    quotaBytes: quota === undefined ? undefined : readBytes("agree-quota", quota, QUOTA_BYTES_MAX),
     recover: values["agree-recover"],
     namespace: values["agree-namespace"],
     caFile: values["agree-ca"],

@@ -44,7 +44,7 @@ export function readDuration(flag: string, text: string): number {
 
 /** Parses a size such as 4096, 64KiB or 2MiB. Rejects kB and MB, which are ambiguous. */
 export function readBytes(flag: string, text: string, bytesMax: number): number {
-  const [, digits = "", unit = ""] = /^([0-9]{1,9})(B|KiB|MiB)?$/i.exec(text) ?? [];
+  const [, digits = "", unit = ""] = /^([0-9]{1,9})(B|KiB|MiB|GiB)?$/i.exec(text) ?? [];
   const bytes = Number(digits) * (unit === "" ? 1 : BYTE_UNITS[unit.toLowerCase() as keyof typeof BYTE_UNITS]);
   if (digits !== "" && bytes >= 1 && bytes <= bytesMax) return bytes;
   throw usageFailure(
@@ -52,7 +52,7 @@ export function readBytes(flag: string, text: string, bytesMax: number): number 
   );
 }
 
-const BYTE_UNITS = { b: 1, kib: 1024, mib: 1024 * 1024 } as const satisfies Record<string, number>;
+const BYTE_UNITS = { b: 1, kib: 1024, mib: 1024 ** 2, gib: 1024 ** 3 } as const satisfies Record<string, number>;
 
 /** Parses a node's base URL. It may have a path, for a node behind a proxy or mounted in an application's server. */
 export function readNodeUrl(flag: string, text: string): string {

@@ -221,7 +221,7 @@ async function fillQuota(t: Teardown, log: Log): Promise<void> {
   let count = 0;
   const isRefused = async () => (await send("PUT", `key${count++}`)) >= 500 && count * 200_000 > quotaBytes;
   await waitFor("a full quota", isRefused);
-  for (let i = 0; i < count; i++) await waitFor("a deletion", async () => (await send("DELETE", `key${i}`)) < 500);
+  for (let i = 0; i < count; i++) assert.notEqual(await send("DELETE", `key${i}`), 507);
   await accepted("PUT", "after");
 }
 

@@ -94,13 +94,15 @@ export class Committer {
     plan: Plan,
     revisions: ReadonlyMap<string, number>,
     keys: readonly string[],
+    isFull = false,
   ): Promise<Applied | { readonly current: Held }> {
     const { link, leases, names } = this.#backend;
     const id = randomUUID();
     const granted = await this.#grant(plan);
     const records = new Map([...plan.changes].map(([key, draft]) => [key, draft && this.#recordOf(id, draft, granted.get(key))]));
     const compare: Compare[] = [...revisions].map(([key, modRevision]) => ({ key: names.keys + key, modRevision }));
-    const request = { compare, success: this.#operationsOf(id, records), failure: compare.length === 0 ? [] : readsOf(names, keys) };
+    const success = this.#operationsOf(id, records, isFull);
+    const request = { compare, success, failure: compare.length === 0 ? [] : readsOf(names, keys) };
     let result: TxnResult;
     try {
       result = await this.#send(request);
@@ -111,8 +113,11 @@ export class Committer {
       if (isEtcdError(error, "refused") && error.message.includes("lease not found"))
         return { current: await readRecords(this.#backend, keys) };
       const applied = mayApply ? await this.#findApplied(id, records, revisions) : undefined;
-      if (applied === undefined) throw link.errorOf(error);
-      return applied;
+      if (applied !== undefined) return applied;
+      // A full etcd refuses every put, also a deletion's marker. Deleting must still work, because only that makes room.
+      const onlyDeletes = [...records.values()].every((record) => record === undefined);
+      if (isEtcdError(error, "no-space") && onlyDeletes && !isFull) return this.#commit(plan, revisions, keys, true);
+      throw link.errorOf(error);
     }
     leases.settle(granted.values(), result.succeeded);
     if (!result.succeeded) return { current: heldOf(keys, result.results) };
@@ -145,14 +150,14 @@ export class Committer {
     return { id, writer, writtenMs: writtenMs ?? clock.now().wallMs, contentType, value, rule, ...lease, revision: 0 };
   }
 
-  #operationsOf(id: string, records: Held): Operation[] {
+  #operationsOf(id: string, records: Held, isFull: boolean): Operation[] {
     const { names, writer } = this.#backend;
     const operations = [...records].map(([key, record]): Operation => {
       if (record === undefined) return { delete: names.keys + key, previous: true };
       return { put: names.keys + key, value: encodeRecord(record), lease: record.lease, previous: true };
     });
     // A deletion leaves no record to carry its id. The marker also lets watchers tell it from an expiry.
-    const isMarked = [...records.values()].includes(undefined) && records.size < LIMITS.keys;
+    const isMarked = !isFull && [...records.values()].includes(undefined) && records.size < LIMITS.keys;
     return isMarked ? [...operations, { put: names.deletedBy + writer, value: id }] : operations;
   }
 

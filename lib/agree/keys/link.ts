@@ -30,6 +30,9 @@ const SLOW_MS = 200;
 const SILENT_MS = 1_000;
 /** For a leader that answers and commits nothing, as with a stalled disk. */
 const CALL_MS_MAX = 4_000;
+const FULL =
+  "etcd has reached its quota for agreed keys: delete some, or raise --agree-quota on every node. " +
+  "An etcd in --agree=URL must then be compacted and defragmented, and its alarm disarmed";
 
 export class Link {
   readonly client: EtcdClient;
@@ -104,7 +107,7 @@ export class Link {
       case "too-large":
         return new ConcordError("too-large", `the request is too large for etcd: ${error.message}`, cause);
       case "no-space":
-        return new ConcordError("disk-full", "etcd's storage is full: delete agreed keys, or compact and defragment etcd", cause);
+        return new ConcordError("disk-full", FULL, cause);
       case "compacted":
         return new ConcordError("unavailable", "etcd has discarded the revision that was being read; start again", cause);
       case "denied":

@@ -44,7 +44,9 @@ export function checkAgreeOptions(options: AgreeOptions, insecure = false): void
     return checkRange("etcd's quota in bytes", quotaBytes, QUOTA_BYTES_MIN, Number.MAX_SAFE_INTEGER);
   }
   if ((program ?? hostname ?? port ?? electionMs ?? quotaBytes ?? recover) !== undefined)
-    throw invalid("with --agree=URL the node runs no etcd member: remove --etcd, --agree-listen, --agree-election and --agree-recover");
+    throw invalid(
+      "with --agree=URL the node runs no etcd member: remove --etcd, --agree-listen, --agree-election, --agree-quota and --agree-recover",
+    );
   if (endpoints.length === 0) throw invalid("the list of etcd URLs is empty: name one, such as http://localhost:2379");
   if ((certFile === undefined) !== (keyFile === undefined)) throw invalid("--agree-cert and --agree-key must be used together");
   for (const endpoint of endpoints) {

@@ -30,7 +30,7 @@ export function problemsOf(view: AgreementView, rivals: readonly string[]): stri
       "etcd has reached its storage quota and refuses writes of agreed keys. " +
         (view.mode === "external"
           ? "Compact and defragment it, then run etcdctl alarm disarm."
-          : "Its history is being compacted. If this lasts, delete agreed keys; writes resume by themselves."),
+          : "Its history is being compacted. If this lasts, delete agreed keys or raise --agree-quota on every node; writes resume by themselves."),
     );
   if (rivals.length > 0)
     problems.push(

@@ -3,7 +3,7 @@ import { existsSync, statSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { AGREE_ARGS } from "../../../cmd/cli/agree-flags.ts";
+import { AGREE_ARGS, readAgree } from "../../../cmd/cli/agree-flags.ts";
 import { checkFlags } from "../../../cmd/cli/arguments.ts";
 import { MemberFolder } from "../../../lib/agree/member/folder.ts";
 import { versionProblem } from "../../../lib/agree/member/program.ts";
@@ -93,6 +93,30 @@ test("a folder too deep for a socket gets a private temporary one, and a lost st
   await refuses(t, { folder: deep, agree: { recover: "0123" } }, /names the etcd group 0123, but this node is in \w+/);
   await writeFile(join(deep, "agree/member.json"), "{");
   await t.throwsAsync(startTestNode(t, { folder: deep, agree: {} }), { code: "damaged", message: /start the node with --join/ });
+});
+
+test("at a full quota, locks can be released and keys deleted, and writes then resume", async (t) => {
+  const values = checkFlags(["--agree", "--agree-quota=2MiB"], { args: AGREE_ARGS }).typed;
+  const node = await startTestNode(t, { agree: readAgree(Object.fromEntries(values) as never), merge });
+  const send = async (method: string, path: string, body?: string) => {
+    const response = await fetch(`${node.url}/v1/${path}`, { method, body: body ?? null });
+    return { status: response.status, text: await response.text() };
+  };
+  await until(t, "the lock", async () => (await send("PUT", "locks/lock:job?holder=a&ttl=600")).status === 200, [node]);
+  // Upkeep clears the alarm until the live keys alone fill the quota.
+  let count = 0;
+  const isFull = async () => (await send("PUT", `kv/lock:${count++}`, "x".repeat(40_000))).status === 507;
+  await until(t, "a full quota", async () => (await isFull()) && (await statusOf(node)).agreement!.bytes! > 2_000_000, [node]);
+  const refusal = await send("PUT", "kv/lock:large", "x".repeat(500_000));
+  t.is(refusal.status, 507);
+  t.regex(refusal.text, /etcd has reached its quota.*--agree-quota/);
+  t.notRegex(refusal.text, /disk is full|disk space/);
+
+  t.regex((await send("DELETE", "locks/lock:job?holder=a")).text, /"released":true/);
+  t.is(await node.command("DEL lock:0 lock:1 lock:none"), "(integer) 2");
+  t.is((await send("DELETE", "kv/lock:2")).status, 200);
+  t.is((await send("DELETE", "kv?prefix=lock:")).status, 200);
+  await until(t, "a write", async () => (await send("PUT", "kv/lock:large", "x".repeat(500_000))).status < 300, [node]);
 });
 
 test("an existing cluster is used with TLS and a login", async (t) => {

@@ -67,7 +67,7 @@ export const PROBLEM_KINDS = {
     title: "The outcome of the write is unknown",
     hint: "The write may have been applied, or may still be. Read the key before you decide whether to repeat it.",
   },
-  "disk-full": { status: 507, title: "The node's disk is full", hint: "Free some disk space, or use another node." },
+  "disk-full": { status: 507, title: "The storage is full", hint: "Make room in the storage that the detail names, and try again." },
 } as const satisfies Readonly<Record<string, ProblemKind>>;
 
 export type ProblemName = keyof typeof PROBLEM_KINDS;
