@@ -5,9 +5,8 @@
  * includes every increment.
  */
 import { ConcordError } from "../../core/errors.ts";
-import type { Kv } from "../../core/interface/kv.ts";
+import type { Kv, KvValue } from "../../core/interface/kv.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "../../core/policy/decimal.ts";
-import { readAfterWrite } from "../../core/routing/spread.ts";
 import { CommandError } from "./reply.ts";
 import { textOf } from "./values.ts";
 
@@ -25,18 +24,19 @@ interface Addition<By> {
 }
 
 export function createCounters(kv: Kv): Counters {
+  const increment = async (key: string, by: number | string): Promise<KvValue | undefined> =>
+    (await kv.write([{ key, value: undefined, increment: by }], { withValues: true })).values![0];
+
   const addAll = async (key: string, additions: readonly Addition<number>[]): Promise<void> => {
     const all = additions.reduce((sum, { by }) => sum + by, 0);
-    await kv.write([{ key, value: undefined, increment: all }]);
-    const value = readAfterWrite(kv, key);
+    const value = await increment(key, all);
     let sum = (value === undefined ? all : Number(textOf(value.value))) - all;
     for (const { by, resolve } of additions) resolve((sum += by));
   };
 
   const addExactly = async (key: string, additions: readonly Addition<Decimal>[]): Promise<void> => {
     const all = additions.map(({ by }) => by).reduce(addDecimals);
-    await kv.write([{ key, value: undefined, increment: textOfDecimal(all) }]);
-    const value = readAfterWrite(kv, key);
+    const value = await increment(key, textOfDecimal(all));
     resolveRunningSums(value === undefined ? all : numberOf(textOf(value.value)), all, additions);
   };
 

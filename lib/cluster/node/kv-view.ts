@@ -4,6 +4,8 @@
  * Both are classes with getters, because one is created for every read and write. A token costs a hash to compute and most callers never
  * use it, so it is computed lazily.
  */
+import { pendingState } from "../../core/collections/writer.ts";
+import type { Store } from "../../core/store/store.ts";
 import { dotsShown, tagOf } from "../../core/data/condition.ts";
 import type { DigestKey } from "../../core/data/digest.ts";
 import { formatDot, type Dot } from "../../core/data/dot.ts";
@@ -16,8 +18,8 @@ import { dotsSeenIn, expiriesIn } from "../../core/policy/stored.ts";
 import { encodeToken, asRepeatable, heldDots } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { WriteResult } from "../../core/interface/output.ts";
-import type { CollectionDots } from "../replica/input.ts";
-import { collectionToken } from "./collection-value.ts";
+import type { CollectionDots, OnApplied } from "../replica/input.ts";
+import { collectionToken, CollectionValue } from "./collection-value.ts";
 
 /** The inputs that determine a key's visible value. */
 export interface ShowOptions {
@@ -126,12 +128,14 @@ type Dots = Dot | readonly Dot[] | undefined;
 /** The result of a successful write. */
 export class WriteReceipt implements KvReceipt {
   readonly copies: number;
+  readonly values: KvReceipt["values"];
   readonly #digestKey: DigestKey;
   readonly #keys: readonly EntryKey[];
   readonly #dots: readonly Dots[];
 
-  constructor(digestKey: DigestKey, keys: readonly EntryKey[], dots: readonly Dots[], copies: number) {
+  constructor(digestKey: DigestKey, keys: readonly EntryKey[], dots: readonly Dots[], copies: number, values?: KvReceipt["values"]) {
     this.copies = copies;
+    this.values = values;
     this.#digestKey = digestKey;
     this.#keys = keys;
     this.#dots = dots;
@@ -158,6 +162,26 @@ export class WriteReceipt implements KvReceipt {
       isOfCollection(dots) ? dots.state.tag : tagOf(this.#digestKey, this.#keys[i]!, heldDots(listOf(dots))),
     );
   }
+}
+
+/** The values that a write leaves in its keys. A later read would include later writes, or find that the key has moved to another node. */
+export class WrittenValues {
+  readonly #byKey = new Map<EntryKey, KvValue | undefined>();
+
+  readonly onApplied: OnApplied = (store, operations, nowMs) => {
+    for (const { key } of operations) this.#byKey.set(key, pendingValue(store, key, nowMs));
+  };
+
+  of(keys: readonly EntryKey[]): (KvValue | undefined)[] {
+    return keys.map((key) => this.#byKey.get(key));
+  }
+}
+
+/** The key's value, including changes that are not durable yet. */
+function pendingValue(store: Store, key: EntryKey, nowMs: number): KvValue | undefined {
+  const state = store.collections.has(key) ? pendingState(store, key, nowMs) : undefined;
+  if (state?.isPlain === false) return state.source && new CollectionValue(state, store, nowMs);
+  return show({ digestKey: store.options.digestKey, policies: store.policies, nowMs }, key, store.read(key));
 }
 
 /** The error for a rejected write. If the write was stored anyway, the error carries its tokens, so that the client can retry safely. */

@@ -33,7 +33,7 @@ import { KvCollections, rejectIfDamaged } from "./collection-kv.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { partitionedStores, singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
-import { show, showEach, tokenOf, WriteReceipt, writeErrorOf, type ShowOptions } from "./kv-view.ts";
+import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, type ShowOptions } from "./kv-view.ts";
 import type { Node } from "./node.ts";
 import { BATCH_INPUTS_MAX } from "./write-batch.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
@@ -245,10 +245,11 @@ export function createKv(deps: KvDeps): NodeKv {
     if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", BACKLOG_FULL);
     waitingBytes += bytes;
     try {
-      const result = await node.write(translated, options.copies ?? 1, options.local);
+      const written = options.withValues === true ? new WrittenValues() : undefined;
+      const result = await node.write(translated, options.copies ?? 1, options.local, written?.onApplied);
       if (!result.ok) throw writeErrorOf(result, digestKey, keys);
       for (const key of collections.clearingIn(translated)) await collections.finishClearing(key, options.copies ?? 1);
-      return new WriteReceipt(digestKey, keys, result.dots, result.copies);
+      return new WriteReceipt(digestKey, keys, result.dots, result.copies, written?.of(keys));
     } finally {
       waitingBytes -= bytes;
     }

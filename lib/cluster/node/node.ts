@@ -18,6 +18,7 @@ import { rebuildNeeded } from "../../core/rows/damaged.ts";
 import type { Changed } from "../../core/store/change.ts";
 import { pushedEntries, type Message, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
+import type { OnApplied } from "../replica/input.ts";
 import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { SpaceCheck } from "./space-check.ts";
@@ -99,8 +100,8 @@ export class Node {
   }
 
   /** Resolves when the operations are durable on `copies` nodes, including this one, or when they are rejected. */
-  write(operations: readonly Operation[], copies: number, local = false): Promise<WriteResult> {
-    const submit = () => this.#request((ticket) => ({ type: "write", ticket, operations, copies, local }));
+  write(operations: readonly Operation[], copies: number, local = false, onApplied?: OnApplied): Promise<WriteResult> {
+    const submit = () => this.#request((ticket) => ({ type: "write", ticket, operations, copies, local, onApplied }));
     return this.reservations.delay(operations, submit) ?? submit();
   }
 

@@ -5,6 +5,7 @@ import type { Siblings } from "../../core/data/entry.ts";
 import type { CollectionResult, CollectionWrite } from "../../core/interface/collections.ts";
 import type { Condition } from "../../core/data/condition.ts";
 import type { LocalWrite } from "../../core/store/change.ts";
+import type { Store } from "../../core/store/store.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { Message } from "../../core/wire/message.ts";
@@ -61,6 +62,9 @@ export type CollectionDots = readonly Dot[] & {
   readonly isChanged: boolean;
 };
 
+/** Reads the result of a write in the step that applies it, before another write or a move can. Called once for each store of the write. */
+export type OnApplied = (store: Store, operations: readonly Operation[], nowMs: number) => void;
+
 export type Input =
   /** A client write. Its operations are stored together, and the reply waits until `copies` nodes hold them. `local`: do not push. */
   | {
@@ -69,6 +73,7 @@ export type Input =
       readonly operations: readonly Operation[];
       readonly copies: number;
       readonly local?: boolean;
+      readonly onApplied?: OnApplied | undefined;
     }
   /** A quorum read of `copies` nodes, including this one. The result must reflect at least the writes in `seen`. */
   | { readonly type: "read"; readonly ticket: number; readonly key: EntryKey; readonly copies: number; readonly seen: readonly Dot[] }

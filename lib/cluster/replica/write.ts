@@ -43,6 +43,7 @@ export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated
       if (!local) for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, copies > 1 ? ticket : undefined, outputs);
       if (applied.isSilent !== true && changes.push(applied) === 1) outputs.push({ type: "changed", changes });
     }
+    input.onApplied?.(store, operations, now.wallMs);
   } catch (error) {
     if (!(error instanceof DamagedRecordError)) throw error;
     return [...outputs, ...rejectClient(ticket, error, dots.length)];

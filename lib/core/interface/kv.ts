@@ -96,6 +96,8 @@ export interface KvWriteOptions {
   readonly copies?: number;
   /** Stores the write without pushing it to peers. They receive it later through repair (anti-entropy). */
   readonly local?: boolean;
+  /** Also returns the resulting values, such as the sum after an increment. */
+  readonly withValues?: boolean | undefined;
 }
 
 export interface KvReceipt {
@@ -107,6 +109,8 @@ export interface KvReceipt {
   readonly tags: readonly string[];
   /** For each operation that has `collection`: what its changes found. */
   readonly collections?: readonly (CollectionResult | undefined)[] | undefined;
+  /** With `withValues`, for each operation: the value that this write left in the key. */
+  readonly values?: readonly (KvValue | undefined)[] | undefined;
   /** The number of nodes known to hold the whole write durably, including this one. */
   readonly copies: number;
 }

@@ -44,16 +44,11 @@ export interface RemoteSnapshot {
 }
 
 export interface RemoteWriteOptions extends KvWriteOptions {
-  /** Also returns the resulting values, such as the sum after an increment. */
-  readonly withValues?: boolean | undefined;
   /** Before it rejects with `condition-failed`, a source may report each operation's current value, which saves the next attempt a read. */
   readonly onConflict?: ((values: readonly (KvValue | undefined)[]) => void) | undefined;
 }
 
-export interface RemoteReceipt extends KvReceipt {
-  /** For each operation: the key's value after the write. Required with `withValues`. */
-  readonly values?: readonly (KvValue | undefined)[] | undefined;
-}
+export type RemoteReceipt = KvReceipt;
 
 export interface RemoteRangeOptions extends KvRangeOptions {
   /** The `revision` of an earlier page: lists the keys as they were then. */

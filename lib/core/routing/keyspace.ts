@@ -59,7 +59,7 @@ export class Keyspace implements SeparateWrites {
   write(operations: readonly KvOperation[], options: RoutedWriteOptions = {}): Promise<RemoteReceipt> {
     const { router } = this;
     if (router !== undefined) return writeRouted({ router, local: this.#local }, operations, options);
-    return (options.withValues === true ? this.#local : this.#kv).write(operations, options);
+    return this.#kv.write(operations, options);
   }
 
   writeEach(operations: readonly KvOperation[]): ReturnType<SeparateWrites["writeEach"]> {

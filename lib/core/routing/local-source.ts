@@ -2,7 +2,6 @@
 import type { Kv, KvValue } from "../interface/kv.ts";
 import type { AsyncKv } from "../interface/remote.ts";
 import { keepPage } from "./kept-pages.ts";
-import { readAfterWrite } from "./spread.ts";
 
 /** Each call reaches `kv` before it returns, so calls take effect in the order in which they were made. */
 export function localSource(kv: Kv): AsyncKv {
@@ -21,12 +20,7 @@ export function localSource(kv: Kv): AsyncKv {
         copies: counts.length === 0 ? 1 : Math.min(...counts),
       };
     },
-    async write(operations, options) {
-      const receipt = await kv.write(operations, options);
-      if (options?.withValues !== true) return receipt;
-      const { changed, tokens, tags, copies, collections } = receipt;
-      return { changed, tokens, tags, copies, collections, values: operations.map(({ key }) => readAfterWrite(kv, key)) };
-    },
+    write: (operations, options) => kv.write(operations, options),
     list: async (options) => keepPage(kv.list(options)),
     count: async (options) => kv.count(options),
     conflicts: async (options) => keepPage(kv.conflicts(options)),

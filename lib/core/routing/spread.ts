@@ -1,6 +1,6 @@
 /** Divides the keys of one request among their sources, and decides which keys may change together. */
 import { ConcordError, type ErrorCode } from "../errors.ts";
-import type { Kv, KvOperation, KvValue } from "../interface/kv.ts";
+import type { KvOperation } from "../interface/kv.ts";
 import type { KeyRouter, RemoteKv } from "../interface/remote.ts";
 
 /** A key was used on a node that does not store it. Nothing was written, so the request can be routed again. */
@@ -15,16 +15,6 @@ export class ElsewhereError extends ConcordError {
 
 export function isElsewhere(error: unknown): error is ConcordError {
   return error instanceof ConcordError && error.code === "elsewhere";
-}
-
-/** Reads the result of a write. If the key has moved since, `elsewhere` would have the stored write repeated. */
-export function readAfterWrite(kv: Pick<Kv, "get">, key: string): KvValue | undefined {
-  try {
-    return kv.get(key);
-  } catch (cause) {
-    if (!isElsewhere(cause)) throw cause;
-    throw new ConcordError("unknown-outcome", "the write is stored, but the key moved before its new value could be read", { cause });
-  }
 }
 
 /** How often a request follows a key that moves while the request runs. */

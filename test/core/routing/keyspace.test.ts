@@ -134,14 +134,27 @@ test("a request follows a key that has moved, and gives up if nobody takes it", 
   await t.throwsAsync(keyspace.write([put("k")]), { code: "elsewhere" });
 });
 
-test("an increment is not repeated when its key moves just after the write", async (t) => {
+test("an increment returns its sum, and is not repeated, when its key moves just after the write", async (t) => {
   const { here, doubles } = await createStores();
   const router = routerOver(doubles, (key) => (here.get(key) === undefined ? undefined : doubles[0]));
   const { kv, keyspace } = createRouting(here, [router]);
-  await t.throwsAsync(keyspace.write([{ key: "a", value: undefined, increment: 1 }], { withValues: true }), { code: "unknown-outcome" });
+  const { values } = await keyspace.write([{ key: "a", value: undefined, increment: 1 }], { withValues: true });
+  t.is(String(values![0]!.value), "1");
   const runner = createCommandRunner({ kv, router, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
-  await t.throwsAsync(runner.run("INCR", ["b"]), { message: /^UNKNOWN / });
+  t.is(await runner.run("INCR", ["b"]), 1);
+  t.deepEqual(await runner.run("INCRBYFLOAT", ["c", "0.5"]), Buffer.from("0.5"));
   t.deepEqual(doubles[0].calls, []);
+});
+
+test("a write returns the values that it left, whatever later writes of its batch do", async (t) => {
+  const { here } = await createStores();
+  const add = (operation: Partial<KvOperation>) => here.write([{ key: "n", value: undefined, ...operation }], { withValues: true });
+  const fields = new Map([["f", 2]]);
+  const receipts = await Promise.all([...[1, 1, 1].map((increment) => add({ increment })), add({}), add({ increments: fields })]);
+  t.deepEqual(
+    receipts.map(({ values }) => values![0] && String(values![0].value)),
+    ["1", "2", "3", undefined, '{"f":2}'],
+  );
 });
 
 test("local keys are read without a promise, and the local Kv refuses all others", async (t) => {

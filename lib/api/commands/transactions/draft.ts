@@ -116,7 +116,7 @@ export function createDraft(real: Kv, nowMs: () => number, { policyOf = () => "l
     const changed = operations.map((op, at) =>
       op.collection === undefined ? apply(op) : !!(collections[at] = changeMembers(op, op.collection)),
     );
-    return { changed, collections, tokens: [], tags: [], copies: 1 };
+    return { changed, collections, values: operations.map(({ key }) => entryFor(key).current), tokens: [], tags: [], copies: 1 };
   };
 
   return {
