@@ -142,7 +142,7 @@ test("an increment returns its sum, and is not repeated, when its key moves just
   t.is(String(values![0]!.value), "1");
   const runner = createCommandRunner({ kv, router, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   t.is(await runner.run("INCR", ["b"]), 1);
-  t.deepEqual(await runner.run("INCRBYFLOAT", ["c", "0.5"]), Buffer.from("0.5"));
+  t.is(await runner.run("INCRBYFLOAT", ["c", "0.5"]), "0.5");
   t.deepEqual(doubles[0].calls, []);
 });
 
