@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildBrowserFiles } from "./browser-files.mjs";
+import { bundleCommand } from "./bundle.mjs";
 
 const ENTRY_POINTS = ["lib/index", "lib/client/sdk/connect", "lib/client/adapters/keyv", "lib/client/adapters/unstorage"];
 
@@ -19,6 +20,7 @@ rmSync("dist", { recursive: true, force: true });
 tsc(".ci/tsconfig.build.json", "--emitDeclarationOnly");
 // The declarations keep their comments for editors. The JavaScript is almost a megabyte smaller without them.
 tsc(".ci/tsconfig.build.json", "--declaration", "false", "--removeComments", "--noCheck");
+await bundleCommand();
 // The client and the adapters also ship as CommonJS, because Jest and older bundlers cannot require() ES modules.
 tsc(".ci/tsconfig.commonjs.json");
 writeFileSync("dist/commonjs/package.json", '{"type":"commonjs"}\n');
@@ -47,6 +49,6 @@ function removeUnreachableDeclarations() {
   for (const path of reachable)
     for (const [, imported] of readFileSync(path, "utf8").matchAll(/["'](\.{1,2}\/[^"']+)\.ts["']/g))
       reachable.add(join(dirname(path), `${imported}.d.ts`));
-  const files = ["dist/cmd", "dist/lib"].flatMap((folder) => readdirSync(folder, { recursive: true }).map((name) => join(folder, name)));
+  const files = readdirSync("dist/lib", { recursive: true }).map((name) => join("dist/lib", name));
   for (const path of files) if (path.endsWith(".d.ts") && !reachable.has(path)) rmSync(path);
 }

@@ -1,14 +1,13 @@
 /**
  * `npm test`: runs every check and ends with "N passed, N failed". Each ava test counts as one, and so does each other step.
- * `npm run test:quick` runs only the tests of pure code.
+ * `npm test -- PATH... [--FLAG...]` runs only the test files whose path starts with a PATH, and passes the flags to ava.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { rmSync } from "node:fs";
+import { readdirSync, rmSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
+import { bundleCommand, bundleTests } from "./bundle.mjs";
 
-const TSC = "node_modules/typescript/bin/tsc";
 const AVA = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js"];
-const PURE_TESTS = ["dist/test/core/**", "dist/test/cluster/**"];
 
 // Node parses these certificates at every start, and the tests only talk to loopback.
 delete process.env.NODE_EXTRA_CA_CERTS;
@@ -16,22 +15,15 @@ process.env.SEED ??= String(seedOfCommit());
 console.log(`SEED=${process.env.SEED} replays the random cases of this run`);
 const total = { passed: 0, failed: 0, skipped: 0 };
 
-for (const folder of ["cmd", "lib", "test", "examples"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
-const compiled = step("compile", [TSC, "-p", ".ci/tsconfig.test.json"]);
-if (process.argv.includes("--quick")) {
-  if (await compiled) await runAva(PURE_TESTS);
-} else {
-  await Promise.all([compiled, checkSources()]);
-  if (await compiled) {
-    await Promise.all([
-      step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]).then(() =>
-        step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=40"]),
-      ),
-      step("planted bugs", ["dist/test/sim/mutants.js"]),
-    ]);
-    await runAva(await skipUnavailableSuites());
-  }
-}
+const avaFlags = process.argv.slice(2).filter((word) => word.startsWith("-"));
+const paths = process.argv.slice(2).filter((word) => !word.startsWith("-"));
+const files = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
+
+// A partial run leaves old bundles in place, because another run may be using them.
+if (paths.length === 0) for (const folder of ["cmd", "scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
+await Promise.all([bundleCommand(), bundleTests(files)]);
+const available = await skipUnavailableSuites();
+await Promise.all([runAva(available), paths.length === 0 && runOtherChecks()]);
 console.log(`\n${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`);
 process.exitCode = total.failed === 0 ? 0 : 1;
 
@@ -41,22 +33,33 @@ function seedOfCommit() {
   return status === 0 ? parseInt(stdout.slice(0, 7), 16) : Math.floor(Math.random() * 2 ** 28);
 }
 
-async function checkSources() {
+function testFilesAt(prefix) {
+  const all = readdirSync("test", { recursive: true }).map((name) => `test/${name.replaceAll("\\", "/")}`);
+  const found = all.filter((file) => file.startsWith(prefix) && file.endsWith(".test.ts") && !file.includes("node_modules"));
+  if (found.length > 0) return found;
+  console.error(`no test file's path starts with ${prefix}`);
+  process.exit(2);
+}
+
+async function runOtherChecks() {
   await step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]);
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests (.oxlintrc.json).
   await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
+  await step("planted bugs", ["dist/scripts/test/sim/mutants.js"]);
+  await step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]);
+  await step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=40"]);
 }
 
-/** Installs the system programs that tests need. Returns ava patterns that exclude the suites whose programs are still missing. */
+/** Installs the system programs that tests need. Returns the test files that have all their programs. */
 async function skipUnavailableSuites() {
-  const { findUnavailableSuites } = await import("../dist/test/support/system-programs.js");
-  const unavailable = findUnavailableSuites();
+  const { findUnavailableSuites } = await import("../dist/scripts/test/support/system-programs.js");
+  const unavailable = findUnavailableSuites().filter(({ file }) => files.includes(file));
   const isFailure = process.env.CI === "true";
   for (const { file, reason } of unavailable) {
     console.log(`${isFailure ? "✘ cannot run" : "- skipped"} ${file}: ${reason}`);
     total[isFailure ? "failed" : "skipped"]++;
   }
-  return ["dist/test/**", ...unavailable.map(({ file }) => `!dist/${file.replace(/\.ts$/, ".js")}`)];
+  return files.filter((file) => !unavailable.some((suite) => suite.file === file));
 }
 
 /** Prints one line on success, and the whole output on failure. */
@@ -68,8 +71,10 @@ async function step(name, args) {
   return code === 0;
 }
 
-async function runAva(patterns) {
-  const { code, output, seconds } = await node([...AVA, ...patterns], process.stdout);
+async function runAva(sources) {
+  if (sources.length === 0) return;
+  const bundles = sources.map((file) => `dist/${file.replace(/\.ts$/, ".js")}`);
+  const { code, output, seconds } = await node([...AVA, ...avaFlags, ...bundles], process.stdout);
   const lines = stripVTControlCharacters(output).split("\n");
   const sum = (pattern) => lines.reduce((count, line) => count + Number(pattern.exec(line)?.[1] ?? 0), 0);
   // After a failure ava does not print how many tests passed.

@@ -5,7 +5,6 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
 import type { ExecutionContext } from "ava";
 import { open } from "lmdb";
 import type { ErrorCode } from "../../lib/core/errors.ts";
@@ -15,7 +14,7 @@ import type { StorageEngine } from "../contract/storage-engine.ts";
 import { scriptOf } from "../support/launch.ts";
 import { OPEN, type ChildLine, type DiskEngine } from "./child.ts";
 
-const CHILD = [process.execPath, ...scriptOf(fileURLToPath(new URL("./engine-child.ts", import.meta.url)))];
+const CHILD = [process.execPath, ...scriptOf("test/storage/engine-child.ts")];
 /** Fits about 200 batches of `fill`. */
 const SMALL_DISK_BYTES = 4 * 1024 * 1024;
 

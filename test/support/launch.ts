@@ -1,6 +1,7 @@
-/** How tests start Node. `npm test` runs the compiled files in dist/, and `npx ava FILE` runs the sources through tsx. */
+/** How tests start Node. `npm test` runs the bundles in dist/ (.ci/bundle.mjs), and `npx ava FILE` runs the sources through tsx. */
 import { createRequire } from "node:module";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
+import { pathToFileURL } from "node:url";
 
 /** The folder of package.json, from the sources and from dist/ alike. */
 export const ROOT = dirname(createRequire(import.meta.url).resolve("concord/package.json"));
@@ -10,15 +11,19 @@ export const IS_COMPILED = import.meta.url.endsWith(".js");
 /** Node's flags for running this project's modules. */
 export const LOADER: readonly string[] = IS_COMPILED ? [] : [`--import=${import.meta.resolve("tsx")}`];
 
-/** The URL of a module of this project, such as "lib/index.ts", in the form that is being tested. */
-export function moduleUrl(path: string): string {
-  return new URL(`../../${IS_COMPILED ? path.replace(/\.ts$/, ".js") : path}`, import.meta.url).href;
-}
-
-/** Node's arguments for running a script. `path` is resolved against the calling module and ends in ".ts". */
-export function scriptOf(path: string): string[] {
-  return [...LOADER, IS_COMPILED ? path.replace(/\.ts$/, ".js") : path];
-}
-
 /** Node's arguments for running `concord` in the folder ROOT. */
 export const MAIN: readonly string[] = IS_COMPILED ? ["dist/cmd/main.js"] : ["--import=tsx", "cmd/main.ts"];
+
+/** The URL of a module for another process, such as "lib/index.ts". TEST_SCRIPTS in .ci/bundle.mjs must match its path. */
+export function moduleUrl(path: string): string {
+  return pathToFileURL(fileOf(path)).href;
+}
+
+/** Node's arguments for running a script, such as "test/storage/engine-child.ts". */
+export function scriptOf(path: string): string[] {
+  return [...LOADER, fileOf(path)];
+}
+
+function fileOf(path: string): string {
+  return join(ROOT, IS_COMPILED ? `dist/scripts/${path.replace(/\.ts$/, ".js")}` : path);
+}

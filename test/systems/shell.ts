@@ -4,12 +4,12 @@
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { keepLines, plainEnvironment, temporaryFolder, waitFor } from "../e2e/support.ts";
-import { LOADER, moduleUrl } from "../support/launch.ts";
+import { LOADER, MAIN, ROOT } from "../support/launch.ts";
 
-const PROGRAM = [process.execPath, ...LOADER, fileURLToPath(moduleUrl("cmd/main.ts"))].map((word) => `'${word}'`).join(" ");
+const PROGRAM = [process.execPath, ...LOADER, join(ROOT, MAIN.at(-1)!)].map((word) => `'${word}'`).join(" ");
 
 export interface Started {
   /** Both output streams. */

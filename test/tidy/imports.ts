@@ -157,6 +157,7 @@ const roots: readonly string[] = [
   "lib/client/adapters/keyv.ts",
   "lib/client/adapters/unstorage.ts",
   "lib/web/main.tsx",
+  "cmd/bin.ts",
   "cmd/main.ts",
 ];
 

@@ -7,7 +7,6 @@
 import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { LineChild } from "./child.ts";
 import type { DamageReport, DamageTask } from "./damage-child.ts";
@@ -17,7 +16,7 @@ import { progressOf } from "./progress.ts";
 
 type DamageChild = LineChild<DamageTask, DamageReport>;
 
-const CHILD = fileURLToPath(new URL("./damage-child.ts", import.meta.url));
+const CHILD = "test/torture/damage-child.ts";
 const LOG = { write: () => undefined };
 /** Restarts after a crash, as a supervisor would do. */
 const STARTS_MAX = 5;

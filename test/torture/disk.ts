@@ -8,7 +8,6 @@
 import { spawnSync } from "node:child_process";
 import { cp, mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { tryRequest } from "./clients.ts";
 import { LineChild } from "./child.ts";
@@ -31,7 +30,7 @@ export interface DiskFigures {
   readonly broken: string[];
 }
 
-const CHECKER = fileURLToPath(new URL("./power-child.ts", import.meta.url));
+const CHECKER = "test/torture/power-child.ts";
 const WRITES = 60;
 const VALUE_CHARS = 3_000;
 /** Larger than a WAL record, so that some writes go directly to LMDB. */

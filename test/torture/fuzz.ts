@@ -3,7 +3,6 @@
  * change the store's hash.
  */
 import { connect } from "node:net";
-import { fileURLToPath } from "node:url";
 import { freePorts, TestNode } from "../e2e/support.ts";
 import { scriptOf } from "../support/launch.ts";
 import { tryRequest } from "./clients.ts";
@@ -23,7 +22,7 @@ export interface FuzzFigures {
   readonly broken: string[];
 }
 
-const PROGRAM = scriptOf(fileURLToPath(new URL("./fuzz-node.ts", import.meta.url)));
+const PROGRAM = scriptOf("test/torture/fuzz-child.ts");
 /** Each lane has its own node, so that any change of the store is caused by the lane's last input. */
 const LANES = 2;
 /** An incomplete request gets its response, if any, after the client half-closes the socket. */

@@ -4,7 +4,6 @@
  */
 import { mkdir, realpath, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { Prng } from "../../lib/sim/prng.ts";
 import { freePorts, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { LineChild } from "./child.ts";
@@ -16,7 +15,7 @@ import { readTrace, TRACED, type DiskEvent } from "./power-trace.ts";
 import { progressOf } from "./progress.ts";
 import { needTool } from "./tools.ts";
 
-const CHILD = fileURLToPath(new URL("./power-child.ts", import.meta.url));
+const CHILD = "test/torture/power-child.ts";
 /** The number of images per recording, and of writes per writer. */
 const IMAGES_PER_RECORDING = 500;
 const WRITES_PER_WRITER = 40;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { AgreementView } from "../../../lib/core/interface/status.ts";
 import { freePorts, temporaryFolder, waitFor, type Teardown } from "../../e2e/support.ts";
 import { AgreeNode } from "../../support/agree-group.ts";
-import { LOADER, MAIN, moduleUrl } from "../../support/launch.ts";
+import { LOADER, moduleUrl, scriptOf } from "../../support/launch.ts";
 import { clusterKeyFile } from "../../support/secrets.ts";
 import { createSetClock, type SetClock } from "../clock-wrap.ts";
 import type { Machine, Site } from "../site.ts";
@@ -41,7 +41,7 @@ export async function startGroup(t: Teardown, site: Site | undefined): Promise<G
   const [ports, plantFile, keyFile] = [await freePorts(6), join(home, "plant"), await clusterKeyFile(t)];
   const hosts = [0, 1, 2].map((at) => site?.machines[at]!.address ?? "127.0.0.1");
   const peers = hosts.map((host, at) => `http://${host}:${ports[at]!}`);
-  const program = [...LOADER, `--import=${moduleUrl("test/torture/agree/plants.ts")}`, MAIN.at(-1)!];
+  const program = [...LOADER, `--import=${moduleUrl("test/torture/agree/plants.ts")}`, scriptOf("cmd/main.ts").at(-1)!];
   const nodes: Host[] = [];
   for (const [at, address] of peers.entries()) {
     const name = `n${at + 1}`;

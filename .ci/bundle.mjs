@@ -1,0 +1,50 @@
+/** Bundles the `concord` command and the tests with esbuild. Node loads a few large modules much faster than 600 small ones. */
+import { resolve } from "node:path";
+import { pathToFileURL } from "node:url";
+import { build } from "esbuild";
+
+const OPTIONS = {
+  bundle: true,
+  splitting: true,
+  packages: "external",
+  platform: "node",
+  format: "esm",
+  target: "node20.19",
+  sourcemap: true,
+  sourcesContent: false,
+  logLevel: "warning",
+};
+
+/** The modules that tests start or import in another process (`moduleUrl` in test/support/launch.ts). */
+const TEST_SCRIPTS = [
+  "cmd/main.ts",
+  "lib/index.ts",
+  "lib/client/sdk/connect.ts",
+  "lib/client/adapters/keyv.ts",
+  "lib/client/adapters/unstorage.ts",
+  "lib/net/mqtt/packages.ts",
+  "test/**/*-child.ts",
+  "test/sim/mutants.ts",
+  "test/support/system-programs.ts",
+  "test/torture/agree/plants.ts",
+];
+
+/** All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources. */
+export function bundleCommand() {
+  const entryPoints = {
+    main: "cmd/bin.ts",
+    worker: "lib/api/commands/scripting/worker.ts",
+    "wire-cutter": "cmd/commands/up/wire-cutter.ts",
+  };
+  return build({ ...OPTIONS, entryPoints, outdir: "dist/cmd", minifyWhitespace: true });
+}
+
+/** Needs the bundle of the command, whose Lua worker also serves the nodes that run inside a test. */
+export function bundleTests(files) {
+  const define = { "import.meta.url": JSON.stringify(pathToFileURL(resolve("dist/cmd/main.js"))) };
+  const options = { ...OPTIONS, define, chunkNames: "chunks/[name]-[hash]" };
+  return Promise.all([
+    build({ ...options, entryPoints: files, outbase: "test", outdir: "dist/test" }),
+    build({ ...options, entryPoints: TEST_SCRIPTS, outbase: ".", outdir: "dist/scripts" }),
+  ]);
+}
