@@ -108,6 +108,24 @@ export function toCommandError(error: unknown): CommandError | undefined {
   return error instanceof ConcordError ? new CommandError(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
 }
 
+/** Counted for each element, so that a limit on bytes also bounds the number of objects. */
+export const ELEMENT_BYTES = 64;
+
+/** The memory that a reply takes, and an upper bound for its encoding. A value that is repeated counts each time. */
+export function sizeOfReply(reply: Reply): number {
+  if (reply instanceof Uint8Array) return ELEMENT_BYTES + reply.length;
+  if (reply === null || typeof reply === "number") return ELEMENT_BYTES;
+  if (typeof reply === "string") return ELEMENT_BYTES + Buffer.byteLength(reply);
+  if (reply instanceof Status) return sizeOfReply(reply.text);
+  if (reply instanceof CommandError) return sizeOfReply(reply.message);
+  if (reply instanceof Pairs) return sizeOfReply(reply.pairs);
+  if (reply instanceof Push) return sizeOfReply(reply.parts);
+  if (reply instanceof MultiReply) return sizeOfReply(reply.replies);
+  let bytes = 0;
+  for (const part of reply) bytes += sizeOfReply(part);
+  return Math.max(ELEMENT_BYTES, bytes);
+}
+
 /** One encoding buffer for all connections. A large reply gets a temporary larger buffer. */
 const sharedBuffer = Buffer.allocUnsafeSlow(512 * 1024);
 let scratch = sharedBuffer;

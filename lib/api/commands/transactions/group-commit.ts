@@ -5,8 +5,10 @@
  * clients that wait for the same keys, run in order on one draft and are committed as one write.
  */
 import { ConcordError } from "../../../core/errors.ts";
+import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import type { Body, Groups, Store } from "../command.ts";
-import { CommandError, type Reply } from "../reply.ts";
+import { CommandError, sizeOfReply, type Reply } from "../reply.ts";
+import { createPacer, nextTurn } from "../turns.ts";
 import { runAtomically } from "./atomic.ts";
 
 interface Job {
@@ -21,7 +23,7 @@ interface Group {
   readonly jobs: Job[];
 }
 
-/** A group runs without yielding, so its size bounds the delay for other clients. */
+/** Bounds how long the first command of a group waits for its reply. */
 const JOBS_MAX = 256;
 
 export function createGroups(): Groups {
@@ -71,7 +73,11 @@ async function commit({ keys, jobs }: Group, close?: () => void): Promise<void> 
   const runAll = async (draft: Store): Promise<Reply> => {
     close?.();
     const replies: Reply[] = [];
-    for (const { body } of jobs) replies.push(await runOne(body, draft));
+    const [budget, pace] = [new ReplyBudget(), createPacer()];
+    for (const { body } of jobs) {
+      replies.push(await runOne(body, draft).finally(pace));
+      budget.spend(0, sizeOfReply(replies.at(-1)!));
+    }
     return replies;
   };
   try {
@@ -81,7 +87,7 @@ async function commit({ keys, jobs }: Group, close?: () => void): Promise<void> 
     close?.();
     // One refused write fails the whole group, so its commands are repeated singly. After any other error the group may have been stored.
     const isRefused = error instanceof ConcordError && (error.code === "invalid" || error.code === "too-large");
-    if (isRefused && jobs.length > 1) for (const job of jobs) await commit({ keys, jobs: [job] });
+    if (isRefused && jobs.length > 1) for (const job of jobs) await nextTurn().then(() => commit({ keys, jobs: [job] }));
     else for (const { reject } of jobs) reject(error);
   }
 }

@@ -1,7 +1,9 @@
 /** Runs the commands of a MULTI as one transaction on this node. */
+import { OverBudgetError, ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
 import type { Store, Together } from "../command.ts";
-import { NULL_ARRAY, toCommandError, type Reply } from "../reply.ts";
+import { NULL_ARRAY, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
+import { createPacer } from "../turns.ts";
 import { runAtomically, withOwnQueues } from "./atomic.ts";
 
 export function runTogether(store: Store, together: Together): Promise<Reply> {
@@ -16,14 +18,18 @@ export function runTogether(store: Store, together: Together): Promise<Reply> {
 export async function runQueue(draft: Store, { queue, watched, wasCreated }: Together): Promise<Reply> {
   if (wasCreated?.() === true || [...watched].some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag)) return NULL_ARRAY;
   const replies: Reply[] = [];
+  const [budget, pace] = [new ReplyBudget(), createPacer()];
   for (const { command, args, database = draft.database } of queue) {
     try {
       replies.push(await command.run(database === draft.database ? draft : { ...draft, database }, args));
     } catch (error) {
-      const commandError = isElsewhere(error) ? undefined : toCommandError(error);
+      // A refused read ends the transaction, whose next command may delete what it should have returned.
+      const commandError = isElsewhere(error) || error instanceof OverBudgetError ? undefined : toCommandError(error);
       if (commandError === undefined) throw error;
       replies.push(commandError);
     }
+    budget.spend(0, sizeOfReply(replies.at(-1)!));
+    await pace();
   }
   return replies;
 }

@@ -1,0 +1,56 @@
+/**
+ * Shares the event loop among clients. Work that has used up its turn joins one queue, and each iteration of the loop resumes one entry of
+ * it. So timers, peers and new requests are served between any two long steps, however many clients send them.
+ */
+
+const TURN_MS = 10;
+
+/** Longer, because every pause lets other writers invalidate what a transaction has read. */
+const TRANSACTION_TURN_MS = 50;
+
+/** The event loop belongs to the process, so all nodes in it share this state. */
+const waiting: (() => void)[] = [];
+let turnStartedMs: number | undefined;
+let isScheduled = false;
+
+/** Whether commands have had their share of this iteration of the event loop. */
+export function isTurnOver(): boolean {
+  if (turnStartedMs !== undefined) return performance.now() - turnStartedMs > TURN_MS;
+  turnStartedMs = performance.now();
+  schedule();
+  return false;
+}
+
+/** Resolves at the start of a new turn, after all who were already waiting. */
+export function nextTurn(): Promise<void> {
+  schedule();
+  return new Promise((resolve) => waiting.push(resolve));
+}
+
+/** Returns a function that a transaction awaits after each of its commands. It pauses only if the transaction has run for long. */
+export function createPacer(): () => Promise<void> | undefined {
+  let startedMs = performance.now();
+  return () => {
+    if (performance.now() - startedMs <= TRANSACTION_TURN_MS) return undefined;
+    return nextTurn().then(() => void (startedMs = performance.now()));
+  };
+}
+
+function schedule(): void {
+  if (isScheduled) return;
+  isScheduled = true;
+  setImmediate(resumeOne);
+  // Node runs the resumed work between the two. Input that arrives meanwhile then gets a turn of its own.
+  setImmediate(endTurn);
+}
+
+function resumeOne(): void {
+  endTurn();
+  isScheduled = false;
+  waiting.shift()?.();
+  if (waiting.length > 0) schedule();
+}
+
+function endTurn(): void {
+  turnStartedMs = undefined;
+}
