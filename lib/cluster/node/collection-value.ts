@@ -9,7 +9,6 @@ import { formatDot, type Dot } from "../../core/data/dot.ts";
 import { latestOf, type Sibling } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { membersPrefix } from "../../core/data/reserved-keys.ts";
-import { compareStamps } from "../../core/data/time.ts";
 import { encodeToken } from "../../core/data/token.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
@@ -56,16 +55,7 @@ export class CollectionValue implements KvValue {
   }
 
   get value(): Uint8Array {
-    return (this.#json ??= Buffer.from(collectionJson(this.collection.type, this.#membersInOrder()), "utf8"));
-  }
-
-  /** A small hash or set keeps the order in which its members were written, as a whole value does. */
-  #membersInOrder(): Iterable<Held> {
-    const { collection } = this;
-    if (collection.count > EXAMINED_MAX || RULES[collection.type] === "latest") return collection.members();
-    return [...collection.members()].sort(
-      ({ origin: a }, { origin: b }) => compareStamps(a!.stamp, b!.stamp) || (a!.position ?? 0) - (b!.position ?? 0),
-    );
+    return (this.#json ??= Buffer.from(collectionJson(this.collection.type, this.collection.members()), "utf8"));
   }
 
   get token(): string {

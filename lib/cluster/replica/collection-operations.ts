@@ -253,7 +253,7 @@ export class CollectionOperation {
     if (!replaces && (isPlain || (source !== undefined && source.type !== type))) throw wrongType();
     const current = replaces ? undefined : source;
     const suffix = (): string => suffixOf(this.#store.options.random.uint32());
-    const plan = planChanges(current ?? emptySource(type), changes, { nowMs: this.#nowMs, suffix });
+    const plan = planChanges(current ?? emptySource(type), { changes, replaces }, { nowMs: this.#nowMs, suffix });
     const result = { count: plan.result.count, outcomes: plan.steps };
     const isIdle = !replaces && plan.steps.every(({ before, after }) => before === undefined && after === undefined);
     const ttl = current === undefined ? NO_TTL : this.#state.ttl;

@@ -14,7 +14,7 @@ import {
 } from "../interface/collections.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../policy/parts.ts";
-import { idBetween, idOf, isListId, pushedId } from "./ids.ts";
+import { idBetween, idOf, isListId, pushedId, wholeListId } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
 import { ChangedSource, NO_BYTES, type Held, type Source } from "./source.ts";
 
@@ -51,8 +51,9 @@ export function wrongType(): CollectionError {
 }
 
 /** Throws CollectionError, `invalid` or `too-large`. `source` is not modified. */
-export function planChanges(source: Source, changes: readonly MemberChange[], moment: Moment): Plan {
-  checkChangeCount(changes.length);
+export function planChanges(source: Source, write: Pick<CollectionWrite, "changes" | "replaces">, moment: Moment): Plan {
+  checkChangeCount(write.changes.length);
+  const changes = write.replaces === true && source.type === "list" ? asWholeList(write.changes, 0) : write.changes;
   const result = new ChangedSource(source);
   const steps = changes.map((given): Step => {
     if (!ALLOWED[source.type].includes(given.kind)) throw new ConcordError("invalid", `a ${source.type} does not support "${given.kind}"`);
@@ -70,6 +71,22 @@ export function planChanges(source: Source, changes: readonly MemberChange[], mo
 export function checkChangeCount(count: number): void {
   if (count <= MEMBER_CHANGES_MAX) return;
   throw new ConcordError("too-large", `one write can change at most ${MEMBER_CHANGES_MAX} members of a collection; split it into several`);
+}
+
+/**
+ * Gives pushes at the right end the ids of a list that is written whole, from `firstIndex` on. Nodes that write the same list then write
+ * the same entries. Any other changes are returned as they are.
+ */
+export function asWholeList(changes: readonly MemberChange[], firstIndex: number): readonly MemberChange[] {
+  if (!changes.every(isRightPush)) return changes;
+  return changes.map(({ value, json }, at): MemberChange => {
+    const id = wholeListId(firstIndex + at, json === undefined ? value : bytesOfJson(json));
+    return { kind: "set", name: Buffer.from(id, "latin1"), value, json };
+  });
+}
+
+function isRightPush(change: MemberChange): change is Extract<MemberChange, { readonly kind: "push" }> {
+  return change.kind === "push" && change.end === "right";
 }
 
 function placed(change: MemberChange, list: Source, moment: Moment): Step["change"] {
@@ -134,9 +151,17 @@ export function additionOf(type: CollectionType, { name, value, score, json, exp
   return { kind: "set", name, value, score, json, ttlMs: expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) };
 }
 
+const PAGED_BY = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN", list: "LRANGE" } as const;
+
 /** The write that makes a key a copy of the collection, without the key's TTL. Throws `too-large`. */
 export function copyOf(collection: Collection, nowMs: number): CollectionWrite {
   const { type } = collection;
-  checkChangeCount(collection.count);
+  if (collection.count > MEMBER_CHANGES_MAX) {
+    const advice = `read it in pages with ${PAGED_BY[type]}, and write each page to the new key`;
+    throw new ConcordError(
+      "too-large",
+      `a collection of over ${MEMBER_CHANGES_MAX} members cannot be renamed, moved or copied at once; ${advice}`,
+    );
+  }
   return { type, replaces: true, changes: Array.from(collection.members(), (member) => additionOf(type, member, nowMs)) };
 }

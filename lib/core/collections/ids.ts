@@ -2,7 +2,8 @@
  * Member ids and sort keys. Both are byte strings, one byte per character, so `<` compares them in the collection's order.
  *
  * A member's id is its name. A long name is cut and followed by its hash, so that the id fits into a key. A list element's id is its
- * position: a number that follows the clock, and a random suffix that keeps the pushes of different nodes apart.
+ * position, a number, followed by a suffix. A push takes its position from the clock, and a random suffix keeps it apart from the pushes of
+ * other nodes. A list that is written whole takes both from its content, so that writing it twice writes the same entries.
  */
 import { hash } from "node:crypto";
 import { charsOfBytes } from "../data/bytes.ts";
@@ -50,15 +51,36 @@ export interface Ends {
 
 const [BASE, ZERO_DIGIT] = [64, 0x30];
 const POSITION_DIGITS = 9;
+/** Enough to number the changes of one write. */
+const RUN_DIGITS = 3;
 const MIDDLE = 2 ** 52;
 const POSITIONS_PER_MS = 1024;
 const LIST_ID_BYTES_MAX = 400;
 
 export const NO_ENDS: Ends = { low: MIDDLE, high: MIDDLE };
 
-/** Six digits. The last is not 0, so there is always room before an id. */
+/** Seven digits. The first leaves equal room on both sides for insertions. The last is not 0, so there is always room before an id. */
 export function suffixOf(random32: number): string {
-  return digitsOf(random32 * 2 + 1, 6);
+  return digitsOf(BASE / 2 - 1, 1) + digitsOf(random32 * 2 + 1, 6);
+}
+
+function suffixFrom(content: Uint8Array | string): string {
+  return suffixOf(hash("sha256", content, "buffer").readUInt32BE());
+}
+
+/** The id of the element at this index of a list that is written whole. Pushes on any node go to its ends. */
+export function wholeListId(index: number, value: Uint8Array): string {
+  return digitsOf(MIDDLE + index, POSITION_DIGITS) + suffixFrom(value);
+}
+
+/** Ids for consecutive elements between two others, or at an end of the list. Equal arguments give equal ids. Throws `too-large`. */
+export function idsBetween(left: string | undefined, right: string | undefined, values: readonly Uint8Array[]): string[] {
+  const end = right === undefined ? Infinity : positionOf(right);
+  const start = left === undefined ? Math.min(MIDDLE, end - values.length) : positionOf(left) + 1;
+  if (start + values.length <= end) return values.map((value, at) => wholeListId(start - MIDDLE + at, value));
+  const suffixes = values.map((value, at) => digitsOf(at, RUN_DIGITS) + suffixFrom(value));
+  const gap = idBetween(left!, right!, suffixes[0]!).slice(0, -suffixes[0]!.length);
+  return suffixes.map((suffix) => gap + suffix);
 }
 
 export function pushedId(end: "left" | "right", { low, high }: Ends, nowMs: number, suffix: string): string {
@@ -67,14 +89,18 @@ export function pushedId(end: "left" | "right", { low, high }: Ends, nowMs: numb
   return digitsOf(position, POSITION_DIGITS) + suffix;
 }
 
-export function endsWith(ends: Ends, id: string): Ends {
+function positionOf(id: string): number {
   let position = 0;
   for (let i = 0; i < POSITION_DIGITS; i++) position = position * BASE + Math.max(0, digitAt(id, i));
-  position = Math.min(position, Number.MAX_SAFE_INTEGER);
+  return Math.min(position, Number.MAX_SAFE_INTEGER);
+}
+
+export function endsWith(ends: Ends, id: string): Ends {
+  const position = positionOf(id);
   return { low: Math.min(ends.low, position), high: Math.max(ends.high, position) };
 }
 
-/** An id between two others. Throws `too-large` after about 2,000 insertions into one gap. */
+/** An id between two others. Throws `too-large`, but not before 1,500 insertions into one gap. */
 export function idBetween(left: string, right: string, suffix: string): string {
   let id = "";
   for (let at = 0, isBounded = true; at + suffix.length < LIST_ID_BYTES_MAX; at++) {

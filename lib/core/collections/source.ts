@@ -4,7 +4,7 @@
  */
 import { firstAtOrAfter } from "../data/bytes.ts";
 import type { Dot } from "../data/dot.ts";
-import type { Stamp } from "../data/time.ts";
+import { compareStamps, type Stamp } from "../data/time.ts";
 import type { CollectionType, Member } from "../interface/collections.ts";
 import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./ids.ts";
 
@@ -32,6 +32,18 @@ export interface Source {
   walk(span: Span): Iterable<Held>;
   /** Returns undefined if it is no faster than walking. */
   countIn?(span: Span): number | undefined;
+  /** For a source whose members do not all have an `origin`. */
+  inWrittenOrder?(): Held[];
+}
+
+/** Reads all members at once. */
+export function inWrittenOrder(source: Source): Held[] {
+  return (
+    source.inWrittenOrder?.() ??
+    [...source.walk(ALL_BY_NAME)].sort(
+      ({ origin: a }, { origin: b }) => compareStamps(a!.stamp, b!.stamp) || (a!.position ?? 0) - (b!.position ?? 0),
+    )
+  );
 }
 
 export const ALL_BY_NAME: Span = { by: "name", from: "", to: END, reverse: false };
@@ -102,6 +114,12 @@ export class ChangedSource implements Source {
 
   countIn(span: Span): number | undefined {
     return this.#changed.size === 0 ? this.#below.countIn?.(span) : undefined;
+  }
+
+  inWrittenOrder(): Held[] {
+    const members = new Map<string, Held | undefined>(inWrittenOrder(this.#below).map((member) => [member.id, member]));
+    for (const [id, member] of this.#changed) members.set(id, member);
+    return [...members.values()].filter((member) => member !== undefined);
   }
 
   *#unchanged(span: Span): Iterable<Held> {

@@ -1,10 +1,13 @@
 /** The reads of a collection (lib/core/interface/collections.ts), over any source of members. */
 import type { Collection, CollectionType, Member, MemberRange } from "../interface/collections.ts";
 import { afterScore, END, idOf, scoreChars } from "./ids.ts";
-import { ALL_BY_NAME, sortKey, type Held, type Source, type Span } from "./source.ts";
+import { ALL_BY_NAME, inWrittenOrder, sortKey, type Held, type Source, type Span } from "./source.ts";
 
 /** Up to this size, random members are drawn uniformly from all of them. */
 const UNIFORM_MAX = 128;
+
+/** Up to this size, a hash or a set keeps the order in which its members were written. */
+const WRITTEN_ORDER_MAX = 128;
 
 /** A random descent ends at a range of at most this many members. */
 const LEAF_MAX = 16;
@@ -27,7 +30,8 @@ export class CollectionView implements Collection {
   }
 
   members(range?: MemberRange): Iterable<Held> {
-    return this.source.walk(this.#spanOf(range));
+    const isUnsorted = range === undefined && (this.type === "hash" || this.type === "set");
+    return isUnsorted && this.count <= WRITTEN_ORDER_MAX ? inWrittenOrder(this.source) : this.source.walk(this.#spanOf(range));
   }
 
   countIn(range: MemberRange): number {

@@ -40,7 +40,10 @@ export interface Collection {
   readonly type: CollectionType;
   readonly count: number;
   get(name: Uint8Array): Member | undefined;
-  /** Reads as many members as the caller takes. The default is all of them: a sorted set by score, the others by name. */
+  /**
+   * Reads as many members as the caller takes. The default is all of them: a sorted set by score, a hash or set of up to 128 members in
+   * the order of writing, and the others by name.
+   */
   members(range?: MemberRange): Iterable<Member>;
   /** Takes time in proportion to the result. */
   countIn(range: MemberRange): number;

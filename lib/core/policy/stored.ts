@@ -102,7 +102,8 @@ const COUNTER: StoredFormat = {
   show(siblings) {
     const counter = counterOf(siblings);
     const total = counter && totalOf(counter);
-    return total && (isCountable(total) ? textOfDecimal(total) : "null");
+    // Concurrent increments can pass the limit. The sum is then still shown, and further increments are refused.
+    return total && textOfDecimal(total);
   },
   convert(sibling) {
     const counter = readCounter(sibling);

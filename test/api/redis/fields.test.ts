@@ -56,8 +56,8 @@ test("a script sees the field expiries that it has set, and commits them in one 
   t.deepEqual(
     asText(await runner.run("HGETALL", ["h"])),
     new Map([
-      ["a", "2"],
       ["b", "3"],
+      ["a", "2"],
     ]),
   );
 });

@@ -1,6 +1,11 @@
 /** Redis commands on collections that cross each other on two nodes. */
 import test from "ava";
+import { copyOf } from "../../../lib/core/collections/changes.ts";
+import { idBetween, isListId, suffixOf, wholeListId } from "../../../lib/core/collections/ids.ts";
+import { emptySource } from "../../../lib/core/collections/source.ts";
+import { CollectionView } from "../../../lib/core/collections/view.ts";
 import { CommandNodes } from "../../support/command-nodes.ts";
+import { createRandom } from "../../support/deterministic.ts";
 
 /** A number lets that many milliseconds pass. */
 type Lines = readonly (string | number)[];
@@ -23,6 +28,14 @@ const CASES: Record<string, readonly [before: Lines, atA: Lines, atB: Lines, jso
     { seen: "now" },
   ],
   "an expiry spares the key's next life": [["RPUSH k old", "EXPIRE k 5"], ["RPUSH k older"], [8_000, "RPUSH k new"], ["new"]],
+  "equal renames give one list": [[], ["RPUSH from a b a", "RENAME from k"], ["RPUSH from a b a", "RENAME from k"], ["a", "b", "a"]],
+  "equal sorts give one list": [[], ["SADD s 2 1", "SORT s STORE k"], ["SADD s 1 2", "SORT s STORE k"], [1, 2]],
+  "pushes go to the ends of a list that was written whole": [
+    ["RPUSH from b c", "RENAME from k"],
+    ["RPUSH k d"],
+    ["LPUSH k a"],
+    ["a", "b", "c", "d"],
+  ],
   "an expiry covers what was added before its time": [[SESSION], ["EXPIRE k 5"], ["HSET k seen now", 8_000], undefined, -2],
 };
 
@@ -51,4 +64,48 @@ test("a new TTL does not bring back the members that expired beside a later one"
   t.deepEqual([await nodes.run(0, "ZCARD k"), await nodes.run(0, "ZCOUNT k 0 9"), await nodes.run(0, "EXPIRE k 60")], [1, 1, 1]);
   await nodes.converge();
   t.deepEqual([...nodes.texts(), await nodes.run(1, "TTL k")], ['{"new":2}', '{"new":2}', 60]);
+});
+
+test("a small hash or set keeps the order of writing, on every node, in a script and in a copy", async (t) => {
+  const nodes = await cross(["HSET k z 1 a 2"], ["HSET k m 3"], []);
+  const read = async (at: number, line: string): Promise<string> => String(await nodes.run(at, line));
+  await nodes.run(0, "COPY k copy");
+  await nodes.run(0, "SADD s z a m");
+  const script = "redis.call('HSET','k','b',4);return(redis.call('HKEYS','k'))";
+  t.deepEqual([await read(1, "HKEYS k"), await read(0, "HKEYS copy"), await read(0, "SSCAN s 0")], ["z,a,m", "z,a,m", "0,z,a,m"]);
+  t.deepEqual([await read(1, "HVALS k"), await read(1, `EVAL ${script} 1 k`)], ["1,2,3", "z,a,m,b"]);
+});
+
+test("concurrent increments past the limit show their sum, and a write of a number makes them count again", async (t) => {
+  const half = 9_007_199_254_740_000;
+  for (const [add, set, json] of [
+    ["INCRBY k", "SET k", "18014398509480000"],
+    ["HINCRBY k n", "HSET k n", '{"n":18014398509480000}'],
+  ]) {
+    const nodes = await cross([], [`${add} ${half}`], [`${add} ${half}`]);
+    t.deepEqual(nodes.texts(), [json, json]);
+    await t.throwsAsync(nodes.run(0, `${add} 1`), { message: /would overflow/ });
+    await nodes.run(0, `${set} 1`);
+    t.is(await nodes.run(0, `${add} 1`), 2);
+  }
+  const scores = await cross([], [`ZINCRBY k ${half} n`], [`ZINCRBY k ${half} n`]);
+  t.is(scores.texts()[0], '{"n":18014398509480000}');
+});
+
+test("a gap in a list takes 1,500 insertions in any order", (t) => {
+  const random = createRandom(1);
+  const orders = [() => true, () => false, (at: number) => at % 2 === 0, () => random.uint32() % 2 === 0];
+  for (const goesLeft of orders) {
+    let [left, right] = [wholeListId(0, Buffer.from("a")), wholeListId(1, Buffer.from("b"))];
+    for (let at = 0; at < 1_500; at++) {
+      const id = idBetween(left, right, suffixOf(random.uint32()));
+      t.true(left < id && id < right && isListId(id));
+      [left, right] = goesLeft(at) ? [left, id] : [id, right];
+    }
+  }
+});
+
+test("a collection that is too large to rename is refused with advice for its type", (t) => {
+  const huge = new CollectionView({ ...emptySource("set"), count: 500_000 });
+  t.throws(() => copyOf(huge, 0), { code: "too-large", message: /read it in pages with SSCAN, and write each page to the new key/ });
 });

@@ -110,7 +110,7 @@ test("JSON shows any bytes without loss, and writing it back changes only what d
   const hash = node.kv.get("k")!.collection!;
   t.deepEqual(
     [...hash.members()].map((member) => member.name),
-    [Buffer.from("new"), Buffer.from("unseen"), binary],
+    [binary, Buffer.from("unseen"), Buffer.from("new")],
   );
   t.like(hash.get(binary), { value: binary, origin });
 });

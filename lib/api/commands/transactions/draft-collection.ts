@@ -25,7 +25,7 @@ export function planOn(current: KvValue | undefined, policy: PolicyName, write: 
   const held = found?.count === 0 ? undefined : found;
   if (write.replaces !== true && current !== undefined && (found === undefined || (held ?? write).type !== write.type)) throw wrongType();
   const moment = { nowMs, suffix: () => suffixOf(randomInt(2 ** 32)) };
-  return { ...planChanges(held === undefined ? emptySource(write.type) : sourceIn(held), write.changes, moment), held };
+  return { ...planChanges(held === undefined ? emptySource(write.type) : sourceIn(held), write, moment), held };
 }
 
 /** The write of a whole value that has the effect of the changes. */
