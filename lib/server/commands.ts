@@ -1,6 +1,5 @@
 /** Builds the Redis command runner, and the broadcast that sends pub/sub messages to the other nodes. */
-import type { Kv } from "../core/interface/kv.ts";
-import type { KeyRouter } from "../core/interface/remote.ts";
+import type { Keyspace } from "../core/routing/keyspace.ts";
 import type { Replication } from "../core/interface/replication.ts";
 import type { Reserve } from "../core/interface/reserve.ts";
 import type { Clock, Log, Random } from "../core/ports.ts";
@@ -11,8 +10,7 @@ import { createCommandRunner, type CommandRunner } from "../api/commands/runner.
 
 export interface CommandsDeps extends Pick<BroadcastDeps, "members" | "later"> {
   readonly transport: Transport;
-  readonly kv: Kv;
-  readonly router: KeyRouter | undefined;
+  readonly keyspace: Keyspace;
   readonly reserve: Reserve;
   readonly replication: Replication;
   readonly policies: Policies;
@@ -26,7 +24,7 @@ export interface Commands {
   readonly broadcast: Broadcast;
 }
 
-export function createCommands({ kv, router, reserve, replication, policies, clock, random, log, ...others }: CommandsDeps): Commands {
+export function createCommands({ keyspace, reserve, replication, policies, clock, random, log, ...others }: CommandsDeps): Commands {
   const broadcast = new Broadcast({
     ...others,
     firstExchange: random.uint32(),
@@ -36,8 +34,8 @@ export function createCommands({ kv, router, reserve, replication, policies, clo
   });
   const nowMs = (): number => clock.now().wallMs;
   const runner = createCommandRunner({
-    kv,
-    router,
+    kv: keyspace.kv,
+    keyspace,
     reserve,
     replication,
     policies,

@@ -14,11 +14,12 @@ import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
 import { DEFAULT_DIGEST_KEY } from "../core/data/digest.ts";
 import type { EntryKey } from "../core/data/layout.ts";
 import { ConcordError } from "../core/errors.ts";
-import type { Kv, SeparateWrites } from "../core/interface/kv.ts";
+import type { Kv } from "../core/interface/kv.ts";
 import type { ReplicaEvent } from "../core/interface/output.ts";
-import type { AsyncKv } from "../core/interface/remote.ts";
+import type { Source } from "../core/interface/remote.ts";
 import type { Log, Random, Storage } from "../core/ports.ts";
-import type { ClusterKv } from "../core/routing/cluster-kv.ts";
+import { createClusterKv, type ClusterKv } from "../core/routing/cluster-kv.ts";
+import { Keyspace } from "../core/routing/keyspace.ts";
 import { Policies } from "../core/policy/names.ts";
 import { openBrokerAccess, type BrokerAccess } from "../net/mqtt/link.ts";
 import type { Changed } from "../core/store/change.ts";
@@ -59,7 +60,6 @@ import { createObserver } from "./observability/observer.ts";
 import { baseUrl, checkOptions, definedOf, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
 import { openData, placementOf, type NodeData } from "./ring/open-data.ts";
 import { ringOperationsOf } from "./ring/operations.ts";
-import { createRouting } from "./routing.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { combineListeners } from "./peer-listener.ts";
 import { EventCounters } from "./observability/counters.ts";
@@ -219,7 +219,7 @@ async function compose(parts: Parts, options: NodeOptions): Promise<RunningNode>
   const shutdown = new AbortController();
   const requests = () => requestsOf(server.meter, redis);
   const history = createHistory(clock, requests);
-  const core = createCore(parts, options, history, () => stopping !== undefined);
+  const core = createCore(parts, options, history, shutdown.signal);
   const { node, round, links, members, ring } = core;
   const notReady = () => (stopping === undefined ? notReadyReason(node, round.gate) : "the node is stopping");
   const clusterRows = ring && (() => ring.backupRows());
@@ -272,7 +272,7 @@ async function compose(parts: Parts, options: NodeOptions): Promise<RunningNode>
     url: server.url,
     port: server.port,
     kv: core.clientsKv,
-    keys: core.routing.keys,
+    keys: createClusterKv(core.keyspace, () => new Promise((resolve) => setImmediate(resolve))),
     command: (line) => runCommandLine(core.commands.runner, line),
     ready: round.gate.opened,
     failed: core.failed,
@@ -286,14 +286,14 @@ async function compose(parts: Parts, options: NodeOptions): Promise<RunningNode>
 type Core = ReturnType<typeof createCore>;
 
 /** Builds the replica, its driver, its links to the peers and the key-value API, and routes the replica's events. */
-function createCore(parts: Parts, options: NodeOptions, history: History, isStopping: () => boolean) {
+function createCore(parts: Parts, options: NodeOptions, history: History, stopping: AbortSignal) {
   const { name, address, log, access, storage, data, policies, time } = parts;
   const { clock } = time;
   const replicaOptions = replicaOptionsOf(parts, options);
   const replica = new Replica(placementOf(data, options), replicaOptions, parts.random, clock.now(), time.time);
   const { timeoutMs, pingEveryMs } = replicaOptions;
   const observer = createObserver({ replica, clock, kv: () => kv, agreed: () => agreement && { agreement, router: agreed.router } });
-  const shared = { replica, clock, log, node: () => node, kv: () => clientsKv, keyspace: () => routing.keyspace };
+  const shared = { replica, clock, log, node: () => node, kv: () => clientsKv, keyspace: () => keyspace };
   const broker = linkToBroker({ ...parts, ...shared, options, pingEveryMs, timeoutMs });
   const links = createLinks({ address, timeoutMs, ...access.outgoing, ...shared, broker, isPartitioned: data.ring !== undefined });
   const allAreKnown = () => broker?.isDiscoveryDone !== false;
@@ -343,16 +343,16 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     later,
     sideOf: (peer) => links.sideOf(peer),
   });
-  const answering = { local: (): AsyncKv => routing.local, runner: (): CommandRunner => commands.runner };
+  const answering = { local: (): Source => keyspace.sources.local, runner: (): CommandRunner => commands.runner };
   const forwarding = forwardingOf({ ...parts, ...answering, node, kv, gate: round.gate }, options);
   const agreed = createAgreedKeys({ ...parts, agreement, replica, kv, forwarding, clock, valueBytesMax, fail: onFailure }, options);
-  const routing = createRouting(withoutWritesWhen(isStopping, kv), [options.router, agreed.router, forwarding?.router]);
-  const clientsKv = routing.kv;
+  const routers = [options.router, agreed.router, forwarding?.router].filter((router) => router !== undefined);
+  const keyspace = new Keyspace(kv, routers, stopping);
+  const clientsKv = keyspace.kv;
   const members = createMembers({ name, replica, clock, node: () => node, links, agreement });
   const { reserve } = node.reservations;
   const forCommands = {
-    kv: clientsKv,
-    router: routing.router,
+    keyspace,
     reserve,
     replication: node.replication,
     policies,
@@ -366,7 +366,7 @@ function createCore(parts: Parts, options: NodeOptions, history: History, isStop
     agreement,
     agreed,
     clientsKv,
-    routing,
+    keyspace,
     forwarding,
     valueBytesMax,
     links,
@@ -445,7 +445,7 @@ function createHandlers(parts: Parts, options: NodeOptions, core: Core, { report
   const { clientsKv, round, valueBytesMax, commands } = core;
   const { takePairs } = core.links;
   const inbox = core.agreed.isAlone ? REFUSING_INBOX : core.links.inbox;
-  const clients = { kv: clientsKv, router: core.routing.router, policies, log, gate: round.gate, valueBytesMax, stopping };
+  const clients = { kv: clientsKv, keyspace: core.keyspace, policies, log, gate: round.gate, valueBytesMax, stopping };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
   const app = createApp({
     ...clients,
@@ -481,16 +481,6 @@ function saveIdentity(folder: string, event: ReplicaEvent, { members }: Replica,
   if (event.kind === "members-changed") writeMembersFile(folder, members.remembered, log);
   if (event.kind === "id-renewed")
     writeNodeId(folder, event.id).catch((error: unknown) => log.write("warn", `could not save the new node id: ${String(error)}`));
-}
-
-/** During shutdown the node still talks to its peers, but rejects writes from clients. */
-function withoutWritesWhen<K extends Kv & SeparateWrites>(isStopping: () => boolean, kv: K): K {
-  const refuse = (): Promise<never> => Promise.reject(new ConcordError("stopping", "this node is stopping; ask another one"));
-  return {
-    ...kv,
-    write: (operations, options) => (isStopping() ? refuse() : kv.write(operations, options)),
-    writeEach: (operations) => (isStopping() ? refuse() : kv.writeEach(operations)),
-  };
 }
 
 interface Closing {

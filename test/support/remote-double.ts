@@ -4,14 +4,15 @@ import type { ExecutionContext } from "ava";
 import { createCommandRunner } from "../../lib/api/commands/runner.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { Kv } from "../../lib/core/interface/kv.ts";
-import type { KeyRouter, KeyWatcher, RemoteKv } from "../../lib/core/interface/remote.ts";
+import type { KeyRouter, KeyWatcher, Source } from "../../lib/core/interface/remote.ts";
 import { Policies } from "../../lib/core/policy/names.ts";
+import { keepPage } from "../../lib/core/routing/kept-pages.ts";
 import { localSource } from "../../lib/core/routing/local-source.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { startTestNode, type TestNode } from "./nodes.ts";
 
 export interface Double {
-  readonly source: RemoteKv;
+  readonly source: Source;
   readonly kv: Kv;
   /** The methods that were called, in order. */
   readonly calls: string[];
@@ -22,10 +23,10 @@ export interface Double {
   before: (method: string) => Promise<unknown>;
 }
 
-export function createDouble(kv: Kv, kind: RemoteKv["kind"], name = "holder"): Double {
+export function createDouble(kv: Kv, kind: "agreed" | "ring", name = "holder"): Double {
   const inner = localSource(kv);
   const limits = kind === "agreed" ? { keys: 128, bytes: 1024 * 1024 } : undefined;
-  const call = async <T>(method: string, work: () => Promise<T>, isWrite = false, keys = 0): Promise<T> => {
+  const call = async <T>(method: string, work: () => T | Promise<T>, isWrite = false, keys = 0): Promise<T> => {
     double.calls.push(method);
     await double.before(method);
     if (double.isDown) throw new ConcordError("unavailable", `${name} does not answer`);
@@ -36,16 +37,16 @@ export function createDouble(kv: Kv, kind: RemoteKv["kind"], name = "holder"): D
     return result;
   };
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
-  const runCommands: NonNullable<RemoteKv["runCommands"]> = (request, { isWrite, signal }) =>
+  const runCommands: NonNullable<Source["runCommands"]> = (request, { isWrite, signal }) =>
     call("runCommands", () => runner.runForwarded(request, signal), isWrite);
-  const source: RemoteKv = {
+  const source: Source = {
     kind,
     limits,
     read: (keys, options) => call("read", () => inner.read(keys, options), false, keys.length),
     write: (operations, options) => call("write", () => inner.write(operations, options), true, operations.length),
-    list: (options) => call("list", () => inner.list(options)),
+    list: (options) => call("list", () => keepPage(kv.list(options))),
     count: (options) => call("count", () => inner.count(options)),
-    conflicts: (options) => call("conflicts", () => inner.conflicts(options)),
+    conflicts: (options) => call("conflicts", () => keepPage(kv.conflicts(options))),
     why: (key) => call("why", () => inner.why(key)),
     holders: (key) => call("holders", () => inner.holders(key)),
     ...(kind === "ring" && { runCommands }),
@@ -90,7 +91,7 @@ export interface RoutedNode {
 
 /** A node with both kinds of sources. A key's slot is the first character of its `{tag}`, or of its name. */
 export async function startRoutedNode(t: ExecutionContext, options: Partial<ServeOptions> = {}): Promise<RoutedNode> {
-  const start = async (kind: RemoteKv["kind"], name: string) => createDouble((await startTestNode(t, options)).kv, kind, name);
+  const start = async (kind: "agreed" | "ring", name: string) => createDouble((await startTestNode(t, options)).kv, kind, name);
   const [agreed, x, y] = await Promise.all([start("agreed", "member e1"), start("ring", "node x1"), start("ring", "node y1")]);
   const letterOf = (key: string): string | undefined => (key.startsWith("lock:") ? undefined : (/\{(.)/.exec(key)?.[1] ?? key[0]));
   const place = (key: string): Double | undefined => (key.startsWith("lock:") ? agreed : { x, y }[letterOf(key)!]);

@@ -7,7 +7,6 @@
 import type { Kv } from "../../core/interface/kv.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
-import type { KeyRouter } from "../../core/interface/remote.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { WaitingClients } from "./collections/blocking.ts";
@@ -28,8 +27,8 @@ import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
   readonly kv: Kv;
-  /** Undefined if `kv` has every key. */
-  readonly router?: KeyRouter | undefined;
+  /** By default `kv` has every key. */
+  readonly keyspace?: Keyspace;
   /** Without it, a transaction can lose to other writers until it gives up with BUSY. */
   readonly reserve?: Reserve;
   /** Without it, WAIT counts no peers. */
@@ -58,7 +57,7 @@ export interface CommandRunner {
 
 export function createCommandRunner({
   kv,
-  router,
+  keyspace = new Keyspace(kv),
   reserve,
   replication,
   policies,
@@ -68,9 +67,8 @@ export function createCommandRunner({
 }: RunnerDeps): CommandRunner {
   const values = createValues(kv, policies);
   const channels = createChannels(toPeers, countAtPeers);
-  const keyspace = new Keyspace(kv, router);
   const store: Store = {
-    ...{ keyspace, replication, routed: router && new RoutedCommands(router), absences: new Absences(kv) },
+    ...{ keyspace, replication, routed: keyspace.storesAll ? undefined : new RoutedCommands(keyspace.sources), absences: new Absences(kv) },
     ...{ groups: createGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
     ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },

@@ -85,7 +85,7 @@ async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
     return count;
   };
   try {
-    if (store.keyspace.route(keyOf(key)) !== undefined) return await runRouted(store, COMMANDS.get("EVAL")!, [DELETE_HASH, ONE, key]);
+    if (!store.keyspace.isLocal(keyOf(key))) return await runRouted(store, COMMANDS.get("EVAL")!, [DELETE_HASH, ONE, key]);
     return await runAtomically(store, body, [key]);
   } catch (error) {
     throw toCommandError(error) ?? error;

@@ -4,9 +4,7 @@
  */
 import type { Context, Handler as HonoHandler, Hono, MiddlewareHandler } from "hono";
 import { KEY_BYTES_MAX } from "../../core/data/codec.ts";
-import type { Kv, SeparateWrites } from "../../core/interface/kv.ts";
-import type { KeyRouter } from "../../core/interface/remote.ts";
-import { Keyspace } from "../../core/routing/keyspace.ts";
+import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import type { Log } from "../../core/ports.ts";
 import { isRejection, type Meter } from "../../net/listener/meter.ts";
@@ -38,9 +36,7 @@ export interface AppDeps {
   readonly maintenance: Maintenance;
   /** Size limit for values written through this node. */
   readonly valueBytesMax: number;
-  readonly kv: Kv & SeparateWrites;
-  /** Undefined if `kv` has every key. */
-  readonly router?: KeyRouter | undefined;
+  readonly keyspace: Keyspace;
   readonly policies: Policies;
   readonly inbox: PeerInbox;
   readonly takePairs: MergePairs;
@@ -127,11 +123,25 @@ function createEndpoints(deps: AppDeps): (match: RouteMatch) => HonoHandler<Http
 
 /** The handler of each row. The /v1 handlers and their schema library are loaded by the first request that needs them. */
 function bindRoutes(deps: AppDeps): ReadonlyMap<Route, Handler> {
-  const { kv, policies, inbox, takePairs, log, health, maintenance, about, valueBytesMax, stopping, access, events, cluster, members } =
-    deps;
+  const {
+    keyspace,
+    policies,
+    inbox,
+    takePairs,
+    log,
+    health,
+    maintenance,
+    about,
+    valueBytesMax,
+    stopping,
+    access,
+    events,
+    cluster,
+    members,
+  } = deps;
   const { ring, forwarding } = deps;
   const bodies = createBodies(valueBytesMax);
-  const keyspace = new Keyspace(kv, deps.router);
+  const { kv } = keyspace;
   const handlers: Handlers = {
     store: createStoreRoutes(keyspace, () => deps.ring?.hash() ?? kv.hash(), takePairs, bodies),
     key: createKeyRoutes(keyspace, bodies),

@@ -51,13 +51,13 @@ export class WriteTracker {
     if (this.#hasWaited) {
       this.#hasWaited = false;
       this.#sinceMs = replication?.now() ?? 0;
-      this.#hasLocal = keyspace.router === undefined;
+      this.#hasLocal = keyspace.storesAll;
       if (this.#remote.size > 0) this.#remote.clear();
     }
-    if (keyspace.router === undefined) return;
+    if (keyspace.storesAll) return;
     for (const key of keysOf(command, args)) {
-      const source = keyspace.route(key.toString("utf8"));
-      if (source === undefined) this.#hasLocal = true;
+      const source = keyspace.sources.of(key.toString("utf8"));
+      if (source === keyspace.sources.local) this.#hasLocal = true;
       else if (!this.#remote.has(source)) this.#remote.set(source, Buffer.from(key));
     }
   }

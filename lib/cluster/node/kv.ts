@@ -12,7 +12,7 @@ import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../
 import { ConcordError } from "../../core/errors.ts";
 import { checkCollectionWrite, checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
 import type { Changed, LocalWrite } from "../../core/store/change.ts";
-import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus, SeparateWrites } from "../../core/interface/kv.ts";
+import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus } from "../../core/interface/kv.ts";
 import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Partition } from "../../core/data/placement.ts";
@@ -35,7 +35,6 @@ import { partitionedStores, singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
 import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, type ShowOptions } from "./kv-view.ts";
 import type { Node } from "./node.ts";
-import { BATCH_INPUTS_MAX } from "./write-batch.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import { memberSumOf } from "../replica/reads.ts";
 import type { Member, Operation } from "../replica/replica.ts";
@@ -62,7 +61,7 @@ export interface KvDeps {
 }
 
 /** The interface, plus the callbacks that the node must call. */
-export interface NodeKv extends Kv, SeparateWrites {
+export interface NodeKv extends Kv {
   /** Where the keys are stored. On a partitioned node, lists, counts and watches cover the partitions that serve clients here. */
   readonly stores: KvStores;
   /** Lists and counts only these partitions. The calls throw `elsewhere` if one of them does not serve clients here. */
@@ -163,8 +162,6 @@ export function createKv(deps: KvDeps): NodeKv {
     },
 
     write,
-
-    writeEach: (operations) => writeEach(write, operations),
 
     why(key) {
       const bytes = checkKey(key);
@@ -364,23 +361,6 @@ function bytesOf({ write, collection }: Operation): number {
 
 function hashOf({ root, count }: Totals): string {
   return storeHash(root, count);
-}
-
-/** Sends each operation as its own request, one batch at a time so that a long list cannot overflow the inbox. */
-async function writeEach(write: Kv["write"], operations: readonly KvOperation[]): ReturnType<SeparateWrites["writeEach"]> {
-  const errorOf = async (operation: KvOperation): Promise<ConcordError | undefined> => {
-    try {
-      await write([operation]);
-      return undefined;
-    } catch (error) {
-      if (error instanceof ConcordError) return error;
-      throw error;
-    }
-  };
-  const errors: (ConcordError | undefined)[] = [];
-  for (let at = 0; at < operations.length; at += BATCH_INPUTS_MAX)
-    errors.push(...(await Promise.all(operations.slice(at, at + BATCH_INPUTS_MAX).map(errorOf))));
-  return errors.some((error) => error !== undefined) ? errors : undefined;
 }
 
 function expires(sibling: Sibling): boolean {

@@ -7,7 +7,6 @@
 import type { Collection, CollectionResult, CollectionWrite } from "./collections.ts";
 import type { Comparison, MemberView, ScrubView } from "./status.ts";
 import type { Condition } from "../data/condition.ts";
-import type { ConcordError } from "../errors.ts";
 import type { RepairProgress, RepairReceipt, StalledRepair } from "./output.ts";
 import type { PartsPolicy, PolicyName } from "../policy/names.ts";
 
@@ -274,11 +273,6 @@ export interface NodeStatus {
   readonly scrub: ScrubView;
   /** Why the node accepts no writes; undefined while it does. */
   readonly stopped: string | undefined;
-}
-
-export interface SeparateWrites {
-  /** Calls `write` once per operation. Resolves with the errors by position, or with undefined if all operations were stored. */
-  writeEach(operations: readonly KvOperation[]): Promise<readonly (ConcordError | undefined)[] | undefined>;
 }
 
 export interface Kv {

@@ -1,7 +1,7 @@
 /**
- * Keys that are not stored on this node: agreed keys, which etcd holds, and the partitions of the ring that other nodes hold.
+ * The places that store keys: this node, etcd for agreed keys, and other nodes for the partitions of a ring.
  *
- * A `KeyRouter` says where a key is, and a `RemoteKv` reads and writes it there. Calls reject with a ConcordError:
+ * A `KeyRouter` says where a key is, and a `Source` reads and writes it there. Calls reject with a ConcordError:
  * - `unavailable`: the source cannot be reached, and a write is known NOT to have been applied. The message names who is missing.
  * - `unknown-outcome`: a write was sent and not answered. It may have been applied, or may still be. Nobody may retry it.
  * - any code that `Kv` uses, such as `invalid` or `condition-failed`, with `operation` and `tokens` as `Kv` sets them.
@@ -22,6 +22,13 @@ import type {
   KvWhy,
   KvWriteOptions,
 } from "./kv.ts";
+
+export type MaybePromise<T> = T | Promise<T>;
+
+/** Continues at once with a value, or later with the result of a promise. */
+export function andThen<T, U>(value: MaybePromise<T>, next: (value: T) => MaybePromise<U>): MaybePromise<U> {
+  return value instanceof Promise ? value.then(next) : next(value);
+}
 
 export interface RemoteReadOptions {
   /** The number of copies to read, as in `Kv.refresh`. A linearizable source may ignore it, and `token` too. */
@@ -68,8 +75,11 @@ export interface KeyWatcher {
   onStarting?(started: Promise<void>): void;
 }
 
-/** The asynchronous counterpart of `Kv`. It validates keys, values and tokens as `Kv` does, and options mean the same. */
-export interface AsyncKv {
+/**
+ * One place where keys are stored. It validates keys, values and tokens as `Kv` does, and options mean the same. A page that is returned
+ * without a promise is valid only until the next await (routing/kept-pages.ts).
+ */
+export interface Source {
   /** Reads the keys at one instant. */
   read(keys: readonly string[], options?: RemoteReadOptions): Promise<RemoteSnapshot>;
   /**
@@ -78,17 +88,13 @@ export interface AsyncKv {
    */
   write(operations: readonly KvOperation[], options?: RemoteWriteOptions): Promise<RemoteReceipt>;
   /** Lists only the keys of this source. The cursor is a key or a folder: all before it have been listed. */
-  list(options: RemoteRangeOptions): Promise<RemoteListing>;
-  count(options: KvCountOptions): Promise<KvCount>;
-  conflicts(options: KvListOptions): Promise<KvListing>;
+  list(options: RemoteRangeOptions): MaybePromise<RemoteListing>;
+  count(options: KvCountOptions): MaybePromise<KvCount>;
+  conflicts(options: KvListOptions): MaybePromise<KvListing>;
   why(key: string): Promise<KvWhy>;
   holders(key: string): Promise<KvHolder[]>;
-}
-
-/** One place where keys are stored. */
-export interface RemoteKv extends AsyncKv {
-  /** A write may not mix `agreed` keys with others. A write of several `ring` sources is split, unless it must be atomic. */
-  readonly kind: "agreed" | "ring";
+  /** An `agreed` source is linearizable. A write may not mix its keys with others, and is never split unless the caller allows it. */
+  readonly kind?: "agreed" | "ring";
   /** The most keys that one `read` or `write` accepts, and the most bytes of keys and values in one `write`. No limit by default. */
   readonly limits?: { readonly keys: number; readonly bytes: number } | undefined;
   /** Whether a write of the last `withinMs` was accepted by another holder than the one that answers now. */
@@ -106,18 +112,24 @@ export interface RemoteKv extends AsyncKv {
   ): Promise<Uint8Array>;
 }
 
+export type RemoteKv = Source;
+
+export function isLinearizable(source: Source): boolean {
+  return source.kind === "agreed";
+}
+
 export interface KeyRouter {
   /**
    * The source of the key, or undefined if this node stores it. It is called for every key of every request, so it must be fast, and it
    * never throws: an unreachable source rejects its calls instead. Keys with the same source object may share one call.
    */
-  route(key: string): RemoteKv | undefined;
+  route(key: string): Source | undefined;
   /**
    * The sources that may hold keys with this prefix, for lists and counts. Together with what the local `Kv` lists in the same synchronous
    * step, they cover each key exactly once. They need not be the objects that `route` returns. An object must never
    * cover other keys later: return a new one when partitions move.
    */
-  sources(prefix: string): readonly RemoteKv[];
+  sources(prefix: string): readonly Source[];
   /** Whether this router has a source for every key with this prefix. The local store and later routers are then not asked. */
   covers?(prefix: string): boolean;
   /**

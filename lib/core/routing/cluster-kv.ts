@@ -1,12 +1,15 @@
 /** The asynchronous key-value interface for embedding programs: every key of the cluster, wherever it is stored. */
-import type { KvValue } from "../interface/kv.ts";
-import type { AsyncKv, KeyWatcher } from "../interface/remote.ts";
+import type { KvCount, KvCountOptions, KvListing, KvListOptions, KvValue } from "../interface/kv.ts";
+import type { KeyWatcher, RemoteListing, RemoteRangeOptions, Source } from "../interface/remote.ts";
 import { keepPage } from "./kept-pages.ts";
 import { andThen, type Keyspace } from "./keyspace.ts";
 
-export interface ClusterKv extends AsyncKv {
+export interface ClusterKv extends Pick<Source, "read" | "write" | "why" | "holders"> {
   /** Resolves with undefined if the key does not exist. */
   get(key: string): Promise<KvValue | undefined>;
+  list(options: RemoteRangeOptions): Promise<RemoteListing>;
+  count(options: KvCountOptions): Promise<KvCount>;
+  conflicts(options: KvListOptions): Promise<KvListing>;
   /** Reports the changes of keys that start with `prefix`. Returns a function that stops watching. */
   watch(prefix: string, watcher: KeyWatcher): () => void;
 }
@@ -21,14 +24,14 @@ export function createClusterKv(keyspace: Keyspace, yieldTurn: () => Promise<voi
       return { values: keys.map((key) => reader.get(key)), siblings, copies };
     },
     write: (operations, options) => keyspace.write(operations, options),
-    list: async (options) => (keyspace.router === undefined ? andThen(keyspace.list(options), keepPage) : keyspace.list(options)),
+    list: async (options) => andThen(keyspace.list(options), keepPage),
     async count(options) {
       const { count } = await keyspace.count(options, () => yieldTurn().then(() => true));
       return { count, next: undefined };
     },
-    conflicts: async (options) => keyspace.conflicts(options),
-    why: (key) => keyspace.holderOf(key).why(key),
-    holders: (key) => keyspace.holderOf(key).holders(key),
+    conflicts: async (options) => andThen(keyspace.conflicts(options), keepPage),
+    why: (key) => keyspace.why(key),
+    holders: (key) => keyspace.holders(key),
     watch: (prefix, watcher) => keyspace.watch(prefix, watcher),
   };
 }

@@ -1,96 +1,121 @@
 /**
  * All keys of the cluster, wherever they are stored. Every protocol handler reads and writes through it.
  *
- * Reads of local keys return at once, without a promise. On a node that stores every key, each method only calls the node's `Kv`.
+ * This node is one source among others, but it answers reads at once, without a promise.
  */
-import type { Kv, KvCountOptions, KvListing, KvListOptions, KvOperation, KvValue, SeparateWrites } from "../interface/kv.ts";
-import type { AsyncKv, KeyRouter, KeyWatcher, RemoteKv, RemoteListing, RemoteRangeOptions, RemoteReceipt } from "../interface/remote.ts";
+import { ConcordError } from "../errors.ts";
+import type { Kv, KvCountOptions, KvHolder, KvListing, KvListOptions, KvOperation, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
+import {
+  isLinearizable,
+  type KeyRouter,
+  type KeyWatcher,
+  type MaybePromise,
+  type RemoteListing,
+  type RemoteRangeOptions,
+} from "../interface/remote.ts";
 import { localSource } from "./local-source.ts";
 import { countAll, createPager, listAll, type BetweenSteps, type Pager, type Total } from "./routed-lists.ts";
-import { fetchKeys, refreshKeys, type FetchOptions, type KeyReader } from "./routed-reads.ts";
-import { writeEachRouted, writeRouted, type RoutedWriteOptions } from "./routed-writes.ts";
+import { fetchKeys, type FetchOptions, type KeyReader } from "./routed-reads.ts";
+import { writeEach, writeRouted, type Rejections, type RoutedWriteOptions } from "./routed-writes.ts";
+import { Sources } from "./sources.ts";
+import { ElsewhereError } from "./spread.ts";
 
-export type MaybePromise<T> = T | Promise<T>;
+export { andThen, type MaybePromise } from "../interface/remote.ts";
 
-/** Continues at once with a value, or later with the result of a promise. */
-export function andThen<T, U>(value: MaybePromise<T>, next: (value: T) => MaybePromise<U>): MaybePromise<U> {
-  return value instanceof Promise ? value.then(next) : next(value);
-}
+export class Keyspace {
+  /** The keys of this node. It throws `elsewhere` for any other key, instead of reading it as absent or storing a second copy. */
+  readonly kv: Kv;
+  readonly sources: Sources;
+  /** No key is ever stored elsewhere. Only for shortcuts: the general path must give the same result. */
+  readonly storesAll: boolean;
 
-export class Keyspace implements SeparateWrites {
-  /** Undefined if this node stores every key. */
-  readonly router: KeyRouter | undefined;
-  readonly #kv: Kv & Partial<SeparateWrites>;
-  readonly #local: AsyncKv;
-
-  constructor(kv: Kv & Partial<SeparateWrites>, router?: KeyRouter) {
-    this.router = router;
-    this.#kv = kv;
-    this.#local = localSource(kv);
+  /** `routers` are in order of precedence. Once `stopping` has aborted, this node rejects writes to its keys. */
+  constructor(kv: Kv, routers: readonly KeyRouter[] = [], stopping?: AbortSignal) {
+    this.storesAll = routers.length === 0;
+    this.kv = this.#guard(kv, stopping);
+    this.sources = new Sources(localSource(this.kv), routers);
   }
 
-  /** The source of the key; undefined if this node stores it. */
-  route(key: string): RemoteKv | undefined {
-    return this.router?.route(key);
+  isLocal(key: string): boolean {
+    return this.storesAll || this.sources.of(key) === this.sources.local;
   }
 
   areLocal(operations: readonly { readonly key: string }[]): boolean {
-    return this.router === undefined || operations.every(({ key }) => this.route(key) === undefined);
-  }
-
-  /** The source of the key, or this node. */
-  holderOf(key: string): AsyncKv {
-    return this.route(key) ?? this.#local;
+    return this.storesAll || operations.every(({ key }) => this.isLocal(key));
   }
 
   get(key: string): MaybePromise<KvValue | undefined> {
-    return this.route(key) === undefined ? this.#kv.get(key) : andThen(this.reader([key]), (reader) => reader.get(key));
+    return this.isLocal(key) ? this.kv.get(key) : fetchKeys(this.kv, this.sources, [key], {}).then((reader) => reader.get(key));
   }
 
   /** Makes the keys readable. Those of one source are read at one instant, as far as its limits allow. */
   reader(keys: readonly string[], options: FetchOptions = {}): MaybePromise<KeyReader> {
-    const { router } = this;
-    if (router === undefined) return refreshKeys(this.#kv, keys, options)?.then(() => this.#kv) ?? this.#kv;
-    const isPlain = (options.copies ?? 1) === 1 && options.tokens?.some((token) => token !== undefined) !== true;
-    return isPlain && keys.every((key) => router.route(key) === undefined) ? this.#kv : fetchKeys(this.#kv, router, keys, options);
+    const needsPeers = (options.copies ?? 1) > 1 || options.tokens?.some((token) => token !== undefined) === true;
+    return !needsPeers && keys.every((key) => this.isLocal(key)) ? this.kv : fetchKeys(this.kv, this.sources, keys, options);
   }
 
   /** Local operations reach the node before this returns. Rejects with `cross-slot` if keys that must change together cannot. */
-  write(operations: readonly KvOperation[], options: RoutedWriteOptions = {}): Promise<RemoteReceipt> {
-    const { router } = this;
-    if (router !== undefined) return writeRouted({ router, local: this.#local }, operations, options);
-    return this.#kv.write(operations, options);
+  write(operations: readonly KvOperation[], options: RoutedWriteOptions = {}): Promise<KvReceipt> {
+    return this.storesAll ? this.kv.write(operations, options) : writeRouted(this.sources, operations, options);
   }
 
-  writeEach(operations: readonly KvOperation[]): ReturnType<SeparateWrites["writeEach"]> {
-    const { router = ALL_LOCAL } = this;
-    if (this.router === undefined && this.#kv.writeEach !== undefined) return this.#kv.writeEach(operations);
-    return writeEachRouted({ router, local: this.#local }, operations);
+  /** Like one `write` for each operation. After a source has failed, its remaining operations get the same error and are not sent. */
+  writeEach(operations: readonly KvOperation[]): Promise<Rejections> {
+    return writeEach(this.sources, operations);
   }
 
   list(options: RemoteRangeOptions): MaybePromise<RemoteListing> {
-    return this.router === undefined ? this.#kv.list(options) : listAll(this.#kv, this.router, options, (source) => source.list(options));
+    return listAll(this.sources, options, (source) => source.list(options));
   }
 
   /** For reading many pages in ascending order. */
   pager(options: KvListOptions): Pager {
-    return createPager(this.#kv, this.router, options);
+    return createPager(this.sources, options);
   }
 
   conflicts(options: KvListOptions): MaybePromise<KvListing> {
-    const { router } = this;
-    return router === undefined ? this.#kv.conflicts(options) : listAll(this.#kv, router, options, (source) => source.conflicts(options));
+    return listAll(this.sources, options, (source) => source.conflicts(options));
   }
 
   count(options: KvCountOptions, between: BetweenSteps): Promise<Total> {
-    return countAll(this.#kv, this.router, options, between);
+    return countAll(this.sources, options, between);
+  }
+
+  why(key: string): Promise<KvWhy> {
+    return this.sources.of(key).why(key);
+  }
+
+  holders(key: string): Promise<KvHolder[]> {
+    return this.sources.of(key).holders(key);
   }
 
   /** Returns a function that stops watching. */
   watch(prefix: string, watcher: KeyWatcher): () => void {
-    const stops = [this.#kv.watch(prefix, (event) => watcher.onEvent(event)), this.router?.watch(prefix, watcher)];
-    return () => stops.forEach((stop) => stop?.());
+    const stopLocal = this.kv.watch(prefix, (event) => watcher.onEvent(event));
+    const stops = [stopLocal, ...this.sources.routersFor(prefix).map((router) => router.watch(prefix, watcher))];
+    return () => stops.forEach((stop) => stop());
+  }
+
+  #guard(kv: Kv, stopping: AbortSignal | undefined): Kv {
+    const local = (key: string): string => {
+      if (!this.isLocal(key)) throw new ElsewhereError(key);
+      return key;
+    };
+    return {
+      ...kv,
+      get: (key) => kv.get(local(key)),
+      siblings: (key) => kv.siblings(local(key)),
+      why: (key) => kv.why(local(key)),
+      refresh: async (key, options) => kv.refresh(local(key), options),
+      holders: async (key) => kv.holders(local(key)),
+      // A node that joins late may bring keys under an agreed prefix. Their changes are not changes of the agreed keys.
+      watch: (prefix, listener) => kv.watch(prefix, (event) => void (isLinearizable(this.sources.of(event.key)) || listener(event))),
+      write: (operations, options) => {
+        const remote = this.storesAll ? undefined : operations.find(({ key }) => !this.isLocal(key));
+        if (remote !== undefined) return Promise.reject(new ElsewhereError(remote.key));
+        if (stopping?.aborted === true) return Promise.reject(new ConcordError("stopping", "this node is stopping; ask another one"));
+        return kv.write(operations, options);
+      },
+    };
   }
 }
-
-const ALL_LOCAL: KeyRouter = { route: () => undefined, sources: () => [], watch: () => () => undefined };

@@ -1,10 +1,9 @@
-/** A node's own `Kv` behind the asynchronous interface. A holder answers forwarded requests with it. */
+/** This node as a source of keys. A holder answers forwarded requests with it. */
 import type { Kv, KvValue } from "../interface/kv.ts";
-import type { AsyncKv } from "../interface/remote.ts";
-import { keepPage } from "./kept-pages.ts";
+import type { Source } from "../interface/remote.ts";
 
 /** Each call reaches `kv` before it returns, so calls take effect in the order in which they were made. */
-export function localSource(kv: Kv): AsyncKv {
+export function localSource(kv: Kv): Source {
   return {
     async read(keys, { copies = 1, token, withSiblings, bytesMax = Infinity } = {}) {
       const isRefreshed = copies > 1 || token !== undefined;
@@ -21,9 +20,9 @@ export function localSource(kv: Kv): AsyncKv {
       };
     },
     write: (operations, options) => kv.write(operations, options),
-    list: async (options) => keepPage(kv.list(options)),
-    count: async (options) => kv.count(options),
-    conflicts: async (options) => keepPage(kv.conflicts(options)),
+    list: (options) => kv.list(options),
+    count: (options) => kv.count(options),
+    conflicts: (options) => kv.conflicts(options),
     why: async (key) => kv.why(key),
     holders: (key) => kv.holders(key),
   };

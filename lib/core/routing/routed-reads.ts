@@ -1,7 +1,8 @@
 /** Fetches the keys of a request that are stored elsewhere, so that the request can then read all of its keys synchronously. */
 import type { Kv, KvValue } from "../interface/kv.ts";
-import type { KeyRouter, RemoteKv, RemoteReadOptions } from "../interface/remote.ts";
-import { callsOf, isElsewhere, MOVES_MAX, sharesOf } from "./spread.ts";
+import { isLinearizable, type RemoteReadOptions, type Source } from "../interface/remote.ts";
+import type { Sources } from "./sources.ts";
+import { spread, throwIfFailed } from "./spread.ts";
 
 export interface FetchOptions extends Omit<RemoteReadOptions, "token"> {
   /** For each key: a token that its value must include. */
@@ -14,63 +15,59 @@ export interface KeyReader extends Pick<Kv, "get" | "siblings"> {
   isLeftOut?(key: string): boolean;
 }
 
+interface Wanted {
+  readonly key: string;
+  readonly token: string | undefined;
+}
+
 interface Fetched {
   readonly value: KvValue | undefined;
-  readonly siblings: readonly KvValue[] | undefined;
+  readonly siblings: readonly KvValue[];
 }
 
-/** Lets this node catch up with other nodes, if the options ask for it. */
-export function refreshKeys(kv: Kv, keys: readonly string[], { copies = 1, tokens }: FetchOptions): Promise<unknown> | undefined {
-  if (copies === 1 && tokens?.some((token) => token !== undefined) !== true) return undefined;
-  return Promise.all(
-    keys.flatMap((key, at) => (copies > 1 || tokens?.[at] !== undefined ? kv.refresh(key, { copies, token: tokens?.[at] }) : [])),
-  );
-}
+export async function fetchKeys(kv: Kv, sources: Sources, keys: readonly string[], given: FetchOptions): Promise<KeyReader> {
+  const { tokens, ...options } = given;
+  const { copies = 1, bytesMax = Infinity } = options;
+  /** Undefined for a key that was left out. */
+  const fetched = new Map<string, Fetched | undefined>();
+  const bytesFrom = new Map<Source, number>();
 
-export async function fetchKeys(kv: Kv, router: KeyRouter, keys: readonly string[], options: FetchOptions): Promise<KeyReader> {
-  const { tokens, ...readOptions } = options;
-  const fetched = new Map<string, Fetched | "left out">();
-
-  const read = async (source: RemoteKv, some: readonly string[], token?: string): Promise<number> => {
-    const { values, siblings } = await source.read(some, { ...readOptions, token });
-    some.forEach((key, at) => fetched.set(key, at < values.length ? { value: values[at], siblings: siblings?.[at] } : "left out"));
-    return values.reduce((sum, value) => sum + (value?.value.length ?? 0), 0);
+  const read = async (source: Source, some: readonly Wanted[], token?: string): Promise<void> => {
+    const names = some.map(({ key }) => key);
+    for (const key of names) if (!fetched.has(key)) fetched.set(key, undefined);
+    if (names.length === 0 || (token === undefined && (bytesFrom.get(source) ?? 0) >= bytesMax)) return;
+    const { values, siblings } = await source.read(names, { ...options, token });
+    for (const [at, value] of values.entries()) {
+      fetched.set(names[at]!, { value, siblings: siblings?.[at] ?? (value === undefined ? [] : [value]) });
+      if (token === undefined) bytesFrom.set(source, (bytesFrom.get(source) ?? 0) + (value?.value.length ?? 0));
+    }
   };
 
-  const fetchShare = async (source: RemoteKv | undefined, positions: readonly number[]): Promise<unknown> => {
-    const keysAt = (some: readonly number[]): string[] => some.map((at) => keys[at]!);
-    if (source === undefined) return refreshKeys(kv, keysAt(positions), { ...readOptions, tokens: positions.map((at) => tokens?.[at]) });
+  const fetchFrom = async (source: Source, some: readonly Wanted[]): Promise<unknown> => {
+    if (source === sources.local) {
+      // A key may have moved here since an attempt to fetch it.
+      for (const { key } of some) fetched.delete(key);
+      const lagging = some.filter(({ token }) => copies > 1 || token !== undefined);
+      return Promise.all(lagging.map(({ key, token }) => kv.refresh(key, { copies, token })));
+    }
     // A call takes one token. A linearizable read includes every token anyway, so its keys can stay together.
-    const alone = new Set(source.kind === "agreed" && keys.length > 1 ? [] : positions.filter((at) => tokens?.[at] !== undefined));
-    await Promise.all([...alone].map((at) => read(source, [keys[at]!], tokens![at])));
-    const others = positions.filter((at) => !alone.has(at));
-    let bytesLeft = options.bytesMax ?? Infinity;
-    for (const call of others.length === 0 ? [] : callsOf({ source, positions: others })) {
-      if (bytesLeft > 0) bytesLeft -= await read(source, keysAt(call));
-      else for (const key of keysAt(call)) if (!fetched.has(key)) fetched.set(key, "left out");
-    }
-    return undefined;
+    if (isLinearizable(source) && keys.length > 1) return read(source, some);
+    await Promise.all(some.flatMap((one) => (one.token === undefined ? [] : read(source, [one], one.token))));
+    const others = some.filter(({ token }) => token === undefined);
+    return read(source, others);
   };
 
-  for (let moves = 0; ; moves++) {
-    try {
-      await Promise.all(sharesOf(router, keys).map(({ source, positions }) => fetchShare(source, positions)));
-      if (moves === MOVES_MAX || keys.every((key) => fetched.has(key) || router.route(key) === undefined)) break;
-    } catch (error) {
-      if (!isElsewhere(error) || moves === MOVES_MAX) throw error;
-    }
+  const all = keys.map((key, at): Wanted => ({ key, token: tokens?.[at] }));
+  let missing = all;
+  while (missing.length > 0) {
+    throwIfFailed(await spread(sources, missing, { isLoose: true }, fetchFrom), "read");
+    // A key of this node may have moved away while the others were fetched.
+    missing = all.filter(({ key }) => !fetched.has(key) && sources.of(key) !== sources.local);
   }
 
   return {
-    isLeftOut: (key) => fetched.get(key) === "left out",
-    get(key) {
-      const found = fetched.get(key);
-      return typeof found === "object" ? found.value : kv.get(key);
-    },
-    siblings(key) {
-      const found = fetched.get(key);
-      if (typeof found !== "object") return kv.siblings(key);
-      return found.siblings ?? (found.value === undefined ? [] : [found.value]);
-    },
+    isLeftOut: (key) => fetched.has(key) && fetched.get(key) === undefined,
+    get: (key) => (fetched.get(key) ?? { value: kv.get(key) }).value,
+    siblings: (key) => fetched.get(key)?.siblings ?? kv.siblings(key),
   };
 }

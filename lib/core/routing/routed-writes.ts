@@ -1,130 +1,94 @@
 /** Sends the operations of a write to the sources of their keys. A write is repeated only after an answer that it was not applied. */
 import { ConcordError, type ErrorCode } from "../errors.ts";
-import type { KvOperation, KvValue, SeparateWrites } from "../interface/kv.ts";
-import type { AsyncKv, KeyRouter, RemoteReceipt, RemoteWriteOptions } from "../interface/remote.ts";
+import type { KvOperation, KvReceipt } from "../interface/kv.ts";
+import type { RemoteWriteOptions, Source } from "../interface/remote.ts";
 import { KeyQueue } from "../key-queue.ts";
-import { bytesOfOperation, callsOf, checkNotMixed, errorOfSplitWrite, isElsewhere, MOVES_MAX, sharesOf, sourceOfAll } from "./spread.ts";
+import type { Sources } from "./sources.ts";
+import { followMoves, gather, spread, throwIfFailed } from "./spread.ts";
 
 export interface RoutedWriteOptions extends RemoteWriteOptions {
   /** The operations do not depend on each other: they may mix agreed keys with others, and exceed what a source accepts in one call. */
   readonly isLoose?: boolean | undefined;
 }
 
-export interface Destinations {
-  readonly router: KeyRouter;
-  readonly local: AsyncKv;
-}
-
 type Operations = readonly KvOperation[];
 
-/** Atomic within each source. A write with a condition must be in one slot. */
-export async function writeRouted(
-  to: Destinations,
-  operations: Operations,
-  options: RoutedWriteOptions,
-  moves = 0,
-): Promise<RemoteReceipt> {
-  const { router, local } = to;
-  const { isLoose = false } = options;
-  const send = async (source: AsyncKv, some: Operations): Promise<RemoteReceipt> => {
-    try {
-      return await source.write(some, options);
-    } catch (error) {
-      if (isElsewhere(error) && moves < MOVES_MAX) return writeRouted(to, some, options, moves + 1);
-      throw error;
-    }
-  };
-  if (operations.length === 1) return send(router.route(operations[0]!.key) ?? local, operations);
+/** A write with a condition is atomic as a whole. Any other is atomic within each source. */
+export function writeRouted(sources: Sources, operations: Operations, options: RoutedWriteOptions): Promise<KvReceipt> {
+  const isAtomic = operations.length <= 1 || operations.some(({ condition }) => condition !== undefined);
+  return isAtomic ? writeAtomically(sources, operations, options) : writeSplit(sources, operations, options);
+}
 
+function writeAtomically(sources: Sources, operations: Operations, options: RemoteWriteOptions): Promise<KvReceipt> {
   const keys = operations.map(({ key }) => key);
-  const shares = sharesOf(router, keys);
-  if (operations.some(({ condition }) => condition !== undefined)) sourceOfAll(router, keys);
-  else if (!isLoose) checkNotMixed(keys, shares);
-  const plans = shares.map((share) => {
-    const isWhole = share.source?.kind === "agreed" ? !isLoose : operations.some(({ condition }) => condition !== undefined);
-    return {
-      source: share.source ?? local,
-      calls: isWhole ? [share.positions] : callsOf(share, (at) => bytesOfOperation(operations[at]!)),
-    };
-  });
-  if (plans.length <= 1 && (plans[0]?.calls.length ?? 1) === 1) return send(plans[0]?.source ?? local, operations);
-
-  const parts: Part[] = [];
-  const errors: unknown[] = [];
-  await Promise.all(
-    plans.map(async ({ source, calls }) => {
-      // In order, because a key may occur twice.
-      for (const positions of calls) {
-        const some = positions.map((at) => operations[at]!);
-        try {
-          parts.push({ positions, receipt: await send(source, some) });
-        } catch (error) {
-          return void errors.push(atPosition(error, positions));
-        }
-      }
-    }),
-  );
-  const applied = parts.reduce((sum, { positions }) => sum + positions.length, 0);
-  if (errors.length > 0) throw errorOfSplitWrite(errors, applied);
-  return joinReceipts(parts, options.withValues === true);
+  return followMoves(async () => sources.ofAll(keys).write(operations, options));
 }
 
-interface Part {
-  readonly positions: readonly number[];
-  readonly receipt: RemoteReceipt;
-}
-
-/** Numbers the rejected operation as in the whole write. The tokens of one part are of no use to the caller. */
-function atPosition(error: unknown, positions: readonly number[]): unknown {
-  if (!(error instanceof ConcordError)) return error;
-  const operation = error.operation === undefined ? undefined : positions[error.operation];
-  return new ConcordError(error.code, error.message, { cause: error, ...(operation !== undefined && { operation }) });
-}
-
-function joinReceipts(parts: readonly Part[], withValues: boolean): RemoteReceipt {
-  const join = <T>(pick: (receipt: RemoteReceipt) => readonly T[]): T[] => {
-    const joined: T[] = [];
-    for (const { positions, receipt } of parts) pick(receipt).forEach((one, at) => (joined[positions[at]!] = one));
-    return joined;
-  };
+async function writeSplit(sources: Sources, operations: Operations, options: RoutedWriteOptions): Promise<KvReceipt> {
+  const { isLoose = false, withValues = false } = options;
+  const parts = await spread(sources, operations, { isLoose, bytesOf }, (source, some) => source.write(some, options));
+  throwIfFailed(parts, "write");
+  if (parts.done.length === 1) return parts.done[0]!.result;
   return {
-    changed: join(({ changed }) => changed),
-    tokens: join(({ tokens }) => tokens),
-    tags: join(({ tags }) => tags),
-    copies: Math.min(...parts.map(({ receipt }) => receipt.copies)),
-    collections: join(({ collections = [] }) => collections),
-    values: withValues ? join<KvValue | undefined>(({ values = [] }) => values) : undefined,
+    changed: gather(parts, ({ changed }) => changed),
+    tokens: gather(parts, ({ tokens }) => tokens),
+    tags: gather(parts, ({ tags }) => tags),
+    collections: gather(parts, ({ collections = [] }) => collections),
+    values: withValues ? gather(parts, ({ values = [] }) => values) : undefined,
+    copies: Math.min(...parts.done.map(({ result }) => result.copies)),
   };
 }
 
-/** One operation has caused the error, and nothing was written. */
-const REJECTIONS: ReadonlySet<ErrorCode> = new Set(["invalid", "malformed", "too-large", "condition-failed", "cross-slot", "elsewhere"]);
+function bytesOf({ key, value }: KvOperation): number {
+  return Buffer.byteLength(key) + (value?.length ?? 0);
+}
 
-/** Like `Kv.writeEach`. Operations are sent together while that succeeds. After a source has failed, its remaining ones are not sent. */
-export async function writeEachRouted(to: Destinations, operations: Operations): ReturnType<SeparateWrites["writeEach"]> {
-  const errors = operations.map((): ConcordError | undefined => undefined);
-  const errorOf = (work: Promise<unknown>): Promise<ConcordError | undefined> =>
-    work.then(
-      () => undefined,
-      (error: unknown) => (error instanceof ConcordError ? error : Promise.reject(error as Error)),
-    );
+/** For each operation: its error, or undefined if it was stored. */
+export type Rejections = (ConcordError | undefined)[];
+
+/** A single operation has caused the error, so the others of its call can still be stored. */
+const OF_ONE_OPERATION: ReadonlySet<ErrorCode> = new Set(["invalid", "malformed", "too-large", "condition-failed"]);
+
+/** Well below what a node's inbox holds. */
+const SINGLE_WRITES_MAX = 1_024;
+
+/** Stores or rejects each operation separately. They are sent together while that succeeds, because that takes half the time. */
+export async function writeEach(sources: Sources, operations: Operations): Promise<Rejections> {
+  const send = async (source: Source, some: Operations): Promise<Rejections> =>
+    hasDistinctKeys(some) && (await tryTogether(source, some)) ? some.map(() => undefined) : writeSingly(sources, some);
+  const parts = await spread(sources, operations, { isLoose: true, bytesOf }, send);
+  const rejections = gather(parts, (some) => some);
+  for (const { positions, error } of parts.failed) for (const at of positions) rejections[at] = asRejection(error);
+  return rejections;
+}
+
+function hasDistinctKeys(operations: Operations): boolean {
+  return new Set(operations.map(({ key }) => key)).size === operations.length;
+}
+
+/** Resolves with false if one of the operations is rejected. */
+async function tryTogether(source: Source, operations: Operations): Promise<boolean> {
+  try {
+    await source.write(operations);
+    return true;
+  } catch (error) {
+    if (error instanceof ConcordError && OF_ONE_OPERATION.has(error.code)) return false;
+    throw error;
+  }
+}
+
+async function writeSingly(sources: Sources, operations: Operations): Promise<Rejections> {
   const queue = new KeyQueue();
-  const sendSingly = async (at: number): Promise<void> => {
-    const operation = operations[at]!;
-    errors[at] = await queue.run([operation.key], () => errorOf(writeRouted(to, [operation], {})));
-  };
-  const keys = operations.map(({ key }) => key);
-  await Promise.all(
-    sharesOf(to.router, keys).map(async (share) => {
-      let failure: ConcordError | undefined;
-      for (const positions of callsOf(share, (at) => bytesOfOperation(operations[at]!))) {
-        const isDistinct = new Set(positions.map((at) => keys[at])).size === positions.length;
-        const some = positions.map((at) => operations[at]!);
-        const error = failure ?? (isDistinct ? await errorOf((share.source ?? to.local).write(some)) : undefined);
-        if (error !== undefined && !REJECTIONS.has(error.code)) for (const at of positions) errors[at] = failure = error;
-        else if (error !== undefined || !isDistinct) await Promise.all(positions.map(sendSingly));
-      }
-    }),
-  );
-  return errors.some((error) => error !== undefined) ? errors : undefined;
+  const write = (operation: KvOperation): Promise<ConcordError | undefined> =>
+    queue.run([operation.key], () => writeAtomically(sources, [operation], {}).then(() => undefined, asRejection));
+  const rejections: Rejections = [];
+  for (let at = 0; at < operations.length; at += SINGLE_WRITES_MAX)
+    rejections.push(...(await Promise.all(operations.slice(at, at + SINGLE_WRITES_MAX).map(write))));
+  return rejections;
+}
+
+/** Rethrows an unexpected error. */
+function asRejection(error: unknown): ConcordError {
+  if (error instanceof ConcordError) return error;
+  throw error;
 }

@@ -45,7 +45,7 @@ export function forwardingOf(deps: ForwardingDeps, options: Partial<ServeOptions
   const client = new OnceClient({ address, ...access.outgoing, bytesMax: MESSAGE_BYTES_MAX });
   const servers = new Servers(ring, holder, client, id);
   const router = new RingRouter(ring.stores, servers);
-  const unguarded = new Keyspace(deps.kv, router);
+  const unguarded = new Keyspace(deps.kv, [router]);
   const asLeftovers: ForwardedWriteOptions = { isLeftover: true };
   return {
     router,

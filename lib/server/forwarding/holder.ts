@@ -6,7 +6,7 @@ import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
-import type { AsyncKv } from "../../core/interface/remote.ts";
+import type { Source } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import type { KeyCall, ResultOf, Scope, WatchCall } from "./calls.ts";
@@ -16,7 +16,7 @@ export interface HolderDeps {
   readonly stores: PartitionStores;
   readonly kv: NodeKv;
   /** Getters, because both are built over the router. */
-  readonly local: () => AsyncKv;
+  readonly local: () => Source;
   readonly runner: () => CommandRunner;
 }
 

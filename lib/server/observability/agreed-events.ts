@@ -28,7 +28,7 @@ export function followAgreed({ agreement, router }: AgreedSources, onPoll: () =>
     const [source] = router?.sources("") ?? [];
     if (source === undefined || !agreement.view().hasMajority) return;
     [isStale, isListing] = [false, true];
-    const page = await source.list(PREVIEW).catch(markStale);
+    const page = await Promise.resolve(source.list(PREVIEW)).catch(markStale);
     isListing = false;
     if (page === undefined || isStopped) return;
     shown = page.entries.map(({ key, value }) => ({ key, values: [showValue(value)] }));

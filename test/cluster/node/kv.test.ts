@@ -1,6 +1,7 @@
 /** The Kv interface of a node: validation of keys and tokens, expiry, paged listings, and watchers. */
 import assert from "node:assert/strict";
 import test from "ava";
+import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import { INBOX_MAX } from "../../../lib/cluster/node/node.ts";
 import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -41,11 +42,17 @@ test("a value is returned as written, with its writer, time and content type", a
 
 test("writeEach stores or rejects each operation separately", async (t) => {
   const { kv } = await createTestNode("a");
-  t.is(await kv.writeEach([put("a", "1"), put("a", "2"), put("b", "3")]), undefined);
+  t.deepEqual(await new Keyspace(kv).writeEach([put("a", "1"), put("a", "2"), put("b", "3")]), [undefined, undefined, undefined]);
   const taken = { condition: { kind: "absent" } } as const;
-  const refusals = await kv.writeEach([put("", "0"), put("a", "4", taken), put("c", "5", taken), put("a", "{"), put("b", "6")]);
+  const refusals = await new Keyspace(kv).writeEach([
+    put("", "0"),
+    put("a", "4", taken),
+    put("c", "5", taken),
+    put("a", "{"),
+    put("b", "6"),
+  ]);
   t.deepEqual(
-    refusals?.map((error) => error?.code),
+    refusals.map((error) => error?.code),
     ["invalid", "condition-failed", undefined, "invalid", undefined],
   );
   t.deepEqual(
@@ -56,7 +63,13 @@ test("writeEach stores or rejects each operation separately", async (t) => {
 
 test("writeEach accepts more operations than the inbox holds", async (t) => {
   const { kv } = await createTestNode("a");
-  t.is(await kv.writeEach(Array.from({ length: INBOX_MAX + 2_000 }, (_, n) => put(`k${n}`, "1"))), undefined);
+  const operations = Array.from({ length: INBOX_MAX + 2_000 }, (_, n) => put(`k${n}`, "1"));
+  // The invalid key makes each operation a request of its own.
+  const errors = await new Keyspace(kv).writeEach([put("", "1"), ...operations]);
+  t.deepEqual(
+    errors.flatMap((error) => error?.code ?? []),
+    ["invalid"],
+  );
   t.is(kv.status().keys, INBOX_MAX + 2_000);
 });
 

@@ -5,11 +5,8 @@ import fc from "fast-check";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvListing, KvOperation, KvRangeOptions } from "../../../lib/core/interface/kv.ts";
-import type { KeyRouter } from "../../../lib/core/interface/remote.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
-import { combineRouters } from "../../../lib/core/routing/routers.ts";
-import { createRouting } from "../../../lib/server/routing.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -57,10 +54,7 @@ test("merged pages hold the same keys and folders, in the same order, as those o
   const property = fc.asyncProperty(anyKeys, fc.array(anyRange, { minLength: 4, maxLength: 4 }), async (keys, ranges) => {
     const { clock, whole, here, doubles } = await createStores();
     const places = new Map(keys.map(({ key, place }) => [key, doubles[place]]));
-    const keyspace = new Keyspace(
-      here,
-      routerOver(doubles, (key) => places.get(key)),
-    );
+    const keyspace = new Keyspace(here, [routerOver(doubles, (key) => places.get(key))]);
     const operations = keys.map(({ key, isExpired }) => put(key, isExpired ? { ttlMs: 1 } : {}));
     if (operations.length > 0) await Promise.all([whole.write(operations), keyspace.write(operations)]);
     clock.advance(10);
@@ -88,10 +82,7 @@ test("a pager reads a source at one revision, and does not fetch a page again th
     revision: `r${revisions.push(options.revision)}`,
   });
   const sources = [{ ...source, list }];
-  const keyspace = new Keyspace(
-    here,
-    routerOver([], () => undefined, { sources: () => sources }),
-  );
+  const keyspace = new Keyspace(here, [routerOver([], () => undefined, { sources: () => sources })]);
   t.is((await readAll(keyspace.pager({ limit: 2 }), 2)).keys.join(" "), "a b c d e f x1 x2 x3");
   t.deepEqual(revisions, [undefined, "r1"]);
 });
@@ -104,10 +95,7 @@ test("a merged page keeps its values when the storage reuses their memory", asyn
     ...here,
     list: () => ({ entries: [{ key: "a", value: Object.assign(here.get("a")!, { value: memory }) }], cursor: undefined }),
   };
-  const listing = new Keyspace(
-    kv,
-    routerOver(doubles, () => undefined),
-  ).list({ limit: 5 });
+  const listing = new Keyspace(kv, [routerOver(doubles, () => undefined)]).list({ limit: 5 });
   memory.write("2");
   t.is(String((await listing).entries[0]!.value.value), "1");
 });
@@ -115,10 +103,7 @@ test("a merged page keeps its values when the storage reuses their memory", asyn
 test("a request follows a key that has moved, and gives up if nobody takes it", async (t) => {
   const { here, doubles } = await createStores();
   let [holder] = doubles;
-  const keyspace = new Keyspace(
-    here,
-    routerOver(doubles, () => holder),
-  );
+  const keyspace = new Keyspace(here, [routerOver(doubles, () => holder)]);
   doubles[0].before = () => ((holder = doubles[1]), Promise.reject(new ConcordError("elsewhere", "moved")));
   await keyspace.write([put("k")]);
   holder = doubles[0];
@@ -137,10 +122,10 @@ test("a request follows a key that has moved, and gives up if nobody takes it", 
 test("an increment returns its sum, and is not repeated, when its key moves just after the write", async (t) => {
   const { here, doubles } = await createStores();
   const router = routerOver(doubles, (key) => (here.get(key) === undefined ? undefined : doubles[0]));
-  const { kv, keyspace } = createRouting(here, [router]);
+  const keyspace = new Keyspace(here, [router]);
   const { values } = await keyspace.write([{ key: "a", value: undefined, increment: 1 }], { withValues: true });
   t.is(String(values![0]!.value), "1");
-  const runner = createCommandRunner({ kv, router, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  const runner = createCommandRunner({ kv: keyspace.kv, keyspace, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   t.is(await runner.run("INCR", ["b"]), 1);
   t.is(await runner.run("INCRBYFLOAT", ["c", "0.5"]), "0.5");
   t.deepEqual(doubles[0].calls, []);
@@ -159,27 +144,49 @@ test("a write returns the values that it left, whatever later writes of its batc
 
 test("local keys are read without a promise, and the local Kv refuses all others", async (t) => {
   const { here, doubles } = await createStores();
-  const { kv, keyspace } = createRouting(here, [undefined, routerOver(doubles, (key) => (key === "x" ? doubles[0] : undefined))]);
+  const keyspace = new Keyspace(here, [routerOver(doubles, (key) => (key === "x" ? doubles[0] : undefined))]);
+  const { kv } = keyspace;
   await keyspace.write([put("a"), put("x")]);
   t.like(keyspace.get("a"), { siblings: 1 });
   t.is(keyspace.reader(["a", "b"]), kv);
   t.throws(() => kv.get("x"), { code: "elsewhere" });
   await t.throwsAsync(kv.write([put("b"), put("x")]), { code: "elsewhere" });
   t.is(kv.get("b"), undefined);
-  const errors = await kv.writeEach([put("x"), put("b"), put("")]);
+  const errors = await keyspace.writeEach([put("x"), put("b"), put("")]);
   t.deepEqual(
-    errors?.map((error) => error?.code),
-    ["elsewhere", undefined, "invalid"],
+    errors.map((error) => error?.code),
+    [undefined, undefined, "invalid"],
   );
-  t.is(createRouting(here, [undefined]).kv, here);
 });
 
 test("the first router wins, and one that covers a prefix spares the others", async (t) => {
-  const { doubles } = await createStores();
+  const { here, doubles } = await createStores();
   const isLock = (key: string): boolean => key.startsWith("lock:");
   const locks = routerOver([doubles[0]], (key) => (isLock(key) ? doubles[0] : undefined), { covers: isLock });
-  const router: KeyRouter = combineRouters([locks, routerOver([doubles[1]], () => doubles[1], { slotOf: () => 7 })])!;
-  t.true(router.route("lock:a") === doubles[0].source && router.route("a") === doubles[1].source);
-  t.deepEqual([router.slotOf!("lock:a"), router.slotOf!("a")], [undefined, 7]);
-  t.deepEqual([router.sources("lock:").length, router.sources("lo").length], [1, 2]);
+  const { sources } = new Keyspace(here, [locks, routerOver([doubles[1]], () => doubles[1], { slotOf: (key) => key.length })]);
+  t.true(sources.of("lock:a") === doubles[0].source && sources.of("a") === doubles[1].source);
+  t.is(sources.ofAll(["lock:a", "lock:bb"]), doubles[0].source, "the slots of the second router do not apply");
+  t.throws(() => sources.ofAll(["a", "bb"]), { code: "cross-slot" });
+  t.deepEqual(sources.covering("lock:"), [doubles[0].source]);
+  t.deepEqual(sources.covering("lo"), [sources.local, doubles[0].source, doubles[1].source]);
+});
+
+test("of a split write, only the part that has moved is sent again, and the receipt keeps the order of the request", async (t) => {
+  const { here, doubles } = await createStores();
+  let [holder] = doubles;
+  const keyspace = new Keyspace(here, [routerOver(doubles, (key) => (key.startsWith("x") ? holder : undefined))]);
+  doubles[0].before = () => ((holder = doubles[1]), Promise.reject(new ConcordError("elsewhere", "moved")));
+  const operations = ["x1", "a", "x2", "b"].map((key, at) => ({ key, value: undefined, increment: at + 1 }));
+  const { values } = await keyspace.write(operations, { withValues: true });
+  t.is(values!.map((value) => String(value!.value)).join(), "1,2,3,4");
+  t.deepEqual([doubles[0].calls, doubles[1].calls], [["write"], ["write"]]);
+});
+
+test("a key that leaves this node while other keys are fetched is fetched too", async (t) => {
+  const { here, doubles } = await createStores();
+  const away = new Set(["x"]);
+  const keyspace = new Keyspace(here, [routerOver(doubles, (key) => (away.has(key) ? doubles[0] : undefined))]);
+  await doubles[0].kv.write([put("a")]);
+  doubles[0].before = () => Promise.resolve().then(() => away.add("a"));
+  t.truthy((await keyspace.reader(["a", "x"])).get("a"));
 });

@@ -52,7 +52,7 @@ export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Ch
 
   const updateWatch = (): void => {
     // A watch on other nodes takes a moment to start, so it cannot wait for the first subscriber.
-    const isWanted = /[KE]/.test(flags) && (keyspace.router !== undefined || channels.hasSubscribersFor("__key"));
+    const isWanted = /[KE]/.test(flags) && (!keyspace.storesAll || channels.hasSubscribersFor("__key"));
     const onStarting = (promise: Promise<void>): void => void (started = Promise.all([started, promise]));
     // Redis has no event for a gap: its notifications are delivered at most once.
     if (isWanted) stops ??= ALL_DATABASES.map((prefix) => keyspace.watch(prefix, { onEvent, onStarting, onGap: () => undefined }));

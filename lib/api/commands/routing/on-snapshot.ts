@@ -4,9 +4,10 @@
  */
 import { ConcordError } from "../../../core/errors.ts";
 import type { Kv, KvOperation, KvValue } from "../../../core/interface/kv.ts";
-import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
+import type { Sources } from "../../../core/routing/sources.ts";
+import type { RemoteKv } from "../../../core/interface/remote.ts";
 import { KeyQueue } from "../../../core/key-queue.ts";
-import { ElsewhereError, sourceOfAll } from "../../../core/routing/spread.ts";
+import { ElsewhereError } from "../../../core/routing/spread.ts";
 import type { Queued, Store } from "../command.ts";
 import { CommandError, type Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
@@ -42,15 +43,15 @@ const CONFLICTS_MIN = 3;
 const KEYS_MAX = 1_000;
 
 export class SnapshotRunner {
-  readonly #router: KeyRouter;
+  readonly #sources: Sources;
   /** Writers of one key on this node take turns. Otherwise all but one of them would lose each round. */
   readonly #queue = new KeyQueue();
   readonly #outages = new WeakMap<RemoteKv, ConcordError>();
 
   readonly #waitingGroups = new Map<string, Group>();
 
-  constructor(router: KeyRouter) {
-    this.#router = router;
+  constructor(sources: Sources) {
+    this.#sources = sources;
   }
 
   run(store: Store, job: Job): Promise<Reply> {
@@ -128,7 +129,7 @@ export class SnapshotRunner {
       } catch (error) {
         if (!(error instanceof ElsewhereError) || snapshot.has(error.key)) throw error;
         keys.push(error.key);
-        sourceOfAll(this.#router, keys);
+        this.#sources.ofAll(keys);
       }
     }
     throw new CommandError("BUSY other clients keep changing these keys; try again");

@@ -3,9 +3,9 @@
  * snapshot (on-snapshot.ts).
  */
 import { ConcordError } from "../../../core/errors.ts";
-import type { KeyRouter, RemoteKv } from "../../../core/interface/remote.ts";
-import { callsOf, checkNotMixed, ElsewhereError, errorOfSplitWrite, isElsewhere, MOVES_MAX } from "../../../core/routing/spread.ts";
-import { sharesOf, sourceOfAll } from "../../../core/routing/spread.ts";
+import type { Source } from "../../../core/interface/remote.ts";
+import type { Sources } from "../../../core/routing/sources.ts";
+import { ElsewhereError, followMoves, gather, isElsewhere, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
 import {
   checkArity,
   effectOf,
@@ -47,105 +47,81 @@ const WATCH_AT_HOLDER: Command = {
 const BETWEEN_NODES = new Map([WAIT_AT_HOLDER, WATCH_AT_HOLDER].map((command) => [command.name, command]));
 
 export class RoutedCommands implements CommandRouting {
-  readonly #router: KeyRouter;
+  readonly #sources: Sources;
   readonly #snapshots: SnapshotRunner;
 
-  constructor(router: KeyRouter) {
-    this.#router = router;
-    this.#snapshots = new SnapshotRunner(router);
+  constructor(sources: Sources) {
+    this.#sources = sources;
+    this.#snapshots = new SnapshotRunner(sources);
   }
 
   isLocal(command: Command, args: Args): boolean {
-    return keysOf(command, args).every((key) => this.#router.route(key.toString("utf8")) === undefined);
+    return keysOf(command, args).every((key) => this.#sources.of(key.toString("utf8")) === this.#sources.local);
   }
 
-  run(store: Store, command: Command, args: Args, moves = 0): Reply | Promise<Reply> {
+  run(store: Store, command: Command, args: Args): Reply | Promise<Reply> {
     const keys = keysOf(command, args).map(keyOf);
-    if (keys.length > 1 && SPLIT.has(command.name)) return this.#runSplit(store, command, args, keys, moves);
-    const reply = this.#runAt(sourceOfAll(this.#router, keys), store, command, args, keys);
-    if (!(reply instanceof Promise)) return reply;
-    return reply.catch((error: unknown) => {
-      if (!isElsewhere(error) || moves === MOVES_MAX) throw error;
-      const isUndeclared = error instanceof ElsewhereError && !keys.includes(error.key);
-      if (!isUndeclared) return this.run(store, command, args, moves + 1);
-      const all = [...keys, error.key];
-      return this.#runAt(sourceOfAll(this.#router, all), store, command, args, all);
+    if (keys.length > 1 && SPLIT.has(command.name)) return this.#runSplit(store, command, args, keys);
+    return followMoves((moved) => {
+      addUndeclared(keys, moved);
+      return this.#runAt(this.#sources.ofAll(keys), store, command, args, keys);
     });
   }
 
-  async runTogether(store: Store, together: Together): Promise<Reply> {
+  runTogether(store: Store, together: Together): Promise<Reply> {
     const keys = [...together.watched.keys(), ...together.queue.flatMap((queued) => queued.keys.map(keyOf))];
-    for (let moves = 0; ; moves++) {
-      const source = sourceOfAll(this.#router, keys);
-      try {
-        // The notes are those of a holder that the partition has left, and only it knew what happened to the absent keys.
-        if (source === undefined) return (together.notes?.size ?? 0) > 0 ? NULL_ARRAY : await runTogether(store, together);
-        if (source.runCommands !== undefined) return await forwardTogether(source, store, together);
-        const isWrite = together.queue.some(({ command }) => (COMMANDS.get(command.name)?.effect ?? "read") !== "read");
-        return await this.#snapshots.run(store, { source, keys, isWrite, body: (draft) => runQueue(draft, together) });
-      } catch (error) {
-        if (!isElsewhere(error) || moves === MOVES_MAX) throw error;
-        if (error instanceof ElsewhereError) keys.push(error.key);
-      }
-    }
+    return followMoves(async (moved) => {
+      addUndeclared(keys, moved);
+      const source = this.#sources.ofAll(keys);
+      // The notes are those of a holder that the partition has left, and only it knew what happened to the absent keys.
+      if (source === this.#sources.local) return (together.notes?.size ?? 0) > 0 ? NULL_ARRAY : runTogether(store, together);
+      if (source.runCommands !== undefined) return forwardTogether(source, store, together);
+      const isWrite = together.queue.some(({ command }) => (COMMANDS.get(command.name)?.effect ?? "read") !== "read");
+      return this.#snapshots.run(store, { source, keys, isWrite, body: (draft) => runQueue(draft, together) });
+    });
   }
 
   async fetchNote(store: Store, key: string): Promise<string> {
     return (await this.run(store, WATCH_AT_HOLDER, [Buffer.from(key)])) as string;
   }
 
-  #runAt(source: RemoteKv | undefined, store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
-    if (source === undefined) return command.run(store, args);
+  #runAt(source: Source, store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
+    if (source === this.#sources.local) return command.run(store, args);
     return source.runCommands === undefined
       ? this.#runOnSnapshot(source, store, command, args, keys)
       : forward(source, store, command, args);
   }
 
-  async #runOnSnapshot(source: RemoteKv, store: Store, command: Command, args: Args, keys: readonly string[]): Promise<Reply> {
+  async #runOnSnapshot(source: Source, store: Store, command: Command, args: Args, keys: readonly string[]): Promise<Reply> {
     if (BLIND_WRITES.has(command.name) && effectOf(command, args) === "write") return command.run(writingTo(store, source), args);
     const job = { source, keys, isWrite: command.effect !== "read" };
     return unlessError(await this.#snapshots.runCommand(store, job, { command, args, keys: [] }));
   }
 
-  #runSplit(store: Store, command: Command, args: Args, keys: readonly string[], moves: number): Reply | Promise<Reply> {
-    const shares = sharesOf(this.#router, keys);
+  #runSplit(store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
     const step = command.keys[2];
-    const isHere = shares.length === 1 && shares[0]!.source === undefined;
     // The command itself reports a missing value.
-    if ((isHere && command.effect === "read") || args.length % step !== 0) return command.run(store, args);
-    const isMset = command.name === "MSET";
-    if (isMset) checkNotMixed(keys, shares);
-    const parts = shares.flatMap((share) =>
-      (isMset && share.source?.kind === "agreed" ? [share.positions] : callsOf(share)).map(async (positions) => {
-        const own = positions.flatMap((at) => args.slice(at * step, (at + 1) * step));
-        const ownKeys = positions.map((at) => keys[at]!);
-        try {
-          return { positions, reply: await this.#runAt(share.source, store, command, own, ownKeys) };
-        } catch (error) {
-          if (!isElsewhere(error) || moves === MOVES_MAX) throw error;
-          return { positions, reply: await this.run(store, command, own, moves + 1) };
-        }
-      }),
-    );
-    return Promise.allSettled(parts).then((results) => joinReplies(command, results));
+    if (args.length % step !== 0 || (command.effect === "read" && this.isLocal(command, args))) return command.run(store, args);
+    const items = keys.map((key, at) => ({ key, args: args.slice(at * step, (at + 1) * step) }));
+    const sent = spread(this.#sources, items, { isLoose: command.name !== "MSET" }, (source, some) => {
+      const ownArgs = some.flatMap((item) => item.args);
+      const ownKeys = some.map(({ key }) => key);
+      return this.#runAt(source, store, command, ownArgs, ownKeys);
+    });
+    return sent.then((parts) => joinReplies(command, parts));
   }
 }
 
-interface Part {
-  readonly positions: readonly number[];
-  readonly reply: Reply;
+/** A script may use a key that it has not declared. The next attempt must find a source for that key too. */
+function addUndeclared(keys: string[], moved: ConcordError | undefined): void {
+  if (moved instanceof ElsewhereError && !keys.includes(moved.key)) keys.push(moved.key);
 }
 
-function joinReplies({ name, effect }: Command, results: readonly PromiseSettledResult<Part>[]): Reply {
-  const parts = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
-  const errors = results.flatMap((result): unknown[] => (result.status === "rejected" ? [result.reason] : []));
-  const applied = effect === "read" ? 0 : parts.reduce((sum, { positions }) => sum + positions.length, 0);
-  if (errors.length > 0) throw errorOfSplitWrite(errors, applied);
+function joinReplies({ name, effect }: Command, parts: Parts<Reply>): Reply {
+  throwIfFailed(parts, effect === "read" ? "read" : "write");
   if (name === "MSET") return OK;
-  if (name !== "MGET") return parts.reduce((sum, { reply }) => sum + (reply as number), 0);
-  const values: Reply[] = [];
-  for (const { positions, reply } of parts) (reply as readonly Reply[]).forEach((value, at) => (values[positions[at]!] = value));
-  return values;
+  if (name === "MGET") return gather(parts, (reply) => reply as readonly Reply[]);
+  return parts.done.reduce((sum, { result }) => sum + (result as number), 0);
 }
 
 function isScript({ name }: Pick<Command, "name">): boolean {
@@ -157,7 +133,7 @@ function unlessError(reply: Reply): Reply {
   return reply;
 }
 
-async function forward(source: RemoteKv, store: Store, command: Command, args: Args): Promise<Reply> {
+async function forward(source: Source, store: Store, command: Command, args: Args): Promise<Reply> {
   const request = encodeForwarded({ commands: [await wordsOf(store, { command, args })], databases: [store.database], watched: undefined });
   const signal = command.effect === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
   return unlessError(
@@ -166,7 +142,7 @@ async function forward(source: RemoteKv, store: Store, command: Command, args: A
 }
 
 /** Commands about the connection, such as PING, are answered here. */
-async function forwardTogether(source: RemoteKv, store: Store, { queue, watched, wasCreated, notes }: Together): Promise<Reply> {
+async function forwardTogether(source: Source, store: Store, { queue, watched, wasCreated, notes }: Together): Promise<Reply> {
   if (wasCreated?.() === true) return NULL_ARRAY;
   const sent = queue.filter(({ command }) => COMMANDS.has(command.name));
   const commands: Args[] = [];
@@ -209,7 +185,7 @@ export async function runForwarded(store: Store, request: Uint8Array): Promise<U
       return { command, args, keys: keysOf(command, args), database: databases[at]! };
     });
     declared = [...(watched?.keys() ?? []), ...queue.flatMap(({ keys }) => keys.map(keyOf))];
-    const away = declared.find((key) => store.keyspace.route(key) !== undefined);
+    const away = declared.find((key) => !store.keyspace.isLocal(key));
     if (away !== undefined) throw new ElsewhereError(away);
     if (watched !== undefined) {
       const wasCreated = () => [...watched].some(([key, tag]) => tag === undefined && !store.absences.isUnchanged(key, notes?.get(key)));

@@ -3,7 +3,7 @@
  * show a part of it.
  */
 import { andThen } from "../../../core/routing/keyspace.ts";
-import { callsOf, sharesOf } from "../../../core/routing/spread.ts";
+import { spread, throwIfFailed } from "../../../core/routing/spread.ts";
 import { keysOf, type Command, type Queued, type Store } from "../command.ts";
 import { NULL_ARRAY, OK, CommandError, Status, type Reply } from "../reply.ts";
 import { runTogether } from "./together.ts";
@@ -62,22 +62,21 @@ export class Transaction {
       if (watched !== this.#watched) return OK;
       const absent = names.filter((name) => !watched.tags.has(name) && reader.get(name) === undefined);
       for (const name of names) watched.add(name, reader.get(name)?.tag);
-      const calls = this.#noteAbsence(absent, watched);
-      return calls.length === 0 ? OK : Promise.all(calls).then(() => OK);
+      const remote = absent.filter((name) => !this.#store.keyspace.isLocal(name));
+      return remote.length === 0 ? OK : this.#noteAbsence(remote, watched).then(() => OK);
     });
   }
 
   /** Has the sources of the keys that are stored elsewhere look out for their creation. */
-  #noteAbsence(keys: readonly string[], watched: WatchedKeys): Promise<unknown>[] {
+  async #noteAbsence(keys: readonly string[], watched: WatchedKeys): Promise<void> {
     const { keyspace, routed } = this.#store;
-    if (keyspace.router === undefined) return [];
-    return sharesOf(keyspace.router, keys).flatMap((share): Promise<unknown>[] => {
-      const { source } = share;
-      const calls = callsOf(share).map((positions) => positions.map((at) => keys[at]!));
-      if (source?.runCommands !== undefined)
-        return calls.flat().map(async (key) => watched.notes.set(key, await routed!.fetchNote(this.#store, key)));
-      return source?.noteAbsence === undefined ? [] : calls.map(async (some) => watched.remoteChecks.push(await source.noteAbsence!(some)));
+    const items = keys.map((key) => ({ key }));
+    const parts = await spread(keyspace.sources, items, { isLoose: true }, async (source, some) => {
+      if (source.noteAbsence !== undefined) watched.remoteChecks.push(await source.noteAbsence(some.map(({ key }) => key)));
+      else if (source.runCommands !== undefined)
+        await Promise.all(some.map(async ({ key }) => watched.notes.set(key, await routed!.fetchNote(this.#store, key))));
     });
+    throwIfFailed(parts, "read");
   }
 
   unwatch(): Reply {

@@ -8,6 +8,7 @@ import type { IncomingMessage } from "node:http";
 import { ConcordError } from "../../../core/errors.ts";
 import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
 import type { KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
+import { isLinearizable } from "../../../core/interface/remote.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
 import { json, errorResponse, HttpError, type HttpResponse } from "../exchange/http-response.ts";
 import type { Bodies } from "../exchange/body.ts";
@@ -113,7 +114,7 @@ export function createStoreRoutes(
       const { pairs } = pairsIn(await bodies.text(incoming), bodies.valueBytesMax);
       // A peer sends its old copies again and again, which would undo agreed writes.
       const ignored = new Set<string>();
-      const isTaken = ({ key }: Pair): boolean => keyspace.route(key)?.kind !== "agreed";
+      const isTaken = ({ key }: Pair): boolean => !isLinearizable(keyspace.sources.of(key));
       for (const pair of pairs) if (!isTaken(pair)) ignore(ignored, pair.key);
       await takePairs(pairs.filter(isTaken));
       const more = ignored.size === 0 ? "" : `,"ignored":${JSON.stringify([...ignored])}`;

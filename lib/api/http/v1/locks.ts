@@ -5,7 +5,7 @@
 import * as v from "valibot";
 import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
-import type { AsyncKv } from "../../../core/interface/remote.ts";
+import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
 import { ApiError } from "../exchange/api-error.ts";
 import { json } from "../exchange/http-response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -63,8 +63,9 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
 }
 
 /** Throws ApiError if two nodes could both grant this lock. */
-function storeOf({ keyspace, members, policies }: OperationDeps, key: string): AsyncKv {
-  if (keyspace.route(key)?.kind === "agreed" || members.list().members.length <= 1) return keyspace.holderOf(key);
+function storeOf({ keyspace, members, policies }: OperationDeps, key: string): Source {
+  const source = keyspace.sources.of(key);
+  if (isLinearizable(source) || members.list().members.length <= 1) return source;
   const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
   const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;
   const remedy = agreed === undefined ? flags : `name it ${JSON.stringify(agreed + key)}, or ${flags}`;
@@ -77,7 +78,7 @@ interface Claim {
   readonly fence: number | undefined;
 }
 
-async function acquire(kv: AsyncKv, key: string, claim: Claim): Promise<number> {
+async function acquire(kv: Source, key: string, claim: Claim): Promise<number> {
   const [current] = (await kv.read([key])).values;
   const held = current && lockIn(current);
   const isMine = held !== undefined && held.holder === claim.holder;
@@ -93,7 +94,7 @@ async function acquire(kv: AsyncKv, key: string, claim: Claim): Promise<number> 
   throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} expired while it was written; use a longer ttl`);
 }
 
-async function release(kv: AsyncKv, key: string, by: string): Promise<boolean> {
+async function release(kv: Source, key: string, by: string): Promise<boolean> {
   const [current] = (await kv.read([key])).values;
   if (current === undefined || lockIn(current).holder !== by) return false;
   await kv.write([{ key, value: undefined, condition: { kind: "matching", tags: [current.tag] } }]);

@@ -33,7 +33,7 @@ export function createWatch({ keyspace, stopping }: OperationDeps, limits: Strea
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
     handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, context }) =>
       // The response tells the client that every later change is reported.
-      andThen(keyspace.router === undefined || context.req.method === "HEAD" ? undefined : feedOf().started, () =>
+      andThen(context.req.method === "HEAD" ? undefined : feedOf().started, () =>
         streams.open(context, {
           log: () => feedOf().log,
           lastEventId,

@@ -72,8 +72,8 @@ export function createWhy({ keyspace }: OperationDeps): Operation {
     errorStatuses: [400, 503],
     example: "curl localhost:8001/v1/why/hello",
     async handle({ key }) {
-      const holders = await keyspace.holderOf(key).holders(key);
-      const { shown, because, writes, gone } = await keyspace.holderOf(key).why(key);
+      const holders = await keyspace.holders(key);
+      const { shown, because, writes, gone } = await keyspace.why(key);
       const names = shown === undefined ? {} : { token: shown.token, etag: etagOf(shown.tag) };
       const head = JSON.stringify({ key, rule: shown?.rule, because, ...names }).slice(0, -1);
       const value = shown === undefined ? "" : `,${valueText(shown)}`;

@@ -6,7 +6,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import * as v from "valibot";
-import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
+import type { ConcordError, ErrorCode } from "../../../../core/errors.ts";
 import type { KvOperation } from "../../../../core/interface/kv.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
@@ -178,31 +178,15 @@ async function writeBatch({ keyspace, tally, dryRun, onlyNew }: ImportState, { k
     }
   }
   if (operations.length === 0) return;
-  const isOneWrite = operations.length === writing.length && keyspace.router === undefined;
-  const errors = await (isOneWrite ? writeTogether(keyspace, operations) : keyspace.writeEach(operations));
+  const errors = await keyspace.writeEach(operations);
   // This error goes first, because the client must not repeat the request after it.
-  const unknown = errors?.find((error) => error?.code === "unknown-outcome");
+  const unknown = errors.find((error) => error?.code === "unknown-outcome");
   if (unknown !== undefined) throw unknown;
   for (const [i, { at, found, from }] of writing.entries()) {
-    const rejection = errors?.slice(from, writing[i + 1]?.from ?? operations.length).find((error) => error !== undefined);
+    const rejection = errors.slice(from, writing[i + 1]?.from ?? operations.length).find((error) => error !== undefined);
     if (rejection === undefined) tally[found]++;
     else if (onlyNew && rejection.code === "condition-failed") tally.kept++;
     else tally.refused.push({ line: lines[at]!, key: keys[at]!.key, why: lineErrorMessage(rejection) });
-  }
-}
-
-/** One atomic write takes half the time. If an operation is rejected, nothing is stored, and each is retried separately. */
-async function writeTogether(
-  keyspace: Keyspace,
-  operations: readonly KvOperation[],
-): Promise<readonly (ConcordError | undefined)[] | undefined> {
-  try {
-    await keyspace.write(operations);
-    return undefined;
-  } catch (error) {
-    if (error instanceof ConcordError && (LINE_ERRORS.has(error.code) || error.code === "condition-failed"))
-      return keyspace.writeEach(operations);
-    throw error;
   }
 }
 
