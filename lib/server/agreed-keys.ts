@@ -1,6 +1,7 @@
 /** Connects a node to its agreed keys (lib/agree/keys), and keeps a node without etcd from serving them beside other nodes. */
 import { backupRows } from "../agree/keys/backup.ts";
 import { EtcdKv } from "../agree/keys/etcd-kv.ts";
+import { HiddenKeys, storedUnder } from "../agree/keys/hidden.ts";
 import { isUnderAny, parsePrefixReport } from "../agree/keys/prefix-rules.ts";
 import { Prefixes, type PrefixView } from "../agree/keys/prefixes.ts";
 import { createAgreedRouter, type OrdinaryKeys } from "../agree/keys/router.ts";
@@ -9,7 +10,6 @@ import { findProgram } from "../agree/member/program.ts";
 import { parseReport } from "../agree/member/report.ts";
 import { whyNoMajority } from "../agree/member/view.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
-import { DATABASES, databasePrefix } from "../core/data/reserved-keys.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { Kv } from "../core/interface/kv.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
@@ -22,6 +22,8 @@ import type { NodeOptions } from "./options.ts";
 export interface AgreedPlan extends AgreedFolder {
   /** All prefixes known at the start. */
   readonly prefixes: readonly string[];
+  /** The data folder lists other members. */
+  readonly hasMet: boolean;
 }
 
 export interface AgreedKeys {
@@ -32,6 +34,8 @@ export interface AgreedKeys {
   /** Call before serving requests. Without etcd, it loads the agreed keys of a restored backup. `opened`: clients are served from then on. */
   start(opened: Promise<void>): Promise<void>;
   readonly backupRows: (() => AsyncIterable<readonly StorageChange[]>) | undefined;
+  /** Whether clients cannot see this key in the node's own store. */
+  hides(key: string): boolean;
   /** Reads the peers' last pings. Call it on each tick. */
   checkPeers(): void;
   /** Fields for GET /status. */
@@ -77,12 +81,13 @@ export async function planAgreedKeys(options: NodeOptions, peers: readonly strin
     throw invalid(`all keys under ${JSON.stringify(outer)} are agreed, and stay so: remove the rule ${inner.prefix}=${inner.policy}`);
   }
   const hasEtcd = agree !== undefined && ((agree.endpoints ?? agree.program) !== undefined || findProgram("etcd") !== undefined);
-  if (hasEtcd || prefixes.length === 0) return { ...inFolder, prefixes };
+  const hasMet = folder !== undefined && readMembersFile(folder)?.members.some(({ belongs }) => belongs === "here") === true;
+  const plan = { ...inFolder, prefixes, hasMet };
+  if (hasEtcd || prefixes.length === 0) return plan;
   const [stored] = inFolder.stored;
   if (stored !== undefined) throw invalid(`this node's cluster keeps the keys under ${JSON.stringify(stored)} in etcd: ${ADD_AGREE}`);
-  const hasMet = folder !== undefined && readMembersFile(folder)?.members.some(({ belongs }) => belongs === "here") === true;
   // With --agree, the message about the missing program is more precise.
-  if (agree !== undefined || (peers.every((peer) => peer === address) && mqtt === undefined && !hasMet)) return { ...inFolder, prefixes };
+  if (agree !== undefined || (peers.every((peer) => peer === address) && mqtt === undefined && !hasMet)) return plan;
   throw invalid(`keys under ${JSON.stringify(prefixes[0])} are agreed, which on several nodes needs etcd: ${ADD_AGREE}`);
 }
 
@@ -112,6 +117,7 @@ function withoutEtcd({ agreedPlan, agreement, replica, kv, clock, fail }: Agreed
       if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.write([operation]));
     },
     backupRows: undefined,
+    hides: () => false,
     checkPeers,
     about: () => ({}),
     attention: () => [],
@@ -130,17 +136,21 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
     backend: etcd.backend,
     log,
     initial: agreedPlan.prefixes,
+    // A node that is still waiting for the list stores neither prefixes nor writes of its own.
+    wasMember: agreedPlan.stored.length > 0 || (agreedPlan.hasMet && kv.status().keys > 0),
     async save(list) {
       if (folder !== undefined) await savePrefixes(folder, list);
       // A write that changes nothing resolves after all earlier ones.
       await kv.write([{ key: "agreed", value: undefined, beside: true }]).catch(() => undefined);
     },
-    holdsKeys: (prefix, counts) => holdsKeys(kv, prefix, counts),
+    holdsKeys: (prefix, counts) => storedUnder(kv, prefix, counts, 1).length > 0,
     prepare: agreedPlan.restored.length === 0 ? undefined : createRestorer(deps, folder!, etcd, () => prefixes.active),
     peers: () => agreement.peers(),
+    hasTriedAll: () => agreement.hasTriedAll(),
     publish: (report) => agreement.publish(report),
   });
   const pending = createPendingLog(prefixes, log);
+  const hidden = new HiddenKeys(kv, prefixes);
   let isStopped = false;
   const round = async (): Promise<void> => {
     // An outage of etcd is logged by the agreement, and reported to each request.
@@ -149,13 +159,17 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   };
   const timer = setTimeout(() => void round(), SYNC_EVERY_MS).unref();
   return {
-    router: createAgreedRouter(etcd, prefixes, deps.forwarding?.stored ?? kv),
+    router: createAgreedRouter(etcd, prefixes, deps.forwarding?.stored ?? kv, () => hidden.some().length > 0),
     isAlone: false,
-    start: async (opened) => void opened.then(() => prefixes.learnFromPeers()),
+    async start(opened) {
+      await prefixes.start();
+      void opened.then(() => prefixes.learnFromPeers());
+    },
+    hides: (key) => isUnderAny(prefixes.known, key),
     backupRows: () => backupRows(etcd.backend, prefixes.known),
     checkPeers: () => prefixes.learnFromPeers(),
     about: () => ({ agreedPrefixes: prefixes.view() }),
-    attention: pending.lasting,
+    attention: () => (prefixes.isComplete ? [...pending.lasting(), ...hidden.problems(agreement.peers())] : [prefixes.whyIncomplete]),
     stop() {
       isStopped = true;
       clearTimeout(timer);
@@ -168,15 +182,6 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
 function explainOutage(agreement: Agreement, message: string): string | undefined {
   const { mode, members } = agreement.view();
   return agreement.whyUnavailable() ?? (mode !== "external" && message.includes("no leader") ? whyNoMajority(members) : undefined);
-}
-
-function holdsKeys(kv: Kv, prefix: string, counts: (key: string) => boolean): boolean {
-  return Array.from({ length: DATABASES }, (_, database) => databasePrefix(database) + prefix).some((start) => {
-    for (let page = kv.list({ prefix: start, limit: 1 }); ; page = kv.list({ prefix: start, limit: 256, after: page.cursor })) {
-      if (page.entries.some(({ key }) => counts(key)) || page.waiting?.some(counts) === true) return true;
-      if (page.cursor === undefined) return false;
-    }
-  });
 }
 
 /**

@@ -33,6 +33,8 @@ export interface Agreement {
   publish(prefixes: unknown): void;
   /** The other nodes of the cluster, with what they have published. */
   peers(): readonly { readonly id: string; readonly name: string; readonly isUp: boolean; readonly prefixes: unknown }[];
+  /** False while more peers may be discovered, or one has neither answered nor failed. */
+  hasTriedAll(): boolean;
   view(): AgreementView;
   /** Problems that need an operator. */
   attention(): readonly string[];
@@ -128,6 +130,7 @@ export function createAgreement(deps: AgreementDeps): Agreement {
       send({ prefixes });
     },
     peers: () => nodes.peers().map(({ report: { prefixes }, ...peer }) => ({ ...peer, prefixes })),
+    hasTriedAll: () => nodes.hasTriedAll(),
     view,
     attention() {
       const current = view();

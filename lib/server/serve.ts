@@ -289,7 +289,7 @@ type Core = ReturnType<typeof createCore>;
 function createCore(parts: Parts, options: NodeOptions, history: History, stopping: AbortSignal) {
   const { name, address, log, access, storage, data, policies, time } = parts;
   const { clock } = time;
-  const replicaOptions = replicaOptionsOf(parts, options);
+  const replicaOptions = { ...replicaOptionsOf(parts, options), hides: (key: string): boolean => agreed.hides(key) };
   const replica = new Replica(placementOf(data, options), replicaOptions, parts.random, clock.now(), time.time);
   const { timeoutMs, pingEveryMs } = replicaOptions;
   const observer = createObserver({ replica, clock, kv: () => kv, agreed: () => agreement && { agreement, router: agreed.router } });

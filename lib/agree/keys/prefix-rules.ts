@@ -13,6 +13,8 @@ export interface PrefixReport {
   /** The etcd cluster and namespace that the node uses; "" until etcd has answered. */
   readonly store: string;
   readonly states: readonly (readonly [prefix: string, state: PrefixState])[];
+  /** Set while the node may lack prefixes: `waiting` if one of its peers is down, and otherwise `unconfirmed`. */
+  readonly doubt?: "waiting" | "unconfirmed" | undefined;
 }
 
 export interface Reporter {
@@ -38,6 +40,15 @@ export function parsePrefixReport(value: unknown): PrefixReport | undefined {
   const { store, states } = (value ?? {}) as Partial<Record<keyof PrefixReport, unknown>>;
   const isState = (row: unknown): boolean => Array.isArray(row) && typeof row[0] === "string" && typeof row[1] === "string";
   return typeof store === "string" && Array.isArray(states) && states.every(isState) ? (value as PrefixReport) : undefined;
+}
+
+/**
+ * Whether a new node has learnt all active prefixes from its peers: one of them knows the whole list, or no node is left that could know more.
+ * A peer without a report runs without `--agree`.
+ */
+export function haveToldAll(peers: readonly Reporter[]): boolean {
+  if (peers.some(({ report }) => report !== undefined && report.doubt === undefined)) return true;
+  return peers.every(({ isUp, report }) => isUp && report?.doubt !== "waiting");
 }
 
 /**

@@ -3,12 +3,15 @@
  *
  * A node stops serving a prefix from its own store as soon as it knows of it. etcd serves the prefix only once every node has reported
  * that. In between the prefix is pending, so that no key is ever writable in both places.
+ *
+ * A new node cannot tell agreed keys from others until etcd or its peers have given it the list, so it serves no key before that.
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Log } from "../../core/ports.ts";
 import { prefixEnd } from "../client/messages.ts";
 import type { Backend } from "./commit.ts";
-import { isUnderAny, obstacleTo, parsePrefixReport, type Obstacle, type PrefixReport, type PrefixState } from "./prefix-rules.ts";
+import { haveToldAll, isUnderAny, obstacleTo, parsePrefixReport } from "./prefix-rules.ts";
+import type { Obstacle, PrefixReport, PrefixState, Reporter } from "./prefix-rules.ts";
 import { nameAfter } from "./record.ts";
 
 export interface PrefixDeps {
@@ -16,6 +19,8 @@ export interface PrefixDeps {
   readonly log: Log;
   /** From the flags and from the data folder. */
   readonly initial: readonly string[];
+  /** The node was a member before this start, so no prefix has become active without it. */
+  readonly wasMember: boolean;
   /** Resolves when the list is durable, and so are the local writes that were accepted before the call. */
   readonly save: (prefixes: readonly string[]) => Promise<void>;
   /** Whether this node's own store has a key under the prefix that `counts` accepts. */
@@ -23,6 +28,8 @@ export interface PrefixDeps {
   /** Runs before a prefix can become active. Returns false while it is not finished. */
   readonly prepare?: (() => boolean) | undefined;
   readonly peers: () => readonly { readonly name: string; readonly isUp: boolean; readonly prefixes: unknown }[];
+  /** False while more peers may be discovered, or one has neither answered nor failed. */
+  readonly hasTriedAll: () => boolean;
   readonly publish: (report: PrefixReport) => void;
 }
 
@@ -39,6 +46,7 @@ const PREPARING: Obstacle = { why: "this node is still loading the agreed keys o
 export class Prefixes {
   readonly #deps: PrefixDeps;
   #known: readonly string[];
+  #isComplete: boolean;
   #saved: readonly string[] = [];
   #active: readonly string[] = [];
   #store = "";
@@ -50,6 +58,32 @@ export class Prefixes {
   constructor(deps: PrefixDeps) {
     this.#deps = deps;
     this.#known = [...new Set(deps.initial)];
+    this.#isComplete = deps.wasMember;
+  }
+
+  /** Whether `known` includes every active prefix. */
+  get isComplete(): boolean {
+    return this.#isComplete;
+  }
+
+  get whyIncomplete(): string {
+    const silent = this.#peers().filter(({ isUp, report }) => !isUp || report?.doubt === "waiting");
+    const names = silent.map(({ name }) => name).join(", ") || "its peers";
+    return (
+      `this new node serves no keys until it has learnt which of them are agreed, and neither etcd nor ${names} has told it: ` +
+      "start the missing nodes, or remove them with concord forget"
+    );
+  }
+
+  /** Call before the first ping, so that the peers never take this node for one without `--agree`. */
+  async start(): Promise<void> {
+    // The next round reports a failure.
+    if (!this.#isComplete)
+      await this.#readList()
+        .then(() => this.#save())
+        .catch(() => undefined);
+    this.learnFromPeers();
+    this.#report();
   }
 
   get known(): readonly string[] {
@@ -81,7 +115,9 @@ export class Prefixes {
 
   /** Adopts the prefixes in the peers' last pings. */
   learnFromPeers(): void {
-    for (const { prefixes } of this.#deps.peers()) this.#learn(parsePrefixReport(prefixes)?.states.map(([prefix]) => prefix) ?? []);
+    const peers = this.#peers();
+    for (const { report } of peers) this.#learn(report?.states.map(([prefix]) => prefix) ?? []);
+    this.#isComplete ||= this.#deps.hasTriedAll() && haveToldAll(peers);
   }
 
   /** Resolves after a round that began after this call, so that `active` is then up to date. Rejects with ConcordError. */
@@ -92,6 +128,10 @@ export class Prefixes {
     });
     this.#running = this.#next.catch(() => undefined);
     return this.#next;
+  }
+
+  #peers(): Reporter[] {
+    return this.#deps.peers().map(({ name, isUp, prefixes }) => ({ name, isUp, report: parsePrefixReport(prefixes) }));
   }
 
   #learn(prefixes: readonly string[]): void {
@@ -115,8 +155,7 @@ export class Prefixes {
     const own = { name: this.#deps.backend.writer, isUp: true, report: this.#report(isPrepared) };
     const obstacles = new Map<string, Obstacle>();
     for (const prefix of this.#saved.filter((one) => !this.#active.includes(one))) {
-      const peers = this.#deps.peers().map(({ name, isUp, prefixes }) => ({ name, isUp, report: parsePrefixReport(prefixes) }));
-      const obstacle = isPrepared ? obstacleTo(prefix, this.#store, [own, ...peers]) : PREPARING;
+      const obstacle = isPrepared ? obstacleTo(prefix, this.#store, [own, ...this.#peers()]) : PREPARING;
       if (obstacle === undefined || !listed.has(prefix)) await this.#write(prefix, obstacle === undefined);
       if (obstacle === undefined) this.#setActive([...this.#active, prefix]);
       else obstacles.set(prefix, obstacle);
@@ -125,6 +164,8 @@ export class Prefixes {
   }
 
   async #save(): Promise<void> {
+    // After a restart, a stored list counts as complete.
+    if (!this.#isComplete) return;
     const known = this.#known;
     if (known.length > this.#saved.length) await this.#deps.save(known);
     this.#saved = known;
@@ -136,6 +177,7 @@ export class Prefixes {
     const rows = kvs.map((kv) => ({ prefix: nameAfter(names.prefixes, kv)!, isActive: kv.value.toString() === "active" }));
     this.#store = `${link.clusterId} ${names.all}`;
     this.#learn(rows.map(({ prefix }) => prefix));
+    this.#isComplete = true;
     this.#setActive(rows.filter(({ isActive }) => isActive).map(({ prefix }) => prefix));
     return new Set(rows.map(({ prefix }) => prefix));
   }
@@ -152,11 +194,17 @@ export class Prefixes {
       return this.#deps.holdsKeys(prefix, (key) => this.isPending(key)) ? "occupied" : "clear";
     };
     // Without `store`, the report does not let the others activate a prefix.
-    const report = { store: isPrepared ? this.#store : "", states: this.#saved.map((prefix) => [prefix, stateOf(prefix)] as const) };
+    const [store, prefixes] = isPrepared ? [this.#store, this.#saved] : ["", this.#known];
+    const report = { store, states: prefixes.map((prefix) => [prefix, stateOf(prefix)] as const), doubt: this.#doubt() };
     const text = JSON.stringify(report);
     if (text !== this.#published) this.#deps.publish(report);
     this.#published = text;
     return report;
+  }
+
+  #doubt(): PrefixReport["doubt"] {
+    if (this.#isComplete) return undefined;
+    return this.#deps.hasTriedAll() && this.#peers().every(({ isUp }) => isUp) ? "unconfirmed" : "waiting";
   }
 
   /** Safe to repeat, and never turns an active prefix back. */

@@ -2,7 +2,7 @@
  * Routes the keys under agreed prefixes to etcd, and refuses them while their prefix is pending.
  *
  * Ordinary keys that were stored under a prefix before it became agreed keep it pending. They can still be listed, exported and deleted,
- * so that the operator can move them. Nothing else sees them.
+ * so that the operator can move them. Nothing else sees them. Ordinary keys under an active prefix are hidden, and can only be deleted.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -24,15 +24,22 @@ const POLL_MS = 50;
 /** The node's store, or on a ring the stores of all nodes, without the guard against agreed keys. */
 export type OrdinaryKeys = Pick<Keyspace, "list" | "write">;
 
-export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys): KeyRouter {
-  const source = createSource(etcd, prefixes, stored);
+export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, hasHidden: () => boolean): KeyRouter {
+  const source = createSource(etcd, prefixes, stored, hasHidden);
+  const refusing = createRefusingSource(prefixes);
   const mayHold = (prefix: string): boolean => {
     const start = prefix === OTHER_DATABASES ? "" : splitDatabase(prefix).key;
     return prefixes.known.some((one) => one.startsWith(start) || start.startsWith(one));
   };
   return {
-    route: (key) => (isUnderAny(prefixes.known, key) ? source : undefined),
-    sources: (prefix) => (mayHold(prefix) ? [source] : []),
+    route(key) {
+      if (!prefixes.isComplete) return refusing;
+      return isUnderAny(prefixes.known, key) ? source : undefined;
+    },
+    sources(prefix) {
+      if (!prefixes.isComplete) return [refusing];
+      return mayHold(prefix) ? [source] : [];
+    },
     covers: (prefix) => isUnderAny(prefixes.active, prefix),
     // A matching prefix may be added later.
     watch: (prefix, watcher) =>
@@ -40,7 +47,12 @@ export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: Ord
   };
 }
 
-function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys): RemoteKv {
+function createRefusingSource(prefixes: Prefixes): RemoteKv {
+  const refuse = (): Promise<never> => Promise.reject(new ConcordError("unavailable", prefixes.whyIncomplete));
+  return { kind: "agreed", read: refuse, write: refuse, list: refuse, count: refuse, conflicts: refuse, why: refuse, holders: refuse };
+}
+
+function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, hasHidden: () => boolean): RemoteKv {
   const isPending = (key: string): boolean => prefixes.isPending(key);
 
   const untilActive = async (keys: readonly string[]): Promise<void> => {
@@ -75,11 +87,17 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys): R
     list: (options) => (prefixes.active.length < prefixes.known.length ? listWithLeftovers(options) : etcd.list(options)),
     async write(operations, options) {
       const keys = operations.map(({ key }) => key);
-      if (!keys.some(isPending) || !operations.every(isPlainDelete)) return whenActive(keys, () => etcd.write(operations, options));
-      await prefixes.sync();
-      if (!keys.every(isPending)) return whenActive(keys, () => etcd.write(operations, options));
-      const { changed, tags, tokens, copies } = await stored.write(operations, options);
-      return { changed, tags, tokens, copies, values: keys.map(() => undefined) };
+      const writeAgreed = () => whenActive(keys, () => etcd.write(operations, options));
+      if (!operations.every(isPlainDelete)) return writeAgreed();
+      if (keys.some(isPending)) await prefixes.sync();
+      if (keys.every(isPending)) {
+        const { changed, tags, tokens, copies } = await stored.write(operations, options);
+        return { changed, tags, tokens, copies, values: keys.map(() => undefined) };
+      }
+      if (!hasHidden()) return writeAgreed();
+      const hidden = await stored.write(keys.map((key) => ({ key, value: undefined })));
+      const receipt = await writeAgreed();
+      return { ...receipt, changed: receipt.changed.map((isChanged, at) => isChanged || hidden.changed[at]!) };
     },
   };
 }

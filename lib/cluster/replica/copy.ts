@@ -15,13 +15,16 @@ import { Sketches } from "../repair/sketches.ts";
 import { SketchBuilder, Sweeper, type SweepOptions } from "./background-work.ts";
 import { CollectionSweep } from "./collection-sweep.ts";
 import { isDamageFound } from "./operations.ts";
-import { MergeReports, OwnDotsCheck, receivePush } from "./peer-entries.ts";
+import { MergeReports, OwnDotsCheck, receivePush, type PushDeps } from "./peer-entries.ts";
 import { Reads, type ReadPeers } from "./reads.ts";
 import { RepairMessages, type AnswerOptions } from "./repair-messages.ts";
 import { Scrubber } from "./scrubber.ts";
 import type { TimeExchange } from "./time-exchange.ts";
 
-export interface CopyOptions extends PullerOptions, AnswerOptions, PusherOptions, RemovalLimits, SweepOptions {}
+export interface CopyOptions extends PullerOptions, AnswerOptions, PusherOptions, RemovalLimits, SweepOptions {
+  /** Whether clients of this node cannot see the key, because it is agreed. */
+  readonly hides?: PushDeps["hides"];
+}
 
 export interface CopyDeps {
   readonly membership: Membership;
@@ -55,6 +58,7 @@ export class Copy {
   readonly #ownDots: OwnDotsCheck;
   readonly #repairs: RepairMessages;
   readonly #reports = new MergeReports();
+  readonly #hides: PushDeps["hides"];
 
   constructor(store: Store, peers: CopyPeers, { membership, time, options, random, nextExchange }: CopyDeps, now: Now) {
     this.store = store;
@@ -81,6 +85,7 @@ export class Copy {
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);
     const { sketches, puller, comparer, freeze } = this;
+    this.#hides = options.hides;
     const [ownDots, reports] = [this.#ownDots, this.#reports];
     this.#repairs = new RepairMessages({ store, membership, sketches, puller, comparer, ownDots, freeze, reports, options });
   }
@@ -182,7 +187,12 @@ export class Copy {
 
   #onPush(from: string, push: Push, now: Now): Output[] {
     if (this.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted: false } }];
-    const outputs = receivePush({ store: this.store, ownDots: this.#ownDots, reports: this.#reports }, from, push, now.wallMs);
+    const outputs = receivePush(
+      { store: this.store, ownDots: this.#ownDots, reports: this.#reports, hides: this.#hides },
+      from,
+      push,
+      now.wallMs,
+    );
     if (!this.peers.isSparse) return outputs;
     const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
     for (const { key, gone } of push.entries) if (news.has(key)) this.pusher.forward(from, key, gone, outputs);

@@ -15,15 +15,17 @@ import type { Store } from "../../core/store/store.ts";
 import { CounterDeltas } from "../../core/policy/counter-delta.ts";
 import { refusedOf } from "../repair/puller.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
+import { nameOfEntry } from "../../core/data/reserved-keys.ts";
 import type { Context } from "../../core/data/context.ts";
 
 export interface PushDeps {
   readonly store: Store;
   readonly ownDots: OwnDotsCheck;
   readonly reports: MergeReports;
+  readonly hides: ((key: string) => boolean) | undefined;
 }
 
-export function receivePush({ store, ownDots, reports }: PushDeps, from: string, push: Push, nowMs: number): Output[] {
+export function receivePush({ store, ownDots, reports, hides }: PushDeps, from: string, push: Push, nowMs: number): Output[] {
   const refused = ownDots.refuse(from, push.context);
   const outputs: Output[] = refused ?? [];
   const merged: MergeOutcome[] = [];
@@ -46,7 +48,9 @@ export function receivePush({ store, ownDots, reports }: PushDeps, from: string,
       if (!(error instanceof DamagedRecordError) && faultOf(error) !== "no-room") break;
     }
   }
-  accepted &&= !lacksShares;
+  // A hidden value is stored, so that the digests agree, but it is no copy that the writer could read.
+  const hasHidden = push.entries.some(({ key, record }) => record.length > 0 && hides?.(nameOfEntry(key)) === true);
+  accepted &&= !lacksShares && !hasHidden;
   outputs.push(...reports.describe(from, merged), { type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted } });
   return outputs;
 }

@@ -13,6 +13,7 @@ import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { freePorts, startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
+import { startLossyProxy } from "./support.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -69,6 +70,38 @@ test.serial("a node without the rule learns the prefix, remembers it, and does n
   void third.failed.then((error) => (failure = error));
   await until(t, "a newcomer without --agree stops", () => failure, [first, third]);
   t.regex(failure!.message, /"lock:" in etcd, and this node would not/);
+});
+
+test.serial("a new node serves no key until it has learnt the prefixes, also after a restart and beside another new node", async (t) => {
+  const [shared, folder, proxy] = [freshEtcd(), folderFor(t), await startLossyProxy(t, etcd.url)];
+  const [port] = await freePorts(1);
+  const old = { ...shared, merge, port: port!, folder: folderFor(t) };
+  const holder = await startTestNode(t, old);
+  await untilActive(t, [holder]);
+  t.is(await holder.command("SET lock:job A NX PX 900000"), "OK");
+  await holder.stop();
+
+  proxy.cut();
+  const cutOff = { agree: { ...shared.agree, endpoints: [proxy.url] }, peers: [holder.address] };
+  const restarted = { ...cutOff, folder, merge: [{ prefix: "name:", policy: "agreed" }] } as const;
+  const other = await startTestNode(t, cutOff);
+  const start = async () => {
+    const node = await startTestNode(t, { ...restarted, join: [other.address] });
+    await node.ready;
+    for (const line of ["SET lock:job B NX PX 900000", "GET lock:job", "KEYS *"])
+      for (const one of [node, other]) t.regex(await one.command(line), /CLUSTERDOWN .*until it has learnt which of them are agreed/);
+    return node;
+  };
+  await (await start()).stop();
+  const node = await start();
+  t.is((await call(node, "PUT", "/v1/locks/lock:job?holder=B&ttl=9")).status, 503);
+
+  const back = await startTestNode(t, old);
+  await until(t, "a peer has sent the list", async () => (await node.command("SET plain 1")) === "OK", [node, other, back]);
+  t.regex(await node.command("SET lock:job B NX"), /CLUSTERDOWN/);
+  proxy.heal();
+  await untilActive(t, [node]);
+  t.is(await node.command("SET lock:job B NX"), "(nil)");
 });
 
 test.serial("existing keys keep a prefix pending until they are exported and deleted, and can then be imported", async (t) => {

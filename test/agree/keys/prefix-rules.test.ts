@@ -1,6 +1,13 @@
 import test from "ava";
 
-import { isUnderAny, obstacleTo, parsePrefixReport, type PrefixState, type Reporter } from "../../../lib/agree/keys/prefix-rules.ts";
+import {
+  haveToldAll,
+  isUnderAny,
+  obstacleTo,
+  parsePrefixReport,
+  type PrefixState,
+  type Reporter,
+} from "../../../lib/agree/keys/prefix-rules.ts";
 import { inDatabase } from "../../../lib/core/data/reserved-keys.ts";
 
 function node(name: string, state: PrefixState | undefined, { isUp = true, store = "one" } = {}): Reporter {
@@ -19,6 +26,13 @@ test("each obstacle names the nodes and the remedy", (t) => {
   t.regex(obstacle(node("b", undefined, { isUp: false }))!.why, /not reached b: .*concord forget/);
   t.regex(obstacle(node("b", undefined), node("c", "clear", { store: "" }))!.why, /confirmed by b, c: .*--agree/);
   t.truthy(obstacleTo("lock", "one", [node("a", "clear")]), "a report on another prefix does not count");
+});
+
+test("a new node has the whole list from a node that has it, or once no node is missing", (t) => {
+  const unsure = (doubt: "waiting" | "unconfirmed"): Reporter => ({ name: "c", isUp: true, report: { store: "", states: [], doubt } });
+  const down = node("b", undefined, { isUp: false });
+  for (const peers of [[], [down, node("c", "active")], [node("b", undefined), unsure("unconfirmed")]]) t.true(haveToldAll(peers));
+  for (const peers of [[down], [down, unsure("unconfirmed")], [unsure("waiting")]]) t.false(haveToldAll(peers));
 });
 
 test("a prefix applies to the user's key in every database", (t) => {
