@@ -1,12 +1,10 @@
 /** Hono middleware that decides whether a request is accepted on this port under the current load, and when it starts. */
 import type { MiddlewareHandler } from "hono";
 import { isSigned } from "../../net/auth/signature.ts";
-import { createPipelines } from "../../net/listener/pipelining.ts";
+import { turnOf } from "../../net/listener/pipelining.ts";
 import type { Bindings, HttpEnv } from "./exchange/call.ts";
 import { reject } from "./exchange/response.ts";
-import { effectOf, type Route, type RouteMatch } from "./routes.ts";
-
-const pipelines = createPipelines();
+import { onlyWrites, type Route, type RouteMatch } from "./routes.ts";
 
 /** No middleware before this one may await anything: pipelined requests must reach it in the order in which they arrived. */
 export function admit(match: RouteMatch): MiddlewareHandler<HttpEnv> {
@@ -17,21 +15,13 @@ export function admit(match: RouteMatch): MiddlewareHandler<HttpEnv> {
     if (load?.error !== undefined) return reject(c, load.error.status, load.error.message, load.error.headers);
     const wrongPort = checkPort(match.route, c.env);
     if (wrongPort !== undefined) return reject(c, 403, wrongPort);
-    try {
-      return await new Promise<void>((resolve) => {
-        const start = (): void => resolve(next());
-        pipelines.enter(
-          incoming.socket,
-          outgoing,
-          effectOf(match, incoming.method),
-          load === undefined ? start : () => load.enqueue(start),
-        );
-      });
-    } finally {
-      // A streamed body is still reading from the store, so later writes on this connection wait for its end.
-      if (c.get("isStreaming") === true && !outgoing.destroyed) outgoing.once("close", () => outgoing.place?.finish());
-      else outgoing.place?.finish();
+    const { socket } = incoming;
+    const turn = turnOf(socket, outgoing, onlyWrites(match, incoming.method));
+    if (turn !== undefined) {
+      await turn;
+      if (socket.destroyed) return reject(c, 400, "the connection closed before the request started");
     }
+    return load === undefined ? next() : new Promise<void>((resolve) => load.enqueue(() => resolve(next())));
   };
 }
 

@@ -4,7 +4,6 @@
  * Access control, priority under load, pipelining order, 404 and 405, the labels in GET /metrics and GET /openapi.json all follow from this
  * table. To add a route, add a row. The handlers of /ping, /store, /store/key, /store/hash and /replicate are in store/store.ts.
  */
-import type { Effect } from "../../net/listener/pipelining.ts";
 import type { ClientFileRoutes } from "./client-file.ts";
 import type { Handler } from "./exchange/call.ts";
 import type { OperatorRoutes } from "./operator.ts";
@@ -151,9 +150,9 @@ export function requiredAccess({ route, routesOfPath }: RouteMatch, method: stri
   return forPeers?.who ?? (isRead(method) ? "reader" : "writer");
 }
 
-export function effectOf({ route }: RouteMatch, method: string | undefined): Effect {
-  const onlyReads = isRead(method) || route?.who === "reader";
-  return { reads: onlyReads || route?.readsBeforeWriting === true, writes: !onlyReads };
+/** Such a request need not wait until earlier pipelined writes are durable. */
+export function onlyWrites({ route }: RouteMatch, method: string | undefined): boolean {
+  return !isRead(method) && route?.who !== "reader" && route?.readsBeforeWriting !== true;
 }
 
 function isRead(method: string | undefined): boolean {

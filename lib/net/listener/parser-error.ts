@@ -16,6 +16,8 @@ interface ParserError extends Error {
 export function respondToParserError(error: ParserError, socket: Socket, current: ServerResponse | undefined): number | undefined {
   // The bad bytes follow a complete request. The client would mistake a 400 for the response to that request, which is still running.
   if (current !== undefined && current.req.complete && !current.writableFinished && socket.writable) {
+    // The client is not late: the node has stopped reading until its queued requests are answered (pipelining.ts).
+    if (error.code === "ERR_HTTP_REQUEST_TIMEOUT" && socket.isPaused()) return undefined;
     socket.pause();
     current.shouldKeepAlive = false;
     current.once("close", () => socket.destroy(error));
@@ -28,10 +30,14 @@ export function respondToParserError(error: ParserError, socket: Socket, current
     return undefined;
   }
   const [status, phrase, message] = describeError(error, socket);
+  endWithError(socket, status, phrase, message);
+  return status;
+}
+
+export function endWithError(socket: Socket, status: number, phrase: string, message: string): void {
   const body = `{"error":${JSON.stringify(message)}}`;
   const head = [`HTTP/1.1 ${status} ${phrase}`, "content-type: application/json", `content-length: ${body.length}`, "connection: close"];
   socket.end(`${head.join("\r\n")}\r\n\r\n${body}`, () => socket.destroy());
-  return status;
 }
 
 function describeError({ code, rawPacket }: ParserError, socket: Socket): readonly [status: number, phrase: string, message: string] {

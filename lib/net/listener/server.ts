@@ -20,7 +20,8 @@ import { createStartupApp, WAITING_MAX } from "../../api/http/startup.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 import { handleRequest } from "./adapter.ts";
-import { createDeadlines, timeOut } from "./deadlines.ts";
+import { Connections, timeOut } from "./connections.ts";
+import { createDeadlines } from "./deadlines.ts";
 import { GRPC_CODES, isGrpcCall, rejectGrpcCall, type GrpcHandler } from "./http2/calls.ts";
 import type { Http2Request, Http2Response } from "./http2/messages.ts";
 import { createHttp2 } from "./http2/server.ts";
@@ -135,7 +136,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
   );
   const handlers = createHandlers();
   const servers = createServers(handlers, meter, servedMax, options.idleMs);
-  const { http1, http2, deadlines, detector } = servers;
+  const { http1, http2, connections, deadlines, detector } = servers;
   const listener = createListener(tls, connectionsMax, servers, () => {
     meter.droppedConnections++;
     openFiles.onDropped();
@@ -159,7 +160,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
   return {
     meter,
     get connections() {
-      return deadlines.connections + http2.connections + detector.pending.size;
+      return connections.open.size + http2.connections + detector.pending.size;
     },
     port: bound,
     url: `${tls === undefined ? "http" : "https"}://${reachable(hostname)}:${bound}`,
@@ -173,11 +174,15 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       assert(tls !== undefined, "only a server with TLS has a certificate to renew");
       (listener as TlsServer).setSecureContext(secureContextOf(renewed));
       // Only peers are disconnected: clients present no certificate, and could lose a request.
-      deadlines.each((socket) => (socket as TLSSocket).authorized && deadlines.closeWhenIdle(socket));
+      for (const [socket, connection] of connections.open) {
+        if (!(socket as TLSSocket).authorized) continue;
+        if (connection.response === undefined) socket.destroy();
+        else connection.closeAfterResponse();
+      }
       for (const socket of detector.pending) if ((socket as TLSSocket).authorized) socket.destroy();
     },
     abortResponses(matches) {
-      deadlines.each((socket, outgoing) => outgoing !== undefined && matches(outgoing.req) && socket.destroy());
+      for (const [socket, { response }] of connections.open) if (response !== undefined && matches(response.req)) socket.destroy();
       http2.cut(({ headers }) => matches({ headers } as IncomingMessage));
     },
     close: (deadlineMs) => drain(listener, servers, deadlineMs).then(stopTimers),
@@ -213,13 +218,13 @@ type Servers = ReturnType<typeof createServers>;
 function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter, servedMax: number, idleMs: number | undefined) {
   const slices = createSlices<() => void>((work) => work());
   const enqueue = (work: () => void): void => slices.take(work);
-  const served = (): number => deadlines.connections + http2.connections;
+  const served = (): number => connections.open.size + http2.connections;
   // Connections that arrived over the limit get 503 while it is still exceeded. If they were just closed, clients would retry at once.
   const excess = new WeakSet<Socket>();
   const isOverLimit = (socket: Socket): boolean => served() > servedMax && excess.has(socket);
 
   const http1 = createHttpServer({ ...LIMITS, keepAliveTimeout: idleMs ?? IDLE_MS }, (incoming, outgoing) => {
-    deadlines.watch(outgoing);
+    connections.watch(outgoing);
     meter.watch(outgoing);
     handleRequest(handlers.app, {
       incoming,
@@ -227,9 +232,10 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
       load: { error: isOverLimit(incoming.socket) ? TOO_MANY_CONNECTIONS : undefined, enqueue },
     });
   });
-  const deadlines = createDeadlines(http1, HANDLER_TIMEOUT_MS, servedMax);
+  const deadlines = createDeadlines(HANDLER_TIMEOUT_MS, () => served() >= servedMax);
+  const connections = new Connections(http1, deadlines);
   http1.on("clientError", (error: Error, socket: Socket) => {
-    const status = respondToParserError(error, socket, deadlines.currentResponse(socket));
+    const status = respondToParserError(error, socket, connections.open.get(socket)?.response);
     if (status !== undefined) meter.count(undefined, status, 0);
   });
   // Node starts to enforce headersTimeout and to track idle connections on this event.
@@ -238,8 +244,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
   const http2 = createHttp2({
     headersBytesMax: HEADERS_BYTES_MAX,
     requestsMax: SERVED_MAX,
-    handlerMsMax: HANDLER_TIMEOUT_MS,
-    isFull: () => served() >= servedMax,
+    deadlines,
     isOverLimit,
     refuse: rejectHttp2,
     onRequest(incoming, outgoing, isOverloaded) {
@@ -265,7 +270,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
       socket.resume().read();
     },
   });
-  return { http1, http2, deadlines, detector, slices };
+  return { http1, http2, connections, deadlines, detector, slices };
 }
 
 function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: number, message: string): void {
@@ -300,9 +305,9 @@ function createListener(tls: TlsTexts | undefined, connectionsMax: number, { det
 }
 
 /** Stops accepting connections, lets running requests finish, and closes whatever is left at the deadline. */
-async function drain(listener: Server, { http1, http2, deadlines, detector }: Servers, deadlineMs: number): Promise<void> {
+async function drain(listener: Server, { http1, http2, connections, detector }: Servers, deadlineMs: number): Promise<void> {
   // Announced to clients, or they would send their next request on a connection that is being closed.
-  deadlines.beginShutdown();
+  connections.beginShutdown();
   http2.beginShutdown();
   const closed = new Promise<void>((resolve) => listener.close(() => resolve()));
   const startedMs = performance.now();

@@ -207,7 +207,7 @@ test("slices: a new connection shortens only the slice of its own iteration", as
   t.deepEqual(handled, [0, 1, 2, 3]);
 });
 
-test("pipelined large responses arrive whole, and release their memory budget when the client disconnects instead", async (t) => {
+test("pipelined large responses arrive whole, leave the memory budget to others, and end when the client disconnects", async (t) => {
   const { kv, port, url } = await startTestNode(t, { valueBytesMax: 8 * MIB });
   await kv.write([{ key: "large", value: Buffer.from(JSON.stringify("x".repeat(8 * MIB - 100))) }]);
   const get = "GET /store/key?key=large HTTP/1.1\r\nhost: localhost\r\n";
@@ -215,10 +215,11 @@ test("pipelined large responses arrive whole, and release their memory budget wh
   t.deepEqual([text.split('x"}').length - 1, text.length > 16 * MIB - 200], [2, true]);
   const socket = connect(port, "127.0.0.1").on("error", () => undefined);
   socket.write(`${get}\r\n`.repeat(20));
-  await until(t, "the budget is used up", async () => (await send(url, "HEAD", "/store/key?key=large")).status === 503);
+  await once(socket, "readable");
+  t.is((await send(url, "HEAD", "/store/key?key=large")).status, 200);
   socket.destroy();
-  const metrics = async () => (await send(url, "GET", "/metrics")).text;
-  await until(t, "all requests have ended", async () => (await metrics()).includes('route="GET /store/key",status="aborted"} 20\n'));
+  const aborted = async () => [...(await send(url, "GET", "/metrics")).text.matchAll(/status="aborted"\} (\d+)/g)];
+  await until(t, "all requests have ended", async () => (await aborted()).reduce((sum, [, count]) => sum + Number(count), 0) === 20);
   const responses = await Promise.all([1, 2, 3].map(() => send(url, "GET", "/store/key?key=large")));
   t.deepEqual(
     responses.map(({ status }) => status),

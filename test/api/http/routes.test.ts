@@ -2,7 +2,7 @@
 import test from "ava";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
 import { callOf, createHono, InvalidUrlError } from "../../../lib/api/http/exchange/call.ts";
-import { effectOf, ROUTES, requiredAccess, type RouteMatch } from "../../../lib/api/http/routes.ts";
+import { onlyWrites, ROUTES, requiredAccess, type RouteMatch } from "../../../lib/api/http/routes.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
@@ -96,7 +96,7 @@ test("a request without a row needs write access, unless its method is read-only
   for (const [method, url, who] of cases) t.is(requiredAccess(await find(method, url), method), who as never, `${method} ${url}`);
 });
 
-test("read-only requests do not block each other in a pipeline", async (t) => {
+test("only a request that reads nothing may start before earlier pipelined writes are durable", async (t) => {
   const effects: [method: string, url: string, effect: string][] = [
     ["GET", "/store", "reads"],
     ["POST", "/v1/read", "reads"],
@@ -108,8 +108,7 @@ test("read-only requests do not block each other in a pipeline", async (t) => {
     ["DELETE", "/v1/kv/a", "writes"],
   ];
   for (const [method, url, effect] of effects) {
-    const { reads, writes } = effectOf(await find(method, url), method);
-    t.is([reads && "reads", writes && "writes"].filter(Boolean).join(), effect, `${method} ${url}`);
+    t.is(onlyWrites(await find(method, url), method), effect === "writes", `${method} ${url}`);
   }
 });
 

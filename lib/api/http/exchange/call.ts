@@ -29,10 +29,6 @@ export interface ListenerLoad {
 
 export interface HttpEnv {
   Bindings: Bindings;
-  Variables: {
-    /** The response body is still being produced after the handler has returned. */
-    isStreaming?: true;
-  };
 }
 
 /** What a server needs of a Hono app. */

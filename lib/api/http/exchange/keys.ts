@@ -14,7 +14,8 @@ export function submitWrite(
   options?: RoutedWriteOptions,
 ): Promise<RemoteReceipt> {
   const written = keyspace.write(operations, options);
-  return keyspace.areLocal(operations) ? markSubmitted(outgoing, written) : written;
+  if (keyspace.areLocal(operations)) markSubmitted(outgoing);
+  return written;
 }
 
 export interface Chunk {

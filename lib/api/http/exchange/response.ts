@@ -18,7 +18,6 @@ export function respond(c: Context<HttpEnv>, { status, headers, body }: HttpResp
       return new Response(null, { status, headers });
     }
     if (isInProcess === true) return new Response(body, { status, headers });
-    c.set("isStreaming", true);
     // Without this header @hono/node-server reads ahead before it sends anything.
     const isChunked = incoming.httpVersion === "1.1" && headers["content-length"] === undefined;
     return new Response(inChunks(body, outgoing), {

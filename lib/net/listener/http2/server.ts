@@ -4,10 +4,13 @@
 import { constants, createServer, type Http2Session } from "node:http2";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { createHttp2Deadlines, type Http2DeadlinesOptions } from "./deadlines.ts";
+import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "../deadlines.ts";
 import { Http2Request, Http2Response } from "./messages.ts";
 
-export interface Http2Options extends Http2DeadlinesOptions {
+export interface Http2Options {
+  readonly deadlines: Deadlines;
+  /** Sends an error response instead of the app. */
+  readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503, message: string) => void;
   readonly headersBytesMax: number;
   /** Limit on concurrent requests over all connections. */
   readonly requestsMax: number;
@@ -36,10 +39,40 @@ const STREAMS_MAX = 100;
 /** The highest stream id, so that the first GOAWAY rejects no stream. */
 const LAST_STREAM = 2 ** 31 - 1;
 
+/** gRPC clients keep their connection between calls, and reconnect after a GOAWAY. */
+const IDLE_MS = 300_000;
+
+/** A connection, which waits for a request while it is idle, and is pinged while it is busy. */
+class Session implements Watched {
+  readonly idleMsMax = IDLE_MS;
+  readonly socket: Socket;
+  /** Requests that have begun and that have ended. */
+  begun = 0;
+  ended = 0;
+  readonly #session: Http2Session;
+  #pings = 0;
+  #pongs = 0;
+
+  constructor(session: Http2Session, socket: Socket) {
+    this.#session = session;
+    this.socket = socket;
+  }
+
+  wait(): Wait {
+    return this.begun === this.ended ? { reason: "request", progress: this.begun } : { reason: "ping", progress: this.#pings };
+  }
+
+  expire(reason: Wait["reason"]): void {
+    if (reason === "request") this.#session.close();
+    else if (this.#pings++ > this.#pongs || this.#session.destroyed) this.#session.destroy();
+    else this.#session.ping(() => this.#pongs++);
+  }
+}
+
 export function createHttp2(options: Http2Options): Http2Server {
-  const { headersBytesMax, requestsMax, isOverLimit, onRequest } = options;
-  const deadlines = createHttp2Deadlines(options);
-  const sockets = new WeakMap<Http2Session, Socket>();
+  const { deadlines, headersBytesMax, requestsMax, isOverLimit, onRequest, refuse } = options;
+  const sessions = new Map<Http2Session, Session>();
+  const open = new Set<Http2Response>();
   let isShuttingDown = false;
   const server = createServer({
     settings: { maxConcurrentStreams: STREAMS_MAX, enablePush: false },
@@ -48,19 +81,26 @@ export function createHttp2(options: Http2Options): Http2Server {
   });
   const begin = (socket: Socket): void => {
     server.once("session", (session: Http2Session) => {
-      sockets.set(session, socket);
-      deadlines.begin(session);
+      const watched = new Session(session, socket);
+      sessions.set(session, watched);
+      session.once("close", deadlines.watch(watched)).once("close", () => sessions.delete(session));
       if (isShuttingDown) closeAfterResponse(session);
     });
     server.emit("connection", socket);
   };
   server.on("request", (incoming, outgoing) => {
-    deadlines.watch(incoming, outgoing);
+    const session = sessions.get(incoming.stream.session!);
+    if (session === undefined) return;
+    open.add(outgoing);
+    session.begun++;
+    outgoing.stream.once("close", deadlines.watch(watchStream(incoming, outgoing, refuse))).once("close", () => {
+      open.delete(outgoing);
+      session.ended++;
+    });
     if (incoming.headersBytes > headersBytesMax) {
-      return options.refuse(incoming, outgoing, 431, `the URL and the headers are larger than ${headersBytesMax} bytes`);
+      return refuse(incoming, outgoing, 431, `the URL and the headers are larger than ${headersBytesMax} bytes`);
     }
-    const socket = sockets.get(incoming.stream.session!);
-    onRequest(incoming, outgoing, deadlines.requests > requestsMax || (socket !== undefined && isOverLimit(socket)));
+    onRequest(incoming, outgoing, open.size > requestsMax || isOverLimit(session.socket));
   });
   return {
     take(first, socket) {
@@ -74,15 +114,36 @@ export function createHttp2(options: Http2Options): Http2Server {
       process.nextTick(() => socket.resume());
     },
     get connections() {
-      return deadlines.connections;
+      return sessions.size;
     },
     beginShutdown() {
       isShuttingDown = true;
-      for (const session of deadlines.sessions) closeAfterResponse(session);
+      for (const session of sessions.keys()) closeAfterResponse(session);
     },
-    cut: (matches) => deadlines.cut(matches),
+    cut(matches) {
+      for (const { req, stream } of open) if (matches(req)) stream.close(constants.NGHTTP2_CANCEL);
+    },
     end() {
-      for (const session of deadlines.sessions) session.destroy();
+      for (const session of sessions.keys()) session.destroy();
+    },
+  };
+}
+
+function watchStream(incoming: Http2Request, outgoing: Http2Response, refuse: Http2Options["refuse"]): Watched {
+  const { stream } = outgoing;
+  let drains = 0;
+  stream.on("drain", () => drains++);
+  return {
+    wait() {
+      if (stream.writableLength > 0) return { reason: "reader", progress: drains - stream.writableLength };
+      if (outgoing.isStreamingCall) return { reason: "nothing", progress: 0 };
+      if (stream.state.remoteClose === 0) return { reason: "body", progress: 0, bytes: incoming.bytesReceived };
+      return { reason: outgoing.headersSent ? "nothing" : "handler", progress: 0 };
+    },
+    expire(reason) {
+      if (outgoing.headersSent) stream.close(constants.NGHTTP2_CANCEL);
+      else if (reason === "body") refuse(incoming, outgoing, 408, "the request took too long to arrive");
+      else refuse(incoming, outgoing, 503, TOOK_TOO_LONG);
     },
   };
 }

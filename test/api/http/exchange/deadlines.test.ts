@@ -1,12 +1,14 @@
 /** The periodic check ends requests that make no progress, and no others. */
+import { once } from "node:events";
 import { createServer, get, request as ask, type RequestListener } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { httpResponse } from "../../../../lib/api/http/exchange/http-response.ts";
 import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
-import { createDeadlines, type Deadlines } from "../../../../lib/net/listener/deadlines.ts";
+import { Connections } from "../../../../lib/net/listener/connections.ts";
+import { createDeadlines } from "../../../../lib/net/listener/deadlines.ts";
 import { send } from "../../../support/http.ts";
-import { pause } from "../../../support/nodes.ts";
+import { pause, until } from "../../../support/nodes.ts";
 import { appResponding } from "../apps.ts";
 
 async function start(t: ExecutionContext, handler: RequestListener, limitMs = 1_000): Promise<string> {
@@ -16,14 +18,15 @@ async function start(t: ExecutionContext, handler: RequestListener, limitMs = 1_
 interface Started {
   readonly url: string;
   readonly port: number;
-  readonly deadlines: Deadlines;
+  readonly connections: Connections;
 }
 
 async function startWith(t: ExecutionContext, handler: RequestListener, limitMs: number): Promise<Started> {
   const server = createServer();
-  const deadlines = createDeadlines(server, limitMs);
+  const deadlines = createDeadlines(limitMs);
+  const connections = new Connections(server, deadlines);
   server.on("request", (incoming, outgoing) => {
-    deadlines.watch(outgoing);
+    connections.watch(outgoing);
     handler(incoming, outgoing);
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -33,7 +36,7 @@ async function startWith(t: ExecutionContext, handler: RequestListener, limitMs:
     server.close();
   });
   const { port } = server.address() as AddressInfo;
-  return { url: `http://127.0.0.1:${port}`, port, deadlines };
+  return { url: `http://127.0.0.1:${port}`, port, connections };
 }
 
 /** Pipelines the requests, and returns the received text once all responses have arrived or the connection has ended. */
@@ -53,15 +56,15 @@ for (const [when, leavesAt] of [
   ["between its two requests and their answers", "/2"],
 ] as const) {
   test(`all pipelined requests get a response when the shutdown begins ${when}`, async (t) => {
-    const { port, url, deadlines } = await startWith(
+    const { port, url, connections } = await startWith(
       t,
       (incoming, outgoing) => {
-        if (incoming.url === leavesAt) deadlines.beginShutdown();
+        if (incoming.url === leavesAt) connections.beginShutdown();
         setTimeout(() => outgoing.end(`answer to ${incoming.url}`), 50);
       },
       5_000,
     );
-    if (leavesAt === undefined) deadlines.beginShutdown();
+    if (leavesAt === undefined) connections.beginShutdown();
     const text = await sendPipelined(port, ["/1", "/2"]);
     t.regex(text, /answer to \/1.*answer to \/2/s);
     const { headers } = await send(url, "GET", "/");
@@ -158,4 +161,15 @@ test("a client that stops reading is disconnected", async (t) => {
   t.teardown(() => request.destroy());
   await closed;
   t.false(request.destroyed, "the server closed the connection");
+});
+
+test("a client that stops reading a pipelined response is disconnected", async (t) => {
+  const app = appResponding((path) => httpResponse(path === "/small" ? "small" : Buffer.alloc(24 * 1024 * 1024)));
+  const { port, connections } = await startWith(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }), 1_000);
+  const socket = connect(port, "127.0.0.1").on("error", () => undefined);
+  t.teardown(() => socket.destroy());
+  socket.write(["/small", "/large"].map((path) => `GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`).join(""));
+  await once(socket, "readable");
+  t.is(connections.open.size, 1);
+  await until(t, "the server has closed the connection", () => connections.open.size === 0);
 });

@@ -1,17 +1,21 @@
 /** Pipelined requests have the same results as sequential ones, however their bytes are split. */
 import assert from "node:assert/strict";
-import { createServer, type ServerResponse } from "node:http";
+import { once } from "node:events";
+import { createServer } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { getRequestListener } from "@hono/node-server";
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
 import { Hono } from "hono";
-import { createPipelines, type Pipelined } from "../../../../lib/net/listener/pipelining.ts";
+import { httpResponse } from "../../../../lib/api/http/exchange/http-response.ts";
+import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import type { Storage } from "../../../../lib/core/ports.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
-import { pause, startTestNode } from "../../../support/nodes.ts";
+import { send } from "../../../support/http.ts";
+import { pause, startTestNode, until } from "../../../support/nodes.ts";
 import { holdsAsync } from "../../../support/property.ts";
+import { appResponding } from "../apps.ts";
 
 interface Call {
   readonly method: string;
@@ -36,17 +40,17 @@ function bytesOf({ method, path, body, headers = "" }: Call, framing: Framing): 
 function exchange(port: number, pieces: readonly string[], count: number): Promise<string[]> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, "127.0.0.1");
+    const answers: string[] = [];
     let received = "";
     socket.setNoDelay(true).setEncoding("latin1");
     socket.on("data", (text: string) => {
-      received += text;
-      const answers = responsesIn(received);
+      received = takeResponses(received + text, answers);
       if (answers.length < count) return;
       socket.destroy();
       resolve(answers);
     });
     socket.on("error", reject);
-    socket.on("close", () => reject(new Error(`closed after ${responsesIn(received).length} of ${count} answers: ${received}`)));
+    socket.on("close", () => reject(new Error(`closed after ${answers.length} of ${count} answers: ${received}`)));
     const sendNext = (at: number): void => {
       if (at < pieces.length) socket.write(pieces[at]!, "latin1", () => setTimeout(sendNext, 1, at + 1));
     };
@@ -54,16 +58,15 @@ function exchange(port: number, pieces: readonly string[], count: number): Promi
   });
 }
 
-/** Status and body of each complete response. */
-function responsesIn(received: string): string[] {
-  const answers: string[] = [];
+/** Adds the status and body of each complete response to `answers`, and returns the rest. */
+function takeResponses(received: string, answers: string[]): string {
   for (let from = 0; ;) {
     const headEnd = received.indexOf("\r\n\r\n", from);
-    if (headEnd < 0) return answers;
+    if (headEnd < 0) return received.slice(from);
     const head = received.slice(from, headEnd).toLowerCase();
     const length = /content-length: (\d+)/.exec(head)?.[1];
     const end = length === undefined ? received.indexOf("0\r\n\r\n", headEnd + 4) + 5 : headEnd + 4 + Number(length);
-    if ((length === undefined && end < 5) || end > received.length) return answers;
+    if ((length === undefined && end < 5) || end > received.length) return received.slice(from);
     answers.push(`${head.slice(9, 12)} ${received.slice(headEnd + 4, end)}`);
     from = end;
   }
@@ -199,36 +202,70 @@ test("pipelined writes share a group commit, on every route", async (t) => {
   }
 });
 
-test("requests wait behind a write that is not durable yet, and all get a response", async (t) => {
+test("requests wait behind a slow write, for longer than headers may take to arrive, and all get a response", async (t) => {
   const { storage, watched } = watchedStorage(true);
   const { port } = await startTestNode(t, { storage });
   const write = bytesOf({ method: "POST", path: "/store", body: '{"key":"a","value":1}' }, "declared");
   const read = bytesOf({ method: "GET", path: "/store/key?key=a" }, "declared");
   let isReleased = false;
   const answers = exchange(port, [write + read.repeat(2_500)], 2_501).finally(() => t.true(isReleased));
-  await pause(200);
+  await pause(6_500);
   isReleased = true;
   watched.release();
   t.deepEqual(new Set((await answers).slice(1)), new Set(['200 {"value":1}']));
 });
 
-test("the socket is paused while too many requests are queued", (t) => {
-  const socket = { pauses: 0, resumes: 0, pause: () => void socket.pauses++, resume: () => void socket.resumes++, once: () => socket };
-  const pipelines = createPipelines();
-  let begun = 0;
-  const send = (method: string, isFirst = false): Pipelined => {
-    const outgoing = { socket: isFirst ? socket : null } as Pipelined;
-    const effect = { reads: method === "GET", writes: method !== "GET" };
-    pipelines.enter(socket as unknown as Socket, outgoing as ServerResponse & Pipelined, effect, () => void begun++);
-    return outgoing;
+/** A server without deadlines that responds with `bytes` bytes. `seen` counts the requests that have arrived, and lists those that started. */
+async function startCounting(t: ExecutionContext, bytes: number) {
+  const seen = { arrived: 0, started: [] as string[], sockets: [] as Socket[] };
+  const app = appResponding((path) => (seen.started.push(path), httpResponse(Buffer.alloc(bytes, "x"))));
+  const server = createServer((incoming, outgoing) => (seen.arrived++, handleRequest(app, { incoming, outgoing })));
+  server.on("connection", (socket) => seen.sockets.push(socket));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.teardown(() => server.close().closeAllConnections());
+  const { port } = server.address() as AddressInfo;
+  const sendUnread = (count: number): Socket => {
+    const socket = connect(port, "127.0.0.1").on("error", () => undefined);
+    t.teardown(() => socket.destroy());
+    socket.write(readOf("/unread").repeat(count));
+    return socket;
   };
-  const first = send("POST", true);
-  for (let i = 0; i < 999; i++) send("GET");
-  t.deepEqual([begun, socket.pauses], [1, 0]);
-  for (let i = 0; i < 10; i++) send("GET");
-  t.deepEqual([begun, socket.pauses, socket.resumes], [1, 10, 0]);
-  first.place?.submit();
-  t.is(begun, 1, "a read waits until the write is durable");
-  first.place?.finish();
-  t.deepEqual([begun, socket.resumes], [1_010, 1]);
+  /** Each round trip gives the server turns in which it could read or start more. */
+  const roundTrips = async (): Promise<void> => {
+    for (let i = 0; i < 20; i++) await send(`http://127.0.0.1:${port}`, "HEAD", "/other");
+  };
+  return { port, seen, sendUnread, roundTrips };
+}
+
+function readOf(path: string): string {
+  return bytesOf({ method: "GET", path }, "declared");
+}
+
+test.serial("a client that pipelines reads and reads nothing holds one response, and its socket is paused", async (t) => {
+  const { seen, sendUnread, roundTrips } = await startCounting(t, 500_000);
+  const socket = sendUnread(20_000);
+  await once(socket, "readable");
+  await roundTrips();
+  const started = (): number => seen.started.filter((path) => path === "/unread").length;
+  t.true(started() < 50, `${started()} responses were built; the system's buffers take about ten`);
+  t.true(seen.arrived >= 1_000 && seen.arrived < 5_000, `${seen.arrived} requests were parsed`);
+  socket.destroy();
+  await until(t, "the server has closed the connection", () => seen.sockets[0]!.destroyed);
+  await roundTrips();
+  t.true(started() < 50, "the queued requests of a closed connection do not run");
+});
+
+test.serial("many connections cannot queue requests without limit, and a short pipeline is still served", async (t) => {
+  const { port, seen, sendUnread } = await startCounting(t, 100_000);
+  for (let i = 0; i < 35; i++) sendUnread(1_000);
+  await until(t, "a connection is closed", () => seen.sockets.some(({ destroyed }) => destroyed));
+  t.is((await exchange(port, [readOf("/short").repeat(10)], 10)).length, 10);
+  // The limit is the process's, so later tests need the queues to be empty.
+  await Promise.all(seen.sockets.filter(({ destroyed }) => !destroyed).map((socket) => once(socket.destroy(), "close")));
+});
+
+test("pipelined reads of two connections take turns", async (t) => {
+  const { port, seen } = await startCounting(t, 1);
+  await Promise.all(["/a", "/b"].map((path) => exchange(port, [readOf(path).repeat(300)], 300)));
+  t.true(seen.started.indexOf("/b") < seen.started.lastIndexOf("/a") && seen.started.indexOf("/a") < seen.started.lastIndexOf("/b"));
 });
