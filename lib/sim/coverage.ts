@@ -9,7 +9,7 @@ const FAULTS = [
   ...["crash-lost", "crash-kept", "fast-restart", "restart-empty", "restart-copy", "restart-lost-entries"],
   ...["disk-failed", "disk-full", "slow-disk", "pause", "clock-hour", "clock-back", "forged", "different-peers"],
   ...["restart-flipped-bits", "flip-bits", "one-side", "restart-twin", "late-start", "spelled-peers"],
-  ...["restart-clock", "time-lost", "time-learned", "sighted", "forgotten", "left", "moved"],
+  ...["restart-clock", "time-lost", "time-learned", "discovered", "forgotten", "left", "moved"],
   ...["leave-for-good", "leave-and-return", "leave-simultaneous", "leave-given-up"],
 ] as const;
 
@@ -36,7 +36,7 @@ const PATHS = [
     "repair-interrupted",
     "repair-behind",
   ],
-  ...["dropped", "new-incarnation", "incarnation-renounced", "push-dropped", "swept"],
+  ...["dropped", "new-incarnation", "incarnation-rotated", "push-dropped", "swept"],
   ...["clock-far-ahead", "rebuilt", "peer-down", "peer-learned", "deletion-forgotten", "lost-for-good", "store-checked"],
   ...["visited", "told-visitor"],
   ...["healed-at-open", "scrubbed", "damage-touched", "set-apart", "read-refused", "refused-damaged", "all-refilled"],

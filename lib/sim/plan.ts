@@ -136,7 +136,7 @@ export type PlannedFault =
       readonly reboots: boolean;
     }
   /** `node` discovers an additional address of `other` through a broker. */
-  | { readonly kind: "sighted"; readonly atMs: number; readonly node: string; readonly other: string }
+  | { readonly kind: "discovered"; readonly atMs: number; readonly node: string; readonly other: string }
   /** The node leaves if it gets a receipt within `timeoutMs`. Without `returnsAfterMs`, it and its disk are then gone permanently. */
   | { readonly kind: "leave"; readonly atMs: number; readonly node: string; readonly timeoutMs: number; readonly returnsAfterMs?: number }
   /** The node leaves without waiting for a receipt, and is restarted later. */
@@ -168,14 +168,14 @@ export const FAULT_NAMES = [
   ...["crash", "restart-empty", "restart-copy", "restart-lost-entries", "disk-failed", "disk-full", "slow-disk"],
   ...["pause", "clock-hour", "clock-back", "forged", "different-peers"],
   ...["restart-flipped-bits", "flip-bits"],
-  ...["one-side", "restart-twin", "late-start", "spelled-peers", "restart-clock", "sighted", "forgotten"],
+  ...["one-side", "restart-twin", "late-start", "spelled-peers", "restart-clock", "discovered", "forgotten"],
   ...["left", "moved", "leave"],
 ] as const;
 
 export type FaultName = (typeof FAULT_NAMES)[number] | "retire" | "set-copies" | "crash-in-move";
 
 /** A ring needs nodes that reach each other without a broker, and plans their peers and start times itself. */
-const NOT_IN_RINGS: readonly FaultName[] = ["one-side", "sighted", "different-peers", "late-start"];
+const NOT_IN_RINGS: readonly FaultName[] = ["one-side", "discovered", "different-peers", "late-start"];
 
 export const RING_FAULT_NAMES: readonly FaultName[] = [
   ...FAULT_NAMES.filter((name) => !NOT_IN_RINGS.includes(name)),

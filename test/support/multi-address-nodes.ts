@@ -81,10 +81,10 @@ export class MultiAddressNodes {
   discover(node: number, other: number, address: string): void {
     const [running, seen] = [this.#processes[node], this.#processes[other]];
     if (running === undefined || seen === undefined) return;
-    const sighting = { address, name: `node${other}`, id: `id${other}`.padEnd(8, "-"), instance: seen.instance };
+    const discovery = { address, name: `node${other}`, id: `id${other}`.padEnd(8, "-"), instance: seen.instance };
     this.#apply(
       node,
-      running.pinger.onDiscovered(sighting, () => SUMMARY, at(this.#nowMs)),
+      running.pinger.onDiscovered(discovery, () => SUMMARY, at(this.#nowMs)),
     );
   }
 

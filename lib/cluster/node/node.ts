@@ -135,8 +135,8 @@ export class Node {
   }
 
   /** A node's address was discovered through a third party. */
-  discovered(discovery: Omit<Extract<Input, { readonly type: "sighted" }>, "type">): void {
-    this.#notify({ type: "sighted", ...discovery });
+  discovered(discovery: Omit<Extract<Input, { readonly type: "discovered" }>, "type">): void {
+    this.#notify({ type: "discovered", ...discovery });
   }
 
   /** The transport could not reach a peer. */

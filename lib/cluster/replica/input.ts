@@ -81,7 +81,7 @@ export type Input =
   | { readonly type: "holders"; readonly ticket: number; readonly key: EntryKey }
   | { readonly type: "message"; readonly from: string; readonly message: Message }
   /** A node was discovered at this address through a third party, such as a shared broker. */
-  | { readonly type: "sighted"; readonly address: string; readonly name: string; readonly id: string; readonly instance: string }
+  | { readonly type: "discovered"; readonly address: string; readonly name: string; readonly id: string; readonly instance: string }
   /** The transport could not reach a peer. */
   | { readonly type: "unreachable"; readonly to: string; readonly why: string }
   /** A slow request or its response is still making progress. `isReceiving` is true if part of the response has arrived. */

@@ -118,7 +118,7 @@ export class OwnDotsCheck {
   withRotationEvents(peer: string, outputs: Output[]): Output[] {
     const rotations = this.#store.rotations.takeCount();
     if (rotations === 0) return outputs;
-    const events = Array.from({ length: rotations }, (): Output => ({ type: "event", event: { kind: "incarnation-renounced", peer } }));
+    const events = Array.from({ length: rotations }, (): Output => ({ type: "event", event: { kind: "incarnation-rotated", peer } }));
     return [...events, ...outputs];
   }
 }

@@ -55,7 +55,7 @@ export interface Load {
   readonly wantedPulls: number;
 }
 
-type NodeInputType = "message" | "sighted" | "unreachable" | "hung-up" | "moving" | "base-pong" | "report" | "tick";
+type NodeInputType = "message" | "discovered" | "unreachable" | "hung-up" | "moving" | "base-pong" | "report" | "tick";
 
 export type DataInput = Exclude<Input, { readonly type: NodeInputType }>;
 

@@ -138,7 +138,7 @@ export class Replica {
     switch (input.type) {
       case "message":
         return this.#onMessage(input.message, sender, input.from, now);
-      case "sighted":
+      case "discovered":
         return this.#peers.onDiscovered(input, now);
       case "unreachable":
         return this.#peers.onUnreachable(input.to, input.why, now);

@@ -145,7 +145,7 @@ export type ReplicaEvent =
   | { readonly kind: "push-dropped"; readonly peer: string; readonly keys: number }
   | { readonly kind: "refused"; readonly peer: string; readonly reason: FaultReason; readonly why: string }
   | { readonly kind: "clock-far-ahead"; readonly peer: string; readonly siblings: number; readonly isFirst: boolean }
-  | { readonly kind: "incarnation-renounced"; readonly peer: string }
+  | { readonly kind: "incarnation-rotated"; readonly peer: string }
   /** Another node uses this node's id, so this node has switched to a new id. */
   | { readonly kind: "id-renewed"; readonly peer: string; readonly id: string }
   | { readonly kind: "sibling-created"; readonly key: EntryKey }

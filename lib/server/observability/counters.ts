@@ -43,7 +43,7 @@ export class EventCounters {
       case "refused":
         this.#countRejection(event.reason);
         return this.#shouldLog(`${event.reason} ${event.peer}`, monotonicMs);
-      case "incarnation-renounced":
+      case "incarnation-rotated":
         this.#countRejection("context");
         this.incarnationsRotated++;
         return true;

@@ -72,7 +72,7 @@ type ReplicationKind =
   | "push-dropped"
   | "refused"
   | "clock-far-ahead"
-  | "incarnation-renounced"
+  | "incarnation-rotated"
   | "id-renewed";
 
 function lineOfReplication(event: EventOf<ReplicationKind>): Line | undefined {
@@ -100,7 +100,7 @@ function lineOfReplication(event: EventOf<ReplicationKind>): Line | undefined {
     case "clock-far-ahead":
       if (!event.isFirst) return undefined;
       return warn(`${event.peer}: its clock is far ahead of this node's, so its writes win over concurrent ones; correct its clock`);
-    case "incarnation-renounced":
+    case "incarnation-rotated":
       return warn(
         `${event.peer} has seen writes by this node that are missing here: the data folder is an old copy, so this node continues under a new identity`,
       );

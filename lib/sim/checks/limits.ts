@@ -29,7 +29,7 @@ export function checkLimits(world: World, machine: Machine): void {
 /** Only planned nodes send pings, but each known address may count as a separate member until it has responded. */
 function membersMax({ plan: { nodes, faults } }: World): number {
   const addresses = new Set(nodes.flatMap(({ name, peers }) => [name, ...peers]));
-  const atBroker = new Set(faults.map((fault) => (fault.kind === "sighted" ? fault.other : "")));
+  const atBroker = new Set(faults.map((fault) => (fault.kind === "discovered" ? fault.other : "")));
   const moves = faults.filter(({ kind }) => kind === "moved").length;
   return addresses.size + atBroker.size + moves;
 }

@@ -90,7 +90,7 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
       return [{ kind: "forged", atMs, node }];
     case "restart-twin":
       return names.length > 1 ? [restart("twin")] : [];
-    case "sighted":
+    case "discovered":
     case "left":
     case "moved":
     case "forgotten":
@@ -120,12 +120,12 @@ function momentOf({ prng, names, endMs, diskMs, operations }: Scene): { readonly
 
 /** Membership changes. */
 function generateMembers(
-  kind: "sighted" | "left" | "moved" | "forgotten",
+  kind: "discovered" | "left" | "moved" | "forgotten",
   { prng, names }: Scene,
   node: string,
   atMs: number,
 ): PlannedFault[] {
-  if (kind === "sighted") {
+  if (kind === "discovered") {
     // A node connects to the broker, and it and the nodes already there discover each other.
     const others = names.filter((other) => other !== node && prng.chance(0.8));
     return others.flatMap((other) => [

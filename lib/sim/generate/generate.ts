@@ -83,7 +83,7 @@ const CHOSEN_SEPARATELY: ReadonlySet<FaultName> = new Set([
   "late-start",
   "spelled-peers",
   "restart-clock",
-  "sighted",
+  "discovered",
   "forgotten",
   "left",
   "moved",

@@ -92,7 +92,7 @@ export class Faults {
       case "clock":
         coverage.count(Math.abs(fault.offsetMs) >= 3_600_000 ? "clock-hour" : "clock-back");
         return machine.clock.set(fault.offsetMs);
-      case "sighted":
+      case "discovered":
         return machine.discover(this.#machines.get(fault.other));
       case "forgotten":
         return machine.forget(this.#machines.get(fault.other));

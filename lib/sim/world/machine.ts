@@ -227,7 +227,7 @@ export class Machine implements Receiver {
   discover(other: Machine | undefined): void {
     const seen = other?.running?.node.replica.self;
     if (other === undefined || seen === undefined || this.#running === undefined || this.#network.hasOneWayLinks) return;
-    this.#world.coverage.count("sighted");
+    this.#world.coverage.count("discovered");
     const { name, id, instance } = seen;
     this.whenAwake(() => this.#running?.node.discovered({ address: `${name}~broker`, name, id, instance }));
   }

@@ -16,7 +16,7 @@ export function traceEvent(world: World, { name, disk }: Reporter, view: Observe
     case "sibling-created":
     case "push-dropped":
     case "clock-far-ahead":
-    case "incarnation-renounced":
+    case "incarnation-rotated":
     case "peer-down":
     case "peer-learned":
       return world.coverage.count(event.kind);

@@ -97,16 +97,16 @@ test("nodes discovered through a broker become members exactly once, regardless 
     t,
     fc.property(advertised, anyOrder, (nodes, choices) => {
       const world = new MultiAddressNodes(nodes);
-      const sight = (node: number, other: number): void => world.discover(node, other, nodes[other]!.addresses.at(-1)!);
+      const discover = (node: number, other: number): void => world.discover(node, other, nodes[other]!.addresses.at(-1)!);
       for (const choice of choices) {
         const [node, other] = [choice % nodes.length, (choice >> 4) % nodes.length];
         if (choice % 3 === 0) world.start(node);
         else if (choice % 3 === 1 && world.waiting > 0) world.deliver(choice);
-        else sight(node, other);
+        else discover(node, other);
       }
       nodes.forEach((_, node) => world.start(node));
       for (let round = 0; round < 2; round++) {
-        nodes.forEach((_, node) => nodes.forEach((__, other) => sight(node, other)));
+        nodes.forEach((_, node) => nodes.forEach((__, other) => discover(node, other)));
         world.settle();
       }
       const all = nodes.map((_, node) => node);

@@ -65,12 +65,12 @@ for (const [what, claim] of Object.entries(claims)) {
       const { incarnation, counter } = replica.store;
       return claim(replica, { incarnation: incarnation!, counter: counter + 3 }, elapsedMs);
     };
-    for (let round = 0; round < 50; round++) rotations += claimed(1).filter((output) => output === "incarnation-renounced b").length;
+    for (let round = 0; round < 50; round++) rotations += claimed(1).filter((output) => output === "incarnation-rotated b").length;
     t.is(rotations, ROTATIONS_MAX);
     t.is(replica.store.context.incarnationCount, ROTATIONS_MAX + 1);
     t.true(claimed(1).includes("refused b"));
-    t.true(claimed(HOUR + 1).includes("incarnation-renounced b"));
-    t.false(claimed(HOUR + 1).includes("incarnation-renounced b"));
+    t.true(claimed(HOUR + 1).includes("incarnation-rotated b"));
+    t.false(claimed(HOUR + 1).includes("incarnation-rotated b"));
   });
 }
 
@@ -81,13 +81,13 @@ test("a correct peer that repeats a false claim is rejected for at most an hour"
   const claimed = (): Context => Context.of([{ incarnation: replica.store.incarnation!, counter: 99 }]);
   write(replica, 0);
   for (let round = 0; round < ROTATIONS_MAX; round++) {
-    t.deepEqual(ask(claimed(), 0), ["incarnation-renounced b"]);
+    t.deepEqual(ask(claimed(), 0), ["incarnation-rotated b"]);
     write(replica, 0);
   }
   const honest = claimed();
   t.deepEqual(ask(honest, 0), ["refused b"]);
   t.deepEqual(ask(honest, HOUR - 1), ["refused b"]);
-  t.deepEqual(ask(honest, HOUR), ["incarnation-renounced b"]);
+  t.deepEqual(ask(honest, HOUR), ["incarnation-rotated b"]);
   write(replica, HOUR);
   t.deepEqual(ask(honest, HOUR), ["reply repair-answer", "repair-answered b"]);
 });

@@ -169,10 +169,10 @@ for (const [what, messageFor] of Object.entries(claimMessages)) {
       const seen = Context.of(dots(incarnation!, 1, highest));
       return summarizeOutputs(hear(replica, "b", messageFor(seen, replica.store.summary())));
     };
-    t.false(claim(1).includes("incarnation-renounced b"));
+    t.false(claim(1).includes("incarnation-rotated b"));
     t.is(replica.store.incarnation, incarnation);
-    t.true(claim(2).includes("incarnation-renounced b"));
-    t.false(claim(2).includes("incarnation-renounced b"), "once");
+    t.true(claim(2).includes("incarnation-rotated b"));
+    t.false(claim(2).includes("incarnation-rotated b"), "once");
     write(replica, [put("l")]);
     t.not(replica.store.incarnation, incarnation);
     t.is(replica.store.read("l")[0]!.dot.counter, 1);
