@@ -5,7 +5,7 @@
  * rejected, and so is a response that is not signed for its request. The broker can read the messages but cannot alter them.
  */
 import type { ClusterKeys } from "../auth/cluster-key.ts";
-import { SigningSession, type SignedResponse } from "../auth/conversation.ts";
+import { SigningSession, type SignedResponse } from "../auth/signing-session.ts";
 import { digestOf } from "../auth/signature.ts";
 import { Verifier, type Seal } from "../auth/verifier.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -42,7 +42,7 @@ interface PendingRequest {
 export class ResponseTimeout extends Error {}
 
 /** The number of peers for which signing state is kept. */
-const CONVERSATIONS_MAX = 256;
+const SESSIONS_MAX = 256;
 
 const NO_BODY = new Uint8Array(0);
 
@@ -52,7 +52,7 @@ const ROUTE = { method: "POST", path: "/peer" } as const;
 export class Exchanges {
   readonly #deps: ExchangesDeps;
   readonly #pending = new Map<number, PendingRequest>();
-  readonly #conversations = new Map<string, SigningSession>();
+  readonly #sessions = new Map<string, SigningSession>();
   readonly #verifier: Verifier | undefined;
   readonly #reassembler = new Reassembler();
   /** Starts at a random value, so that a response from before a restart cannot match a new request. */
@@ -68,10 +68,10 @@ export class Exchanges {
    * response.
    */
   async request(instance: string, body: Uint8Array, onProgress: () => void): Promise<ExchangeResponse> {
-    const conversation = this.#conversationWith(instance);
-    if (conversation === undefined) return this.#roundTrip(instance, body, undefined, onProgress);
+    const session = this.#sessionWith(instance);
+    if (session === undefined) return this.#roundTrip(instance, body, undefined, onProgress);
     const line = { ...ROUTE, from: this.#deps.self().from };
-    return conversation.exchange(line, body, (_, part, sign) =>
+    return session.exchange(line, body, (_, part, sign) =>
       this.#roundTrip(instance, part as Uint8Array | undefined, sign, onProgress),
     );
   }
@@ -96,16 +96,16 @@ export class Exchanges {
     this.#pending.clear();
   }
 
-  #conversationWith(instance: string): SigningSession | undefined {
+  #sessionWith(instance: string): SigningSession | undefined {
     const { keys } = this.#deps;
     if (keys === undefined) return undefined;
-    let conversation = this.#conversations.get(instance);
-    if (conversation === undefined) {
-      conversation = new SigningSession(keys);
-      this.#conversations.set(instance, conversation);
-      if (this.#conversations.size > CONVERSATIONS_MAX) this.#conversations.delete(this.#conversations.keys().next().value!);
+    let session = this.#sessions.get(instance);
+    if (session === undefined) {
+      session = new SigningSession(keys);
+      this.#sessions.set(instance, session);
+      if (this.#sessions.size > SESSIONS_MAX) this.#sessions.delete(this.#sessions.keys().next().value!);
     }
-    return conversation;
+    return session;
   }
 
   #roundTrip(at: string, body: Uint8Array | undefined, sign: string | undefined, onProgress: () => void): Promise<SignedResponse> {

@@ -15,7 +15,7 @@ export interface Exchange {
 
 interface TargetPeer {
   /** Defined when requests are signed. */
-  readonly conversation: object | undefined;
+  readonly session: object | undefined;
   readonly readsExtras?: boolean;
 }
 
@@ -25,8 +25,8 @@ const FRAME_HEADERS = { "content-type": "application/octet-stream" };
  * A ping contains its sender's address, so it needs no From header. Signed responses cannot be streamed in pages. A peer replies with
  * extras if the request has extras. Until a peer is known to read them, they are requested with a header, which older nodes ignore.
  */
-export function requestOf(message: Message, { conversation, readsExtras }: TargetPeer, from: string): Exchange {
-  const wanted = message.kind === "repair-request" && message.onePage !== true && conversation === undefined ? PAGES_WANTED : undefined;
+export function requestOf(message: Message, { session, readsExtras }: TargetPeer, from: string): Exchange {
+  const wanted = message.kind === "repair-request" && message.onePage !== true && session === undefined ? PAGES_WANTED : undefined;
   const head = message.kind === "ping" ? FRAME_HEADERS : { ...FRAME_HEADERS, from, ...wanted };
   if (readsExtras) return { method: "POST", path: "/peer", headers: head, body: encodeFrame({ ...message, extras: message.extras ?? {} }) };
   return { method: "POST", path: "/peer", headers: { ...head, [EXTRAS_HEADER]: "1" }, body: encodeFrame(withoutExtras(message)) };

@@ -8,11 +8,11 @@
  * silent is left to the failure detector. The transport only aborts such a request to free its resources.
  *
  * A peer without a `/peer` route is a base-protocol node, and its messages are passed to base-peer.ts. With a cluster key, requests are
- * signed and unsigned responses are rejected (lib/net/auth/conversation.ts), which excludes base-protocol nodes.
+ * signed and unsigned responses are rejected (lib/net/auth/signing-session.ts), which excludes base-protocol nodes.
  */
 import { Pool } from "undici";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
-import { SigningSession, type SignedResponse } from "../auth/conversation.ts";
+import { SigningSession, type SignedResponse } from "../auth/signing-session.ts";
 import type { TlsTexts } from "../auth/tls-files.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { decodeSteps, runDeferred } from "../../core/wire/frame.ts";
@@ -97,7 +97,7 @@ interface Peer extends Paging {
   /** The path of the base URL, without a trailing slash. */
   readonly path: string;
   /** Signs the requests. Undefined without a cluster key. */
-  readonly conversation: SigningSession | undefined;
+  readonly session: SigningSession | undefined;
   /** The certificates that the pool was opened with. */
   readonly tls: TlsTexts | undefined;
   inFlight: number;
@@ -140,9 +140,9 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     peer.inFlight++;
     const timeout = new IdleTimeout(options.timeoutMs + (sent.waitMs ?? 0), onMoving);
     try {
-      if (peer.conversation === undefined) return await sendOnce(peer, sent, timeout);
+      if (peer.session === undefined) return await sendOnce(peer, sent, timeout);
       const line = { method: sent.method, path: sent.path, from: sent.headers["from"] ?? "" };
-      return await peer.conversation.exchange(line, sent.body, ({ method, path }, body, authorization) =>
+      return await peer.session.exchange(line, sent.body, ({ method, path }, body, authorization) =>
         sendOnce(peer, { method, path, body, headers: { ...sent.headers, authorization } }, timeout),
       );
     } finally {
@@ -256,9 +256,9 @@ function openPeer(address: string, { timeoutMs, keys, tls: currentTls }: HttpTra
     keepAliveTimeout: KEEP_ALIVE_MS,
     keepAliveMaxTimeout: KEEP_ALIVE_MS,
   });
-  const conversation = keys === undefined ? undefined : new SigningSession(keys);
+  const session = keys === undefined ? undefined : new SigningSession(keys);
   const path = url.pathname.replace(/\/$/, "");
-  const peer: Peer = { pool, path, conversation, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
+  const peer: Peer = { pool, path, session, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
   return peer;
 }
 

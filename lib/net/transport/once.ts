@@ -4,7 +4,7 @@
  */
 import { Pool, type buildConnector } from "undici";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
-import { SigningSession, type SignedResponse } from "../auth/conversation.ts";
+import { SigningSession, type SignedResponse } from "../auth/signing-session.ts";
 import type { TlsTexts } from "../auth/tls-files.ts";
 import { connectorOf } from "./connector.ts";
 import { reasonOf } from "./http-reason.ts";

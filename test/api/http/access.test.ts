@@ -3,7 +3,7 @@ import test from "ava";
 import { createAccess } from "../../../lib/api/http/access.ts";
 import { createHono } from "../../../lib/api/http/exchange/call.ts";
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { SigningSession, type SignedResponse } from "../../../lib/net/auth/conversation.ts";
+import { SigningSession, type SignedResponse } from "../../../lib/net/auth/signing-session.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, type TestNode } from "../../support/nodes.ts";
@@ -126,9 +126,9 @@ function peerOf(
   tamper?: boolean;
 }) => Promise<SignedResponse> {
   const keys = readClusterKeys(path);
-  const conversation = new SigningSession(() => keys);
+  const session = new SigningSession(() => keys);
   return ({ method = "POST", path: target = "/peer", body, from = "", type = "application/octet-stream", tamper = false }) =>
-    conversation.exchange({ method, path: target, from }, body, async (line, bytes, authorization) => {
+    session.exchange({ method, path: target, from }, body, async (line, bytes, authorization) => {
       const headers = { "content-type": type, authorization, ...(line.from !== "" && { from: line.from }) };
       const changed = tamper && bytes !== undefined ? Buffer.from(bytes).fill("x", 0, 1) : bytes;
       const answer = await send(node.url, line.method, line.path, { body: changed, headers });

@@ -2,7 +2,7 @@
 import { createSecretKey } from "node:crypto";
 import test from "ava";
 import type { ClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { SigningSession, type SendSigned, type SignedResponse } from "../../../lib/net/auth/conversation.ts";
+import { SigningSession, type SendSigned, type SignedResponse } from "../../../lib/net/auth/signing-session.ts";
 import type { RequestLine } from "../../../lib/net/auth/signature.ts";
 import { Verifier } from "../../../lib/net/auth/verifier.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
@@ -19,7 +19,7 @@ interface Sent {
 }
 
 interface World {
-  readonly conversation: SigningSession;
+  readonly session: SigningSession;
   /** The requests sent, in order. */
   readonly sent: Sent[];
   /** The bodies that the receiver accepted. */
@@ -47,7 +47,7 @@ function createWorld(): World {
       () => world.keys.receiver,
       () => world.now.receiver,
     ),
-    conversation: new SigningSession(
+    session: new SigningSession(
       () => world.keys.sender,
       () => world.now.sender,
     ),
@@ -59,7 +59,7 @@ function createWorld(): World {
       if (verdict.kind === "peer") accepted.push(body);
       return { status, body: Buffer.from(text), seal: verdict.seal(status, text) };
     },
-    say: (body) => world.conversation.exchange(LINE, body, carry),
+    say: (body) => world.session.exchange(LINE, body, carry),
   };
   const carry: SendSigned = async (line, body, authorization) => {
     const asSent = { line, body: String(body ?? ""), authorization };
@@ -286,7 +286,7 @@ test("a signed but invalid challenge gives a different error than an unsigned re
     return { status: 401, body: Buffer.from("?"), seal: verdict.seal(401, "?") };
   };
   await t.throwsAsync(
-    world.conversation.exchange(LINE, "one", async (line, body, authorization) =>
+    world.session.exchange(LINE, "one", async (line, body, authorization) =>
       world.deliver({ line, body: String(body ?? ""), authorization }),
     ),
     refused(/without sending a valid challenge/),
