@@ -74,7 +74,7 @@ export interface InFlight {
 
 export class PushQueue {
   /** This queue, and the one for large entries. */
-  readonly lanes: readonly PushQueue[];
+  readonly queues: readonly PushQueue[];
   /** Undefined if this is the queue for large entries. */
   readonly #large: PushQueue | undefined;
   readonly #keysMax: number;
@@ -99,7 +99,7 @@ export class PushQueue {
   constructor(keysMax: number, isForLarge = false) {
     this.#keysMax = keysMax;
     this.#large = isForLarge ? undefined : new PushQueue(keysMax, true);
-    this.lanes = this.#large === undefined ? [this] : [this, this.#large];
+    this.queues = this.#large === undefined ? [this] : [this, this.#large];
   }
 
   /** Number of queued keys, including those of large entries. */

@@ -49,7 +49,7 @@ interface WaitingWrite {
   readonly deadlineMs: number;
 }
 
-const NO_LANES: readonly PushQueue[] = [];
+const NO_QUEUES: readonly PushQueue[] = [];
 
 export class Pusher {
   readonly #store: Store;
@@ -155,7 +155,7 @@ export class Pusher {
     const members = this.#peers.members();
     this.#recentMax = members.length + 2;
     for (const { address, isUp, takesDeltas } of members) {
-      for (const queue of isUp && mayPush?.(address) !== false ? this.#lanesOf(address) : NO_LANES) {
+      for (const queue of isUp && mayPush?.(address) !== false ? this.#queuesOf(address) : NO_QUEUES) {
         const dueMs = queue.dueMs(this.#options.pushEveryMs, () => this.#fasterThan(address, now)) ?? Infinity;
         if (dueMs > now.monotonicMs) nextMs = Math.min(nextMs, dueMs);
         const push =
@@ -188,9 +188,9 @@ export class Pusher {
   }
 
   onAck(from: string, ack: PushAck, now: Now): Output[] {
-    const lane = this.#lanesOf(from).find(({ inFlight }) => inFlight?.exchange === ack.exchange);
-    const [finished] = this.#lanesOf(from).flatMap((queue) => queue.finish(ack.exchange) ?? []);
-    lane?.noteRoundTrip(ack.accepted, now.monotonicMs);
+    const sender = this.#queuesOf(from).find(({ inFlight }) => inFlight?.exchange === ack.exchange);
+    const [finished] = this.#queuesOf(from).flatMap((queue) => queue.finish(ack.exchange) ?? []);
+    sender?.noteRoundTrip(ack.accepted, now.monotonicMs);
     if (finished !== undefined && !ack.accepted) this.#queue(from).retryInFull(finished);
     if (finished !== undefined && !ack.accepted) this.#noteLoss(from, now.monotonicMs);
     if (finished === undefined || !ack.accepted) return [];
@@ -214,13 +214,13 @@ export class Pusher {
 
   /** The batch is slow but still making progress, so its timeout restarts. */
   onProgress(exchange: number, now: Now): void {
-    for (const { inFlight } of this.#allLanes()) if (inFlight?.exchange === exchange) inFlight.lastProgressMs = now.monotonicMs;
+    for (const { inFlight } of this.#allQueues()) if (inFlight?.exchange === exchange) inFlight.lastProgressMs = now.monotonicMs;
   }
 
   /** Times out batches and waiting writes. */
   onTick(now: Now): Output[] {
-    for (const [peer, { lanes }] of this.#queues) {
-      for (const queue of lanes) {
+    for (const [peer, { queues }] of this.#queues) {
+      for (const queue of queues) {
         const batch = queue.inFlight;
         if (batch === undefined || now.monotonicMs - batch.lastProgressMs < this.#options.pushTimeoutMs) continue;
         queue.finish(batch.exchange);
@@ -276,12 +276,12 @@ export class Pusher {
     return outputs;
   }
 
-  #lanesOf(peer: string): readonly PushQueue[] {
-    return this.#queues.get(peer)?.lanes ?? NO_LANES;
+  #queuesOf(peer: string): readonly PushQueue[] {
+    return this.#queues.get(peer)?.queues ?? NO_QUEUES;
   }
 
-  #allLanes(): PushQueue[] {
-    return [...this.#queues.values()].flatMap(({ lanes }) => lanes);
+  #allQueues(): PushQueue[] {
+    return [...this.#queues.values()].flatMap(({ queues }) => queues);
   }
 
   #queue(peer: string): PushQueue {

@@ -4,7 +4,7 @@ import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { FORWARD_PATH, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
-import { Lane } from "./lane.ts";
+import { RequestQueue } from "./request-queue.ts";
 import { Session, type TaskListener } from "./session.ts";
 
 /** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
@@ -16,9 +16,9 @@ const AVOID_MS = 30_000;
 export class Peer {
   readonly member: Member;
   readonly #client: OnceClient;
-  readonly #reads = new Lane((calls) => this.#send(calls, READ_MS));
-  readonly #writes = new Lane((calls) => this.#send(calls, WRITE_MS));
-  readonly #polls = new Lane((calls) => this.#send(calls, POLL_MS + READ_MS));
+  readonly #reads = new RequestQueue((calls) => this.#send(calls, READ_MS));
+  readonly #writes = new RequestQueue((calls) => this.#send(calls, WRITE_MS));
+  readonly #polls = new RequestQueue((calls) => this.#send(calls, POLL_MS + READ_MS));
   #session: Session | undefined;
   #failedMs = -Infinity;
   #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;

@@ -57,7 +57,7 @@ test("a receiver that missed earlier batches drops the values that a batch super
 test("a large entry is sent separately and does not block the others", async (t) => {
   const { store } = await openTestStore("a");
   const [queue, exchanges] = [new PushQueue(100), createExchanges()];
-  const [, large] = queue.lanes as [PushQueue, PushQueue];
+  const [, large] = queue.queues as [PushQueue, PushQueue];
   const keysIn = (push: Push | undefined) => push?.entries.map(({ key }) => key);
   put(store, queue, "large", "x".repeat(LARGE_BYTES));
   put(store, queue, "k", "1");

@@ -1,4 +1,4 @@
-/** Sends calls to one peer. Calls that are made in one turn of the event loop, or while the lane is busy, share a request. */
+/** Sends calls to one peer. Calls that are made in one turn of the event loop, or while the queue is busy, share a request. */
 import { DeliveryError } from "../../net/transport/once.ts";
 import { unwrap, type Call, type Outcome, type ResultOf } from "./calls.ts";
 
@@ -16,7 +16,7 @@ const IN_FLIGHT_MAX = 4;
 /** A request ends with the call that reaches one of these. */
 const [CALLS_MAX, REQUEST_BYTES] = [256, 1024 * 1024];
 
-export class Lane {
+export class RequestQueue {
   readonly #send: SendCalls;
   readonly #queue: Queued[] = [];
   #inFlight = 0;
