@@ -43,7 +43,7 @@ const PATHS = [
 ] as const;
 
 const MOVES = [
-  ...["founded", "filled", "closed", "reseated", "mark-voided", "dropped-copy", "dropped-unfilled", "restart-dropping"],
+  ...["founded", "filled", "closed", "reassigned", "mark-voided", "dropped-copy", "dropped-unfilled", "restart-dropping"],
   ...["demoted", "declared-lost", "retire", "set-copies", "crash-in-move", "elsewhere", "split-batch"],
 ] as const;
 

@@ -1,4 +1,4 @@
-/** The planted bugs of a ring: each breaks one rule of founding, seating or moving (lib/cluster/ring/PROTOCOL.md). */
+/** The planted bugs of a ring: each breaks one rule of founding, assigning or moving (lib/cluster/ring/PROTOCOL.md). */
 import type { Mutant } from "./mutants-of-repair.ts";
 
 const MOVES = "lib/cluster/ring/moves.ts";
@@ -111,9 +111,9 @@ const bugs: readonly Mutant[] = [
     faults: ["restart-empty", "split"],
   },
   {
-    name: "an absent node is unseated",
+    name: "an absent node is unassigned",
     from: 2,
-    file: "lib/cluster/ring/seating.ts",
+    file: "lib/cluster/ring/table-editor.ts",
     find: 'belongs === "here" ? "member"',
     replace: 'belongs === "here" ? (membership.findNode({ id, instance: "" })?.status === "dead" ? "gone" : "member")',
     faults: ["crash"],

@@ -335,7 +335,7 @@ export function createKv(deps: KvDeps): NodeKv {
   }
 }
 
-/** The members that should have the key: on a partitioned node, those with a seat in its partition or a copy of it. */
+/** The members that should have the key: on a partitioned node, those with an assignment to its partition or a copy of it. */
 function membersWith({ replica }: Node, key: EntryKey): readonly Member[] {
   const ring = ringOf(replica);
   const copies = ring?.partition(ring.stores.partitionOf(key))?.copies;

@@ -1,9 +1,9 @@
 /**
  * Handoff receipts: the proof that a node needs before it gives up data.
  *
- *   giver                                      holder
+ *   source                                     holder
  *   freezes its data under a random mark
- *   sends the mark with its pings      ──────► starts a repair from the giver
+ *   sends the mark with its pings      ──────► starts a repair from the source
  *   puts the mark on the last page     ──────► the repair ends as `joined`, and becomes durable
  *   may give up the data               ◄────── sends the mark back: the receipt
  *
@@ -16,7 +16,7 @@ import { newIncarnation } from "../../core/data/dot.ts";
 import type { Random } from "../../core/ports.ts";
 import { RECEIPTS_MAX } from "../../core/wire/extras.ts";
 
-/** The giver's side. Its owner must not add anything to the data while `mark` is set. */
+/** The source's side. Its owner must not add anything to the data while `mark` is set. */
 export class Freeze {
   readonly #random: Random;
   #mark: string | undefined;

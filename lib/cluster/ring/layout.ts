@@ -48,7 +48,7 @@ export class Layout {
     return this.#settings?.origin;
   }
 
-  /** The wanted number of copies. The table follows it (seating.ts). */
+  /** The wanted number of copies. The table follows it (table-editor.ts). */
   get copies(): number {
     return this.#settings?.copies ?? this.#flag;
   }

@@ -1,6 +1,6 @@
 /**
- * Leaving a ring. The node gives up its seats (seating.ts), and the ordinary moves hand off its copies, each on the receipts of all its
- * holders. It serves each copy until then, and says goodbye when it has none left. If it gives up, it seats itself again.
+ * Leaving a ring. The node gives up its assignments (table-editor.ts), and the ordinary moves hand off its copies, each on the receipts of all its
+ * holders. It serves each copy until then, and says goodbye when it has none left. If it gives up, it adds itself to the table again.
  */
 import type { LeaveResult, Output } from "../../core/interface/output.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
@@ -39,7 +39,7 @@ export class RingLeave {
   /** Call after the table was edited and the moves were applied. */
   check(table: Table | undefined, live: readonly RingPeer[], now: Now): Output[] {
     if (this.#timeoutMs === undefined) return [];
-    // The last node of a table is not unseated.
+    // The last node of a table is not removed.
     if (table !== undefined && hasNode(table, this.#node.self.id)) return this.#stay("all-leaving");
     const held = this.#stores.held();
     if (held.length === 0) return [...this.#node.pings.leave(now), ended("left")];

@@ -1,12 +1,12 @@
 /**
  * Moves: the rules by which this node's copies follow the layout table.
  *
- *            seated            joined repair from           unseated, and           a receipt from
+ *           assigned           joined repair from          unassigned, and          a receipt from
  *   (none) ─────────► filling ────────────────────► ready ─────────────────► closed ──────────────► dropping ──► (none)
  *                              a complete copy        ▲   all holders ready     │    every holder
- *                                                     └───────── seated ────────┘
+ *                                                     └──────── assigned ───────┘
  *
- * A closed copy is frozen under a random mark (repair/handoff.ts). An unseated copy that is still `filling` may hold acknowledged writes,
+ * A closed copy is frozen under a random mark (repair/handoff.ts). An unassigned copy that is still `filling` may hold acknowledged writes,
  * so it is frozen and handed off in the same way, but stays `filling`: it must never count as complete.
  *
  * The rules depend only on the table and the peers' latest reports, so they can be applied again at any time, also after a crash.
@@ -42,13 +42,13 @@ export class Moves {
     this.#table = table;
     const outputs: Output[] = [];
     for (const partition of allPartitions(table.partitions)) {
-      const isSeated = isHolder(table, partition, this.#self.id);
-      if (isSeated && copies.stores.stateOf(partition) === undefined) copies.create(partition, "filling", now);
+      const isAssigned = isHolder(table, partition, this.#self.id);
+      if (isAssigned && copies.stores.stateOf(partition) === undefined) copies.create(partition, "filling", now);
       const copy = copies.get(partition);
       if (copy === undefined) continue;
-      if (isSeated && copies.stateOf(copy) === "closed") copies.setState(copy, "ready");
+      if (isAssigned && copies.stateOf(copy) === "closed") copies.setState(copy, "ready");
       this.#follow(copy, table, live, now);
-      if (!isSeated) outputs.push(...this.#handOff(copy, table, live, now));
+      if (!isAssigned) outputs.push(...this.#handOff(copy, table, live, now));
     }
     return outputs;
   }
@@ -83,7 +83,7 @@ export class Moves {
     return table.holders[partition]!.filter((id) => !live.some((peer) => peer.id === id && hasReceipt(peer)));
   }
 
-  /** The giver's side. */
+  /** The source's side. */
   #handOff(copy: RingCopy, table: Table, live: readonly RingPeer[], now: Now): Output[] {
     const { partition, store, pusher, reads } = copy;
     const copies = this.#copies;
@@ -113,11 +113,11 @@ export class Moves {
     copy.puller.resume();
   }
 
-  /** The holder's side: updates the copy's peers, and schedules the repairs that fill it or that a giver waits for. */
+  /** The holder's side: updates the copy's peers, and schedules the repairs that fill it or that a source waits for. */
   #follow(copy: RingCopy, table: Table, live: readonly RingPeer[], now: Now): void {
     const { partition, peers, puller } = copy;
     const state = this.#copies.stateOf(copy);
-    const isSeated = isHolder(table, partition, this.#self.id);
+    const isAssigned = isHolder(table, partition, this.#self.id);
     const open = live.filter(({ id, copies }) => isOpen(copies[partition]) || isHolder(table, partition, id)).map(({ member }) => member);
     const ready = live.filter((peer) => isReady(peer, partition));
     copy.setPushTargets(open);
@@ -125,12 +125,12 @@ export class Moves {
     peers.holders = table.holders[partition]!.length;
     for (const { member, copies, report } of live) {
       const theirs = copies[partition];
-      const mayVouch = isSeated && state === "ready" && this.#layout.isSame(report.layout);
+      const mayVouch = isAssigned && state === "ready" && this.#layout.isSame(report.layout);
       puller.receipts.onMark(member.address, mayVouch && theirs?.isFrozen === true ? theirs.tag : undefined);
       if (puller.receipts.awaitedBy(member.address) !== undefined) puller.schedule(member.address, true, now);
       else if (theirs === undefined || theirs.state === "dropping") puller.onEqual(member.address);
     }
-    if (!isSeated || state !== "filling" || puller.activePeer !== undefined) return;
+    if (!isAssigned || state !== "filling" || puller.activePeer !== undefined) return;
     // A closed copy lacks the latest writes, so it is the last resort.
     const sources = ready.length > 0 ? ready : live.filter(({ copies }) => isComplete(copies[partition]?.state));
     // Starting at a different source for each partition spreads the load.

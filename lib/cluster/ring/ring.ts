@@ -31,7 +31,7 @@ import { isReady, RingPeers, type RingPeer } from "./peers.ts";
 import { Repairs } from "./repairs.ts";
 import { Requests } from "./requests.ts";
 import { Scrubs } from "./scrubs.ts";
-import { Seating } from "./seating.ts";
+import { TableEditor } from "./table-editor.ts";
 import { COPIES_MAX, hasNode, withoutNode, type Table } from "./table.ts";
 import { viewMove, viewPartition, type PartitionView, type RingView } from "./view.ts";
 
@@ -85,7 +85,7 @@ export class Ring implements Placement {
   readonly #alarm = new Alarm();
   readonly #layout: Layout;
   readonly #peers: RingPeers;
-  readonly #seating: Seating;
+  readonly #editor: TableEditor;
   readonly #moves: Moves;
   readonly #bundles: Bundles;
   readonly #repairs: Repairs;
@@ -117,7 +117,7 @@ export class Ring implements Placement {
     this.#foundAtMs = now.monotonicMs + (options.foundAfterMs ?? FOUND_AFTER_MS);
     this.#layout = new Layout(stores, options.copies);
     this.#peers = new RingPeers(node.membership);
-    this.#seating = new Seating(node);
+    this.#editor = new TableEditor(node);
     const deps = copyDepsOf(node, () => this.#repairs.isTurnOffered);
     this.#copies = new Copies(stores, deps, (copy, output, into, at) => this.#onOutput(copy, output, into, at), now);
     this.#moves = new Moves(this.#copies, this.#layout, node.self);
@@ -145,7 +145,7 @@ export class Ring implements Placement {
     return this.#layout.origin;
   }
 
-  /** The peers that serve the partition now, best first: responsive before slow, holders before givers, then in the order of the table. */
+  /** The peers that serve the partition now, best first: responsive before slow, holders before sources, then in the order of the table. */
   serversOf(partition: Partition): Member[] {
     const holders = this.table?.holders[partition] ?? [];
     const rankOf = ({ id, member }: RingPeer) =>
@@ -371,10 +371,10 @@ export class Ring implements Placement {
   #forget(id: string, address: string, now: Now): Output[] {
     const { self, members, pings } = this.#node;
     const { table } = this;
-    // A holder that the member list does not know has no row from which seating.ts could derive this edit.
+    // A holder that the member list does not know has no row from which table-editor.ts could derive this edit.
     const gone = table?.nodes.find((node) => node.id !== self.id && members.stateOf(node.id) === undefined && node.address === address);
     if (gone !== undefined && table!.nodes.length > 1) this.#edit(withoutNode(table!, gone.id));
-    // A member that has never answered here has no id, although the others may list it, and it may have seats.
+    // A member that has never answered here has no id, although the others may list it, and it may have assignments.
     const rows = id === "" ? members.rows.filter((row) => row.id !== self.id && row.addresses.includes(address)) : [];
     return [id, ...rows.map((row) => row.id)].flatMap((one) => pings.forget(one, address, now));
   }
@@ -422,7 +422,7 @@ export class Ring implements Placement {
     const outputs: Output[] = [];
     if (this.#node.members.hasLeft) return outputs;
     const wasUnsettled = this.#isUnsettled;
-    // One change may enable the next, as when a leave is given up and the node seats itself again.
+    // One change may enable the next, as when a leave is given up and the node adds itself to the table again.
     while (this.#isUnsettled && !this.#node.members.hasLeft) {
       this.#isUnsettled = false;
       outputs.push(...this.#applyRules(now));
@@ -440,7 +440,7 @@ export class Ring implements Placement {
     }
     const { isLeaving } = this.#leave;
     this.#live = this.#peers.live.filter((peer) => this.#isOfRing(peer));
-    if (this.table !== undefined) this.#edit(this.#seating.next(this.table, this.#layout.copies, isLeaving, now));
+    if (this.table !== undefined) this.#edit(this.#editor.next(this.table, this.#layout.copies, isLeaving, now));
     if (this.table !== undefined) outputs.push(...this.#moves.apply(this.table, this.#live, now));
     outputs.push(...this.#leave.check(this.table, this.#live, now));
     const isDropping = this.stores.isDropping;
@@ -522,7 +522,7 @@ export class Ring implements Placement {
     const { table } = this;
     if (table === undefined || members.hasLeft) return [];
     const absent = membership.members().filter(({ id, isUp, ping }) => !isUp && ping === undefined && hasNode(table, id));
-    const targets = [...absent.map(({ id, route }) => ({ id, address: route })), ...this.#seating.unknown(table)];
+    const targets = [...absent.map(({ id, route }) => ({ id, address: route })), ...this.#editor.unknown(table)];
     return targets.flatMap(({ id, address }) => pings.onDiscovered({ id, address, name: "", instance: "", isTold: true }, now));
   }
 

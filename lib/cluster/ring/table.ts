@@ -1,5 +1,5 @@
 /**
- * The layout table: which nodes hold which partitions. A node's place among the holders of a partition is called a seat.
+ * The layout table: which nodes hold which partitions. A node's place among the holders of a partition is called an assignment.
  *
  * A table is an immutable value, and each edit returns a table with the next version. Of two tables, the one with the higher version wins,
  * and then the one with the higher hash. No consensus is needed, because any two copies of a partition can be merged.
@@ -9,14 +9,14 @@ import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { assert } from "../../core/errors.ts";
 import { allPartitions, isPartitionCount, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
-import { assignSeats } from "./table-seats.ts";
+import { assignPartitions } from "./assignments.ts";
 
 /** A node's persistent id: eight characters, one per byte. */
 export type NodeId = string;
 
 export interface TableNode {
   readonly id: NodeId;
-  /** The address that the node advertised when it was seated. */
+  /** The address that the node advertised when it was added. */
   readonly address: string;
 }
 
@@ -51,19 +51,19 @@ export function firstTable(nodes: readonly TableNode[], copies: number, partitio
   return next({ version: 0, copies, partitions, nodes: sorted, holders, removed: [] });
 }
 
-/** Seats a node. Returns the same table if the node is already in it. An id that was removed is no longer listed as removed. */
+/** Adds a node. Returns the same table if the node is already in it. An id that was removed is no longer listed as removed. */
 export function withNode(table: Table, node: TableNode): Table {
   if (hasNode(table, node.id)) return table;
   return next({ ...table, nodes: [...table.nodes, node], removed: table.removed.filter((id) => id !== node.id) });
 }
 
-/** Unseats a node and lists it as removed. Returns the same table if that is already so. */
+/** Removes a node and lists it as removed. Returns the same table if that is already so. */
 export function withoutNode(table: Table, id: NodeId): Table {
   if (table.removed.includes(id)) return table;
   return next({ ...table, nodes: table.nodes.filter((node) => node.id !== id), removed: [...table.removed, id] });
 }
 
-/** Gives all seats of `old` to `node`; no other seat moves. With the same id, it only changes the address. */
+/** Gives all assignments of `old` to `node`; no other assignment moves. With the same id, it only changes the address. */
 export function withReplacedNode(table: Table, old: NodeId, node: TableNode): Table {
   if (!hasNode(table, old)) return withNode(table, node);
   if (old !== node.id && hasNode(table, node.id)) return withoutNode(table, old);
@@ -93,8 +93,8 @@ export function isHolder(table: Table, partition: Partition, id: NodeId): boolea
   return table.holders[partition]!.includes(id);
 }
 
-/** The partitions in which the node has a seat, in ascending order. */
-export function seatsOf(table: Table, id: NodeId): Partition[] {
+/** The partitions that are assigned to the node, in ascending order. */
+export function partitionsOf(table: Table, id: NodeId): Partition[] {
   return allPartitions(table.partitions).filter((partition) => isHolder(table, partition, id));
 }
 
@@ -103,7 +103,7 @@ export function addressesOf(table: Table, partition: Partition): string[] {
   return table.holders[partition]!.map((id) => table.nodes.find((node) => node.id === id)!.address);
 }
 
-/** About one byte per seat, plus the ids and addresses. */
+/** About one byte per assignment, plus the ids and addresses. */
 export function encodeTable(table: Omit<Table, "hash">): Uint8Array {
   const writer = new ByteWriter();
   for (const number of [table.version, table.copies, table.partitions, table.nodes.length]) writer.varint(number);
@@ -148,7 +148,7 @@ function next({ version, copies, partitions, nodes, holders, removed }: Omit<Tab
     copies,
     partitions,
     nodes: nodes.map(({ id, address }) => ({ id, address })),
-    holders: assignSeats(holders, ids, copies),
+    holders: assignPartitions(holders, ids, copies),
     removed: removed.slice(-REMOVED_MAX),
   });
 }

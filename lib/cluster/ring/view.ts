@@ -9,7 +9,7 @@ import type { Copies } from "./copies.ts";
 import type { RingPeer } from "./peers.ts";
 import { isHolder, type NodeId, type Table } from "./table.ts";
 
-/** A node that has a seat in a partition, or a copy of it, or both. */
+/** A node that has an assignment to a partition, or a copy of it, or both. */
 export interface CopyView {
   readonly id: NodeId;
   /** "" if the node has not answered since this one started. */
@@ -17,7 +17,7 @@ export interface CopyView {
   readonly address: string;
   readonly isSelf: boolean;
   readonly isUp: boolean;
-  readonly isSeated: boolean;
+  readonly isAssigned: boolean;
   /** Undefined if the node has no copy yet, or has not reported since this one started. */
   readonly state: CopyState | undefined;
   readonly root: Hash128 | undefined;
@@ -65,18 +65,18 @@ export interface RingView {
 export function viewPartition(node: NodeParts, own: Copies, table: Table, known: readonly RingPeer[], partition: Partition): PartitionView {
   const { self, membership } = node;
   const viewOf = (id: NodeId): CopyView => {
-    const isSeated = isHolder(table, partition, id);
+    const isAssigned = isHolder(table, partition, id);
     if (id === self.id) {
       const { root, count = 0, keyCount = 0, siblingCount = 0 } = own.stores.get(partition)?.durable ?? {};
       const figures = { state: own.stores.stateOf(partition), root: root?.toHash(), count, keyCount, siblingCount };
-      return { id, name: self.name, address: self.address, isSelf: true, isUp: true, isSeated, ...figures };
+      return { id, name: self.name, address: self.address, isSelf: true, isUp: true, isAssigned, ...figures };
     }
     const peer = known.find((one) => one.id === id);
     const member: Member | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
     const { state, root, count = 0, keyCount = 0, siblingCount = 0 } = peer?.copies[partition] ?? {};
     const address = member?.currentAddress ?? table.nodes.find((one) => one.id === id)!.address;
     const figures = { state, root, count, keyCount, siblingCount };
-    return { id, name: member?.name ?? "", address, isSelf: false, isUp: member?.isUp === true, isSeated, ...figures };
+    return { id, name: member?.name ?? "", address, isSelf: false, isUp: member?.isUp === true, isAssigned, ...figures };
   };
   const others = known.flatMap(({ id, copies }) => (copies[partition] === undefined ? [] : id));
   const ids = new Set([...table.holders[partition]!, ...(own.stores.stateOf(partition) === undefined ? [] : [self.id]), ...others]);
@@ -91,11 +91,12 @@ export function viewMove(
   awaited: readonly NodeId[] | undefined,
 ): MoveView | undefined {
   const own = copies.find(({ isSelf }) => isSelf);
-  if (own?.state === undefined || (own.isSeated && own.state === "ready")) return undefined;
+  if (own?.state === undefined || (own.isAssigned && own.state === "ready")) return undefined;
   const { state } = own;
   const total = Math.max(own.count, ...copies.map((copy) => (copy.state === "ready" || copy.state === "closed" ? copy.count : 0)));
-  if (own.isSeated) return { partition, direction: "in", state, peers: repair === undefined ? [] : [repair.peer], done: own.count, total };
-  const isAwaited = (copy: CopyView) => awaited?.includes(copy.id) ?? (copy.isSeated && (copy.state !== "ready" || !copy.isUp));
+  if (own.isAssigned)
+    return { partition, direction: "in", state, peers: repair === undefined ? [] : [repair.peer], done: own.count, total };
+  const isAwaited = (copy: CopyView) => awaited?.includes(copy.id) ?? (copy.isAssigned && (copy.state !== "ready" || !copy.isUp));
   const holders = state === "dropping" ? [] : copies.filter(isAwaited);
   const done = Math.min(total, ...holders.map(({ count }) => count));
   return { partition, direction: "out", state, peers: holders.map(({ address }) => address), done, total };

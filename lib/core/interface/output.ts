@@ -129,7 +129,7 @@ export type ReplicaEvent =
   | { readonly kind: "peer-gone"; readonly peer: string; readonly name: string; readonly how: "left" | "forgotten" | "replaced" }
   /** The member list or the cluster identity has changed, and should be saved for the next start. */
   | { readonly kind: "members-changed" }
-  /** This node has frozen its data, and waits for a receipt. In a ring it has given up its seats instead. */
+  /** This node has frozen its data, and waits for a receipt. In a ring it has given up its assignments instead. */
   | { readonly kind: "leave-started"; readonly isRing?: boolean }
   /** `holder`: the member that sent the receipt; missing in a ring, where many do. */
   | { readonly kind: "leave-ended"; readonly result: LeaveResult; readonly holder?: string }

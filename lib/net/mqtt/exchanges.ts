@@ -71,9 +71,7 @@ export class Exchanges {
     const session = this.#sessionWith(instance);
     if (session === undefined) return this.#roundTrip(instance, body, undefined, onProgress);
     const line = { ...ROUTE, from: this.#deps.self().from };
-    return session.exchange(line, body, (_, part, sign) =>
-      this.#roundTrip(instance, part as Uint8Array | undefined, sign, onProgress),
-    );
+    return session.exchange(line, body, (_, part, sign) => this.#roundTrip(instance, part as Uint8Array | undefined, sign, onProgress));
   }
 
   /** Handles a message in this node's inbox. */

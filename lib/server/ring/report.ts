@@ -1,5 +1,5 @@
 /** Compares the layout table with the copies that the nodes report: who holds what, what is moving, and what is short of copies. */
-import { seatsOf, type NodeId, type Table } from "../../cluster/ring/table.ts";
+import { partitionsOf, type NodeId, type Table } from "../../cluster/ring/table.ts";
 import { Digest, storeHash } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { RingCopy, RingMove, RingPartition, RingReport } from "../../core/interface/ring-status.ts";
@@ -28,18 +28,18 @@ export interface NodeCopies {
 
 /** `nodes`: the members, starting with this node. `mode` applies until there is a table. */
 export function describeRing(table: Table | undefined, mode: RingMode, nodes: readonly NodeCopies[]): RingReport {
-  const all = withSeatedNodes(table, nodes);
+  const all = withAssignedNodes(table, nodes);
   const copiesOf = byPartition(all, mode.partitions);
   const moves: RingMove[] = [];
   const partitions = allPartitions(mode.partitions).map((partition): RingPartition => {
     const found = copiesOf[partition]!;
     const holders = table?.holders[partition] ?? [...found.keys()].map(({ id }) => id);
     const complete = [...found.values()].filter(isComplete);
-    const seated = holders.map((id) => all.find((node) => node.id === id)!);
-    const copies = [...new Set([...seated, ...found.keys()])].map((node): RingCopy => {
+    const assigned = holders.map((id) => all.find((node) => node.id === id)!);
+    const copies = [...new Set([...assigned, ...found.keys()])].map((node): RingCopy => {
       const copy = found.get(node);
       const state = copy?.state ?? (node.copies === undefined ? "away" : "waiting");
-      const isHolder = seated.includes(node);
+      const isHolder = assigned.includes(node);
       const move = { partition, node: node.name, state } as const;
       if (!isHolder) moves.push({ ...move, way: "out" });
       else if (state !== "ready" && state !== "away")
@@ -57,7 +57,7 @@ export function describeRing(table: Table | undefined, mode: RingMode, nodes: re
       name,
       address,
       isUp: copies !== undefined,
-      partitions: table === undefined ? [] : seatsOf(table, id),
+      partitions: table === undefined ? [] : partitionsOf(table, id),
       keysHere: copies && sum(copies.map(({ keys }) => keys)),
     })),
     partitions,
@@ -102,8 +102,8 @@ export function holdersText(partitions: readonly RingPartition[]): string {
   return names.size === 0 ? "none yet" : [...names].join(", ");
 }
 
-/** A node may have a seat although this node does not list it as a member. */
-function withSeatedNodes(table: Table | undefined, nodes: readonly NodeCopies[]): NodeCopies[] {
+/** A node may have an assignment although this node does not list it as a member. */
+function withAssignedNodes(table: Table | undefined, nodes: readonly NodeCopies[]): NodeCopies[] {
   const unlisted = (table?.nodes ?? []).filter(({ id }) => !nodes.some((node) => node.id === id));
   const isSame = (node: NodeCopies): boolean => node.copies === undefined && unlisted.some(({ address }) => address === node.address);
   return [

@@ -1,5 +1,5 @@
 /**
- * Convergence of a ring. After the faults stop, all nodes must use one table that seats exactly them. Each must hold its seats and nothing
+ * Convergence of a ring. After the faults stop, all nodes must use one table that lists exactly them. Each must hold its assignments and nothing
  * else, and the holders of each partition must agree with each other and with the ledger.
  */
 import { ringOf, type Ring } from "../../cluster/ring/ring.ts";
@@ -21,8 +21,8 @@ export function whyUnsettled(machines: readonly Machine[]): string | undefined {
   if (table === undefined) return `${machines[0]!.name} has no table`;
   const other = machines.find((machine) => ringAt(machine).table?.hash !== table.hash || ringAt(machine).origin !== first.origin);
   if (other !== undefined) return `${other.name} and ${machines[0]!.name} have different tables`;
-  const seatsAll = table.nodes.length === machines.length && table.nodes.every(({ id }) => machines.some((machine) => machine.id === id));
-  if (!seatsAll) return `the table's ${table.nodes.length} nodes are not the ${machines.length} that run`;
+  const listsAll = table.nodes.length === machines.length && table.nodes.every(({ id }) => machines.some((machine) => machine.id === id));
+  if (!listsAll) return `the table's ${table.nodes.length} nodes are not the ${machines.length} that run`;
   for (const partition of allPartitions(table.partitions)) {
     const holders = holdersOf(machines, table, partition);
     for (const machine of machines) {
@@ -57,7 +57,7 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   // A node that has both moved and lost its folder does not replace its former self.
   const isGone = (id: string, address: string) =>
     machines.every((machine) => machine.id !== id) && (world.addresses.get(machineAt(address)) ?? address) !== address;
-  // Forgetting the old address of a moved node unseats it, until it has reported its new one.
+  // Forgetting the old address of a moved node removes it from the table, until it has reported its new one.
   for (const { name, id } of machines) if (world.addresses.has(name) && id !== undefined) world.moves.mayGo.add(id);
   for (const machine of running) machine.forgetRetired(isGone);
   if (running.length < machines.length || running.some((machine) => ringAt(machine).table === undefined)) return;

@@ -6,8 +6,8 @@
  *   ready      a filled copy holds everything that some complete copy held when the filling began
  *   frozen     a closed copy takes nothing in
  *   receipt    when a receipt is sent, the sender's disk knows every write of the frozen copy
- *   dropped    each holder has sent a receipt for this freeze, under the giver's table
- *   seated     a node loses its seats only if it left, was forgotten, or lost its identity
+ *   dropped    each holder has sent a receipt for this freeze, under the source's table
+ *   assigned   a node loses its assignments only if it left, was forgotten, or lost its identity
  *
  * `ready` and `receipt` are waived if a disk lost something meanwhile.
  */
@@ -40,7 +40,7 @@ interface Filling {
 }
 
 export class MoveChecks {
-  /** The ids that may lose their seats. */
+  /** The ids that may lose their assignments. */
   readonly mayGo = new Set<string>();
   /** The numbers of copies that the operator has asked for. */
   readonly askedCopies = new Set<number>();
@@ -85,7 +85,7 @@ export class MoveChecks {
       setState(partition, state);
       if (before === "filling" && state !== "filling") this.#checkFilled(node, partition, stores.get(partition)!.context);
       if (before !== "filling" && state === "filling") this.#beginFilling(node, partition);
-      if (before !== state) this.#world.coverage.count(before === "closed" && state === "ready" ? "reseated" : COUNTED[state]);
+      if (before !== state) this.#world.coverage.count(before === "closed" && state === "ready" ? "reassigned" : COUNTED[state]);
     };
     stores.drop = (partition) => {
       this.#checkDrop(node, ring, partition, frozen.get(partition));
@@ -96,7 +96,7 @@ export class MoveChecks {
       const outputs = step(input, now);
       for (const copy of ring.copies) this.#checkFrozen(node, copy, frozen);
       const absent = ring.table?.removed.find((id) => !this.mayGo.has(id));
-      if (absent !== undefined) this.#world.fail("unseated-for-absence", `${node} has unseated a node that has not left`);
+      if (absent !== undefined) this.#world.fail("unassigned-for-absence", `${node} has removed a node that has not left`);
       return outputs;
     };
   }

@@ -1,5 +1,5 @@
 /** The balance of the layout table as nodes join one by one. It is computed, not timed, so it is the same on every machine. */
-import { firstTable, seatsOf, withNode, withoutNode, type Table } from "../../../lib/cluster/ring/table.ts";
+import { firstTable, partitionsOf, withNode, withoutNode, type Table } from "../../../lib/cluster/ring/table.ts";
 
 const COPIES = 3;
 const ROWS = [3, 4, 5, 10, 20, 26, 30, 40, 50, 64, 80, 100];
@@ -31,12 +31,12 @@ function balances(partitions: number): Balance[] {
   return Array.from({ length: ROWS.at(-1)! }, (_, at) => {
     const before = table;
     if (at > 0) table = withNode(table, nodeAt(at));
-    const seats = table.nodes.map(({ id }) => seatsOf(table, id).length);
-    const above = Math.max(...seats) / (seats.reduce((sum, count) => sum + count) / seats.length) - 1;
+    const assignments = table.nodes.map(({ id }) => partitionsOf(table, id).length);
+    const above = Math.max(...assignments) / (assignments.reduce((sum, count) => sum + count) / assignments.length) - 1;
     if (at < COPIES) return { above, needless: 0 };
     const [first, last] = [nodeAt(0).id, nodeAt(at).id];
     const moved = created(before, table) + created(table, withoutNode(table, first));
-    return { above, needless: moved - seatsOf(table, last).length - seatsOf(table, first).length };
+    return { above, needless: moved - partitionsOf(table, last).length - partitionsOf(table, first).length };
   });
 }
 

@@ -2,7 +2,7 @@
 import test from "ava";
 import fc from "fast-check";
 import { compareLayouts } from "../../../lib/cluster/ring/layout.ts";
-import { seatsOf } from "../../../lib/cluster/ring/table.ts";
+import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
 import { holds } from "../../support/property.ts";
 import { joining, keys, listing, VirtualRing } from "../../support/virtual-ring.ts";
 
@@ -28,7 +28,7 @@ test("no ring is founded while a listed peer has never answered, until it is for
   t.is(cluster.view("n1").waiting, undefined);
 });
 
-test("wiped nodes serve nothing while the node with the data is away, and then inherit their seats", async (t) => {
+test("wiped nodes serve nothing while the node with the data is away, and then inherit their assignments", async (t) => {
   const cluster = new VirtualRing(listing(3), { copies: 3 });
   await cluster.start("n1", "n2", "n3");
   await cluster.settle();
@@ -44,18 +44,18 @@ test("wiped nodes serve nothing while the node with the data is away, and then i
   t.is(cluster.countAt("n1"), 12);
 });
 
-test("a wiped node takes over the seats of its address, and nothing else moves", async (t) => {
+test("a wiped node takes over the assignments of its address, and nothing else moves", async (t) => {
   const cluster = new VirtualRing(listing(4), { partitions: 8 });
   await cluster.start("n1", "n2", "n3", "n4");
   await cluster.settle();
   await cluster.write(keys(20));
-  const seats = () => cluster.running.map(({ name, id }) => seatsOf(cluster.ring(name).table!, id!));
-  const [before, oldId, closed] = [seats(), cluster.machine("n2").id, cluster.world.coverage.of("closed")];
+  const assignments = () => cluster.running.map(({ name, id }) => partitionsOf(cluster.ring(name).table!, id!));
+  const [before, oldId, closed] = [assignments(), cluster.machine("n2").id, cluster.world.coverage.of("closed")];
   cluster.wipe("n2");
   await cluster.start("n2");
   await cluster.settle();
   t.not(cluster.machine("n2").id, oldId);
-  t.deepEqual(seats(), before);
+  t.deepEqual(assignments(), before);
   t.is(cluster.world.coverage.of("closed"), closed);
 });
 

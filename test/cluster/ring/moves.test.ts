@@ -1,6 +1,6 @@
 /** Copies that move: joins, leaves, crashes and changes of mind. Each `settle` checks all data against the simulator's ledger. */
 import test from "ava";
-import { seatsOf } from "../../../lib/cluster/ring/table.ts";
+import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
 import { keys, listing, VirtualRing } from "../../support/virtual-ring.ts";
 
 /** A settled ring of all nodes but the last, with some keys written and some deleted. */
@@ -30,7 +30,7 @@ test("a join moves the newcomer's share, shows progress, and leaves every key se
   });
   await cluster.settle();
   t.true(progress.has("in"));
-  t.is(seatsOf(cluster.ring("n4").table!, cluster.machine("n4").id!).length, 4);
+  t.is(partitionsOf(cluster.ring("n4").table!, cluster.machine("n4").id!).length, 4);
   t.is(cluster.world.coverage.of("filled") - filled, 4);
 });
 
@@ -48,7 +48,7 @@ test("a move rests after each page for a multiple of the time that the page took
 });
 
 for (const [side, victim] of [
-  ["giver", "n1"],
+  ["source", "n1"],
   ["receiver", "n2"],
 ] as const) {
   test(`the only copy survives a crash of the ${side} after any message of its move`, async (t) => {

@@ -6,7 +6,7 @@ import {
   decodeTable,
   encodeTable,
   firstTable,
-  seatsOf,
+  partitionsOf,
   withCopies,
   withNode,
   withoutNode,
@@ -20,10 +20,10 @@ import { holds } from "../../support/property.ts";
 
 const nodeOf = (n: number): TableNode => ({ id: String(n).padStart(8, "0"), address: `http://node-${n}:8080` });
 const nodesOf = (count: number): TableNode[] => Array.from({ length: count }, (_, n) => nodeOf(n));
-const loadsOf = (table: Table): number[] => table.nodes.map(({ id }) => seatsOf(table, id).length);
+const loadsOf = (table: Table): number[] => table.nodes.map(({ id }) => partitionsOf(table, id).length);
 
-/** The node of each seat that must be filled by copying. */
-function newSeats(before: Table, after: Table): string[] {
+/** The node of each assignment that must be filled by copying. */
+function newAssignments(before: Table, after: Table): string[] {
   return after.holders.flatMap((ids, partition) => ids.filter((id) => !before.holders[partition]!.includes(id)));
 }
 
@@ -52,7 +52,7 @@ const anyTable = fc
     ),
   );
 
-test("each partition has its copies on different nodes, and the nodes differ by at most one seat", (t) => {
+test("each partition has its copies on different nodes, and the nodes differ by at most one assignment", (t) => {
   holds(
     t,
     fc.property(anyTable, (table) => {
@@ -65,24 +65,24 @@ test("each partition has its copies on different nodes, and the nodes differ by 
   );
 });
 
-test("from 3 to 26 nodes, the fullest is at most 10 % above the mean, and a leave moves only the leaver's seats", (t) => {
+test("from 3 to 26 nodes, the fullest is at most 10 % above the mean, and a leave moves only the leaver's assignments", (t) => {
   let grown = firstTable(nodesOf(2), 3, 64);
   for (let nodes = 3; nodes <= 26; nodes++) {
     grown = withNode(grown, nodeOf(nodes - 1));
     for (const table of [grown, firstTable(nodesOf(nodes), 3, 64)]) {
       t.true(Math.max(...loadsOf(table)) <= (1.1 * 3 * 64) / nodes, `${nodes} nodes`);
       for (const { id } of nodes > 3 ? [table.nodes[0]!, table.nodes.at(-1)!] : [])
-        t.is(newSeats(table, withoutNode(table, id)).length, seatsOf(table, id).length, `${id} leaves ${nodes} nodes`);
+        t.is(newAssignments(table, withoutNode(table, id)).length, partitionsOf(table, id).length, `${id} leaves ${nodes} nodes`);
     }
   }
 });
 
-test("a join moves seats only to the newcomer, and no more than its share", (t) => {
+test("a join moves assignments only to the newcomer, and no more than its share", (t) => {
   holds(
     t,
     fc.property(anyTable, (table) => {
       const after = withNode(table, nodeOf(999));
-      const moved = newSeats(table, after);
+      const moved = newAssignments(table, after);
       assert.ok(moved.every((id) => id === nodeOf(999).id));
       assert.equal(moved.length, Math.floor(after.holders.flat().length / after.nodes.length));
     }),
@@ -90,8 +90,8 @@ test("a join moves seats only to the newcomer, and no more than its share", (t) 
   );
 });
 
-// Fixed histories, because this follows from a heuristic (table-seats.ts) and is not proven for every table.
-test("with three copies of 64 partitions, a leave after other joins and leaves moves only the leaver's seats", (t) => {
+// Fixed histories, because this follows from a heuristic (assignments.ts) and is not proven for every table.
+test("with three copies of 64 partitions, a leave after other joins and leaves moves only the leaver's assignments", (t) => {
   const random = createRandom(1);
   for (let nodes = 4; nodes <= 20; nodes += 2) {
     let table = firstTable(nodesOf(nodes), 3, 64);
@@ -99,31 +99,31 @@ test("with three copies of 64 partitions, a leave after other joins and leaves m
       const { id } = table.nodes[random.uint32() % table.nodes.length]!;
       const joins = random.uint32() % 2 === 0 || table.nodes.length === 3;
       const after = joins ? withNode(table, nodeOf(100 + step)) : withoutNode(table, id);
-      if (!joins) t.is(newSeats(table, after).length, seatsOf(table, id).length);
+      if (!joins) t.is(newAssignments(table, after).length, partitionsOf(table, id).length);
       table = after;
     }
   }
 });
 
-test("a replacement inherits exactly the seats of the old node", (t) => {
+test("a replacement inherits exactly the assignments of the old node", (t) => {
   holds(
     t,
     fc.property(anyTable, (table) => {
       const old = table.nodes[0]!.id;
       const after = withReplacedNode(table, old, nodeOf(999));
-      assert.deepEqual(seatsOf(after, nodeOf(999).id), seatsOf(table, old));
-      assert.equal(newSeats(table, after).length, seatsOf(table, old).length);
+      assert.deepEqual(partitionsOf(after, nodeOf(999).id), partitionsOf(table, old));
+      assert.equal(newAssignments(table, after).length, partitionsOf(table, old).length);
       assert.ok(after.removed.includes(old));
     }),
     RUNS,
   );
 });
 
-test("one more copy moves one seat per partition, and one fewer moves none", (t) => {
+test("one more copy moves one assignment per partition, and one fewer moves none", (t) => {
   for (let nodes = 4; nodes <= 26; nodes++) {
     const table = firstTable(nodesOf(nodes), 3, 64);
-    t.is(newSeats(table, withCopies(table, 4)).length, 64);
-    t.is(newSeats(table, withCopies(table, 2)).length, 0);
+    t.is(newAssignments(table, withCopies(table, 4)).length, 64);
+    t.is(newAssignments(table, withCopies(table, 2)).length, 0);
   }
 });
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import { assignSeats } from "../../../lib/cluster/ring/table-seats.ts";
+import { assignPartitions } from "../../../lib/cluster/ring/assignments.ts";
 import { decode, encode } from "../../../lib/server/forwarding/codec.ts";
 import { preferredHolders } from "../../../lib/server/forwarding/preference.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
@@ -35,7 +35,7 @@ test("as a ring grows, every node is asked first for about its share of the part
   let holders: string[][] = Array.from({ length: 64 }, () => []);
   for (let count = 1; count <= 10; count++) {
     const ids = Array.from({ length: count }, (_, at) => `node${at}`);
-    holders = assignSeats(holders, ids, 3);
+    holders = assignPartitions(holders, ids, 3);
     const ordered = preferredHolders({ holders });
     t.deepEqual(
       ordered.map((some) => [...some].sort()),

@@ -108,7 +108,7 @@ export class TortureRing {
   }
 
   /** Resolves once the ring is moving partitions to the node, or has finished that. */
-  async untilSeated(node: NodePlan): Promise<void> {
+  async untilAssigned(node: NodePlan): Promise<void> {
     await this.until(`${node.name} to get partitions`, async () => {
       const status = await this.get<Status>(node, "/status");
       return status !== undefined && status.moves.length + status.partitions.here.length > 0;

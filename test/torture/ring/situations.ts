@@ -10,19 +10,19 @@ type Play = (ring: TortureRing, some: readonly [NodePlan, NodePlan, ...NodePlan[
 /** From a moment to more than the nodes' timeout. */
 const aWhile = (prng: Prng): Promise<void> => sleep(prng.between(200, 5_000));
 
-async function joinAndSeat(ring: TortureRing): Promise<NodePlan> {
+async function joinAndAssign(ring: TortureRing): Promise<NodePlan> {
   const added = await ring.join();
-  await ring.untilSeated(added);
+  await ring.untilAssigned(added);
   return added;
 }
 
 export const SITUATIONS: readonly (readonly [what: string, play: Play])[] = [
   [
-    "a node joins; it and a giver are killed, and the giver restarts with copies that it has no seat for",
-    async (ring, [giver]) => {
-      const added = await joinAndSeat(ring);
-      await ring.do("stop", added, giver);
-      await ring.do("start", giver);
+    "a node joins; it and a source are killed, and the source restarts with copies that it has no assignment for",
+    async (ring, [source]) => {
+      const added = await joinAndAssign(ring);
+      await ring.do("stop", added, source);
+      await ring.do("start", source);
       await ring.do("start", added);
     },
   ],
@@ -78,7 +78,7 @@ export const SITUATIONS: readonly (readonly [what: string, play: Play])[] = [
   [
     "a node joins while the network is split",
     async (ring, some, prng) => {
-      const added = await joinAndSeat(ring);
+      const added = await joinAndAssign(ring);
       ring.cutOff([added, ...some.slice(0, prng.between(1, some.length - 2))]);
       await aWhile(prng);
       ring.heal();

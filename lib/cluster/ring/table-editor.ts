@@ -8,7 +8,7 @@ import type { Now } from "../../core/ports.ts";
 import type { NodeParts } from "../replica/placement.ts";
 import { hasNode, withCopies, withNode, withoutNode, withReplacedNode, type NodeId, type Table, type TableNode } from "./table.ts";
 
-/** How long the seats of a replaced member are kept for the new node at its address. */
+/** How long the assignments of a replaced member are kept for the new node at its address. */
 const HEIR_MS = 30_000;
 
 /** How long a new node waits to learn whether the holder that advertises the same address is another running node. */
@@ -19,11 +19,11 @@ const ADDRESS_EVERY_MS = 10_000;
 
 type Standing = "member" | "replaced" | "gone";
 
-export class Seating {
+export class TableEditor {
   readonly #node: NodeParts;
-  /** When each seated node was first seen to be replaced. */
+  /** When each assigned node was first seen to be replaced. */
   readonly #replacedMs = new Map<NodeId, number>();
-  #unseatedSinceMs: number | undefined;
+  #unassignedSinceMs: number | undefined;
   #addressMs = -Infinity;
 
   constructor(node: NodeParts) {
@@ -40,7 +40,7 @@ export class Seating {
     return withCopies(next, copies);
   }
 
-  /** The seated nodes that this node has no contact with, as after the loss of its member list. */
+  /** The assigned nodes that this node has no contact with, as after the loss of its member list. */
   unknown({ nodes }: Table): TableNode[] {
     const { self, membership } = this.#node;
     const isKnown = ({ id, address }: TableNode) => (membership.findNode({ id, instance: "" }) ?? membership.find(address)) !== undefined;
@@ -51,17 +51,17 @@ export class Seating {
 
   #withSelf(table: Table, { monotonicMs }: Now): Table {
     const self = { id: this.#node.self.id, address: this.#node.self.address };
-    const seated = table.nodes.find(({ id }) => id === self.id);
-    if (seated !== undefined) {
-      this.#unseatedSinceMs = undefined;
-      if (seated.address === self.address || monotonicMs - this.#addressMs < ADDRESS_EVERY_MS) return table;
+    const assigned = table.nodes.find(({ id }) => id === self.id);
+    if (assigned !== undefined) {
+      this.#unassignedSinceMs = undefined;
+      if (assigned.address === self.address || monotonicMs - this.#addressMs < ADDRESS_EVERY_MS) return table;
       this.#addressMs = monotonicMs;
       return withReplacedNode(table, self.id, self);
     }
     const former = table.nodes.find(({ id, address }) => address === self.address && !this.#isUp(id));
     if (former === undefined) return withNode(table, self);
-    this.#unseatedSinceMs ??= monotonicMs;
-    const isSure = this.#standingOf(former) !== "member" || monotonicMs - this.#unseatedSinceMs >= SAME_ADDRESS_MS;
+    this.#unassignedSinceMs ??= monotonicMs;
+    const isSure = this.#standingOf(former) !== "member" || monotonicMs - this.#unassignedSinceMs >= SAME_ADDRESS_MS;
     return isSure ? withReplacedNode(table, former.id, self) : table;
   }
 

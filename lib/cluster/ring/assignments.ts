@@ -1,19 +1,19 @@
 /**
- * Assigns the seats of the next layout table, changing as few as possible. It is deterministic.
+ * Assigns the assignments of the next layout table, changing as few as possible. It is deterministic.
  *
- * Vacant seats go to the emptiest nodes, and surplus seats are taken from the fullest. Then seats move until the nodes differ by at most
+ * Vacant assignments go to the emptiest nodes, and surplus assignments are taken from the fullest. Then assignments move until the nodes differ by at most
  * one. Among equal choices, nodes that share few partitions are preferred. A node's partitions are then spread over all other nodes, so
  * that these can take them over evenly when it leaves.
  */
 
 /** `before`: the holders of each partition, which may include nodes that are not in `ids`. */
-export function assignSeats(before: readonly (readonly string[])[], ids: readonly string[], copies: number): string[][] {
+export function assignPartitions(before: readonly (readonly string[])[], ids: readonly string[], copies: number): string[][] {
   const positions = new Map(ids.map((id, position) => [id, position]));
   const kept = before.map((holders) => holders.flatMap((id) => positions.get(id) ?? []));
-  const seating = new Seating(kept, ids.length);
-  seating.resize(Math.min(copies, ids.length));
-  seating.balance();
-  return seating.holders.map((holders) => holders.map((node) => ids[node]!));
+  const assignments = new Assignments(kept, ids.length);
+  assignments.resize(Math.min(copies, ids.length));
+  assignments.balance();
+  return assignments.holders.map((holders) => holders.map((node) => ids[node]!));
 }
 
 interface Move {
@@ -23,35 +23,35 @@ interface Move {
 }
 
 /** Nodes are numbered from 0. */
-class Seating {
+class Assignments {
   readonly holders: number[][];
   readonly #before: readonly (readonly number[])[];
   readonly #nodes: readonly number[];
   /** The partitions of each node. */
-  readonly #seats: Set<number>[];
+  readonly #partitions: Set<number>[];
   /** For each pair of nodes, the number of partitions that both hold. */
   readonly #shared: Uint16Array;
 
   constructor(before: readonly (readonly number[])[], nodes: number) {
     this.#before = before;
     this.#nodes = Array.from({ length: nodes }, (_, node) => node);
-    this.#seats = this.#nodes.map(() => new Set());
+    this.#partitions = this.#nodes.map(() => new Set());
     this.#shared = new Uint16Array(nodes * nodes);
     this.holders = before.map(() => []);
-    before.forEach((holders, partition) => holders.forEach((node) => this.#seat(partition, node)));
+    before.forEach((holders, partition) => holders.forEach((node) => this.#assign(partition, node)));
   }
 
   /** Gives each partition this many holders. */
   resize(wanted: number): void {
     this.holders.forEach((holders, partition) => {
       while (holders.length > wanted)
-        this.#unseat(
+        this.#unassign(
           partition,
           lowest(holders, (node) => -this.#rank(partition, node))!,
         );
       while (holders.length < wanted) {
         const others = this.#nodes.filter((node) => !holders.includes(node));
-        this.#seat(
+        this.#assign(
           partition,
           lowest(others, (node) => this.#rank(partition, node))!,
         );
@@ -68,24 +68,24 @@ class Seating {
       let moves: Move[] | undefined;
       for (const node of overloaded) moves ??= this.#freeMoves(node);
       for (const { partition, from, to } of moves ?? [this.#bestMove(overloaded, emptiest!)]) {
-        this.#unseat(partition, from);
-        this.#seat(partition, to);
+        this.#unassign(partition, from);
+        this.#assign(partition, to);
       }
     }
   }
 
   /**
-   * Searches breadth first for a chain of moves from `start` to a node with at least two seats fewer that copies no additional data. Each
-   * move passes on a seat that is new in this table, or returns a seat to its former holder.
+   * Searches breadth first for a chain of moves from `start` to a node with at least two assignments fewer that copies no additional data. Each
+   * move passes on an assignment that is new in this table, or returns an assignment to its former holder.
    */
   #freeMoves(start: number): Move[] | undefined {
     const chains = new Map<number, Move[]>([[start, []]]);
     for (const [from, chain] of chains) {
       if (this.#load(from) + 1 < this.#load(start)) return chain;
-      for (const partition of this.#seats[from]!) {
+      for (const partition of this.#partitions[from]!) {
         const former = this.#before[partition]!;
         for (const to of former.includes(from) ? former : this.#nodes)
-          if (!chains.has(to) && !this.#seats[to]!.has(partition)) chains.set(to, [...chain, { partition, from, to }]);
+          if (!chains.has(to) && !this.#partitions[to]!.has(partition)) chains.set(to, [...chain, { partition, from, to }]);
       }
     }
     return undefined;
@@ -95,8 +95,8 @@ class Seating {
   #bestMove(fullestFirst: readonly number[], to: number): Move {
     const moves = fullestFirst
       .filter((from) => this.#load(from) === this.#load(fullestFirst[0]!))
-      .flatMap((from) => [...this.#seats[from]!].map((partition) => ({ partition, from, to })))
-      .filter(({ partition }) => !this.#seats[to]!.has(partition));
+      .flatMap((from) => [...this.#partitions[from]!].map((partition) => ({ partition, from, to })))
+      .filter(({ partition }) => !this.#partitions[to]!.has(partition));
     return lowest(moves, ({ partition, from }) => this.#overlap(partition, to, from) - this.#overlap(partition, from, from))!;
   }
 
@@ -113,19 +113,19 @@ class Seating {
   }
 
   #load(node: number): number {
-    return this.#seats[node]!.size;
+    return this.#partitions[node]!.size;
   }
 
-  #seat(partition: number, node: number): void {
+  #assign(partition: number, node: number): void {
     this.#countShared(partition, node, 1);
     this.holders[partition]!.push(node);
-    this.#seats[node]!.add(partition);
+    this.#partitions[node]!.add(partition);
   }
 
-  #unseat(partition: number, node: number): void {
+  #unassign(partition: number, node: number): void {
     const holders = this.holders[partition]!;
     holders.splice(holders.indexOf(node), 1);
-    this.#seats[node]!.delete(partition);
+    this.#partitions[node]!.delete(partition);
     this.#countShared(partition, node, -1);
   }
 
