@@ -11,6 +11,8 @@ import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { ls } from "../../cmd/commands/kv.ts";
 import type { PolicyRule } from "../../lib/core/policy/names.ts";
+import { MEMBER_CHANGES_MAX } from "../../lib/core/interface/collections.ts";
+import { send } from "../support/http.ts";
 import { entryAt } from "../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { damage } from "../support/stores.ts";
@@ -119,6 +121,47 @@ test.serial("a record too large for a request is refused, and the others are sto
   const { exitCode, bytes, stderr } = await run(["import", "-"], { stdin });
   t.deepEqual([exitCode, bytes.toString(), held()], [1, "2 new, 0 changed, 0 equal, 1 refused\n", { a: "1", b: "2" }]);
   t.regex(stderr, /refused: line 2, key "large": the record is over 16 MiB/);
+});
+
+const collectionLine = (key: string, count: number, about: object, last?: string): string => {
+  const members = Array.from({ length: count }, (_, at) => `m${at}`);
+  return `${JSON.stringify({ key, value: last === undefined ? members : [...members, last], ...about })}\n`;
+};
+
+test.serial("a refused collection stores nothing, whichever part is at fault", async (t) => {
+  const node = await startTestNode(t, { valueBytesMax: 1_000 });
+  const run = runAt(node.url);
+  await run(["import", "-"], { stdin: '{"key":"old","value":1}' });
+  const tooLarge = "x".repeat(1_001);
+  const records = [
+    collectionLine("old", 5_000, { collection: "list" }, tooLarge),
+    collectionLine("new", 10_001, { merge: "union" }, tooLarge),
+    collectionLine("k".repeat(601), 10_001, { collection: "list" }),
+  ];
+  for (const flags of [["--dry-run"], []])
+    t.regex((await run(["import", "-", ...flags], { stdin: records.join("") })).bytes.toString(), /0 new, 0 changed, 0 equal, 3 refused/);
+  // Without the command, a line may have more members than one write.
+  const body = collectionLine("old", MEMBER_CHANGES_MAX, { merge: "union" }, tooLarge);
+  t.regex((await send(node.url, "POST", "/v1/import", { body })).json.refused[0].why, /a member has 1001 bytes/);
+  t.deepEqual([node.kv.status().keys, String(node.kv.get("old")!.value)], [1, "1"]);
+});
+
+test("a value that is refused does not leave its siblings or remove the key", async (t) => {
+  const { run, held } = await start(t, [{ prefix: "h:", policy: "fields" }]);
+  await run(["import", "-"], { stdin: '{"key":"h:old","value":{"a":1}}' });
+  const stdin = '{"key":"h:old","value":5,"merge":"counter"}\n{"key":"h:new","value":{},"siblings":[{"value":1}]}';
+  t.is((await run(["import", "-"], { stdin })).bytes.toString(), "0 new, 0 changed, 0 equal, 2 refused\n");
+  t.deepEqual(held(), { "h:old": '{"a":1}' });
+});
+
+test.serial("--only-new reports the first parts that an interrupted import has left, and a plain import completes them", async (t) => {
+  const { run, node } = await start(t);
+  const list = (count: number) => ({ stdin: collectionLine("q", count, { collection: "list" }) });
+  await run(["import", "-"], list(10_000));
+  t.like(await run(["import", "-", "--only-new"], list(10_002)), { exitCode: 1 });
+  t.regex((await run(["import", "-"], list(10_002))).stdout, /0 new, 1 changed/);
+  t.regex((await run(["import", "-", "--only-new"], list(10_003))).stdout, /0 equal, 1 left as they are/);
+  t.is(node.kv.get("q")!.collection!.count, 10_002);
 });
 
 test("--only-new, --under, --prefix and --replace", async (t) => {

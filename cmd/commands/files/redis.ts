@@ -16,10 +16,22 @@ import type { Input } from "./input.ts";
 /** Sends a command. Strings in the reply are Buffers. */
 type Send = (...words: readonly (string | Buffer)[]) => Promise<unknown>;
 
+interface Source {
+  readonly send: Send;
+  readonly hasFieldTtls: boolean;
+}
+
 const SCAN_COUNT = 1_000;
 
 /** Lower than SCAN_COUNT, because values may be large. */
 const CONCURRENT_READS = 250;
+
+/** Fields in one HPTTL. */
+const FIELDS_PER_COMMAND = 1_000;
+
+/** Replies of PTTL and HPTTL. */
+const NO_TTL = -1;
+const GONE = -2;
 
 /** With `isSingle` it reads only one database, 0 by default, and leaves its keys without a prefix. Throws Failure. */
 export async function openRedis(from: string, isSingle: boolean): Promise<Input> {
@@ -54,9 +66,10 @@ export async function openRedis(from: string, isSingle: boolean): Promise<Input>
     records: databases.slice(1).reduce((sum, number) => sum + sizes.get(number)!, Number(await send("DBSIZE"))),
     async *read(report) {
       reportUnreadData(info, sizes, databases, report);
+      const source = { send, hasFieldTtls: await supportsFieldTtls(send, report) };
       for (const database of databases) {
         if (database !== databases[0]) await send("SELECT", String(database));
-        yield* readKeys(send, isSingle ? "" : databasePrefix(database));
+        yield* readKeys(source, isSingle ? "" : databasePrefix(database));
       }
     },
     close: () => client.destroy(),
@@ -67,9 +80,21 @@ function reportUnreadData(info: string | undefined, sizes: ReadonlyMap<number, n
   if (info === undefined) return report.warn("the server refused INFO, so other databases were not checked for keys");
   for (const [number, keys] of sizes) {
     if (!read.includes(number)) report.warn(`keys in database ${number} were not imported; end the URL with /${number} for them`, keys);
-    else if (new RegExp(`^db${number}:.*subexpiry=[1-9]`, "m").test(info)) report.warn("expiry times of hash fields were not imported");
   }
   if (/^cluster_enabled:1/m.test(info)) report.incomplete("the server is one shard of a Redis Cluster; import from each primary");
+}
+
+/** Redis 7.4 and Valkey 9 report field TTLs differently in INFO, so the command itself is tried. */
+async function supportsFieldTtls(send: Send, report: Report): Promise<boolean> {
+  try {
+    await send("HPTTL", "", "FIELDS", "1", "");
+    return true;
+  } catch (error) {
+    const { message } = error as Error;
+    if (message.includes("WRONGTYPE")) return true;
+    if (!/unknown command/i.test(message)) report.warn("the server refused HPTTL, so hash fields were imported without expiry times");
+    return false;
+  }
 }
 
 async function loadClient(): Promise<typeof Redis> {
@@ -82,54 +107,77 @@ async function loadClient(): Promise<typeof Redis> {
   }
 }
 
-async function* readKeys(send: Send, prefix: string): AsyncGenerator<readonly Parsed[]> {
+async function* readKeys(source: Source, prefix: string): AsyncGenerator<readonly Parsed[]> {
   let cursor = "0";
   do {
-    const [next, keys] = (await send("SCAN", cursor, "COUNT", String(SCAN_COUNT))) as [Buffer, Buffer[]];
+    const [next, keys] = (await source.send("SCAN", cursor, "COUNT", String(SCAN_COUNT))) as [Buffer, Buffer[]];
     cursor = next.toString();
     for (let from = 0; from < keys.length; from += CONCURRENT_READS) {
-      const batch = await Promise.all(keys.slice(from, from + CONCURRENT_READS).map((key) => readKey(send, key, prefix)));
+      const batch = await Promise.all(keys.slice(from, from + CONCURRENT_READS).map((key) => readKey(source, key, prefix)));
       yield batch.flatMap((one) => one ?? []);
     }
   } while (cursor !== "0");
 }
 
 /** Undefined for a key that was deleted or expired since the scan. */
-async function readKey(send: Send, name: Buffer, prefix: string): Promise<Parsed | undefined> {
-  const [type, ttlMs] = await Promise.all([send("TYPE", name), send("PTTL", name)]);
+async function readKey(source: Source, name: Buffer, prefix: string): Promise<Parsed | undefined> {
+  const [type, ttlMs] = await Promise.all([source.send("TYPE", name), source.send("PTTL", name)]);
   const kind = String(type);
-  if (kind === "none" || Number(ttlMs) === -2) return undefined;
+  if (kind === "none" || ttlMs === GONE) return undefined;
   const key = name.toString("utf8");
   if (!isUtf8(name)) return { line: 0, key: name.toString("latin1"), why: "the key is not UTF-8 text" };
   const read = READERS[kind];
   if (read === undefined) return { line: 0, key, why: `the Redis type ${kind} is not supported` };
-  const fields = await read(send, name);
-  const ttl = Number(ttlMs) < 0 ? "" : `,"ttl":${Math.max(1, Number(ttlMs)) / 1_000}`;
+  const fields = await read(source, name);
+  const ttl = ttlMs === NO_TTL ? "" : `,"ttl":${secondsOf(Number(ttlMs))}`;
   return fields === undefined ? undefined : { line: 0, key: prefix + key, fields: `${fields.slice(0, -1)}${ttl}}` };
 }
 
-type ReadValue = (send: Send, name: Buffer) => Promise<string | undefined>;
+type ReadValue = (source: Source, name: Buffer) => Promise<string | undefined>;
 
 const READERS: Readonly<Record<string, ReadValue>> = {
-  async string(send, name) {
+  async string({ send }, name) {
     const value = (await send("GET", name)) as Buffer | null;
     return value === null ? undefined : fieldsOfBytes(value);
   },
-  async hash(send, name) {
-    const members = inPairs((await send("HGETALL", name)) as Buffer[]).map(([field, value]) => `${textOf(field)}:${jsonOfBytes(value)}`);
-    return `"value":{${members.join(",")}},"merge":"fields"}`;
+  async hash({ send, hasFieldTtls }, name) {
+    const all = inPairs((await send("HGETALL", name)) as Buffer[]);
+    const ttlsMs = hasFieldTtls ? await fieldTtlsOf(send, name, all) : [];
+    const [members, ttls]: [string[], string[]] = [[], []];
+    for (const [at, [field, value]] of all.entries()) {
+      const ttlMs = ttlsMs[at] ?? NO_TTL;
+      if (ttlMs === GONE) continue;
+      members.push(`${textOf(field)}:${jsonOfBytes(value)}`);
+      if (ttlMs !== NO_TTL) ttls.push(`${textOf(field)}:${secondsOf(ttlMs)}`);
+    }
+    const fieldTtls = ttls.length === 0 ? "" : `,"fieldTtls":{${ttls.join(",")}}`;
+    return members.length === 0 ? undefined : `"value":{${members.join(",")}},"merge":"fields"${fieldTtls}}`;
   },
-  async set(send, name) {
+  async set({ send }, name) {
     return `"value":[${((await send("SMEMBERS", name)) as Buffer[]).map(jsonOfBytes).join(",")}],"merge":"union"}`;
   },
-  async list(send, name) {
+  async list({ send }, name) {
     return `"value":[${((await send("LRANGE", name, "0", "-1")) as Buffer[]).map(jsonOfBytes).join(",")}],"collection":"list"}`;
   },
-  async zset(send, name) {
+  async zset({ send }, name) {
     const members = inPairs((await send("ZRANGE", name, "0", "-1", "WITHSCORES")) as Buffer[]);
     return `"value":{${members.map(([member, score]) => `${textOf(member)}:${scoreOf(score)}`).join(",")}},"collection":"zset"}`;
   },
 };
+
+async function fieldTtlsOf(send: Send, name: Buffer, members: readonly (readonly [Buffer, Buffer])[]): Promise<number[]> {
+  const ttlsMs: number[] = [];
+  for (let from = 0; from < members.length; from += FIELDS_PER_COMMAND) {
+    const fields = members.slice(from, from + FIELDS_PER_COMMAND).map(([field]) => field);
+    ttlsMs.push(...((await send("HPTTL", name, "FIELDS", String(fields.length), ...fields)) as number[]));
+  }
+  return ttlsMs;
+}
+
+/** At least a millisecond, because a TTL of 0 is not valid in an import. */
+function secondsOf(ms: number): number {
+  return Math.max(1, ms) / 1_000;
+}
 
 function inPairs(list: readonly Buffer[]): (readonly [Buffer, Buffer])[] {
   return list.flatMap((one, i) => (i % 2 === 0 ? [[one, list[i + 1]!] as const] : []));

@@ -1,36 +1,94 @@
-/** Splits a collection that is too large for one request into lines of POST /v1/import, each of which continues the one before. */
+/** Splits a large collection into lines of POST /v1/import, each of which continues the one before. */
 import { toImportLine, type ImportRecord } from "./records.ts";
 import { elementsOf, membersOf } from "../../core/json/json-parts.ts";
 import { parsePair } from "../../core/json/json.ts";
 
+/** A node writes a part in one step, during which it serves nobody else. */
 const PART_CHARS = 2 * 1024 * 1024;
-const PART_MEMBERS = 50_000;
+const PART_MEMBERS = 10_000;
 
-/** Undefined if the record is no collection. */
-export function partsOf(record: ImportRecord): string[] | undefined {
+interface MemberText {
+  /** `"name":value` in an object, or an element of an array. */
+  readonly text: string;
+  /** `"name":seconds` for a field that expires. */
+  readonly ttl: string | undefined;
+}
+
+interface CollectionText {
+  /** Such as `"merge":"union"`. */
+  readonly type: string;
+  readonly brackets: "{}" | "[]";
+  /** Seconds as JSON, or `null`. */
+  readonly ttl: string;
+  readonly members: readonly MemberText[];
+}
+
+export interface Parts {
+  readonly lines: readonly string[];
+  /** Compares the collection with a line of an export. `first-parts` is what an interrupted import leaves. */
+  compare(exported: string): "equal" | "first-parts" | "other";
+}
+
+/** Undefined if the record is no collection, or fits into one part. */
+export function partsOf(record: ImportRecord): Parts | undefined {
+  const mayBeLarge = record.fields.length > 2 * PART_MEMBERS && /"(?:zset|list|fields|union)"/.test(record.fields);
+  const collection = mayBeLarge ? collectionIn(toImportLine(record)) : undefined;
+  const starts = collection === undefined ? [] : partStarts(collection.members);
+  if (collection === undefined || starts.length < 2) return undefined;
+  return {
+    lines: starts.map((start, at) => toImportLine({ ...record, fields: partFields(collection, start, starts[at + 1]) })),
+    compare(exported) {
+      const held = collectionIn(exported);
+      if (held === undefined || !startsWith(collection, held)) return "other";
+      if (held.members.length === collection.members.length) return "equal";
+      return starts.includes(held.members.length) ? "first-parts" : "other";
+    },
+  };
+}
+
+function collectionIn(line: string): CollectionText | undefined {
   const fields = new Map<string, string>();
-  const pair = parsePair(toImportLine(record), { onMember: (_, name, json) => fields.set(name, json) });
-  const kind = ["collection", "merge"].find((name) => /^"(zset|list|fields|union)"$/.test(fields.get(name) ?? ""));
-  if (!pair.ok || kind === undefined) return undefined;
-  const properties = membersOf(pair.valueText);
-  const members = properties ? [...properties] : elementsOf(pair.valueText)?.map((json) => ["", json] as const);
-  if (members === undefined || members.length === 0) return undefined;
-  const fieldTtls = membersOf(fields.get("fieldTtls") ?? "");
-  const ttl = fields.get("ttl") ?? fields.get("expiresIn") ?? "null";
-  const lines: string[] = [];
-  for (let from = 0, to = 0; from < members.length; from = to) {
-    const [texts, ttls]: [string[], string[]] = [[], []];
-    for (let chars = 0; to < members.length && to - from < PART_MEMBERS; to++) {
-      const [name, json] = members[to]!;
-      chars += name.length + json.length;
-      if (chars > PART_CHARS && to > from) break;
-      texts.push(properties ? `${JSON.stringify(name)}:${json}` : json);
-      if (fieldTtls?.has(name) === true) ttls.push(`${JSON.stringify(name)}:${fieldTtls.get(name)}`);
-    }
-    const value = properties ? `{${texts.join(",")}}` : `[${texts.join(",")}]`;
-    const about = [`"${kind}":${fields.get(kind)}`, from === 0 ? `"ttl":${ttl}` : `"continues":${from}`];
-    if (ttls.length > 0) about.push(`"fieldTtls":{${ttls.join(",")}}`);
-    lines.push(toImportLine({ ...record, fields: `"value":${value},${about.join(",")}}` }));
+  const pair = parsePair(line, { onMember: (_, name, json) => fields.set(name, json) });
+  const typeField = ["collection", "merge"].find((name) => /^"(zset|list|fields|union)"$/.test(fields.get(name) ?? ""));
+  if (!pair.ok || typeField === undefined || fields.has("siblings") || fields.has("continues")) return undefined;
+  const about = { type: `"${typeField}":${fields.get(typeField)}`, ttl: fields.get("ttl") ?? fields.get("expiresIn") ?? "null" };
+  const elements = elementsOf(pair.valueText);
+  if (elements !== undefined) return { ...about, brackets: "[]", members: elements.map((text) => ({ text, ttl: undefined })) };
+  const ttls = membersOf(fields.get("fieldTtls") ?? "");
+  const members = Array.from(membersOf(pair.valueText) ?? [], ([name, json]) => {
+    const [quoted, seconds] = [JSON.stringify(name), ttls?.get(name)];
+    return { text: `${quoted}:${json}`, ttl: seconds && `${quoted}:${seconds}` };
+  });
+  return { ...about, brackets: "{}", members };
+}
+
+/** The index of each part's first member. */
+function partStarts(members: readonly MemberText[]): number[] {
+  const starts: number[] = [];
+  let chars = Infinity;
+  for (const [at, { text, ttl = "" }] of members.entries()) {
+    chars += text.length + ttl.length;
+    if (chars <= PART_CHARS && at - starts.at(-1)! < PART_MEMBERS) continue;
+    starts.push(at);
+    chars = text.length + ttl.length;
   }
-  return lines;
+  return starts;
+}
+
+function partFields({ type, brackets, ttl, members }: CollectionText, start: number, end: number | undefined): string {
+  const part = members.slice(start, end);
+  const value = `"value":${brackets[0]}${part.map(({ text }) => text).join(",")}${brackets[1]}`;
+  const fields = [value, type, start === 0 ? `"ttl":${ttl}` : `"continues":${start}`];
+  const ttls = part.flatMap((member) => member.ttl ?? []);
+  if (ttls.length > 0) fields.push(`"fieldTtls":{${ttls.join(",")}}`);
+  return `${fields.join(",")}}`;
+}
+
+/** Whether `held` has exactly the first members of `wanted`. Like a node, it compares whether there is a TTL, but not its length. */
+function startsWith(wanted: CollectionText, held: CollectionText): boolean {
+  if (held.type !== wanted.type || (held.ttl === "null") !== (wanted.ttl === "null")) return false;
+  const isList = wanted.type.endsWith('"list"');
+  const identify = ({ text, ttl }: MemberText, at: number): string => `${isList ? at : ttl !== undefined} ${text}`;
+  const first = new Set(wanted.members.slice(0, held.members.length).map(identify));
+  return held.members.every((member, at) => first.has(identify(member, at)));
 }

@@ -216,7 +216,7 @@ test("an import restores deleted keys on all nodes", async (t) => {
   const [one, other] = nodes as [TestNode, TestNode];
   await until(t, "they see each other", () => one.kv.status().peers[0]?.status === "alive", nodes);
   await importLines(one, '{"key":"a","value":1}\n{"key":"n","value":5,"merge":"counter"}');
-  await until(t, "the peer has both", () => other.kv.status().keys === 2, nodes);
+  await until(t, "the peer has both", () => other.kv.hash() === one.kv.hash(), nodes);
   const lines = await exported(other);
   await other.kv.write([
     { key: "a", value: undefined },

@@ -10,6 +10,7 @@ import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
 import { parsePair, plainPair, validateJson } from "../../../../core/json/json.ts";
 import { bytesOver, notUtf8 } from "../../../../core/json/text.ts";
 import { decimalOf } from "../../../../core/policy/decimal.ts";
+import { PART_TTL_MS_MAX } from "../../../../core/policy/parts.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { HttpError } from "../../exchange/http-response.ts";
 import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../exchange/value.ts";
@@ -165,5 +166,8 @@ function fieldTtlsIn(members: Members): ReadonlyMap<string, number> | undefined 
   if (ttls === undefined) return undefined;
   const each = membersOf(ttls);
   if (each === undefined) throw new HttpError(400, '"fieldTtls" must be an object of seconds');
-  return new Map([...each].map(([name, seconds]) => [name, millisecondsOf(JSON.parse(seconds))]));
+  const ttlsMs = new Map([...each].map(([name, seconds]) => [name, millisecondsOf(JSON.parse(seconds))]));
+  for (const ms of ttlsMs.values())
+    if (ms > PART_TTL_MS_MAX) throw new HttpError(400, "a field's time to live can be at most twenty years");
+  return ttlsMs;
 }

@@ -4,56 +4,62 @@
  *
  * All writes get new dots, so an import restores keys that were deleted by mistake, on all nodes.
  */
-import { additionOf } from "../../../../core/collections/changes.ts";
+import { additionOf, asWholeList } from "../../../../core/collections/changes.ts";
 import { membersInJson, textOfBytes } from "../../../../core/collections/member-json.ts";
+import { collectionOf } from "../../../../core/collections/whole.ts";
 import type { Condition } from "../../../../core/data/condition.ts";
-import { MEMBER_CHANGES_MAX, type CollectionType, type MemberChange } from "../../../../core/interface/collections.ts";
+import { MEMBER_CHANGES_MAX, type Collection, type CollectionType, type MemberChange } from "../../../../core/interface/collections.ts";
 import type { KvOperation, KvValue } from "../../../../core/interface/kv.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { ConcordError } from "../../../../core/errors.ts";
 import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
 import { canonicalJson, validateJson } from "../../../../core/json/json.ts";
-import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, type Decimal } from "../../../../core/policy/decimal.ts";
+import { decimalOf, isCountable, textOfDecimal } from "../../../../core/policy/decimal.ts";
+import type { PolicyName } from "../../../../core/policy/names.ts";
 import { isMerge } from "./export.ts";
 import type { WantedKey, WantedValue } from "./import-line.ts";
 
 export interface KeyPlan {
   /** `changed`: the key currently holds something else. */
   readonly found: "new" | "changed" | "equal";
-  /** To be applied in order. */
+  /** To be applied in order, and only if the first one succeeds. */
   readonly operations: readonly KvOperation[];
   /** Why the line cannot be applied. */
   readonly refusal?: string;
 }
 
+interface Target {
+  readonly key: string;
+  readonly policy: PolicyName;
+  readonly current: KvValue | undefined;
+  readonly condition: Condition | undefined;
+}
+
+export const LACKS_EARLIER_LINES = "the key lacks the members of the earlier lines; import it again from its first line";
+
 const EQUAL: KeyPlan = { found: "equal", operations: [] };
 
 /** `condition` applies to the first operation. */
-export function planKey(kv: KeyReader, { key, values }: WantedKey, condition: Condition | undefined): KeyPlan {
-  const current = readCurrent(kv, key);
-  if (values[0]!.continues !== undefined) return planContinuation(key, values[0]!, current === "damaged" ? undefined : current);
-  if (current === undefined) return { found: "new", operations: operationsFor(key, values, undefined, condition) };
-  if (current !== "damaged" && isUpToDate(kv, key, current, values)) return EQUAL;
-  return { found: "changed", operations: operationsFor(key, values, current === "damaged" ? undefined : current, condition) };
+export function planKey(kv: KeyReader, { key, values }: WantedKey, policy: PolicyName, condition: Condition | undefined): KeyPlan {
+  const read = readCurrent(kv, key);
+  const current = read === "damaged" ? undefined : read;
+  if (values[0]!.continues !== undefined) return planContinuation(key, values[0]!, collectionOf(current, policy));
+  if (current !== undefined && isUpToDate(kv, key, current, values)) return EQUAL;
+  return { found: read === undefined ? "new" : "changed", operations: operationsFor({ key, policy, current, condition }, values) };
 }
 
-/** A repeated line must not push a list's elements twice, so those that the list already has are skipped. */
-function planContinuation(key: string, wanted: WantedValue, current: KvValue | undefined): KeyPlan {
+function planContinuation(key: string, wanted: WantedValue, current: Collection | undefined): KeyPlan {
   const type = wanted.collection!;
-  const count = current?.collection?.type === type ? current.collection.count : 0;
-  const skipped = type === "list" ? count - wanted.continues! : 0;
-  if (count === 0 || skipped < 0)
-    return {
-      found: "changed",
-      operations: [],
-      refusal: "the key lacks the members of the earlier lines; import it again from its first line",
-    };
-  const operations = inSlices(additionsIn(type, wanted).slice(skipped), MEMBERS_PER_WRITE).map((changes): KvOperation => ({
+  const count = current?.type === type ? current.count : 0;
+  const hasEarlierLines = count >= (type === "list" ? wanted.continues! : 1);
+  // The condition keeps a key that has just expired or been deleted from returning with its last members.
+  const operations = inSlices(additionsIn(type, wanted)).map((changes): KvOperation => ({
     key,
     value: undefined,
     collection: { type, changes },
+    condition: { kind: "present" },
   }));
-  return { found: "changed", operations };
+  return { found: "changed", operations, ...(!hasEarlierLines && { refusal: LACKS_EARLIER_LINES }) };
 }
 
 /** A damaged key that is waiting for repair may be overwritten. */
@@ -96,46 +102,44 @@ function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, byteLength).toString("utf8");
 }
 
-function operationsFor(
-  key: string,
-  values: readonly WantedValue[],
-  current: KvValue | undefined,
-  condition: Condition | undefined,
-): readonly KvOperation[] {
+function operationsFor(target: Target, values: readonly WantedValue[]): readonly KvOperation[] {
   const [shown, ...siblings] = values as readonly [WantedValue, ...WantedValue[]];
   const [first = shown, ...others] = siblings;
-  const writes = writesOf(key, first, current, condition);
+  const writes = writesOf(target, first);
   if (first === shown) return writes;
   // The latest of concurrent values is the visible one, so it is written last.
-  return [...writes, ...[...others, shown].map((value) => ({ ...putOf(key, value, undefined), beside: true }))];
+  return [...writes, ...[...others, shown].map((value) => ({ ...putOf(target.key, value, undefined), beside: true }))];
 }
 
-function writesOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition: Condition | undefined): KvOperation[] {
+function writesOf({ key, policy, current, condition }: Target, wanted: WantedValue): KvOperation[] {
   if (wanted.collection !== undefined) return replaceCollection(key, wanted.collection, wanted, condition);
-  return wanted.merge === "counter" ? setCounter(key, wanted, current, condition) : [putOf(key, wanted, current, condition)];
+  return wanted.merge === "counter" ? setCounter(key, wanted, policy, condition) : [putOf(key, wanted, current, condition)];
 }
-
-/** Each write takes the node a few tens of milliseconds. */
-const MEMBERS_PER_WRITE = 4_096;
 
 function replaceCollection(key: string, type: CollectionType, wanted: WantedValue, condition: Condition | undefined): KvOperation[] {
-  // A condition would guard only the first of several writes.
-  const size = condition === undefined ? MEMBERS_PER_WRITE : MEMBER_CHANGES_MAX + 1;
-  return inSlices(additionsIn(type, wanted), size).map((changes, at) => {
+  return inSlices(additionsIn(type, wanted)).map((changes, at) => {
     const collection = { type, changes, replaces: at === 0 };
     return { key, value: undefined, collection, ...(at === 0 && { ttlMs: wanted.ttlMs, condition }) };
   });
 }
 
-function additionsIn(type: CollectionType, { value, fieldTtlsMs }: WantedValue): MemberChange[] {
-  return membersInJson(type, textOf(value))!.map((member) =>
+/** A list element's position follows from its index, so a line that is repeated, also on another node, writes the same members. */
+function additionsIn(type: CollectionType, { value, fieldTtlsMs, continues = 0 }: WantedValue): readonly MemberChange[] {
+  const additions = membersInJson(type, textOf(value))!.map((member) =>
     additionOf(type, { ...member, expiresAtMs: fieldTtlsMs?.get(textOfBytes(member.name)) ?? 0 }, 0),
   );
+  return asWholeList(additions, continues);
 }
 
-/** At least one slice, which may be empty. */
-function inSlices<T>(items: readonly T[], size: number): T[][] {
-  return Array.from({ length: Math.max(1, Math.ceil(items.length / size)) }, (_, at) => items.slice(at * size, (at + 1) * size));
+/** Each write takes the node a few tens of milliseconds. */
+const MEMBERS_PER_SLICE = 4_096;
+
+/** One slice, which may be empty, unless there are too many members for an atomic write. */
+function inSlices(items: readonly MemberChange[]): (readonly MemberChange[])[] {
+  if (items.length <= MEMBER_CHANGES_MAX) return [items];
+  return Array.from({ length: Math.ceil(items.length / MEMBERS_PER_SLICE) }, (_, at) =>
+    items.slice(at * MEMBERS_PER_SLICE, (at + 1) * MEMBERS_PER_SLICE),
+  );
 }
 
 function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): KvOperation {
@@ -154,24 +158,17 @@ function fieldTtlsOf({ value, fieldTtlsMs }: WantedValue, current: KvValue | und
   return new Map(names.filter((name) => expiring.has(name)).map((name) => [name, fieldTtlsMs?.get(name)]));
 }
 
-/** The number to increment from. Undefined for a value that is not JSON, and for a key with unmerged siblings. */
-function numberIn({ value, contentType, siblings, rule }: KvValue): Decimal | undefined {
-  const number = contentType === "" && (siblings === 1 || isMerge(rule)) ? decimalOf(textOf(value)) : undefined;
-  return number !== undefined && isCountable(number) ? number : undefined;
-}
-
-/** Sets a counter by adding the difference, so that concurrent increments still count. */
-function setCounter(key: string, wanted: WantedValue, current: KvValue | undefined, condition: Condition | undefined): KvOperation[] {
-  const number = decimalOf(textOf(wanted.value)) as Decimal;
-  const before = current === undefined ? undefined : numberIn(current);
-  const difference = before === undefined ? number : addDecimals(number, negative(before));
-  const increment = { key, value: undefined, increment: textOfDecimal(difference), ttlMs: wanted.ttlMs };
-  const isNotNumber = current !== undefined && before === undefined;
-  const clearsTtl = current?.expiresInMs !== undefined && wanted.ttlMs === undefined && !isNotNumber;
-  const [first, ...others]: KvOperation[] = [
-    ...(isNotNumber ? [{ key, value: undefined }] : []),
-    increment,
-    ...(clearsTtl ? [{ key, value: undefined, touch: true }] : []),
-  ];
-  return [{ ...first!, condition }, ...others];
+/**
+ * A put resets a counter, and equal resets on two nodes count once, whereas two increments would add up. Adding 0 then makes the key a
+ * counter.
+ */
+function setCounter(key: string, wanted: WantedValue, policy: PolicyName, condition: Condition | undefined): KvOperation[] {
+  const number = decimalOf(textOf(wanted.value))!;
+  const put = putOf(key, wanted, undefined, condition);
+  if (!isCountable(number)) return [put];
+  const addZero = { key, value: undefined, increment: "0" };
+  if (policy !== "counter" || number.places === 0) return [put, addZero];
+  // Under this policy a put must be a whole number, unless it is written beside the key's values.
+  const whole = Buffer.from(String(Math.trunc(Number(textOfDecimal(number)))));
+  return [{ ...put, value: whole }, addZero, { ...put, condition: undefined, beside: true }];
 }

@@ -6,17 +6,20 @@
  */
 import { isUtf8 } from "node:buffer";
 import * as v from "valibot";
-import type { ConcordError, ErrorCode } from "../../../../core/errors.ts";
+import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
+import { checkCollectionWrite } from "../../../../core/interface/checks.ts";
 import type { KvOperation } from "../../../../core/interface/kv.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
+import { COLLECTION_KEY_BYTES_MAX } from "../../../../core/data/reserved-keys.ts";
+import type { Policies, PolicyName } from "../../../../core/policy/names.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
 import { json, HttpError } from "../../exchange/http-response.ts";
 import { ApiError } from "../../exchange/api-error.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
-import { planKey } from "./import-plan.ts";
+import { LACKS_EARLIER_LINES, planKey } from "./import-plan.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
 
@@ -60,6 +63,8 @@ interface Tally {
 
 interface ImportState {
   readonly keyspace: Keyspace;
+  readonly policies: Policies;
+  readonly valueBytesMax: number;
   readonly tally: Tally;
   readonly dryRun: boolean;
   readonly onlyNew: boolean;
@@ -82,14 +87,6 @@ class LineBatch {
 }
 
 export function createImport({ keyspace, policies, bodies }: OperationDeps): Operation {
-  /** Only for a dry run. A real write checks the policy itself. */
-  const checkPolicy = ({ key, values }: WantedKey): WantedKey => {
-    const policy = policies.of(keyToBytes(key));
-    const problem = values.map((value) => policyError(policy, value)).find((one) => one !== undefined);
-    if (problem !== undefined) throw new HttpError(400, problem);
-    return { key, values };
-  };
-
   return createOperation({
     summary: "Imports keys from an export",
     description:
@@ -109,9 +106,9 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));
-      const state: ImportState = { keyspace, tally, ...query };
+      const state: ImportState = { keyspace, policies, valueBytesMax: bodies.valueBytesMax, tally, ...query };
       const options = { valueBytesMax: bodies.valueBytesMax, onIgnored };
-      const read = (text: string): WantedKey => (query.dryRun ? checkPolicy(readLine(text, options)) : readLine(text, options));
+      const read = (text: string): WantedKey => readLine(text, options);
       let batch = new LineBatch();
       for (let line = 0; line < lines.length; line++) {
         const text = lines[line]!;
@@ -159,35 +156,94 @@ function keyIn(quoted: string | undefined): string | undefined {
   }
 }
 
+/** A line that has something to write. */
+interface LineWrite {
+  readonly line: number;
+  readonly wanted: WantedKey;
+  readonly found: "new" | "changed";
+  readonly operations: readonly KvOperation[];
+}
+
 /** Throws ConcordError if the node cannot accept writes now. */
-async function writeBatch({ keyspace, tally, dryRun, onlyNew }: ImportState, { keys, lines }: LineBatch): Promise<void> {
+async function writeBatch(state: ImportState, batch: LineBatch): Promise<void> {
+  const { keyspace, tally, onlyNew } = state;
+  const writes = await planBatch(state, batch);
+  const errors = await writeLines(keyspace, writes);
+  for (const write of writes) {
+    const { line, wanted, found } = write;
+    const error = errors.get(write);
+    if (error === undefined) tally[found]++;
+    else if (error.code !== "condition-failed") tally.refused.push({ line, key: wanted.key, why: lineErrorMessage(error) });
+    else if (onlyNew && !isContinuation(wanted)) tally.kept++;
+    else tally.refused.push({ line, key: wanted.key, why: LACKS_EARLIER_LINES });
+  }
+}
+
+/** Counts the lines that need no write, and returns the others. */
+async function planBatch(state: ImportState, { keys, lines }: LineBatch): Promise<LineWrite[]> {
+  const { keyspace, policies, valueBytesMax, tally, dryRun, onlyNew } = state;
   const condition = onlyNew ? ({ kind: "absent" } as const) : undefined;
-  const operations: KvOperation[] = [];
-  const writing: { readonly at: number; readonly found: "new" | "changed"; readonly from: number }[] = [];
   const names = keys.map(({ key }) => key);
   const reader = await keyspace.reader(names, { withSiblings: true });
-  for (let at = 0; at < keys.length; at++) {
-    const { found, operations: own, refusal } = planKey(reader, keys[at]!, condition);
-    if (refusal !== undefined && !dryRun) tally.refused.push({ line: lines[at]!, key: keys[at]!.key, why: refusal });
-    else if (found === "equal") tally.equal++;
-    else if (found === "changed" && onlyNew && keys[at]!.values[0]!.continues === undefined) tally.kept++;
-    else if (dryRun) tally[found]++;
+  const writes: LineWrite[] = [];
+  for (const [at, wanted] of keys.entries()) {
+    const [line, policy] = [lines[at]!, policies.of(keyToBytes(wanted.key))];
+    const { found, operations, refusal } = planKey(reader, wanted, policy, condition);
+    if (found === "equal") tally.equal++;
+    else if (found === "changed" && onlyNew && !isContinuation(wanted)) tally.kept++;
     else {
-      writing.push({ at, found, from: operations.length });
-      for (const operation of own) operations.push(operation);
+      // A single write checks itself. Of several, none may be refused after the first is stored.
+      const problem = dryRun || operations.length > 1 ? problemWith(wanted, operations, policy, valueBytesMax) : undefined;
+      const why = problem ?? (dryRun ? undefined : refusal);
+      if (why !== undefined) tally.refused.push({ line, key: wanted.key, why });
+      else if (dryRun) tally[found]++;
+      else writes.push({ line, wanted, found, operations });
     }
   }
-  if (operations.length === 0) return;
-  const errors = await keyspace.writeEach(operations);
-  // This error goes first, because the client must not repeat the request after it.
-  const unknown = errors.find((error) => error?.code === "unknown-outcome");
-  if (unknown !== undefined) throw unknown;
-  for (const [i, { at, found, from }] of writing.entries()) {
-    const rejection = errors.slice(from, writing[i + 1]?.from ?? operations.length).find((error) => error !== undefined);
-    if (rejection === undefined) tally[found]++;
-    else if (onlyNew && rejection.code === "condition-failed") tally.kept++;
-    else tally.refused.push({ line: lines[at]!, key: keys[at]!.key, why: lineErrorMessage(rejection) });
+  return writes;
+}
+
+function isContinuation({ values }: WantedKey): boolean {
+  return values[0]!.continues !== undefined;
+}
+
+/** Why the store would refuse one of the operations. */
+function problemWith(wanted: WantedKey, operations: readonly KvOperation[], policy: PolicyName, bytesMax: number): string | undefined {
+  const { value, contentType = "" } = operations[0]!;
+  const problem = value === undefined ? undefined : policyError(policy, { contentType, value });
+  if (problem !== undefined) return problem;
+  const collections = operations.flatMap(({ collection }) => collection ?? []);
+  const isStoredWhole = policy === "agreed" || Buffer.byteLength(wanted.key) > COLLECTION_KEY_BYTES_MAX;
+  const needsMembers =
+    isContinuation(wanted) || collections.length > 1 || collections.some(({ type }) => type === "list" || type === "zset");
+  if (isStoredWhole && needsMembers)
+    return `an agreed key, or a key of over ${COLLECTION_KEY_BYTES_MAX} bytes, cannot hold a list, a sorted set or a collection of this size`;
+  try {
+    for (const collection of collections) checkCollectionWrite(collection, policy, bytesMax, 0);
+    return undefined;
+  } catch (error) {
+    if (error instanceof ConcordError) return error.message;
+    throw error;
   }
+}
+
+/** Writes the first operation of each line, and then the other operations of the lines for which that succeeded. */
+async function writeLines(keyspace: Keyspace, writes: readonly LineWrite[]): Promise<Map<LineWrite, ConcordError>> {
+  const errors = new Map<LineWrite, ConcordError>();
+  const record = (owners: readonly LineWrite[], results: readonly (ConcordError | undefined)[]): void => {
+    // This error goes first, because the client must not repeat the request after it.
+    const unknown = results.find((error) => error?.code === "unknown-outcome");
+    if (unknown !== undefined) throw unknown;
+    for (const [at, error] of results.entries()) if (error !== undefined && !errors.has(owners[at]!)) errors.set(owners[at]!, error);
+  };
+  if (writes.length === 0) return errors;
+  const firsts = writes.map(({ operations }) => operations[0]!);
+  record(writes, await keyspace.writeEach(firsts));
+  const unfinished = writes.filter((write) => write.operations.length > 1 && !errors.has(write));
+  if (unfinished.length === 0) return errors;
+  const owners = unfinished.flatMap((write) => write.operations.slice(1).map(() => write));
+  record(owners, await keyspace.writeEach(unfinished.flatMap(({ operations }) => operations.slice(1))));
+  return errors;
 }
 
 /** Rethrows an error that the line did not cause. */
