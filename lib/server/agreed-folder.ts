@@ -9,9 +9,8 @@ import type { Clock, StorageChange } from "../core/ports.ts";
 import { fileError } from "../storage/atomic-file.ts";
 import { piecesIn } from "../storage/backup/backup-format.ts";
 import { RESTORED_AGREED_FILE } from "../storage/backup/restore.ts";
+import { EXTENDED_FORMAT, markFormat, PREFIXES_FILE } from "../storage/folder.ts";
 import { syncFile, syncFolder } from "../storage/fsync.ts";
-
-export const PREFIXES_FILE = "concord-agreed.json";
 
 export interface AgreedFolder {
   /** The prefixes whose keys this node has left to etcd. */
@@ -42,6 +41,7 @@ async function readPrefixes(path: string): Promise<string[]> {
 export async function savePrefixes(folder: string, prefixes: readonly string[]): Promise<void> {
   const path = join(folder, PREFIXES_FILE);
   try {
+    await markFormat(folder, EXTENDED_FORMAT);
     await writeFile(`${path}.new`, `${JSON.stringify({ prefixes })}\n`, { mode: 0o600 });
     await syncFile(`${path}.new`);
     await rename(`${path}.new`, path);

@@ -18,9 +18,11 @@ import { DATA_FILE } from "./lmdb/probe.ts";
 export const STORAGE_FORMAT = 2;
 /** The format while the WAL may be longer than format 2 allows (wal/wal-file.ts). */
 export const LONG_WAL_FORMAT = 3;
-/** The format of a partitioned node (core/partitions/partition-rows.ts). Its WAL may be long. */
-export const PARTITIONED_FORMAT = 4;
+/** The folder may hold partitions, collections, other databases or agreed keys, which older releases would misread. Its WAL may be long. */
+export const EXTENDED_FORMAT = 4;
 export const MARKER_FILE = "concord-format.json";
+/** Lists the agreed prefixes (lib/server/agreed-folder.ts). */
+export const PREFIXES_FILE = "concord-agreed.json";
 
 const MARKER_NAME = "concord storage";
 const MARKER_DRAFT = ".concord-format.json";
@@ -124,9 +126,9 @@ function readMarker(path: string, text: string): number {
   if (typeof format !== "number" || !Number.isSafeInteger(format) || format < 1) {
     throw damagedStore(path, `${MARKER_FILE} names no format`);
   }
-  if (format > PARTITIONED_FORMAT) {
+  if (format > EXTENDED_FORMAT) {
     const message =
-      `${path} was written by a newer Concord (storage format ${format}; this one reads ${PARTITIONED_FORMAT} at most): ` +
+      `${path} was written by a newer Concord (storage format ${format}; this one reads ${EXTENDED_FORMAT} at most): ` +
       "use that version, or name another folder";
     throw new ConcordError("newer-format", message);
   }
@@ -143,22 +145,20 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
   throw damagedStore(path, `${MARKER_FILE} has invalid content`);
 }
 
-/** Changes the format in the marker of an open folder, unless the folder is partitioned. */
+/** Changes the format in the marker of an open folder. A folder never returns from the extended format. */
 export function markFormat(path: string, format: number): Promise<void> {
-  return changeFormat(path, (old) => (old === PARTITIONED_FORMAT ? old : format));
+  const marked = lastMarking.then(async () => {
+    const old = readMarker(path, await readFile(join(path, MARKER_FILE), "utf8"));
+    if (old === format || old === EXTENDED_FORMAT) return;
+    await draftMarker(path, format);
+    await placeMarker(path);
+  });
+  lastMarking = marked.catch(() => undefined);
+  return marked;
 }
 
-/** Call before the first row of a partition is written, and after the last one is removed. */
-export function markPartitioned(path: string, isPartitioned: boolean): Promise<void> {
-  return changeFormat(path, (old) => (isPartitioned ? PARTITIONED_FORMAT : Math.min(old, LONG_WAL_FORMAT)));
-}
-
-async function changeFormat(path: string, formatAfter: (old: number) => number): Promise<void> {
-  const old = readMarker(path, await readFile(join(path, MARKER_FILE), "utf8"));
-  if (formatAfter(old) === old) return;
-  await draftMarker(path, formatAfter(old));
-  await placeMarker(path);
-}
+/** Markings run one at a time, because they share the draft. */
+let lastMarking: Promise<void> = Promise.resolve();
 
 async function draftMarker(path: string, format = STORAGE_FORMAT): Promise<void> {
   const note = "The data of one Concord node. Do not edit; copy only while the node is stopped.";

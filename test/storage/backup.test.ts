@@ -81,7 +81,7 @@ for (const engine of ["memory", "disk"] as const) {
       const [before, file, data] = [writer.acknowledged, join(folder, `${round}.backup`), join(folder, `${round}`)];
       const bytes = await whileWriting(writer, writeWholeFile(file, backup(copied)));
       t.is((await stat(file)).size, bytes);
-      t.like(await restoreBackup({ file, folder: data, stopping: never }), { node: "node1", begun: "2026-01-02T00:00:00.000Z", format: 2 });
+      t.like(await restoreBackup({ file, folder: data, stopping: never }), { node: "node1", begun: "2026-01-02T00:00:00.000Z", format: 3 });
       const restored = await openDiskStorage({ folder: data });
       const last = Number(text(restored.get("z last")));
       t.true(last >= before && last <= writer.batches.length, `${last} is there, ${before} were acknowledged`);

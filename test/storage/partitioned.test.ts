@@ -7,7 +7,7 @@ import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { StorageBatch } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { MARKER_FILE, markPartitioned } from "../../lib/storage/folder.ts";
+import { EXTENDED_FORMAT, MARKER_FILE, markFormat } from "../../lib/storage/folder.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
@@ -75,7 +75,7 @@ test("index rows of a partition that come and go between checkpoints never reach
 test("a partitioned folder keeps format 4 when its WAL is truncated", async (t) => {
   const folder = await scratch(t);
   const storage = await openDiskStorage({ folder });
-  await markPartitioned(folder, true);
+  await markFormat(folder, EXTENDED_FORMAT);
   await storage.close();
   await (await openDiskStorage({ folder })).close();
   t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 4 });

@@ -25,7 +25,7 @@ export class Member {
   reads = 0;
   /** Whether it accepts counters as deltas in pushes. */
   takesDeltas = false;
-  /** Whether it shows member entries as collections. Undefined until it has replied. */
+  /** Whether it shows member entries as collections. Saved with the member list; undefined if it has never said. */
   storesMembers: boolean | undefined;
   /** The last reported status. Only changes are reported. */
   status: MemberStatus = "unknown";

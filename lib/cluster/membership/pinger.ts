@@ -94,6 +94,8 @@ export class Pinger {
     for (const member of this.#membership.members()) {
       const isPinged = this.#gossip?.isPinged(member.id) !== false;
       if (!isPinged) member.detector.onGossip(this.#gossip?.isUp(member.id, now));
+      // In a large cluster this node never hears from most members, and assumes that they run the version of their neighbours.
+      if (!isPinged && member.isUp) member.storesMembers = true;
       const isReachableByOthers = this.#gossip?.isSeenElsewhere(member) === true;
       if (isReachableByOthers && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
       const suffix = isReachableByOthers ? "; other nodes can reach it" : "";

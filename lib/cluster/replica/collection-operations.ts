@@ -128,9 +128,9 @@ export class CollectionOperation {
     if (this.#state.summary !== undefined) return undefined;
     if (key.length > COLLECTION_KEY_BYTES_MAX) return `its name has over ${COLLECTION_KEY_BYTES_MAX} bytes`;
     if (this.#store.policies.of(key) === "agreed") return "it is under an agreed prefix";
-    if (request?.peers === "older") return "a member of the cluster runs version 0.2.0 or older; upgrade it first";
-    // Older versions store a list's entries without showing them, which is better than refusing it while a peer is down.
-    const mayWait = (type === "hash" || type === "set") && !this.#store.collections.isUsed;
+    if (request?.peers === "older") return "a member of the cluster last ran version 0.2.0 or older; upgrade it, or forget it";
+    // A list cannot be stored whole, and is not refused because of a peer whose version was never learnt.
+    const mayWait = type === "hash" || type === "set";
     return request?.peers === "unknown" && mayWait ? "a member of the cluster has not answered yet" : undefined;
   }
 

@@ -121,6 +121,7 @@ export class MemberExchange implements GossipView {
       now.wallMs,
     );
     this.#restoreMembers(now);
+    if (remembered !== undefined) this.#restoreSupport(remembered);
   }
 
   get cluster(): { readonly name: string; readonly ids: readonly string[] } {
@@ -197,7 +198,11 @@ export class MemberExchange implements GossipView {
       membership.findNode({ id, instance: "" }) !== undefined ||
       // A peer that has pinged this node but not answered it yet is known only by its address.
       addresses.some((address) => membership.find(address)?.id === "");
-    return { cluster: this.#identity.saved, members: this.#memberList.saved.filter(shouldSave) };
+    const withSupport = (row: SavedMember): SavedMember => {
+      const storesMembers = membership.findNode({ id: row.id, instance: "" })?.storesMembers;
+      return storesMembers === undefined ? row : { ...row, storesMembers };
+    };
+    return { cluster: this.#identity.saved, members: this.#memberList.saved.filter(shouldSave).map(withSupport) };
   }
 
   onPing(ping: Ping, now: Now): GossipResult {
@@ -494,6 +499,14 @@ export class MemberExchange implements GossipView {
     }
   }
 
+  /** A list without a cluster name was saved by 0.2.0, so its members count as that old until they say otherwise. */
+  #restoreSupport({ cluster, members }: Remembered): void {
+    for (const { id, storesMembers } of members) {
+      const member = this.#deps.membership.findNode({ id, instance: "" });
+      if (member !== undefined) member.storesMembers = cluster.name === undefined ? false : storesMembers;
+    }
+  }
+
   /** A join target that resolves to this node is ignored: in that case the other nodes are joining this one. */
   get #isJoining(): boolean {
     if (!this.#joins || this.#identity.hasId) return false;
@@ -553,7 +566,7 @@ export class MemberExchange implements GossipView {
     const state = [
       ...cluster.ids,
       String(cluster.isAlone),
-      ...members.map(({ id, version, belongs }) => `${id},${version},${belongs}`),
+      ...members.map(({ id, version, belongs, storesMembers }) => `${id},${version},${belongs},${storesMembers}`),
     ].join();
     if (state === this.#lastAnnounced) return [];
     this.#lastAnnounced = state;

@@ -75,6 +75,8 @@ export interface ClusterGossip {
 export interface SavedMember extends GossipMember {
   /** When this node learned that the member is gone, by this machine's clock; 0 for a current member. */
   readonly goneMs: number;
+  /** What it last announced (`Extras.storesMembers`). */
+  readonly storesMembers?: boolean | undefined;
 }
 
 export interface SavedCluster {
@@ -182,7 +184,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
   try {
     const { cluster, members } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
-      const { name, version, belongs, hasJoined, addresses, goneMs } = row;
+      const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers } = row;
       const isValid =
         typeof name === "string" && Number.isSafeInteger(version) && MEMBERSHIP_STATES.includes(belongs) && Number.isFinite(goneMs);
       if (!isValid || !addresses.every((address) => typeof address === "string")) throw malformed("an invalid member");
@@ -195,6 +197,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
         hasJoined: hasJoined === true,
         addresses,
         goneMs,
+        ...(typeof storesMembers === "boolean" && { storesMembers }),
       };
     });
     const ids = cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf);

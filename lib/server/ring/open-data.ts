@@ -26,7 +26,7 @@ import { openStore } from "../../core/store/store-open.ts";
 import type { Store, StoreOptions } from "../../core/store/store.ts";
 import { diskSpace } from "../../storage/disk-space.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
-import { markPartitioned } from "../../storage/folder.ts";
+import { EXTENDED_FORMAT, markFormat } from "../../storage/folder.ts";
 import { reservedBytes } from "../../storage/lmdb/reserve.ts";
 import { nextRound } from "../../storage/next-round.ts";
 import { linesOfOpening } from "../observability/log-lines.ts";
@@ -68,7 +68,7 @@ export async function openData(deps: OpenDataDeps, options: DataOptions): Promis
     ? modeOfData(storage, options)
     : { copies: options.copies!, partitions: options.partitions ?? PARTITIONS_DEFAULT };
   if (!isPartitioned && hasSingleStore(storage)) await convert(deps, options, mode);
-  else await markFolder(deps, options, true);
+  else await markFolder(deps, options);
   if (hasSingleStore(storage)) {
     log.write("info", "finishing an interrupted conversion: removing the old rows");
     await clearSingleStore(storage, () => undefined);
@@ -98,7 +98,6 @@ async function openSingleStore(deps: OpenDataDeps, options: DataOptions): Promis
     log.write("warn", "a conversion to partitions was interrupted, and is undone because --copies is not given; no data is lost");
     await discardConversion(storage);
   }
-  await markFolder(deps, options, false);
   const { store, rebuilt, healed } = await openStore(storage, storeOptions);
   for (const { level, text } of linesOfOpening(rebuilt, healed, store.quarantine.size)) log.write(level, text);
   return { store, isEmpty: store.count === 0, stampMs: stampOf(storage) };
@@ -122,7 +121,7 @@ async function convert(deps: OpenDataDeps, options: DataOptions, mode: RingMode)
   if (hasPartitionRows(storage)) log.write("info", "an earlier conversion was interrupted; removing what it wrote");
   await discardConversion(storage);
   if (disk !== undefined) checkSpace(disk, options.folder!);
-  await markFolder(deps, options, true);
+  await markFolder(deps, options);
   log.write("info", `converting the data into ${mode.partitions} partitions; it is safe to stop the node meanwhile`);
   const begunMs = performance.now();
   await convertToPartitions(storage, storeOptions, mode, progressInto(log));
@@ -162,8 +161,8 @@ function checkSpace(disk: DiskStorage, folder: string): void {
 }
 
 /** Keeps versions that know no partitions from opening the folder. */
-async function markFolder({ disk }: OpenDataDeps, { folder }: DataOptions, isPartitioned: boolean): Promise<void> {
-  if (disk !== undefined) await markPartitioned(folder!, isPartitioned);
+async function markFolder({ disk }: OpenDataDeps, { folder }: DataOptions): Promise<void> {
+  if (disk !== undefined) await markFormat(folder!, EXTENDED_FORMAT);
 }
 
 function stampOf(storage: StorageReader): number {

@@ -32,12 +32,16 @@ const PIECE_BYTES_MAX = 2 * VALUE_BYTES_MAX;
 const KINDS = ["about", "rows", "packed", "end", "failed", "agreed"] as const;
 type Kind = (typeof KINDS)[number];
 
+/** Version 0.2.0 refuses this number. The header is written first, when it is not yet known whether a collection will follow. */
+export const UNPARTITIONED_BACKUP = 3;
+export const PARTITIONED_BACKUP = 4;
+
 export interface About {
   /** The node's name. */
   readonly node: string;
   /** The start time in ISO 8601. */
   readonly begun: string;
-  /** The row format, numbered as in data folders. */
+  /** The row format: one of the two numbers above, or 2 in older unpartitioned backups. */
   readonly format: number;
 }
 

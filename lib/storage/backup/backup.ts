@@ -6,8 +6,7 @@
  */
 import type { StorageChange } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
-import { PieceWriter } from "./backup-format.ts";
-import { PARTITIONED_FORMAT, STORAGE_FORMAT } from "../folder.ts";
+import { PARTITIONED_BACKUP, PieceWriter, UNPARTITIONED_BACKUP } from "./backup-format.ts";
 import { rest, type CopiedStorage, type RunningCopy } from "./online-copy.ts";
 
 export interface BackupOptions {
@@ -32,7 +31,7 @@ const HEALED_MAX = 3;
 export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, void, void> {
   const { name, nowMs, stopping, clusterRows } = options;
   const writer = new PieceWriter();
-  const format = clusterRows === undefined ? STORAGE_FORMAT : PARTITIONED_FORMAT;
+  const format = clusterRows === undefined ? UNPARTITIONED_BACKUP : PARTITIONED_BACKUP;
   yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format });
   // First, because etcd keeps a revision only for a while.
   for await (const rows of options.agreedRows?.() ?? []) {

@@ -12,8 +12,9 @@ import { dirname, join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
-import { piecesIn, PieceWriter, type About, type Piece } from "./backup-format.ts";
-import { MARKER_FILE, markPartitioned, PARTITIONED_FORMAT } from "../folder.ts";
+import { PARTITIONED_BACKUP, piecesIn, PieceWriter, type About, type Piece } from "./backup-format.ts";
+import { EXTENDED_FORMAT, MARKER_FILE, markFormat } from "../folder.ts";
+import { holdsReservedRows } from "../reserved-rows.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
@@ -58,7 +59,7 @@ const RESERVE_BYTES = 32 * 1024 * 1024;
 export async function restoreBackup({ file, folder, stopping, share }: RestoreOptions): Promise<Restored> {
   const wasThere = await checkEmpty(folder);
   const { bytes, hasAgreed, ...restored } = await checkBackup(file, stopping, share);
-  const isPartitioned = restored.format === PARTITIONED_FORMAT;
+  const isPartitioned = restored.format === PARTITIONED_BACKUP;
   if (share !== undefined && !isPartitioned)
     throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
   const unfinished = join(folder, UNFINISHED);
@@ -66,7 +67,7 @@ export async function restoreBackup({ file, folder, stopping, share }: RestoreOp
     await mkdir(unfinished, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
     checkSpace(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
     await writeRows(piecesOf(file, stopping, share), unfinished);
-    if (isPartitioned) await markPartitioned(unfinished, true);
+    if (isPartitioned || hasAgreed) await markFormat(unfinished, EXTENDED_FORMAT);
     if (hasAgreed) await writeWholeFile(join(unfinished, RESTORED_AGREED_FILE), agreedPart(piecesOf(file, stopping, undefined)));
     await moveInto(folder, unfinished, hasAgreed);
     return restored;
@@ -90,7 +91,7 @@ export async function checkBackup(
     rows += piece.rows.length;
     for (const { key, value } of piece.rows) bytes += key.length + (value?.length ?? 0);
   }
-  if (about!.format > PARTITIONED_FORMAT)
+  if (about!.format > PARTITIONED_BACKUP)
     throw new ConcordError(
       "newer-format",
       `${file} was made by a newer Concord (storage format ${about!.format}): restore it with that version`,
@@ -160,6 +161,7 @@ async function writeRows(pieces: AsyncIterable<Piece>, folder: string): Promise<
       [batch, bytes] = [[], 0];
     }
     await storage.write(batch);
+    if (holdsReservedRows(storage)) await markFormat(folder, EXTENDED_FORMAT);
   } finally {
     await storage.close();
   }
