@@ -157,3 +157,11 @@ export async function useSecondRelease(
   const text: Sdk.TextOrBytes | undefined = await connect({ ...connectOptions, json: "text" }).get("k");
   return [...results, changed, store.watch(liveOptions), store.mirror(mirrorOptions), peers, about, text];
 }
+
+/** Added in 0.3.0. */
+export async function runThirdRelease(store: Connection): Promise<unknown[]> {
+  const options: Sdk.LockOptions = { ttlMs: 5_000, waitMs: 100, signal: AbortSignal.timeout(1_000), onWait: ({ code }) => void code };
+  const lock: Sdk.Lock = await store.lock("lock:job", options);
+  const fence: number = lock.fence;
+  return [fence, lock.signal.aborted, await lock.release()];
+}

@@ -7,14 +7,17 @@ import {
   createClient,
   createNode,
   startNode,
+  type AgreeOptions,
   type Client,
   type ClientEntry,
   type ClientOptions,
+  type ClusterKv,
   type Condition,
   type EmbeddedNode,
   type EmbedOptions,
   type ErrorCode,
   type JsonValue,
+  type KeyWatcher,
   type Kv,
   type KvEvent,
   type KvListing,
@@ -29,6 +32,10 @@ import {
   type LogOptions,
   type MemberView,
   type NodeStatus,
+  type RemoteReadOptions,
+  type RemoteReceipt,
+  type RemoteSnapshot,
+  type RemoteWriteOptions,
   type RepairReceipt,
   type RepairUnderWay,
   type RunningNode,
@@ -228,4 +235,26 @@ export async function runSecondRelease(): Promise<string> {
   if (hasLeft) await node.left;
   const embedded = await createNode({ ...embedOptions, ...membership });
   return (await node.command("PING")) + (await embedded.command("PING")) + typeof embedded.listener;
+}
+
+/** Added in 0.3.0. */
+export async function runThirdRelease(agree: AgreeOptions): Promise<unknown[]> {
+  const modes = { copies: 3, partitions: 64, agree, merge: [{ prefix: "lock:", policy: "agreed" }] } as const;
+  const keys: ClusterKv = (await startNode({ ...serveOptions, ...modes })).keys;
+  const embedded: ClusterKv = (await createNode({ ...embedOptions, ...modes })).keys;
+  const reading: RemoteReadOptions = { copies: 2, token: "", withSiblings: true, bytesMax: 1_000 };
+  const { values, siblings, copies }: RemoteSnapshot = await keys.read(["k"], reading);
+  const writing: RemoteWriteOptions = { copies: 2, withValues: true, onConflict: (found) => void found[0]?.tag };
+  const operations: KvOperation[] = [
+    { key: "k", value: Uint8Array.of(49), beside: true, keptExpiryMs: 0, writtenMs: 1, validated: true },
+    { key: "h", value: undefined, increments: new Map([["n", "0.1"]]), partTtlsMs: new Map([["n", 5]]) },
+    { key: "s", value: Uint8Array.of(91, 93), parts: "union", changedParts: [] },
+  ];
+  const receipt: RemoteReceipt = await keys.write(operations, writing);
+  const watcher: KeyWatcher = { onEvent: ({ key }) => void key, onGap: () => undefined, onStarting: (started) => void started };
+  keys.watch("", watcher)();
+  const listed = [await keys.list({ limit: 1, reverse: true }), await keys.count({ prefix: "a" }), await keys.conflicts({ limit: 1 })];
+  const explained = [await keys.why("k"), await keys.holders("k"), (await embedded.get("k"))?.collection];
+  const newCodes: ErrorCode[] = ["elsewhere", "unavailable", "unknown-outcome", "cross-slot"];
+  return [values, siblings, copies, receipt.values, receipt.collections, listed, explained, newCodes];
 }

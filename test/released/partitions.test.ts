@@ -1,4 +1,4 @@
-/** Data folders of released versions convert into partitions, and released versions refuse the result. */
+/** Data folders of released versions convert into partitions, and versions without a ring refuse the result. */
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
@@ -8,7 +8,7 @@ import { freePorts, temporaryFolder, TestNode } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { hashAt } from "../support/rings.ts";
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
-import { readRecorded, releasedProgram, releases, unpacked } from "./releases.ts";
+import { readRecorded, releasedProgram, releases, releasesWith, unpacked } from "./releases.ts";
 
 const merge = readMerge("merge", MERGE);
 
@@ -30,6 +30,7 @@ for (const release of releases) {
     });
   }
 
+  if (releasesWith("modes.json").includes(release)) continue;
   test(`${release} refuses a partitioned folder`, async (t) => {
     const folder = await temporaryFolder(t);
     await (await startTestNode(t, { folder, copies: 3 })).stop();

@@ -7,19 +7,33 @@
 import { execFileSync } from "node:child_process";
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join, relative } from "node:path";
 import { build } from "esbuild";
 import { format } from "oxfmt";
+import { BALLAST_FILE } from "../../lib/storage/ballast.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
-import { allUp, freePorts, pairs, plainEnvironment, putAll, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
+import {
+  allUp,
+  freePorts,
+  pairs,
+  plainEnvironment,
+  putAll,
+  sameHash,
+  TestNode,
+  waitFor,
+  type NodeOptions,
+  type Teardown,
+} from "../e2e/support.ts";
 import { ROOT } from "../support/launch.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
 import { requestAll, hasClusterId } from "./answers.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { MERGE, readData, writeData } from "./data.ts";
 import { parseHelp, type Commands } from "./flags.ts";
+import { readKinds, writeKinds } from "./kinds.ts";
+import { ModeCluster, MODES, RECORDED_NODES, type Mode } from "./modes.ts";
 import { pack, writeFiles, type Files } from "./pack.ts";
 import { asProgram, RELEASED } from "./releases.ts";
 import { common, type RecordedResponse } from "./seen.ts";
@@ -48,6 +62,9 @@ async function record(commit: string): Promise<void> {
     killed: await recordFolder(program, "killed", folder),
   });
   await recordBurst(program, folder);
+  const modes: Record<string, unknown> = {};
+  for (const mode of MODES) modes[mode] = await recordMode(program, mode, folder);
+  await writeJson(join(folder, "modes.json"), modes);
   await writeJson(join(folder, "answers.json"), common(await responsesOf(program, "one"), await responsesOf(program, "two")));
 }
 
@@ -77,13 +94,14 @@ async function checkPrograms(source: string): Promise<void> {
 async function bundle(source: string): Promise<Files> {
   const { outputFiles } = await build({
     absWorkingDir: source,
-    entryPoints: ["cmd/main.ts"],
+    entryPoints: { main: "cmd/main.ts", worker: "lib/api/commands/scripting/worker.ts" },
+    outdir: source,
     ...{ bundle: true, minify: true, write: false, platform: "node", format: "esm", target: "node20", packages: "external" },
   });
   const { name, version, type, exports } = JSON.parse(await readFile(join(source, "package.json"), "utf8")) as Record<string, unknown>;
   return new Map([
     ["package.json", Buffer.from(JSON.stringify({ name, version, type, exports }))],
-    ["main.js", outputFiles[0]!.contents],
+    ...outputFiles.map(({ path, contents }) => [basename(path), contents] as const),
   ]);
 }
 
@@ -95,9 +113,14 @@ async function startOnNewFolder(program: readonly string[]): Promise<{ node: Tes
   return { node, folder };
 }
 
+/** Leaves out the ballast, which is random and holds no data. */
 async function packFolder(folder: string, to: string): Promise<void> {
-  const names = await readdir(folder);
-  await writeFile(to, pack(new Map(await Promise.all(names.map(async (name) => [name, await readFile(join(folder, name))] as const)))));
+  const entries = await readdir(folder, { recursive: true, withFileTypes: true });
+  const paths = entries
+    .filter((entry) => entry.isFile() && entry.name !== BALLAST_FILE)
+    .map(({ parentPath, name }) => join(parentPath, name));
+  const files = await Promise.all(paths.map(async (path) => [relative(folder, path), await readFile(path)] as const));
+  await writeFile(to, pack(new Map(files)));
 }
 
 /** Records a data folder, and returns the data as read before the node ended. */
@@ -119,6 +142,21 @@ async function recordFolder(program: readonly string[], end: "stopped" | "killed
   await node.end(end === "stopped" ? "SIGTERM" : "SIGKILL");
   await packFolder(folder, join(into, `${end}.br`));
   return data;
+}
+
+/** Records the folders and a backup of a cluster. Returns its ports and its data. */
+async function recordMode(program: readonly string[], mode: Mode, into: string): Promise<unknown> {
+  const home = await temporary();
+  const cluster = await ModeCluster.create(t, mode, home, RECORDED_NODES[mode]);
+  await cluster.start(program);
+  const { url } = cluster.nodes[0]!;
+  await writeKinds(url, "old");
+  await sameHash(cluster.nodes);
+  const read = await readKinds(url, "old");
+  run(program, "backup", join(home, "backup"), `--node=${url}`);
+  await cluster.stop();
+  await packFolder(home, join(into, `${mode}.br`));
+  return { ports: cluster.ports, read };
 }
 
 /** Writes until the write-ahead log is longer than format 2 allows, and kills the node. */

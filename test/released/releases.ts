@@ -13,6 +13,11 @@
  *   collections.json  its replies to Redis commands on hashes, sets and counters (collections.ts); the folders hold those keys too
  *   files.br          a backup and an export of the data in stopped.br
  *   burst.br          a folder in storage format 3, left by SIGKILL during a burst of writes; burst.json has its key count and hash
+ *
+ * Since 0.3.0 also, for each mode (modes.ts):
+ *
+ *   MODE.br           the folders and a backup of a cluster with lists, sorted sets, databases and locks (kinds.ts)
+ *   modes.json        the data read from those clusters, and their ports
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";

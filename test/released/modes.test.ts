@@ -1,0 +1,75 @@
+/** In each mode, the folders and backups of a release open whole, and its nodes work beside today's in both directions. */
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import test, { type ExecutionContext } from "ava";
+import { restore } from "../../cmd/commands/restore.ts";
+import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { temporaryFolder, waitFor, type TestNode } from "../e2e/support.ts";
+import { startTestNode } from "../support/nodes.ts";
+import { readKinds, writeKinds, type KindReplies } from "./kinds.ts";
+import { ModeCluster, MODES, RECORDED_NODES, type Mode } from "./modes.ts";
+import { readRecorded, releasedProgram, releasesWith, unpacked } from "./releases.ts";
+
+type Recorded = Record<Mode, { readonly ports: readonly number[]; readonly read: KindReplies }>;
+
+/** Waits for replication. A lasting difference fails the assertion, which shows it. */
+async function expectKinds(t: ExecutionContext, nodes: readonly TestNode[], mark: string, expected: KindReplies): Promise<void> {
+  for (const { url, name } of nodes) {
+    const isEqual = async () => isDeepStrictEqual(await readKinds(url, mark).catch(() => undefined), expected);
+    await waitFor(`${mark} to reach ${name}`, isEqual).catch(() => undefined);
+    t.deepEqual(await readKinds(url, mark), expected, `${mark} at ${name}`);
+  }
+}
+
+for (const release of releasesWith("modes.json")) {
+  for (const mode of MODES) {
+    const recorded = readRecorded<Recorded>(release, "modes.json")[mode];
+
+    test.serial(`${release}, ${mode}: its folders open whole, and their keys can be changed`, async (t) => {
+      const home = await unpacked(t, release, `${mode}.br`);
+      const cluster = await ModeCluster.create(t, mode, home, RECORDED_NODES[mode]);
+      // The recorded ports may now belong to other tests.
+      for (const at of cluster.ports.keys()) {
+        const path = join(home, `node${at}`, MEMBERS_FILE);
+        const move = (port: string) => String(cluster.ports[recorded.ports.indexOf(Number(port))]);
+        await writeFile(path, (await readFile(path, "utf8")).replace(/(?<=localhost:)\d+/g, move));
+      }
+      await cluster.start();
+      await expectKinds(t, cluster.nodes, "old", recorded.read);
+      const model = await startTestNode(t);
+      await writeKinds(model.url, "old");
+      t.deepEqual(await writeKinds(cluster.nodes[0]!.url, "new", "old"), await writeKinds(model.url, "new", "old"));
+      await expectKinds(t, cluster.nodes, "old", await readKinds(model.url, "old"));
+    });
+
+    test.serial(`${release}, ${mode}: its backup restores whole`, async (t) => {
+      const [files, home] = [await unpacked(t, release, `${mode}.br`), await temporaryFolder(t)];
+      t.like(await runCommand(restore, [join(files, "backup"), `--data=${join(home, "node0")}`]), { exitCode: 0 });
+      const cluster = await ModeCluster.create(t, mode, home, 1);
+      await cluster.start();
+      await expectKinds(t, cluster.nodes, "old", recorded.read);
+    });
+
+    test.serial(`${release}, ${mode}: each node serves every kind of key while one is upgraded, and after it goes back`, async (t) => {
+      const program = await releasedProgram(t, release);
+      const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);
+      const model = await startTestNode(t);
+      let before: string | undefined;
+      const writeAt = async (at: number, mark: string): Promise<void> => {
+        t.deepEqual(await writeKinds(cluster.nodes[at]!.url, mark, before), await writeKinds(model.url, mark, before));
+        for (const written of [mark, before ?? mark]) await expectKinds(t, cluster.nodes, written, await readKinds(model.url, written));
+        before = mark;
+      };
+      await cluster.start(program);
+      await writeAt(0, "released");
+      await cluster.start(undefined, [1]);
+      await writeAt(1, "upgraded");
+      await cluster.start(undefined, [2]);
+      await writeAt(0, "last");
+      await cluster.start(program, [1]);
+      await writeAt(1, "back");
+    });
+  }
+}

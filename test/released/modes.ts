@@ -1,0 +1,72 @@
+/** Clusters in the three modes, whose nodes run a release or the current version. */
+import { join } from "node:path";
+import type { MemberView } from "../../lib/index.ts";
+import { InProcessNode } from "../e2e/in-process-node.ts";
+import { freePorts, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { send } from "../support/http.ts";
+
+export const MODES = ["unpartitioned", "ring", "agreed"] as const;
+export type Mode = (typeof MODES)[number];
+
+/** The nodes whose folders are recorded. On the ring, no node holds all keys. */
+export const RECORDED_NODES: Readonly<Record<Mode, number>> = { unpartitioned: 1, ring: 3, agreed: 1 };
+
+export class ModeCluster {
+  readonly nodes: TestNode[] = [];
+  readonly #t: Teardown;
+  readonly #mode: Mode;
+  readonly #home: string;
+  readonly #etcdPorts: readonly number[];
+  readonly ports: readonly number[];
+
+  private constructor(t: Teardown, mode: Mode, home: string, ports: readonly number[]) {
+    this.#t = t;
+    this.#mode = mode;
+    this.#home = home;
+    this.ports = ports.slice(0, ports.length / 2);
+    this.#etcdPorts = ports.slice(ports.length / 2);
+    // Stopped gracefully, so that no etcd writes to its folder while that is removed.
+    t.teardown(() => this.stop());
+  }
+
+  /** The nodes' folders are node0, node1, … in `home`. */
+  static async create(t: Teardown, mode: Mode, home: string, count: number): Promise<ModeCluster> {
+    return new ModeCluster(t, mode, home, await freePorts(2 * count));
+  }
+
+  /** Starts these nodes, or restarts them. Without a program they run the current version. */
+  async start(program?: readonly string[], positions: readonly number[] = this.ports.map((_, at) => at)): Promise<void> {
+    await Promise.all(positions.map((at) => this.#startOne(at, program)));
+    await waitFor(`the ${this.#mode} cluster to settle`, () => this.#isSettled(), { nodes: this.nodes });
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.nodes.map((node) => node.end("SIGTERM")));
+  }
+
+  async #startOne(at: number, program: readonly string[] | undefined): Promise<void> {
+    await this.nodes[at]?.end("SIGTERM");
+    const peers = this.ports.length === 1 ? [] : this.ports.map((port) => `http://localhost:${port}`);
+    const options = { name: `node${at}`, folder: join(this.#home, `node${at}`), peers, timeout: 15 };
+    const port = this.ports[at]!;
+    const node = program === undefined ? new InProcessNode(this.#t, port, options) : new TestNode(this.#t, port, { ...options, program });
+    this.nodes[at] = node;
+    this.#t.teardown(() => node.end("SIGTERM").then(() => undefined));
+    const flags = {
+      unpartitioned: [],
+      ring: ["--copies=2", "--partitions=8"],
+      agreed: ["--agree", `--agree-listen=${this.#etcdPorts[at]}`, "--merge=lock:=agreed"],
+    };
+    await node.start({ extra: flags[this.#mode] });
+  }
+
+  async #isSettled(): Promise<boolean> {
+    const count = this.nodes.length;
+    const statuses = await Promise.all(this.nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
+    return statuses.every(({ ready, peers, partitions, moves, agreement }) => {
+      if (ready !== true || (peers as MemberView[]).filter(({ status }) => status === "alive").length < count - 1) return false;
+      if (this.#mode === "ring") return partitions.nodes === count && partitions.short.length + moves.length === 0;
+      return this.#mode === "unpartitioned" || (agreement.hasMajority === true && agreement.voters === count);
+    });
+  }
+}
