@@ -4,6 +4,7 @@ import { checkKey } from "../../core/interface/checks.ts";
 import type { KvCount, KvCountOptions, KvHolder, KvListing, KvOperation, KvValue, KvWhy } from "../../core/interface/kv.ts";
 import type { KeyWatcher, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import type { RemoteReceipt, RemoteSnapshot, RemoteWriteOptions } from "../../core/interface/remote.ts";
+import { toKeyOperation, toKvOperation } from "../../core/interface/operation.ts";
 import type { Clock } from "../../core/ports.ts";
 import { noteAbsence } from "./absence.ts";
 import { Changes } from "./changes.ts";
@@ -53,7 +54,8 @@ export class EtcdKv implements RemoteKv {
     return { values: await this.#valuesOf(keys, await readRecords(this.backend, distinct)), copies: this.#majority() };
   }
 
-  async write(operations: readonly KvOperation[], { withValues = false, onConflict }: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
+  async write(given: readonly KvOperation[], { withValues = false, onConflict }: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
+    const operations = given.map(toKeyOperation).map(toKvOperation);
     checkOperations(operations, this.#valueBytesMax);
     const keys = operations.map(({ key }) => key);
     let read: Held | undefined;

@@ -46,7 +46,7 @@ export function checkOperations(operations: readonly KvOperation[], valueBytesMa
       throw invalid("the fields of an agreed key cannot expire separately; set a TTL on the key");
     if (operation.collection !== undefined) throw invalid("an agreed key is written as one value");
     if (value === undefined) continue;
-    checkValue(operation, value, Math.min(valueBytesMax, LIMITS.bytes), at);
+    checkValue({ ...operation, kind: "put", value }, Math.min(valueBytesMax, LIMITS.bytes), at);
     const problem = policyError(parts ?? "latest", { contentType, value });
     if (problem !== undefined) throw invalid(problem);
   }

@@ -8,7 +8,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KvValue } from "../../core/interface/kv.ts";
+import { toKeyOperation, type KeyOperation } from "../../core/interface/operation.ts";
 import type { KeyRouter, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
@@ -88,7 +89,7 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, ha
     async write(operations, options) {
       const keys = operations.map(({ key }) => key);
       const writeAgreed = () => whenActive(keys, () => etcd.write(operations, options));
-      if (!operations.every(isPlainDelete)) return writeAgreed();
+      if (!operations.map(toKeyOperation).every(isPlainDelete)) return writeAgreed();
       if (keys.some(isPending)) await prefixes.sync();
       if (keys.every(isPending)) {
         const { changed, tags, tokens, copies } = await stored.write(operations, options);
@@ -102,8 +103,8 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, ha
   };
 }
 
-function isPlainDelete({ value, condition, touch, increment, increments, collection, beside }: KvOperation): boolean {
-  return [value, condition, increment, increments, collection].every((part) => part === undefined) && touch !== true && beside !== true;
+function isPlainDelete({ kind, condition }: KeyOperation): boolean {
+  return kind === "delete" && condition === undefined;
 }
 
 /** An export would otherwise read the key for its other values, which an agreed key could not hold anyway. */

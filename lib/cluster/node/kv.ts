@@ -10,17 +10,16 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { storeHash } from "../../core/data/digest.ts";
 import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { checkCollectionWrite, checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
-import type { Changed, LocalWrite } from "../../core/store/change.ts";
+import { checkKey } from "../../core/interface/checks.ts";
+import type { Changed } from "../../core/store/change.ts";
 import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus } from "../../core/interface/kv.ts";
 import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
+import { toKeyOperation } from "../../core/interface/operation.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Clock, Storage } from "../../core/ports.ts";
-import { Policies, type PolicyName } from "../../core/policy/names.ts";
-import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
-import { policyError } from "../../core/policy/policy.ts";
+import { Policies } from "../../core/policy/names.ts";
 import { mergesByParts } from "../../core/policy/stored.ts";
 import { keysWithLostMembers, refuseIfWaiting } from "../../core/store/quarantine.ts";
 import { ENTRY_BYTES_MAX } from "../../core/store/capacity.ts";
@@ -31,6 +30,7 @@ import { valueAt } from "../../core/rows/walk.ts";
 import { clientKeys, isCoveredBy } from "./collection-keys.ts";
 import { KvCollections, rejectIfDamaged } from "./collection-kv.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
+import { Translator } from "./kv-operations.ts";
 import { partitionedStores, singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
 import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, type ShowOptions } from "./kv-view.ts";
@@ -77,7 +77,7 @@ const WAITING_BYTES_MAX = 128 * 1024 * 1024;
 const BACKLOG_FULL = `${WAITING_BYTES_MAX} bytes of writes are already waiting for the disk or for other nodes; try again`;
 
 export function createKv(deps: KvDeps): NodeKv {
-  const { node, clock, valueBytesMax = ENTRY_BYTES_MAX } = deps;
+  const { node, clock, valueBytesMax = ENTRY_BYTES_MAX, keepsValuesWhole = false } = deps;
   const stores = deps.partitions === undefined ? singleStore(node.replica.store, deps.storage) : partitionedStores(deps.partitions);
   const { digestKey, policies = new Policies() } = stores.options;
   const watchers = new Set<{ readonly prefix: string; readonly listener: (event: KvEvent) => void }>();
@@ -96,6 +96,7 @@ export function createKv(deps: KvDeps): NodeKv {
   };
 
   const collections = new KvCollections(node, stores, clock);
+  const translator = new Translator({ digestKey, policies, collections, valueBytesMax, keepsValuesWhole });
   const withMembers: ShowOptions["withMembers"] = (key, own, shown) =>
     shown !== undefined && shown.rule === "latest" && policies.rules.length === 0
       ? shown
@@ -236,7 +237,7 @@ export function createKv(deps: KvDeps): NodeKv {
 
   async function write(operations: readonly KvOperation[], options: KvWriteOptions = {}): Promise<KvReceipt> {
     const { wallMs } = clock.now();
-    const translated = operations.map((operation, at) => withCollection(operation, at, wallMs));
+    const translated = operations.map((operation, at) => translator.translate(toKeyOperation(operation), at, wallMs));
     const keys = translated.map(({ key }) => key);
     const bytes = translated.reduce((sum, operation) => sum + bytesOf(operation), 0);
     if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", BACKLOG_FULL);
@@ -293,46 +294,6 @@ export function createKv(deps: KvDeps): NodeKv {
     const event: KvEvent = { ...about, key: keyFromBytes(key) };
     for (const watcher of watchers) if (isCoveredBy(watcher.prefix, key)) call(watcher.listener, event, deps.onWatcherError);
   }
-
-  function withCollection(operation: KvOperation, at: number, nowMs: number): Operation {
-    const { collection: members, token, ttlMs, touch, parts, increments, condition } = operation;
-    if (members !== undefined) {
-      const key = checkKey(operation.key);
-      checkCollectionWrite(members, policies.of(key), valueBytesMax, at);
-      const expiresAtMs = ttlMs === undefined && touch !== true ? undefined : expiryOf(ttlMs, nowMs);
-      return { key, write: undefined, condition, collection: { peers: collections.peers, write: members, expiresAtMs } };
-    }
-    const seen = token === undefined ? undefined : collections.seenIn(checkKey(operation.key), token);
-    const translated = translate(seen === undefined ? operation : { ...operation, token: undefined }, at, nowMs);
-    const isOrdinary = seen === undefined && parts === undefined && increments === undefined && touch !== true;
-    return isOrdinary
-      ? translated
-      : {
-          ...translated,
-          collection: { peers: deps.keepsValuesWhole === true ? "older" : collections.peers, seen, changed: operation.changedParts },
-        };
-  }
-
-  function translate(operation: KvOperation, at: number, nowMs: number): Operation {
-    const key = checkKey(operation.key);
-    const seen = operation.beside === true ? [] : undefined;
-    const observed = operation.token === undefined ? seen : decodeToken(digestKey, key, operation.token);
-    const { condition } = operation;
-    if (operation.touch === true) return { key, write: undefined, touch: { expiresAtMs: expiryOf(operation.ttlMs, nowMs) }, condition };
-    if (operation.increment !== undefined) return { key, write: incrementOf(operation, nowMs), condition };
-    if (operation.increments !== undefined) return { key, write: incrementsOf(operation, policies.of(key), nowMs), condition };
-    if (operation.value === undefined) return { key, write: undefined, observed, condition };
-    const contentType = operation.contentType ?? "";
-    checkValue(operation, operation.value, valueBytesMax, at);
-    // Values from base-protocol peers are accepted as they are. Only clients' values are checked against the policy.
-    const policy = operation.beside === true ? "latest" : policies.of(key);
-    const { value, parts, writtenMs, keptExpiryMs } = operation;
-    const problem = policyError(policy, { contentType, value }) ?? (parts && policyError(parts, { contentType, value }));
-    if (problem !== undefined) throw new ConcordError("invalid", problem, { operation: at });
-    const expiries = operation.partTtlsMs && new Map([...operation.partTtlsMs].map(([name, ms]) => [name, partExpiryOf(ms, nowMs)]));
-    const expiresAtMs = expiryOf(operation.ttlMs, nowMs);
-    return { key, write: { contentType, value, expiresAtMs, keptExpiryMs, observed, parts, expiries, writtenMs }, condition };
-  }
 }
 
 /** The members that should have the key: on a partitioned node, those with an assignment to its partition or a copy of it. */
@@ -365,38 +326,6 @@ function hashOf({ root, count }: Totals): string {
 
 function expires(sibling: Sibling): boolean {
   return sibling.expiresAtMs !== 0 || (sibling.contentType !== "" && mergesByParts(sibling));
-}
-
-/** Throws `invalid` if the increment or the time to live is not allowed. */
-function incrementOf({ increment, ttlMs }: KvOperation, nowMs: number): LocalWrite {
-  checkIncrement(increment);
-  return { contentType: "", value: NO_BYTES, expiresAtMs: expiryOf(ttlMs, nowMs), increment };
-}
-
-/** Throws `invalid` if the key's policy rejects objects, or an increment or the time to live is not allowed. */
-function incrementsOf({ increments: given, ttlMs }: KvOperation, policy: PolicyName, nowMs: number): LocalWrite {
-  const problem = policyError(policy, { contentType: "", value: Buffer.from("{}") });
-  if (problem !== undefined) throw new ConcordError("invalid", problem);
-  for (const by of given!.values()) checkIncrement(by);
-  const increments = new Map([...given!].map(([name, by]) => [name, String(by)]));
-  // Placeholder value, used for the size check.
-  const value = Buffer.from(JSON.stringify([...increments]), "utf8");
-  return { contentType: "", value, expiresAtMs: expiryOf(ttlMs, nowMs), increments };
-}
-
-const NO_BYTES = new Uint8Array(0);
-
-function expiryOf(ttlMs: number | undefined, nowMs: number): number {
-  if (ttlMs === undefined) return 0;
-  checkTtl(ttlMs);
-  return Math.ceil(nowMs + ttlMs);
-}
-
-function partExpiryOf(ttlMs: number | undefined, nowMs: number): number {
-  if (ttlMs === undefined) return 0;
-  if (!(ttlMs > 0 && ttlMs <= PART_TTL_MS_MAX))
-    throw new ConcordError("invalid", "a property's time to live must be over 0 and at most twenty years");
-  return Math.ceil(nowMs + ttlMs);
 }
 
 /** Whether the key has no visible value only because its values have expired. */

@@ -8,7 +8,7 @@ import { checkBytes } from "../json/text.ts";
 import { decimalOf, PLACES_MAX } from "../policy/decimal.ts";
 import type { PolicyName } from "../policy/names.ts";
 import { COLLECTION_TYPES, type CollectionWrite } from "./collections.ts";
-import type { KvOperation } from "./kv.ts";
+import type { Increment, Put } from "./operation.ts";
 
 const TTL_MAX_MS = 100 * 366 * 86_400_000;
 
@@ -22,7 +22,7 @@ export function checkKey(key: string): EntryKey {
 }
 
 /** `at` is the operation's position in its write. */
-export function checkValue({ contentType = "", validated }: KvOperation, value: Uint8Array, bytesMax: number, at: number): void {
+export function checkValue({ value, contentType = "", validated }: Put, bytesMax: number, at: number): void {
   checkBytes(value, contentType === "", bytesMax, at);
   if (contentType === "" && validated !== true) checkJson(value);
   // A UTF-16 code unit takes at most three bytes in UTF-8.
@@ -30,7 +30,8 @@ export function checkValue({ contentType = "", validated }: KvOperation, value: 
     throw new ConcordError("invalid", `a content type can have at most ${NAME_BYTES_MAX} bytes`);
 }
 
-export function checkIncrement(by: number | string | undefined): void {
+export function checkIncrement(by: Increment["by"]): void {
+  if (by instanceof Map) return by.forEach(checkIncrement);
   if (typeof by === "string" && decimalOf(by) === undefined)
     throw new ConcordError("invalid", `an increment must be a number with at most ${PLACES_MAX} decimal places`);
   if (typeof by !== "string" && !Number.isSafeInteger(by))

@@ -1,4 +1,5 @@
 /** Some partitions of the ring as a `RemoteKv`. It finds their servers anew for each call, so it stays valid while they move. */
+import { toKeyOperation, toKvOperation } from "../../core/interface/operation.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
 import type { RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
@@ -33,7 +34,11 @@ export function sourceOf(servers: Servers, scope: Scope): RemoteKv {
     read: async (keys, options = {}) => mapSnapshot(await servers.call(scope, { method: "read", keys, options }), receivedValue),
     write: async (operations, { copies = 1, local = false, withValues, isLeftover }: ForwardedWriteOptions = {}) =>
       mapReceipt(
-        await servers.call(scope, { method: "write", operations, options: { copies, local, withValues, isLeftover } }),
+        await servers.call(scope, {
+          method: "write",
+          operations: operations.map(toKeyOperation).map(toKvOperation),
+          options: { copies, local, withValues, isLeftover },
+        }),
         receivedValue,
       ),
     runCommands: (request, { isWrite, signal, hasScript = false }) =>

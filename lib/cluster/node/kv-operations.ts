@@ -1,0 +1,113 @@
+/** Validates a client's operations, and translates them into the replica's terms: keys as bytes, tokens as dots, TTLs as expiry times. */
+import type { DigestKey } from "../../core/data/digest.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
+import { decodeToken } from "../../core/data/token.ts";
+import { ConcordError } from "../../core/errors.ts";
+import { checkCollectionWrite, checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
+import type { Delete, Increment, KeyOperation, Members, Put } from "../../core/interface/operation.ts";
+import type { Policies } from "../../core/policy/names.ts";
+import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
+import { policyError } from "../../core/policy/policy.ts";
+import type { CollectionRequest, Operation } from "../replica/input.ts";
+import type { KvCollections } from "./collection-kv.ts";
+
+export interface TranslatorDeps {
+  readonly digestKey: DigestKey;
+  readonly policies: Policies;
+  readonly collections: KvCollections;
+  readonly valueBytesMax: number;
+  readonly keepsValuesWhole: boolean;
+}
+
+const NO_BYTES = new Uint8Array(0);
+
+export class Translator {
+  readonly #deps: TranslatorDeps;
+
+  constructor(deps: TranslatorDeps) {
+    this.#deps = deps;
+  }
+
+  /** Throws `invalid` or `too-large`. `at`: the operation's position in its write. */
+  translate(operation: KeyOperation, at: number, nowMs: number): Operation {
+    const key = checkKey(operation.key);
+    const { condition } = operation;
+    switch (operation.kind) {
+      case "put":
+        return this.#put(key, operation, at, nowMs);
+      case "delete":
+        return this.#delete(key, operation);
+      case "touch":
+        return { key, write: undefined, touch: { expiresAtMs: expiryOf(operation.ttlMs, nowMs) }, condition, collection: this.#request() };
+      case "increment":
+        return this.#increment(key, operation, nowMs);
+      case "members":
+        return this.#members(key, operation, at, nowMs);
+      case "check":
+        return { key, write: undefined, observed: [], condition };
+    }
+  }
+
+  #put(key: EntryKey, put: Put, at: number, nowMs: number): Operation {
+    const { value, contentType = "", parts, writtenMs, keptExpiryMs, beside, condition } = put;
+    const { seen, observed = beside === true ? [] : undefined } = this.#readToken(key, put.token);
+    checkValue(put, this.#deps.valueBytesMax, at);
+    // Values from base-protocol peers are accepted as they are. Only clients' values are checked against the policy.
+    const policy = beside === true ? "latest" : this.#deps.policies.of(key);
+    const problem = policyError(policy, { contentType, value }) ?? (parts && policyError(parts, { contentType, value }));
+    if (problem !== undefined) throw new ConcordError("invalid", problem, { operation: at });
+    const expiries = put.partTtlsMs && new Map([...put.partTtlsMs].map(([name, ms]) => [name, partExpiryOf(ms, nowMs)]));
+    const write = { contentType, value, expiresAtMs: expiryOf(put.ttlMs, nowMs), keptExpiryMs, observed, parts, expiries, writtenMs };
+    if (seen === undefined && parts === undefined) return { key, write, condition };
+    return { key, write, condition, collection: this.#request(seen, put.changedParts) };
+  }
+
+  #delete(key: EntryKey, { token, condition }: Delete): Operation {
+    const { seen, observed } = this.#readToken(key, token);
+    return { key, write: undefined, observed, condition, collection: seen && this.#request(seen) };
+  }
+
+  #increment(key: EntryKey, { by, ttlMs, condition }: Increment, nowMs: number): Operation {
+    checkIncrement(by);
+    const expiresAtMs = expiryOf(ttlMs, nowMs);
+    if (typeof by !== "object") return { key, write: { contentType: "", value: NO_BYTES, expiresAtMs, increment: by }, condition };
+    const problem = policyError(this.#deps.policies.of(key), { contentType: "", value: Buffer.from("{}") });
+    if (problem !== undefined) throw new ConcordError("invalid", problem);
+    const increments = new Map([...by].map(([name, amount]) => [name, String(amount)]));
+    // A placeholder, for the size check.
+    const value = Buffer.from(JSON.stringify([...increments]), "utf8");
+    return { key, write: { contentType: "", value, expiresAtMs, increments }, condition, collection: this.#request() };
+  }
+
+  #members(key: EntryKey, { collection: write, ttlMs, removesTtl, condition }: Members, at: number, nowMs: number): Operation {
+    const { policies, valueBytesMax, collections } = this.#deps;
+    checkCollectionWrite(write, policies.of(key), valueBytesMax, at);
+    const expiresAtMs = ttlMs === undefined && removesTtl !== true ? undefined : expiryOf(ttlMs, nowMs);
+    return { key, write: undefined, condition, collection: { peers: collections.peers, write, expiresAtMs } };
+  }
+
+  /** A collection's token holds a version vector (`seen`), and any other token a list of dots (`observed`). */
+  #readToken(key: EntryKey, token: string | undefined): { readonly seen?: readonly Dot[]; readonly observed?: readonly Dot[] } {
+    if (token === undefined) return {};
+    const seen = this.#deps.collections.seenIn(key, token);
+    return seen === undefined ? { observed: decodeToken(this.#deps.digestKey, key, token) } : { seen };
+  }
+
+  #request(seen?: readonly Dot[], changed?: readonly number[]): CollectionRequest {
+    return { peers: this.#deps.keepsValuesWhole ? "older" : this.#deps.collections.peers, seen, changed };
+  }
+}
+
+function expiryOf(ttlMs: number | undefined, nowMs: number): number {
+  if (ttlMs === undefined) return 0;
+  checkTtl(ttlMs);
+  return Math.ceil(nowMs + ttlMs);
+}
+
+function partExpiryOf(ttlMs: number | undefined, nowMs: number): number {
+  if (ttlMs === undefined) return 0;
+  if (!(ttlMs > 0 && ttlMs <= PART_TTL_MS_MAX))
+    throw new ConcordError("invalid", "a property's time to live must be over 0 and at most twenty years");
+  return Math.ceil(nowMs + ttlMs);
+}

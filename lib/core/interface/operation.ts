@@ -1,0 +1,100 @@
+/**
+ * The operations of a write, as handlers build them and as backends apply them. The public `KvOperation` (kv.ts) documents the fields that
+ * both types have. It is converted where it enters: from an embedding program, or from a node that forwards a write.
+ */
+import type { Condition } from "../data/condition.ts";
+import type { CollectionWrite } from "./collections.ts";
+import type { KvOperation } from "./kv.ts";
+
+interface OnKey {
+  readonly key: string;
+  /** If it is not met, no operation of the write is applied. It is checked against the state before the write. */
+  readonly condition?: Condition | undefined;
+}
+
+type Fields<Name extends keyof KvOperation> = Pick<KvOperation, Name>;
+
+export interface Put extends OnKey, Fields<"contentType" | "validated" | "token" | "beside" | "writtenMs"> {
+  readonly kind: "put";
+  readonly value: Uint8Array;
+  /** Without it, the value never expires. */
+  readonly ttlMs?: number | undefined;
+  readonly keptExpiryMs?: KvOperation["keptExpiryMs"];
+  readonly parts?: KvOperation["parts"];
+  readonly changedParts?: KvOperation["changedParts"];
+  readonly partTtlsMs?: KvOperation["partTtlsMs"];
+}
+
+export interface Delete extends OnKey, Fields<"token"> {
+  readonly kind: "delete";
+}
+
+/** Changes only the expiry. */
+export interface Touch extends OnKey {
+  readonly kind: "touch";
+  /** Without it, the key never expires. */
+  readonly ttlMs?: number | undefined;
+}
+
+/** An integer, or a decimal as text. */
+export type Amount = number | string;
+
+export interface Increment extends OnKey {
+  readonly kind: "increment";
+  /** Added to the key's number, or to the named properties of its object. */
+  readonly by: Amount | ReadonlyMap<string, Amount>;
+  /** Without it, the expiry is unchanged. */
+  readonly ttlMs?: number | undefined;
+}
+
+/** Changes members of a hash, set, sorted set or list. */
+export interface Members extends OnKey {
+  readonly kind: "members";
+  readonly collection: CollectionWrite;
+  /** Without it, the expiry is unchanged, unless `removesTtl` is set. */
+  readonly ttlMs?: number | undefined;
+  readonly removesTtl?: boolean | undefined;
+}
+
+/** Changes nothing, and only carries its condition. */
+export interface Check extends OnKey {
+  readonly kind: "check";
+}
+
+export type KeyOperation = Put | Delete | Touch | Increment | Members | Check;
+
+export function toKeyOperation(operation: KvOperation): KeyOperation {
+  if ("kind" in operation) return operation as KeyOperation;
+  const { key, value, collection, touch, token, beside, ttlMs, condition } = operation;
+  const by = operation.increment ?? operation.increments;
+  if (collection !== undefined) return { kind: "members", key, collection, ttlMs, removesTtl: touch, condition };
+  if (touch === true) return { kind: "touch", key, ttlMs, condition };
+  if (by !== undefined) return { kind: "increment", key, by, ttlMs, condition };
+  if (value !== undefined) return { ...operation, kind: "put", value };
+  // Such a delete has seen no value, and so removes none.
+  if (beside === true && token === undefined) return { kind: "check", key, condition };
+  return { kind: "delete", key, token, condition };
+}
+
+/** The form in which an operation is forwarded to another node. */
+export function toKvOperation(operation: KeyOperation): KvOperation {
+  const base = { key: operation.key, value: undefined, condition: operation.condition };
+  switch (operation.kind) {
+    case "put": {
+      const { kind: _, ...put } = operation;
+      return put;
+    }
+    case "delete":
+      return { ...base, token: operation.token };
+    case "touch":
+      return { ...base, touch: true, ttlMs: operation.ttlMs };
+    case "increment": {
+      const { by, ttlMs } = operation;
+      return typeof by === "object" ? { ...base, increments: by, ttlMs } : { ...base, increment: by, ttlMs };
+    }
+    case "members":
+      return { ...base, collection: operation.collection, ttlMs: operation.ttlMs, touch: operation.removesTtl };
+    case "check":
+      return { ...base, beside: true };
+  }
+}
