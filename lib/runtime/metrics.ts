@@ -64,6 +64,8 @@ function register(registry: Registry, family: Family): void {
       ...options,
       collect() {
         gauge.reset();
+        // A metric without labels is 0 after a reset, and must be absent unless it has a sample.
+        if (labels.length === 0) gauge.remove();
         for (const sample of read()) gauge.set({ ...sample.labels }, sample.value);
       },
     });
@@ -73,6 +75,7 @@ function register(registry: Registry, family: Family): void {
     ...options,
     collect() {
       counter.reset();
+      if (labels.length === 0) counter.remove();
       for (const sample of read()) counter.inc({ ...sample.labels }, sample.value);
     },
   });
