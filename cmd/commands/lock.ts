@@ -74,12 +74,21 @@ function asBusy(error: unknown): never {
   throw new Failure(EXIT.lockBusy, `${error.message.replace(/^\S+ refused: /, "")}; the command was not run`);
 }
 
+function windowsWord(word: string): string {
+  return /^[\w@+:./\\-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`;
+}
+
 /** Resolves with the exit code that a shell would report. */
 async function runWith({ signal }: Lock, [program, ...args]: readonly string[], env: NodeJS.ProcessEnv): Promise<number> {
   if (signal.aborted) return EXIT.lockLost;
   // In a group of its own, a signal also reaches the command's children. But such a group could not use the terminal.
   const hasGroup = process.platform !== "win32" && process.stdin.isTTY !== true;
-  const child = spawn(program!, args, { stdio: "inherit", env, detached: hasGroup });
+  const options = { stdio: "inherit", env, detached: hasGroup } as const;
+  // Only the shell of Windows can start a .cmd file, such as npm.
+  const child =
+    process.platform === "win32"
+      ? spawn([program!, ...args].map(windowsWord).join(" "), { ...options, shell: true })
+      : spawn(program!, args, options);
   const send = (name: NodeJS.Signals): void => {
     try {
       process.kill(hasGroup ? -child.pid! : child.pid!, name);

@@ -8,9 +8,9 @@ const OUTPUT_BYTES_MAX = 65_536;
 
 /**
  * Address space, not memory or disk. lmdb doubles the map when the file outgrows it, but keeps the old map, so most stores should never
- * reach this size.
+ * reach this size. A 32-bit process has 2 to 3 GiB for all its maps.
  */
-export const MAP_BYTES = 16 * 1024 * 1024 * 1024;
+export const MAP_BYTES = (process.arch === "arm" || process.arch === "ia32" ? 0.5 : 16) * 1024 ** 3;
 
 /** Must be in both meta pages. If one were lost, LMDB would use the other and silently drop the last batch. */
 const META_MAGIC = "dec0efbe";
