@@ -97,7 +97,8 @@ async function main(words: readonly string[]): Promise<void> {
   if (first === undefined) {
     exitCode = EXIT.usage;
     const hint = existsSync(".env") ? "\nThe file .env was not read. To start a node from it, run concord --env-file=.env\n" : "";
-    return void stderr.write((await rootHelp(stderr)) + hint);
+    const { reopeningHint } = await import("./cli/last-command.ts");
+    return void stderr.write((await rootHelp(stderr)) + hint + reopeningHint());
   }
   if (first === "help" || HELP_FLAG.test(first))
     return rest.length > 0 ? dispatch(rest[0]!, ["--help"]) : void stdout.write(await rootHelp(stdout));

@@ -5,6 +5,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { hasMemberFolder } from "../../lib/agree/member/folder.ts";
+import { ConcordError } from "../../lib/core/errors.ts";
 import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
 import { readListen } from "./agree-flags.ts";
@@ -42,14 +43,38 @@ export async function startWithRaftVariables(given: ServeOptions, { env, flags, 
   const folder = !isStore(wanted) && isStore(given.folder) ? given.folder : wanted;
   const warnings =
     folder === wanted ? [] : [`RAFT_DIR is ignored, because this node's data is in ${folder}: move that folder to ${wanted}`];
-  const plain = { ...given, folder };
-  const agreed = withAgreement(plain, bind, target, flags);
+  const plain = { ...given, folder, agree: undefined };
+  const agreed = withAgreement({ ...given, folder }, bind, target, flags);
   if (flags.agree === undefined && isStore(folder) && !hasMemberFolder(folder)) {
     const node = await start(plain);
     if (node.kv.status().keys > 0) return { node, options: plain, warnings: [...warnings, KEEPS_MODE] };
     await node.stop();
   }
+  const mayRepeatId = flags.data === undefined && raftFolder === undefined && target !== undefined && folder !== undefined;
+  if (mayRepeatId) return startInOwnFolder({ ...agreed, folder }, start);
   return { node: await start(agreed), options: agreed, warnings };
+}
+
+/**
+ * Nodes that join with the same NODE_ID get a folder per port. The first keeps the usual folder. The others find it locked once, and find
+ * their own folder from then on, in whichever order the nodes start.
+ */
+async function startInOwnFolder(usual: ServeOptions & { readonly folder: string }, start: RaftStart["start"]): Promise<StartedNode> {
+  const { name, folder, port } = usual;
+  if (!isStore(`${folder}-${port}`)) {
+    try {
+      return { node: await start(usual), options: usual, warnings: [] };
+    } catch (error) {
+      if (!isLocked(error) || port === 0) throw error;
+    }
+  }
+  const options = { ...usual, name: `${name}-${port}`, folder: `${folder}-${port}` };
+  const warning = `another node has NODE_ID=${name} too, so this one is called ${options.name} and keeps its data in ${options.folder}`;
+  return { node: await start(options), options, warnings: [warning] };
+}
+
+export function isLocked(error: unknown): error is ConcordError {
+  return error instanceof ConcordError && error.code === "locked";
 }
 
 function withAgreement(

@@ -26,7 +26,8 @@ const FLAGS = {
   V_NODE_COUNT: "partitions",
 } as const;
 
-const NAMES = [...Object.keys(FLAGS), "SEED_NODE_ID", "CLEANUP_INTERVAL", "RAFT_BIND_ADDR", "RAFT_JOIN_ADDR", "RAFT_DIR"];
+const RAFT_NAMES = ["RAFT_BIND_ADDR", "RAFT_JOIN_ADDR", "RAFT_DIR"];
+const NAMES = [...Object.keys(FLAGS), "SEED_NODE_ID", "CLEANUP_INTERVAL", ...RAFT_NAMES];
 const IN_EITHER_CASE = /_(?:INTERVAL|TIMEOUT|COUNT)$/;
 /** Shells and hosting platforms set these for other purposes. */
 const COMMON = ["HOST", "PORT"];
@@ -62,6 +63,11 @@ export function flagsFromSeedVariables(env: Environment, isGiven: (flag: string)
 /** Whether the variables configure this node. */
 export function usesSeedVariables(env: Environment, sources: Sources): boolean {
   return readSetting(env, "NODE_ID") !== undefined && (readSetting(env, "PORT") !== undefined || sources.get("port") === "PORT");
+}
+
+/** Whether the variables ask for agreement (raft-variables.ts). */
+export function usesRaftVariables(env: Environment, sources: Sources): boolean {
+  return usesSeedVariables(env, sources) && RAFT_NAMES.some((name) => readSetting(env, name) !== undefined);
 }
 
 /** One line for each variable that is set but not used as written. */
@@ -108,7 +114,7 @@ function tlsFlags(env: Environment, isGiven: (flag: string) => boolean): Record<
   if (ca === undefined && !isGiven("tls-ca") && !existsSync(beside)) {
     throw usageFailure(
       `TLS_CERT_PATH needs the certificate of the CA that signed it, and ${beside} does not exist: ` +
-        "set TLS_CA_PATH, or create all three files with concord certs --out=certs --hosts=localhost",
+        "set TLS_CA_PATH, or create all three files with concord certs",
     );
   }
   return { "tls-cert": cert, "tls-key": key, "tls-ca": ca ?? { variable: "TLS_CA_PATH", value: beside } };

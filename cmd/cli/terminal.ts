@@ -68,3 +68,8 @@ export async function writeAll(output: Output, text: string | Uint8Array): Promi
     output.write(text, (error) => (error === undefined || error === null ? resolve() : reject(error))),
   );
 }
+
+/** Quotes text for a POSIX shell. */
+export function shellWord(text: string): string {
+  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}

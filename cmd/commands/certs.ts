@@ -27,8 +27,7 @@ export const certs = createCommand({
     hosts: {
       type: "string",
       valueHint: "n1.example.org,n2.example.org",
-      required: true,
-      description: "Comma-separated hosts, one per node.",
+      description: "Comma-separated hosts, one per node. Default: server.crt and server.key, for localhost.",
     },
     days: {
       type: "string",
@@ -39,19 +38,21 @@ export const certs = createCommand({
   },
   lists: ["hosts"],
   examples: [
-    ["concord certs --hosts=localhost", "try TLS on this machine"],
+    ["concord certs", "try TLS on this machine"],
     ["concord certs --out=certs --hosts=n1.example.org,n2.example.org,10.0.0.3", "create certificates for three nodes"],
     ["concord certs --hosts=n1.example.org+10.0.0.1,n2.example.org+10.0.0.2", "two nodes, each reachable by name and by address"],
   ],
   async run({ out, hosts: hostsText, days: daysText }, { stdout }) {
-    const hosts = readHosts(hostsText);
+    const hosts = readHosts(hostsText ?? "localhost");
     const days = readCount("days", daysText, 1, DAYS_MAX);
     if (out === "") throw usageFailure("--out must be the name of a folder");
     const { fillCertificateFolder, OWN_NAMES } = await import("../../lib/net/auth/certificate-folder.ts");
     const names = hosts.map((some) => [...new Set([...some, ...OWN_NAMES])]);
-    const files = await fillCertificateFolder(out, names, days, Date.now()).catch((error: unknown) => {
-      throw nodeFailure(error);
-    });
+    const files = await fillCertificateFolder(out, names, days, Date.now(), hostsText === undefined ? "server" : undefined).catch(
+      (error: unknown) => {
+        throw nodeFailure(error);
+      },
+    );
     const rows = [
       [files.ca, `the CA, for --tls-ca of every node and client${files.isNew ? "" : " (unchanged)"}`],
       [files.caKey, "signs new certificates: keep it away from the nodes"],

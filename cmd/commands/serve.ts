@@ -25,12 +25,10 @@ import {
 } from "../cli/settings.ts";
 import { mergeLines } from "../cli/merge-lines.ts";
 import { readRing, RING_ARGS } from "../cli/ring-settings.ts";
-import { flagsFromSeedVariables, unusedVariableLines, usesSeedVariables } from "../cli/seed-variables.ts";
+import { flagsFromSeedVariables, unusedVariableLines, usesRaftVariables, usesSeedVariables } from "../cli/seed-variables.ts";
+import { DATA_FOLDER, rememberCommand } from "../cli/last-command.ts";
 import { listenForStop } from "../cli/signals.ts";
 import { isFile, type Output } from "../cli/terminal.ts";
-
-/** The default parent of the nodes' data folders. */
-export const DATA_FOLDER = "data";
 
 /** The default parent of the nodes' scheduled backups. */
 const BACKUPS_FOLDER = "backups";
@@ -246,7 +244,8 @@ export const serve = createCommand({
 
 async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, stderr }: Terminal, sources: Sources): Promise<number> {
   const logOptions = { form: readLogFormat(values.log, stdout), stream: stdout };
-  const given = { ...readOptions(values), log: logOptions };
+  const agree = values.agree ?? (usesRaftVariables(env, sources) ? "true" : undefined);
+  const given = { ...readOptions({ ...values, agree }), log: logOptions };
   const stop = listenForStop(() => {
     stderr.write("concord serve: forced to stop; acknowledged writes are safe\n");
     exit(EXIT.interrupted);
@@ -254,11 +253,15 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   // Imported lazily, so that --help and usage errors do not load the storage engine.
   const [{ startNode }, { createLog }] = await Promise.all([import("../../lib/server/serve.ts"), import("../../lib/runtime/log.ts")]);
   (await import("../../lib/net/listener/adapter.ts")).installLightweightGlobals();
-  const { startWithRaftVariables } = await import("../cli/raft-variables.ts");
+  const { isLocked, startWithRaftVariables } = await import("../cli/raft-variables.ts");
   const raft = { env: usesSeedVariables(env, sources) ? env : {}, flags: values, start: startNode };
   const { node, options, warnings } = await startWithRaftVariables(given, raft).catch((error: unknown) => {
-    throw nodeFailure(error);
+    if (!isLocked(error) || sources.get("id") !== "NODE_ID") throw nodeFailure(error);
+    throw new Failure(EXIT.storage, `${error.message}. Each node needs its own NODE_ID: does another have NODE_ID=${values.id}?`, {
+      cause: error,
+    });
   });
+  if (options.folder !== undefined && !process.connected) rememberCommand(options.folder, "serve", values, sources);
   const removePidFile = options.folder === undefined ? undefined : writePidFile(options.folder);
   const log = createLog(node.name, logOptions);
   const logInfo = (line: string): void => log.write("info", line);

@@ -31,6 +31,8 @@ test("consoles keep their values, find each other without a flag, and merge what
     ...["OK", "Value: valor, VectorClock: map[node1:1]", "OK", "Value: duas palavras, VectorClock: map[node1:2]"],
     ...["Key not found.", "Exiting..."],
   ]);
+  const [, reopening] = /^ {2}data\/node1: (concord .*)$/m.exec((await run("concord")).output) ?? [];
+  t.regex((await run(reopening!, "get chave\n")).output, /^Value: valor/m, "the help names the command that reopens the folder");
   t.deepEqual(await session(2, "put chave outro\nput x 1\ndelete x\ndelete x"), ["OK", "OK", "OK", "Key not found."]);
 
   const one = start(command(1));

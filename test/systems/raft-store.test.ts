@@ -44,3 +44,33 @@ test("four nodes, started one after another, are one store that outlives its fir
   t.is(await settled(`-X DELETE ${others[1]!.at}/key/key1`), '200 {"message":"key deleted successfully"}');
   t.is(await settled(`${others[2]!.at}/key/key1`), `404 {"message":"key 'key1' not found"}`);
 });
+
+test("nodes that join with one NODE_ID keep a folder per port, whichever starts first, and --agree flags need no --agree", async (t) => {
+  const { start, run, curl, folder } = await openShell(t);
+  const ports = await freePorts(8);
+  const command = (n: number): string => {
+    const raft = `RAFT_BIND_ADDR=127.0.0.1:${ports[4 + n]} RAFT_JOIN_ADDR=${n === 0 ? "" : `localhost:${ports[0]}`}`;
+    return `NODE_ID=${n === 0 ? "app1" : "app2"} PORT=${ports[n]} ${raft} concord --agree-election=1000`;
+  };
+  const launch = async (n: number) => {
+    t.teardown(() => waitFor("etcd to end", () => isFree(ports[4 + n]!)).then(() => undefined));
+    const node = start(command(n));
+    return { ...node, line: await node.prints("keeps its data in") };
+  };
+  const hasVoters = (count: number) =>
+    waitFor(`${count} voters`, async () =>
+      new RegExp(`"hasMajority":true,"voters":${count},`).test(await curl(`localhost:${ports[0]}/status`)),
+    );
+  await launch(0);
+  const [second, third] = [await launch(1), await launch(2)];
+  await third.prints("another node has NODE_ID=app2 too");
+  await hasVoters(3);
+  await Promise.all([second.kill("SIGTERM"), third.kill("SIGTERM")]);
+  t.regex((await launch(2)).line, new RegExp(`data/app2-${ports[2]}$`));
+  t.regex((await launch(1)).line, /data\/app2$/);
+  await hasVoters(3);
+
+  const repeated = await run(`NODE_ID=app1 PORT=${ports[3]} RAFT_BIND_ADDR=127.0.0.1:${ports[7]} concord`);
+  t.regex(repeated.output, /already open.*does another have NODE_ID=app1\?/);
+  t.false(existsSync(join(folder, `data/app1-${ports[3]}`)));
+});

@@ -20,9 +20,9 @@ interface Heartbeat {
 test("nodes start from variables and a .env file, share the keys over TLS, and serve a client of the original schema", async (t) => {
   const { start, run, curl, folder } = await openShell(t);
   const [a, b] = (await freePorts(2)) as [number, number];
-  const tls = "TLS_CERT_PATH=certs/localhost.crt TLS_KEY_PATH=certs/localhost.key";
+  const tls = "TLS_CERT_PATH=certs/server.crt TLS_KEY_PATH=certs/server.key";
   const shared = `HOST=localhost ${tls} ${SETTINGS} CONCORD_COPIES=1 CONCORD_PARTITIONS=8 CONCORD_CLUSTERPB=gokv`;
-  t.like(await run("concord certs --out=certs --hosts=localhost"), { exitCode: 0 });
+  t.like(await run("concord certs"), { exitCode: 0 });
   // A Compose file passes unset variables as empty strings.
   const one = start(`NODE_ID=one PORT=${a} SEED_NODE_ID= SEED_NODE_ADDR= ${shared} concord`);
   await one.prints("cleanup_interval is ignored, because keys expire on time");

@@ -12,6 +12,7 @@ import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { withClient } from "../../cli/client.ts";
 import { readOptions, SERVE_ARGS } from "../serve.ts";
 import { findNeighbours, FIRST_PORT, rememberNeighbours } from "./neighbours.ts";
+import { rememberCommand } from "../../cli/last-command.ts";
 import { mergeLines } from "../../cli/merge-lines.ts";
 import { readCount } from "../../cli/settings.ts";
 import { listenForStop } from "../../cli/signals.ts";
@@ -93,6 +94,7 @@ async function withOwnNode(values: Values<typeof args> & { readonly port: string
     throw nodeFailure(error);
   });
   if (given.folder !== undefined && neighbours?.peers[0] !== undefined) rememberNeighbours(given.folder);
+  if (given.folder !== undefined) rememberCommand(given.folder, "console", values, sources);
   // On standard error, so that piped output holds only replies.
   for (const line of [...(neighbours === undefined ? [] : [neighbours.line]), ...(values["cli-only"] ? [] : mergeLines(given.merge))])
     terminal.stderr.write(`concord console: ${line}\n`);

@@ -1,6 +1,7 @@
 /** Plans a local cluster: the name, port, folder and command line of each node. */
 import { basename, dirname, join, relative } from "node:path";
-import { DATA_FOLDER } from "../serve.ts";
+import { DATA_FOLDER } from "../../cli/last-command.ts";
+import { shellWord } from "../../cli/terminal.ts";
 
 export interface ClusterOptions {
   readonly nodes: number;
@@ -59,7 +60,7 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
       ...(options.merge === "" ? [] : [`--merge=${options.merge}`]),
       ...(options.clusterKeyFile === undefined ? [] : [`--cluster-key-file=${options.clusterKeyFile}`]),
     ];
-    const commandLine = [program.shown, ...argv.map(quote)].join(" ");
+    const commandLine = [program.shown, ...argv.map(shellWord)].join(" ");
     return { name, port, url: urls[i] ?? "", folder, argv, commandLine };
   });
 }
@@ -84,11 +85,7 @@ export function programOf({ execPath, execArgv, argv, cwd }: ProcessLike): Progr
   const fromSource = script.endsWith(".ts");
   // Commands in node_modules/.bin are not on the PATH, so they need npx.
   const installed = basename(dirname(script)) === ".bin" ? "npx concord" : "concord";
-  const shown = basename(script) === "concord" ? installed : `node ${fromSource ? "--import=tsx " : ""}${quote(relative(cwd(), script))}`;
+  const shown =
+    basename(script) === "concord" ? installed : `node ${fromSource ? "--import=tsx " : ""}${shellWord(relative(cwd(), script))}`;
   return { command: execPath, nodeFlags, script, shown };
-}
-
-/** Quotes text for a POSIX shell. */
-function quote(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

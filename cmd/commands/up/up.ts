@@ -10,7 +10,7 @@ import { checkProgram } from "../../../lib/agree/member/program.ts";
 import { AGREE_ARGS, isAgreeOn, runsMember } from "../../cli/agree-flags.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
-import { DATA_FOLDER } from "../serve.ts";
+import { DATA_FOLDER } from "../../cli/last-command.ts";
 import { readCount, readMerge, readPort, readSeconds } from "../../cli/settings.ts";
 import { readRing, RING_ARGS, ringFlags } from "../../cli/ring-settings.ts";
 import { listenForStop } from "../../cli/signals.ts";

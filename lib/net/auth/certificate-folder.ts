@@ -30,7 +30,7 @@ const CA_DAYS = 3_650;
 export const OWN_NAMES: readonly string[] = ["localhost", "127.0.0.1", "::1"];
 
 /**
- * `hosts` lists the names and addresses for each certificate. The first name is used for the file names. Throws `invalid`, also if a file
+ * `hosts` lists the names and addresses for each certificate. The first name is used for the file names, unless `fileName` is given for a single host. Throws `invalid`, also if a file
  * cannot be written.
  */
 export async function fillCertificateFolder(
@@ -38,6 +38,7 @@ export async function fillCertificateFolder(
   hosts: readonly (readonly string[])[],
   days: number,
   nowMs: number,
+  fileName?: string,
 ): Promise<CertificateFolder> {
   try {
     mkdirSync(folder, { recursive: true });
@@ -49,7 +50,7 @@ export async function fillCertificateFolder(
     const certificates: CertificateFiles[] = [];
     for (const names of hosts) {
       const host = names[0]!;
-      const name = host.replaceAll(":", "_");
+      const name = fileName ?? host.replaceAll(":", "_");
       const files = { host, cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`) };
       writePair(files.cert, files.key, await createCertificate(texts, names, validFor(days, nowMs)));
       certificates.push(files);
