@@ -65,10 +65,11 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
   return `${lines.join("\n")}\n`;
 }
 
-function keysOf({ keys, count }: NodeReport): string {
+function keysOf({ keys, count, agreedKeys = 0 }: NodeReport): string {
   const siblings = count - keys;
-  if (siblings <= 0) return String(keys);
-  return `${keys} (${siblings} more ${siblings === 1 ? "value" : "values"} from concurrent writes)`;
+  const total = agreedKeys === 0 ? String(keys) : `${keys + agreedKeys}, of which ${agreedKeys} agreed`;
+  if (siblings <= 0) return total;
+  return `${total} (${siblings} more ${siblings === 1 ? "value" : "values"} from concurrent writes)`;
 }
 
 /** Shown only for a partitioned node. */

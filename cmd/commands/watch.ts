@@ -4,6 +4,7 @@
  */
 import type { WatchEvent } from "../../lib/client/sdk/client.ts";
 import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
+import type { ConcordError } from "../../lib/core/errors.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -38,7 +39,8 @@ export const watch = createCommand({
   async run({ prefix, json, ...connection }, { stdout, stderr }) {
     const paint = createPaint(stdout);
     await withClient(connection, async (client) => {
-      const onBreak = (): void => void stderr.write("concord watch: connection lost; reconnecting\n");
+      const onBreak = ({ code, message }: ConcordError): void =>
+        void stderr.write(`concord watch: ${code === "unavailable" ? printable(message) : "connection lost; reconnecting"}\n`);
       for await (const event of client.watch({ prefix, onBreak })) {
         await writeAll(stdout, `${json ? jsonLine(event) : textLine(event, paint)}\n`);
       }

@@ -7,6 +7,8 @@ x-node: &node # n1 builds the image, and the others use it.
   restart: unless-stopped
   # Time for the node to finish its requests before it stops.
   stop_grace_period: 30s
+  # With --agree, each restart of etcd leaves a process that only an init program can reap.
+  init: true
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

@@ -2,6 +2,7 @@
 import { backupRows } from "../agree/keys/backup.ts";
 import { EtcdKv } from "../agree/keys/etcd-kv.ts";
 import { HiddenKeys, storedUnder } from "../agree/keys/hidden.ts";
+import { KeyCount } from "../agree/keys/key-count.ts";
 import { isUnderAny, parsePrefixReport } from "../agree/keys/prefix-rules.ts";
 import { Prefixes, type PrefixView } from "../agree/keys/prefixes.ts";
 import { createAgreedRouter, type OrdinaryKeys } from "../agree/keys/router.ts";
@@ -39,7 +40,7 @@ export interface AgreedKeys {
   /** Reads the peers' last pings. Call it on each tick. */
   checkPeers(): void;
   /** Fields for GET /status. */
-  about(): { readonly agreedPrefixes?: readonly PrefixView[] };
+  about(): { readonly agreedPrefixes?: readonly PrefixView[]; readonly agreedKeys?: number | undefined };
   attention(): string[];
   stop(): void;
 }
@@ -151,10 +152,12 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   });
   const pending = createPendingLog(prefixes, log);
   const hidden = new HiddenKeys(kv, prefixes);
+  const count = new KeyCount(etcd.backend);
   let isStopped = false;
   const round = async (): Promise<void> => {
     // An outage of etcd is logged by the agreement, and reported to each request.
     await prefixes.sync().then(pending.update, (error: unknown) => void (error instanceof ConcordError || deps.fail(error as Error)));
+    void count.refresh();
     if (!isStopped) timer.refresh();
   };
   const timer = setTimeout(() => void round(), SYNC_EVERY_MS).unref();
@@ -168,7 +171,7 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
     hides: (key) => isUnderAny(prefixes.known, key),
     backupRows: () => backupRows(etcd.backend, prefixes.known),
     checkPeers: () => prefixes.learnFromPeers(),
-    about: () => ({ agreedPrefixes: prefixes.view() }),
+    about: () => ({ agreedPrefixes: prefixes.view(), agreedKeys: count.value }),
     attention: () => (prefixes.isComplete ? [...pending.lasting(), ...hidden.problems(agreement.peers())] : [prefixes.whyIncomplete]),
     stop() {
       isStopped = true;

@@ -31,7 +31,14 @@ export interface EtcdGroup {
   readonly leader?: string | undefined;
   readonly voters: number;
   readonly needed: number;
-  readonly members: readonly { readonly name: string; readonly url: string; readonly role: string; readonly isUp?: boolean }[];
+  readonly members: readonly {
+    readonly name: string;
+    readonly url: string;
+    readonly role: string;
+    readonly isUp?: boolean;
+    readonly movedTo?: string | undefined;
+  }[];
+  readonly version?: string;
 }
 
 export interface Repairing {

@@ -209,7 +209,9 @@ export const AGREED_KEYS: readonly Exercise[] = [
       const lock = await why("lock:report");
       const { holder, fence } = (lock.value ?? {}) as { readonly holder?: string; readonly fence?: number };
       if (!isAgreed(lock)) return notAgreed(lock);
-      if (holder === undefined) return "nobody holds lock:report";
+      if (lock.writes.length === 0) return "nobody holds lock:report";
+      if (holder === undefined)
+        return "lock:report holds a value that is no lock: remove it with curl -X DELETE localhost:8001/v1/kv/lock:report";
       // A renewal copies the fencing number into the value.
       return fence === undefined ? `${holder} has not renewed lock:report: repeat the request` : undefined;
     },

@@ -71,8 +71,8 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
 /** Only for a cluster whose keys under lock: are agreed. */
 function lockSteps(argv: readonly string[], here: string, there: string): Step[] {
   if (!argv.some((flag) => /^--merge=(?:.*,)?lock:=agreed(?:,|$)/.test(flag))) return [];
-  const commands = [here, there].map((at, i) => `curl ${at}/key -d '{"lock:report":"worker${i + 1}"}'`);
-  return [{ description: "create an agreed key on two nodes: only the first succeeds", commands }];
+  const commands = [here, there].map((at, i) => `curl -X PUT '${at}/v1/locks/lock:hello?holder=worker${i + 1}&ttl=60'`);
+  return [{ description: "take a lock on two nodes: only the first succeeds", commands }];
 }
 
 function writeCommand(at: string, key: string, value: string, query = ""): string {

@@ -199,7 +199,13 @@ export class EtcdClient {
     await this.#gateway.call("/v3/maintenance/transfer-leadership", { targetID: targetId }, { ...CHANGE, ...options });
   }
 
-  /** The state of the answering member. It needs no majority. */
+  /** Rejects with `unavailable` unless the member has a leader. It waits for no other member, and needs only the right to read `key`. */
+  async probe(key: string, options?: CallOptions): Promise<Header> {
+    const request = encodeRange({ key, countOnly: true, serializable: true });
+    return decodeHeader(await this.#gateway.call<RawRange>("/v3/kv/range", request, { ...READ, ...options }));
+  }
+
+  /** The state of the answering member. It needs no majority. With authentication, some releases allow it only to root. */
   async status(options?: CallOptions): Promise<EtcdStatus> {
     const raw = await this.#gateway.call<RawStatus>("/v3/maintenance/status", {}, { ...LOCAL_READ, ...options });
     return {

@@ -3,18 +3,21 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import type { KvEvent } from "../../core/interface/kv.ts";
-import type { KeyWatcher } from "../../core/interface/remote.ts";
+import type { KeyWatcher, Outage } from "../../core/interface/remote.ts";
 import { isEtcdError } from "../client/error.ts";
 import { prefixEnd, type Header, type WatchEvent } from "../client/messages.ts";
 import type { Backend } from "./commit.ts";
 import { decodeRecord, nameAfter, tagOf, tokenOf, viewOf } from "./record.ts";
 
 const RETRY_MS = 200;
+/** Longer than an election, which is no reason for a client to change nodes. */
+const OUTAGE_MS = 3_000;
 
 export class Changes {
   readonly #backend: Backend;
   readonly #watchers = new Set<{ readonly prefix: string; readonly watcher: KeyWatcher }>();
   #stream: AbortController | undefined;
+  #outage: Outage | undefined;
 
   constructor(backend: Backend) {
     this.#backend = backend;
@@ -23,13 +26,14 @@ export class Changes {
   watch(prefix: string, watcher: KeyWatcher): () => void {
     const entry = { prefix, watcher };
     this.#watchers.add(entry);
+    if (this.#outage !== undefined) watcher.onOutage?.(this.#outage);
     if (this.#stream === undefined) void this.#follow((this.#stream = new AbortController()).signal);
     return () => void (this.#watchers.delete(entry) && this.#watchers.size === 0 && this.close());
   }
 
   close(): void {
     this.#stream?.abort();
-    this.#stream = undefined;
+    this.#stream = this.#outage = undefined;
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
@@ -37,11 +41,14 @@ export class Changes {
     // Start from the last revision known here. Asking for the current one would miss what changes before the answer.
     let seen: Pick<Header, "clusterId" | "revision"> | undefined = link.header;
     let hasGap = false;
+    let brokenMs: number | undefined;
     while (!signal.aborted) {
       try {
         const { header } = await link.send((client, options) => client.range({ key: names.all, countOnly: true }, options));
         if (seen?.clusterId !== header.clusterId || seen.revision > header.revision) [seen, hasGap] = [header, true];
         const onOpen = (): void => {
+          brokenMs = undefined;
+          if (this.#outage !== undefined) this.#setOutage(undefined);
           if (hasGap) for (const { watcher } of this.#watchers) isolated(() => watcher.onGap());
           hasGap = false;
         };
@@ -55,9 +62,17 @@ export class Changes {
       } catch (error) {
         if (!isEtcdError(error)) throw error;
         if (error.kind === "compacted") seen = undefined;
+        brokenMs ??= performance.now();
+        if (this.#outage === undefined && !signal.aborted && performance.now() - brokenMs > OUTAGE_MS)
+          this.#setOutage({ why: (link.errorOf(error) as Error).message, affects: () => true });
         await sleep(RETRY_MS, undefined, { ref: false });
       }
     }
+  }
+
+  #setOutage(outage: Outage | undefined): void {
+    this.#outage = outage;
+    for (const { watcher } of this.#watchers) isolated(() => watcher.onOutage?.(outage));
   }
 
   #deliver(events: readonly WatchEvent[]): void {

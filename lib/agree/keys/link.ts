@@ -2,7 +2,7 @@
  * Bounds the time that a request waits for etcd, and turns etcd's failures into Concord's.
  *
  * A short fixed timeout would fail requests on a busy disk, and a long one would hang them when the leader dies: etcd drops what it had
- * forwarded to that leader without a word. So a slow call makes the link ask the member for its status, which needs neither disk nor
+ * forwarded to that leader without a word. So a slow call makes the link probe the member, which needs neither disk nor
  * majority, and the calls in progress are given up as soon as the leader is gone or the member is silent.
  */
 import { ConcordError } from "../../core/errors.ts";
@@ -10,11 +10,14 @@ import type { EtcdClient } from "../client/client.ts";
 import { EtcdError, isEtcdError } from "../client/error.ts";
 import type { CallOptions } from "../client/gateway.ts";
 import type { Header } from "../client/messages.ts";
+import { DEFAULT_NAMESPACE } from "./record.ts";
 
 export type Call<T> = (client: EtcdClient, options: CallOptions) => Promise<T>;
 
 export interface LinkDeps {
   readonly client: EtcdClient;
+  /** The start of all of Concord's keys in etcd. */
+  readonly namespace?: string | undefined;
   /** Given etcd's own message, names the members that are missing, if that is known. */
   readonly whyUnavailable: (message: string) => string | undefined;
 }
@@ -36,6 +39,7 @@ const FULL =
 
 export class Link {
   readonly client: EtcdClient;
+  readonly #namespace: string;
   readonly #whyUnavailable: LinkDeps["whyUnavailable"];
   /** In the order of their start. */
   readonly #running = new Set<Running>();
@@ -46,7 +50,8 @@ export class Link {
   #header: Header | undefined;
   #clusterId = "";
 
-  constructor({ client, whyUnavailable }: LinkDeps) {
+  constructor({ client, namespace = DEFAULT_NAMESPACE, whyUnavailable }: LinkDeps) {
+    this.#namespace = namespace;
     this.client = client;
     this.#whyUnavailable = whyUnavailable;
   }
@@ -131,14 +136,15 @@ export class Link {
     if (this.#isChecking) return;
     this.#isChecking = true;
     try {
-      const { leader, header } = await this.client.status({ timeoutMs: SILENT_MS });
+      const header = await this.client.probe(this.#namespace, { timeoutMs: SILENT_MS });
       this.#silence = undefined;
-      if (leader === undefined) this.#giveUp("etcd has no leader", () => true);
       const isOutdated = ({ header: then }: Running): boolean => then !== undefined && !isSameLeadership(then, header);
       this.#giveUp("etcd's leader has changed", isOutdated);
     } catch (error) {
-      this.#silence = isEtcdError(error, "unavailable") ? new EtcdError("not-sent", error.message) : undefined;
-      if (this.#silence !== undefined) this.#giveUp(this.#silence.message, () => true);
+      const why = isEtcdError(error, "unavailable") ? error.message : undefined;
+      // A member without a leader refuses new calls by itself.
+      this.#silence = why === undefined || why.includes("no leader") ? undefined : new EtcdError("not-sent", why);
+      if (why !== undefined) this.#giveUp(why, () => true);
     } finally {
       this.#isChecking = false;
     }

@@ -44,7 +44,11 @@ export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: Ord
     covers: (prefix) => isUnderAny(prefixes.active, prefix),
     // A matching prefix may be added later.
     watch: (prefix, watcher) =>
-      etcd.watch(prefix, { onEvent: (event) => watcher.onEvent(event), onGap: () => void (mayHold(prefix) && watcher.onGap()) }),
+      etcd.watch(prefix, {
+        onEvent: (event) => watcher.onEvent(event),
+        onGap: () => void (mayHold(prefix) && watcher.onGap()),
+        onOutage: (outage) => void (mayHold(prefix) && watcher.onOutage?.(outage && { ...outage, affects: mayHold })),
+      }),
   };
 }
 

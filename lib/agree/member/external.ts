@@ -36,7 +36,9 @@ const CERTIFICATE_HINT = "if etcd requires a client certificate, check --agree-c
 class External implements Backend {
   readonly client: EtcdClient;
   readonly #namespace: string;
+  /** Undefined also if etcd shows it only to root. The releases that do so are all new enough. */
   #status: EtcdStatus | undefined;
+  #clusterId: string | undefined;
   #members: readonly EtcdMember[] = [];
   #why: string | undefined;
 
@@ -48,9 +50,13 @@ class External implements Backend {
   /** Resolves with a problem that waiting will not solve. */
   async check(): Promise<string | undefined> {
     try {
-      this.#status = await this.client.status(CALL);
+      this.#status = await this.client.status(CALL).catch((error: unknown) => {
+        if (!isEtcdError(error, "denied")) throw error;
+        return undefined;
+      });
+      this.#clusterId = this.#status?.header.clusterId ?? this.#clusterId;
       // A linearizable read finds an address that has a majority, and needs a login if etcd has users.
-      await this.client.range({ key: this.#namespace, countOnly: true }, CALL);
+      this.#clusterId = (await this.client.range({ key: this.#namespace, countOnly: true }, CALL)).header.clusterId;
       this.#members = (await this.client.memberList(CALL)).members;
       this.#why = undefined;
     } catch (error) {
@@ -69,7 +75,7 @@ class External implements Backend {
   async step(nodes: Nodes): Promise<number> {
     const problem = await this.check();
     if (problem !== undefined) this.#why = `etcd ${problem}`;
-    nodes.publish({ external: this.#status?.header.clusterId });
+    nodes.publish({ external: this.#clusterId });
     return POLL_MS;
   }
 
@@ -80,16 +86,23 @@ class External implements Backend {
       return { name, url, role: isLearner ? "learner" : id === leader ? "leader" : "voter" } as const;
     });
     const about = status && {
-      group: status.header.clusterId,
       version: status.version,
       bytes: status.dbSize,
       isFull: hasSpaceAlarm(status),
     };
-    return { mode: "external", hasMajority: this.#why === undefined, why: this.#why, ...countVoters(members), members, ...about };
+    return {
+      mode: "external",
+      group: this.#clusterId,
+      hasMajority: this.#why === undefined,
+      why: this.#why,
+      ...countVoters(members),
+      members,
+      ...about,
+    };
   }
 
   rivals(nodes: Nodes): string[] {
-    const own = this.#status?.header.clusterId;
+    const own = this.#clusterId;
     const isRival = ({ member, external = own }: { member?: unknown; external?: string | undefined }) =>
       member !== undefined || (own !== undefined && external !== own);
     return nodes.peers().flatMap(({ name, isUp, report }) => (isUp && isRival(report) ? name : []));

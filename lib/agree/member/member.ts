@@ -125,6 +125,7 @@ export class Member implements Backend {
       url: member.peerUrl,
       role: member.isLearner ? ("learner" as const) : member.id === status?.leader ? ("leader" as const) : ("voter" as const),
       isUp: this.#isUp(member, nodes),
+      movedTo: this.#movedTo(member, nodes),
       ...(member.name === name && { isSelf: true }),
     }));
     members.sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
@@ -279,6 +280,12 @@ export class Member implements Backend {
     );
     // While there is a leader, a member that does not follow it adds nothing to the majority.
     return report?.state === "serving" || (report?.state === "running" && this.#status?.leader === undefined);
+  }
+
+  #movedTo({ name, peerUrl }: GroupMember, nodes: Nodes): string | undefined {
+    const isOwn = name === this.#folder.state.name;
+    const current = isOwn ? this.#settings.peerUrl : this.#fellows(nodes).find((report) => report.name === name)?.peerUrl;
+    return current === peerUrl ? undefined : current;
   }
 
   #nameOf({ name, peerUrl }: GroupMember, nodes: Nodes): string {

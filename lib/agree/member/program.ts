@@ -23,8 +23,11 @@ export async function checkProgram(program = "etcd"): Promise<string> {
   const path = findProgram(program);
   if (path === undefined) throw refuse(program.includes("/") ? `${program} is not an executable file` : `${program} is not on PATH`);
   const running = promisify(execFile)(path, ["--version"], { env: etcdEnvironment(), timeout: VERSION_TIMEOUT_MS });
-  const { stdout } = await running.catch(() => ({ stdout: "" }));
-  const version = /^etcd Version: (\S+)/.exec(stdout)?.[1];
+  const { stdout = "" } = await running.catch((error: { readonly stdout?: string }) => error);
+  // On some processors, etcd 3.4 prints a warning first, or runs only with a variable.
+  const version = /^etcd Version: (\S+)/m.exec(stdout)?.[1];
+  const variable = /ETCD_UNSUPPORTED_ARCH=\w+/.exec(stdout)?.[0];
+  if (version === undefined && variable !== undefined) throw refuse(`${path} runs on this processor only with ${variable}`);
   if (version === undefined) throw refuse(`${path} --version does not answer as etcd does`);
   const problem = versionProblem(version);
   if (problem !== undefined) throw refuse(`${path} ${problem}`);

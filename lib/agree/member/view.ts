@@ -18,6 +18,9 @@ export function whyNoMajority(members: Members): string {
   if (voters === 0 || (voters === 1 && missing.length === 0)) return "its etcd member is starting";
   const rule = `${needed} of ${voters} etcd members must be up`;
   if (voters - missing.length < needed) return `${rule}, and ${namesOf(missing)} ${missing.length === 1 ? "is" : "are"} missing`;
+  const moved = movedVoters(members);
+  if (moved.length > 0)
+    return `${rule} at the addresses that the group knows, and ${namesOf(moved)} ${moved.length === 1 ? "has" : "have"} moved`;
   const others = members.filter(({ isSelf, role }) => isSelf !== true && role !== "learner");
   return `${rule}, and no leader is elected: this node's member gets too few answers from ${namesOf(others)}`;
 }
@@ -55,12 +58,21 @@ function availabilityProblem({ mode, why, members, voters, needed, group }: Agre
   const problem = `Agreed keys are unavailable on this node: ${why}.`;
   if (mode === "external") return `${problem} Check that cluster, and the URLs and credentials given with --agree.`;
   if (group === undefined || why.includes(". ")) return problem;
+  if (voters - missing.length >= needed && movedVoters(members).length > 0)
+    return (
+      `${problem} Start a majority at their old addresses, and move one node at a time. ` +
+      `If those addresses are gone, restart the node that was stopped last with --agree-recover=${group}, which may lose the latest writes.`
+    );
   if (voters - missing.length >= needed)
     return `${problem} Check that the nodes can reach each other's etcd ports: ${members.map(({ url }) => url).join(", ")}.`;
   return (
     `${problem} Start the missing nodes. If they are lost for good, restart one surviving voter with --agree-recover=${group}, ` +
     "which may lose the latest writes."
   );
+}
+
+function movedVoters(members: Members): Members {
+  return members.filter(({ role, movedTo }) => role !== "learner" && movedTo !== undefined);
 }
 
 function missingVoters(members: Members): Members {

@@ -51,6 +51,8 @@ export interface NodeReport extends NodeStatus, Partial<RingStatus> {
   readonly clock?: ClockView;
   /** Present if the node runs with --agree. */
   readonly agreement?: AgreementView;
+  /** The number of keys in etcd, which `keys` does not include. It may be a few seconds old. */
+  readonly agreedKeys?: number;
   /** Present if the node uses an MQTT broker. */
   readonly mqtt?: BrokerView;
   /** Client requests over HTTP and the Redis protocol since the process started. */

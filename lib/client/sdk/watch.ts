@@ -4,6 +4,7 @@
  *
  * A node that is cut off from its peers looks the same as an idle one, so the client polls its status. If the node reaches at most half of
  * the cluster, or stops responding, the watch moves to a better connected node. If there is none, it stays and reports `behind`.
+ * It does the same when a node says that changes of agreed keys do not reach it.
  */
 import { ClientError } from "./error.ts";
 import type { Stream } from "./exchange.ts";
@@ -33,7 +34,7 @@ export function createWatch(nodes: Nodes): (options?: LiveWatchOptions) => LiveW
 export interface EventFollower<T> extends Omit<LiveWatch<unknown>, typeof Symbol.asyncIterator>, AsyncIterable<T> {}
 
 export interface FollowOptions extends LiveWatchOptions {
-  /** Called before each reconnect with the error, or with undefined if the node ended the stream. */
+  /** Called before each reconnect with the error, or with undefined if the node ended the stream. Also when changes are delayed. */
   readonly onBreak?: ((reason: unknown) => void) | undefined;
 }
 
@@ -78,13 +79,25 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
 
   const events = async function* (): AsyncGenerator<T> {
     let lastId: string | undefined;
+    const moveOn = createMover(nodes);
     try {
       for (let current = await first; ; current = await reopen(open, lastId, controller.signal)) {
-        stopWatchingConnectivity = watchConnectivity(nodes, current, setState);
+        let isDelayed = false;
+        stopWatchingConnectivity = watchConnectivity(nodes, current, (next) => setState(isDelayed ? "behind" : next));
         let reason: unknown;
         try {
           for await (const event of readEvents(current.chunks)) {
             lastId = event.id;
+            if (event.event === "unavailable" || event.event === "available") {
+              isDelayed = event.event === "unavailable";
+              setState(isDelayed ? "behind" : "live");
+              if (!isDelayed) continue;
+              reason = new ClientError("unavailable", (JSON.parse(event.data) as { readonly why: string }).why);
+              if (moveOn(current.node)) break;
+              onBreak?.(reason);
+              reason = undefined;
+              continue;
+            }
             const item = read(event);
             if (item !== undefined) yield item;
           }
@@ -115,6 +128,20 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     get node() {
       return stream?.node;
     },
+  };
+}
+
+/** Returns a function that prefers the next node. It returns false once all have been tried in quick succession. */
+function createMover(nodes: Nodes): (from: string) => boolean {
+  const { addresses } = nodes;
+  let moves = 0;
+  let movedMs = 0;
+  return (from) => {
+    if (performance.now() - movedMs > IDLE_TIMEOUT_MS) moves = 0;
+    if (++moves >= addresses.length) return false;
+    movedMs = performance.now();
+    nodes.prefer(addresses[(addresses.indexOf(from) + 1) % addresses.length]!);
+    return true;
   };
 }
 

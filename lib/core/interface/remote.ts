@@ -67,10 +67,18 @@ export interface RemoteListing extends KvListing {
   readonly revision?: string | undefined;
 }
 
+export interface Outage {
+  readonly why: string;
+  /** Whether keys with this prefix may be concerned. */
+  affects(prefix: string): boolean;
+}
+
 export interface KeyWatcher {
   onEvent(event: KvEvent): void;
   /** Changes may have been missed. Called when events flow again, so that keys which are read after the call are up to date. */
   onGap(): void;
+  /** The changes of some keys have stopped arriving. Called with undefined when they flow again; nothing is missed without `onGap`. */
+  onOutage?(outage: Outage | undefined): void;
   /** A router that needs time to start calls this before `watch` returns. It then signals no gap for the time until `started` resolves. */
   onStarting?(started: Promise<void>): void;
 }

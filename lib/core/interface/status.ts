@@ -173,6 +173,8 @@ export interface AgreementView {
     /** Missing for an external cluster. */
     readonly isUp?: boolean;
     readonly isSelf?: boolean;
+    /** The member's new URL, while the group still lists the old one. */
+    readonly movedTo?: string | undefined;
   }[];
   /** etcd's version, the size of its file, and whether it has reached its quota. Missing while etcd does not answer. */
   readonly version?: string;

@@ -26,6 +26,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
   const findings = [
     ...distinct,
     ...groupFindings(cluster),
+    ...etcdVersions(cluster),
     ...ringFindings(cluster.nodes[0]?.status?.partitions),
     ...differences(cluster),
     ...severalValues(cluster),
@@ -121,6 +122,16 @@ function groupFindings({ nodes }: Cluster): Finding[] {
     return [{ what: "Only some nodes run with --agree", isBad: true, text: `Restart ${listed(without)} with the same --agree.` }];
   const text = "Agreed keys are unavailable while either is down. Add a third node.";
   return group.voters === 2 && group.members.length === 2 ? [{ what: "The etcd group has two members", isBad: false, text }] : [];
+}
+
+function etcdVersions({ nodes }: Cluster): Finding[] {
+  const members = nodes.filter(({ status }) => status?.agreement?.mode === "member" && status.agreement.version !== undefined);
+  const minorOf = ({ status }: ClusterNode): string => status!.agreement!.version!.split(".", 2).join(".");
+  const minors = [...new Set(members.map(minorOf))].sort();
+  if (minors.length < 2) return [];
+  const parts = minors.map((minor) => `${listed(members.filter((node) => minorOf(node) === minor).map(nameOf))}: ${minor}`);
+  const text = `${parts.join("; ")}. That is safe only during an upgrade to the next minor version. Upgrade the others, one node at a time.`;
+  return [{ what: "The etcd members have different minor versions", isBad: false, text }];
 }
 
 function severalValues({ nodes: [queried] }: Cluster): Finding[] {

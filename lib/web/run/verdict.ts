@@ -20,10 +20,12 @@ export function groupSummary({ mode, hasMajority, why, leader, voters, needed, m
   const up = members.filter((member) => member.role !== "learner" && member.isUp === true).length;
   const count = mode === "external" ? `The external etcd has ${voters} voting` : `${up} of ${voters} voting`;
   const state = `${count} ${voters === 1 ? "member" : "members"}${mode === "external" ? "" : voters === 1 ? " is up" : " are up"}`;
+  if (mode === "external" && leader === undefined) return `Agreed keys are available. ${state}, and a majority is ${needed}.`;
   return `Agreed keys are available. ${state}, a majority is ${needed}, and the leader is ${leader ?? "being elected"}.`;
 }
 
 export function memberState(member: EtcdGroup["members"][number]): string {
+  if (member.movedTo !== undefined) return `moved to ${member.movedTo}`;
   return member.isUp === undefined ? "-" : member.isUp ? "up" : "down";
 }
 

@@ -5,6 +5,7 @@ import { withClient } from "../../../cmd/cli/client.ts";
 import { localBackend, remoteBackend } from "../../../cmd/commands/console/backends.ts";
 import { execute } from "../../../cmd/commands/console/commands.ts";
 import { lesson } from "../../../cmd/commands/lesson/lesson.ts";
+import { renderGuide } from "../../../cmd/commands/up/guide.ts";
 import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
 import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
@@ -142,4 +143,19 @@ test.serial("lesson 12 rejects a lock that was not renewed, and a name that was 
   for (const path of ["locks/lock:report?holder=ada&ttl=600", "kv/name:sun"]) await fetch(`${node.url}/v1/${path}`, { method: "PUT" });
   const { stdout } = await runCommand(lesson, ["12", "--check", `--node=${node.url}`]);
   t.regex(stdout, /ada has not renewed lock:report[^]*no node has started since name:sun/);
+});
+
+test.serial("the hint of concord up leaves the manual's lock free, and a waiter learns what holds a lock", async (t) => {
+  const [node, other] = await startTwo(t);
+  const take = async (at: RunningNode, path: string) => (await fetch(`${at.url}${path}`, { method: "PUT" })).text();
+  const children = [node, other].map(({ port }) => ({ plan: { name: "n", port, url: "", argv: ["--merge=lock:=agreed"] } }));
+  const guide = renderGuide(children as never, { shown: "concord" } as never, "", (_style, text) => text);
+  const [first, second] = Array.from(guide.matchAll(/curl -X PUT 'localhost:\d+(.*)'/g), ([, path]) => path!);
+  t.regex(await take(node, first!), /"fence"/);
+  t.regex(await take(other, second!), /is held by worker1, and expires in \d+ s unless it is renewed/);
+  t.regex(await take(node, "/v1/locks/lock:report?holder=ada&ttl=600"), /"fence"/);
+
+  await node.command("SET lock:report worker1");
+  t.regex(await take(node, "/v1/locks/lock:report?holder=ada&ttl=600"), /never expires: .*concord del/);
+  t.regex((await runCommand(lesson, ["12", "--check", `--node=${node.url}`])).stdout, /lock:report holds a value that is no lock/);
 });

@@ -6,10 +6,13 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 
 import { restoreInto } from "../../../cmd/commands/restore-into.ts";
+import { status } from "../../../cmd/commands/status.ts";
+import { connect } from "../../../lib/client/sdk/connect.ts";
 import { createClient } from "../../../lib/client/sdk/client.ts";
 import { inDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
 import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
+import { runCommand } from "../../cmd/terminal.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { freePorts, startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
@@ -102,6 +105,47 @@ test.serial("a new node serves no key until it has learnt the prefixes, also aft
   proxy.heal();
   await untilActive(t, [node]);
   t.is(await node.command("SET lock:job B NX"), "(nil)");
+});
+
+test.serial("a watch says when its node has lost etcd, and the client moves on; the status counts agreed keys", async (t) => {
+  const [shared, proxy] = [freshEtcd(), await startLossyProxy(t, etcd.url)];
+  const healthy = await startTestNode(t, { ...shared, merge });
+  const cutOff = await startTestNode(t, { agree: { ...shared.agree, endpoints: [proxy.url] }, peers: [healthy.address] });
+  await untilActive(t, [healthy, cutOff]);
+  const read = async (prefix: string) => {
+    const [stream, ending] = [{ text: "" }, new AbortController()];
+    t.teardown(() => ending.abort());
+    const { body } = await fetch(`${cutOff.url}/v1/watch?prefix=${prefix}`, { signal: ending.signal });
+    body!
+      .pipeTo(new WritableStream({ write: (chunk: Uint8Array) => void (stream.text += Buffer.from(chunk).toString()) }))
+      .catch(() => undefined);
+    return stream;
+  };
+  const [agreed, ordinary] = [await read("lock:"), await read("plain")];
+  const client = connect({ nodes: [cutOff.url, healthy.url] });
+  const watch = client.watch({ prefix: "lock:" });
+  await watch.opened;
+  const seen: string[] = [];
+  void (async () => {
+    for await (const change of watch) seen.push(change.kind);
+  })();
+  t.teardown(() => watch.close());
+
+  proxy.cut();
+  await until(t, "the client has moved", () => seen.includes("reset"));
+  t.is(watch.node, healthy.url);
+  await healthy.command("SET lock:a 1");
+  await until(t, "the change", () => seen.includes("put"));
+  const late = await read("");
+  await until(t, "a new reader is told too", () => late.text.includes("event: unavailable"));
+  proxy.heal();
+  await until(t, "the delayed change", () => agreed.text.includes("event: put"));
+  t.regex(agreed.text, /event: unavailable\ndata: \{"why":"agreed keys are unavailable[^]*event: available[^]*event: put/);
+  t.notRegex(ordinary.text, /event:/);
+
+  await healthy.command("SET plain 1");
+  const isCounted = async () => /^keys +2, of which 1 agreed$/m.test((await runCommand(status, [`--node=${healthy.url}`])).stdout);
+  await until(t, "the count", isCounted);
 });
 
 test.serial("existing keys keep a prefix pending until they are exported and deleted, and can then be imported", async (t) => {

@@ -21,15 +21,20 @@ export interface LossyProxy {
   /** Breaks all connections, also new ones. */
   cut(): void;
   heal(): void;
+  /** Answers the requests whose path starts like this as etcd does without the permission. */
+  deny(path: string): void;
 }
 
 export async function startLossyProxy(t: ExecutionContext, target: string): Promise<LossyProxy> {
   let next: { path: string; what: "request" | "answer"; skip: number } | undefined;
   let isCut = false;
+  let denied: string | undefined;
   const server = createServer((request, response) => {
     const what = next !== undefined && request.url!.startsWith(next.path) && next.skip-- === 0 ? next.what : undefined;
     if (what !== undefined) next = undefined;
     if (isCut || what === "request") return void response.destroy();
+    if (denied !== undefined && request.url!.startsWith(denied))
+      return void response.writeHead(403).end(JSON.stringify({ code: 7, message: "etcdserver: permission denied" }));
     const forwarded = send(target + request.url!, { method: request.method!, headers: request.headers }, (answer) => {
       if (what === "answer") response.destroy();
       else answer.pipe(response.writeHead(answer.statusCode!, answer.headers));
@@ -44,6 +49,7 @@ export async function startLossyProxy(t: ExecutionContext, target: string): Prom
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     loseNext: (path, what, skip = 0) => void (next = { path, what, skip }),
     cut: () => ((isCut = true), server.closeAllConnections()),
+    deny: (path) => void (denied = path),
     heal: () => void (isCut = false),
   };
 }

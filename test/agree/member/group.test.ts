@@ -8,10 +8,40 @@ import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { createMemberTls } from "../../../lib/agree/member/certificates.ts";
 import { createClusterKey, readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { plainEnvironment, waitFor } from "../../e2e/support.ts";
+import { findingsIn } from "../../../lib/web/run/findings.ts";
+import { memberState } from "../../../lib/web/run/verdict.ts";
+import { freePorts, plainEnvironment, waitFor } from "../../e2e/support.ts";
 import { AgreeGroup, type AgreeNode } from "../../support/agree-group.ts";
 import { MAIN } from "../../support/launch.ts";
 import { clusterKeyFile } from "../../support/secrets.ts";
+
+test("when all members move at once, the move is named, and its remedy keeps the keys", async (t) => {
+  const [group, ...nodes] = await AgreeGroup.start(t, 2);
+  const [first, second] = nodes as [AgreeNode, AgreeNode];
+  await group.check(nodes);
+  for (const node of [second, first]) await node.end("SIGTERM");
+  for (const node of nodes) node.etcdPort = (await freePorts(1))[0]!;
+  await Promise.all(nodes.map((node) => node.start()));
+  const remedy = /n1, n2 have moved\. Start a majority at their old addresses.*(--agree-recover=\w+)/;
+  const [, flag] = await waitFor("the finding", async () => remedy.exec(await first.attention()) ?? undefined, { nodes });
+  t.is(memberState((await first.view())!.members[1]!), `moved to https://127.0.0.1:${second.etcdPort}`);
+  await first.kill();
+  await first.start({ extra: [flag!] });
+  await group.settled(nodes);
+  await group.check(nodes);
+});
+
+test("doctor reports members on different minor versions of etcd", (t) => {
+  const textsFor = (...versions: string[]): string[] => {
+    const nodes = versions.map((version, i) => {
+      const agreement = { mode: "member", version, members: [] };
+      return { name: `n${i}`, address: `http://n${i}`, state: "up", status: { attention: [], peers: [], agreement } };
+    });
+    return findingsIn({ nodes, nowMs: 0 } as never).map(({ text }) => text.split(". ")[0]!);
+  };
+  t.deepEqual(textsFor("3.5.16", "3.5.30"), []);
+  t.deepEqual(textsFor("3.4.23", "3.5.16", "3.5.30"), ["n0: 3.4; n1 and n2: 3.5"]);
+});
 
 test("a group forms, keeps strangers out, and heals", async (t) => {
   const keyFile = await clusterKeyFile(t);

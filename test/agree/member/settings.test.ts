@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from "ava";
 import { AGREE_ARGS, readAgree } from "../../../cmd/cli/agree-flags.ts";
 import { checkFlags } from "../../../cmd/cli/arguments.ts";
 import { MemberFolder } from "../../../lib/agree/member/folder.ts";
-import { versionProblem } from "../../../lib/agree/member/program.ts";
+import { checkProgram, versionProblem } from "../../../lib/agree/member/program.ts";
 import type { AgreementView } from "../../../lib/core/interface/status.ts";
 import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
 import { temporaryFolder } from "../../e2e/support.ts";
@@ -14,6 +14,7 @@ import { startEtcd } from "../../support/etcd.ts";
 import { freePorts, startTestNode, until } from "../../support/nodes.ts";
 import { listenOn } from "../../support/ports.ts";
 import { certificatesFor, secretFile } from "../../support/secrets.ts";
+import { startLossyProxy } from "../keys/support.ts";
 
 const merge = [{ prefix: "lock:", policy: "agreed" }] as const;
 
@@ -48,6 +49,10 @@ test("the program must be an etcd without known durability bugs", async (t) => {
   await refuses(t, { agree: { program } }, /is not an executable file/);
   await writeFile(program, "#!/bin/sh\necho 'etcd Version: 3.4.16'\n", { mode: 0o700 });
   await refuses(t, { agree: { program } }, /is version 3\.4\.16, and 3\.4\.21.*apt install/);
+  await writeFile(program, "#!/bin/sh\necho 'running etcd on unsupported architecture \"arm64\"'; echo 'etcd Version: 3.4.23'\n");
+  t.is(await checkProgram(program), program);
+  await writeFile(program, "#!/bin/sh\necho 'etcd on unsupported platform without ETCD_UNSUPPORTED_ARCH=arm64 set'; exit 1\n");
+  await refuses(t, { agree: { program } }, /only with ETCD_UNSUPPORTED_ARCH=arm64/);
   await refuses(t, { agree: { program: process.execPath } }, /does not answer as etcd does/);
   const versions = ["2.9.99", "3.3.27", "3.4.20", "3.4.21", "3.5.5", "3.5.6", "3.6.0-rc.1", "4.0.0"];
   t.deepEqual(
@@ -124,11 +129,16 @@ test("an existing cluster is used with TLS and a login", async (t) => {
   const url = `https://127.0.0.1:${(await freePorts(1))[0]}`;
   const etcd = await startEtcd(["--bcrypt-cost=4", `--cert-file=${cert}`, `--key-file=${key}`], url);
   t.teardown(() => etcd.stop());
-  const admin = async (path: string, body: object) =>
-    t.is((await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", body: JSON.stringify(body) })).status, 200);
+  const admin = async (path: string, body: object, authorization?: string) => {
+    const headers = authorization === undefined ? {} : { authorization };
+    const response = await fetch(`${etcd.url}/v3/auth/${path}`, { method: "POST", headers, body: JSON.stringify(body) });
+    t.is(response.status, 200, path);
+    return (await response.json()) as { token?: string };
+  };
   await admin("user/add", { name: "root", password: "a: #secret" });
   await admin("user/grant", { user: "root", role: "root" });
   await admin("enable", {});
+  const { token } = await admin("authenticate", { name: "root", password: "a: #secret" });
   const agree = { endpoints: [url], caFile: ca };
   await refuses(t, { agree }, /refuses this node.*--agree-login-file/);
   await refuses(t, { agree: { ...agree, loginFile: await secretFile(t, "root:wrong\n") } }, /authentication failed/);
@@ -138,6 +148,19 @@ test("an existing cluster is used with TLS and a login", async (t) => {
   const status = await statusOf(node);
   t.like(status.agreement, { mode: "external", leader: "test", voters: 1 });
   t.notRegex(JSON.stringify([status, node.lines]), /#secret/);
+
+  // Newer releases of etcd show their status only to root. The proxy makes the installed one do so too.
+  await admin("role/add", { name: "concord" }, token);
+  const perm = { permType: "READWRITE", key: btoa("concord/"), range_end: btoa("concord0") };
+  await admin("role/grant", { name: "concord", perm }, token);
+  await admin("user/add", { name: "ann", password: "hers" }, token);
+  await admin("user/grant", { user: "ann", role: "concord" }, token);
+  const proxy = await startLossyProxy(t, etcd.url);
+  proxy.deny("/v3/maintenance/");
+  const limited = await startTestNode(t, { agree: { endpoints: [proxy.url], loginFile: await secretFile(t, "ann:hers") } });
+  t.is(await limited.command("INCR lock:a"), "(integer) 2");
+  t.like((await statusOf(limited)).agreement, { hasMajority: true, group: status.agreement!.group, version: undefined });
+
   const untrusting = await startTestNode(t, { agree: { endpoints: [url], loginFile } });
   t.regex((await statusOf(untrusting)).agreement?.why ?? "", /certificate/);
 });

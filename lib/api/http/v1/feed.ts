@@ -1,5 +1,6 @@
 /** The change feed for watchers. Recording starts with the first watcher, so it costs nothing on a node without any. */
 import type { KvEvent } from "../../../core/interface/kv.ts";
+import type { Outage } from "../../../core/interface/remote.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import { createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
 import { etagOf } from "./conditions.ts";
@@ -23,8 +24,8 @@ export const FEED_LIMITS: FeedLimits = {
 const COLLECTION_BYTES_MAX = 4_096;
 
 export interface FeedEvent extends LoggedEvent {
-  /** Undefined for a `reset`, which every reader gets. */
-  readonly key: string | undefined;
+  /** Whether a reader of this prefix gets the event. */
+  readonly concerns: (prefix: string) => boolean;
 }
 
 export const RESET_HINT = "the missed events are not available; list the keys again";
@@ -33,19 +34,43 @@ export interface Feed {
   readonly log: EventLog<FeedEvent>;
   /** Resolves once the changes on other nodes are recorded too. Undefined if there is nothing to wait for. */
   readonly started: Promise<void> | undefined;
+  /** For a new reader: the `unavailable` event of an outage in progress, or "". */
+  greeting(prefix: string, id: string): string;
 }
 
 export function createFeed(keyspace: Pick<Keyspace, "watch">, limits: FeedLimits = FEED_LIMITS): Feed {
   const log = createEventLog<FeedEvent>(limits);
-  const add = (key: string | undefined, text: (id: string) => string): void =>
-    log.add((id, number) => ({ number, key, bytes: Buffer.from(text(id), "utf8") }));
+  const add = (concerns: FeedEvent["concerns"], text: (id: string) => string): void =>
+    log.add((id, number) => ({ number, concerns, bytes: Buffer.from(text(id), "utf8") }));
   let started: Promise<void> | undefined;
+  let outage: Outage | undefined;
   keyspace.watch("", {
     onStarting: (promise) => void (started = promise),
-    onEvent: (event) => add(event.key, (id) => render(event, id, limits.valueBytesMax)),
-    onGap: () => add(undefined, (id) => renderEvent(id, "reset", JSON.stringify({ hint: RESET_HINT }))),
+    onEvent: (event) => add(isUnder(event.key), (id) => render(event, id, limits.valueBytesMax)),
+    onGap: () =>
+      add(
+        () => true,
+        (id) => renderEvent(id, "reset", JSON.stringify({ hint: RESET_HINT })),
+      ),
+    onOutage(next) {
+      const concerned = next ?? outage;
+      outage = next;
+      add(
+        (prefix) => concerned?.affects(prefix) === true,
+        (id) => renderOutage(next, id),
+      );
+    },
   });
-  return { log, started };
+  return { log, started, greeting: (prefix, id) => (outage?.affects(prefix) === true ? renderOutage(outage, id) : "") };
+}
+
+/** A function of its own, so that the log keeps only the key and not the event's value. */
+function isUnder(key: string): FeedEvent["concerns"] {
+  return (prefix) => key.startsWith(prefix);
+}
+
+function renderOutage(outage: Outage | undefined, id: string): string {
+  return outage === undefined ? renderEvent(id, "available", "{}") : renderEvent(id, "unavailable", JSON.stringify({ why: outage.why }));
 }
 
 function render({ kind, key, value, token }: KvEvent, id: string, valueBytesMax: number): string {

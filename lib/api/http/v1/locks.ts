@@ -84,14 +84,19 @@ async function acquire(kv: Source, key: string, claim: Claim): Promise<number> {
   const isMine = held !== undefined && held.holder === claim.holder;
   if (claim.fence !== undefined && !(isMine && held.fence === claim.fence))
     throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} has expired or was removed`);
-  if (held !== undefined && !isMine)
-    throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} is held by ${held.holder ?? "another client"}`);
+  if (held !== undefined && !isMine) throw new ApiError("condition-failed", whyTaken(key, held.holder, current!));
   const condition = current === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [current.tag] } as const);
   const value = Buffer.from(JSON.stringify({ holder: claim.holder, fence: held?.fence }));
   const [written] = (await kv.write([{ key, value, ttlMs: claim.ttl, condition }], { withValues: true })).values!;
   const now = written && lockIn(written);
   if (now?.holder === claim.holder) return now.fence;
   throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} expired while it was written; use a longer ttl`);
+}
+
+function whyTaken(key: string, by: string | undefined, { expiresInMs }: KvValue): string {
+  const taken = `the lock ${JSON.stringify(key)} is held by ${by ?? "another client"}`;
+  if (expiresInMs !== undefined) return `${taken}, and expires in ${Math.ceil(expiresInMs / 1000)} s unless it is renewed`;
+  return `${taken}, and never expires: if nobody uses the key, remove it with concord del`;
 }
 
 async function release(kv: Source, key: string, by: string): Promise<boolean> {

@@ -25,6 +25,7 @@ export function createWatch({ keyspace, stopping }: OperationDeps, limits: Strea
     description:
       "Server-sent events: put, delete and expire, each with an id. Last-Event-ID resumes after that event. If the id is too old or " +
       "from another node, a reset event comes first: list the keys again. A reset can also come later, if changes of keys on other nodes were missed. After an overrun event the reader was too slow: reconnect with the last id. " +
+      "Between unavailable and available, changes of agreed keys are delayed on this node: use another. " +
       "To start from the current state, open the watch first and then list the keys.",
     query: { prefix: v.optional(schemas.prefix, "") },
     headers: { "last-event-id": schemas.lastEventId },
@@ -37,7 +38,8 @@ export function createWatch({ keyspace, stopping }: OperationDeps, limits: Strea
         streams.open(context, {
           log: () => feedOf().log,
           lastEventId,
-          pick: ({ key, bytes }) => (key === undefined || key.startsWith(prefix) ? bytes : undefined),
+          pick: ({ concerns, bytes }) => (concerns(prefix) ? bytes : undefined),
+          greeting: (id) => `id: ${id}\n\n${feedOf().greeting(prefix, id)}`,
           resetHint: RESET_HINT,
         }),
       ),
