@@ -139,7 +139,12 @@ export interface Command {
   readonly readsAllKeys?: boolean;
   /** Throws or rejects with errors that `toCommandError` can convert. */
   run(store: Store, args: readonly Buffer[]): Reply | Promise<Reply>;
+  /** The same reply in pages, for when `run` has thrown OverBudgetError. Members that change meanwhile may or may not be included. */
+  readonly inPages?: (store: Store, args: readonly Buffer[]) => Pages;
 }
+
+/** Calls `onPage` with each part of a list, set or map: at least once, and until it returns false. */
+export type Pages = (onPage: (page: Reply) => boolean) => Promise<void>;
 
 /** Runs a client's command, wherever its keys are stored. */
 export function runRouted(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {

@@ -10,13 +10,21 @@ export interface Cursors {
 
 const CURSORS_MAX = 10_000;
 
+/** The name of a member can be as large as a value. */
+const CHARS_MAX = 32 * 1024 * 1024;
+
 export function createCursors(): Cursors {
   const known = new Map<string, string>();
-  let last = 0;
+  let [last, chars] = [0, 0];
   return {
     issue(after) {
       if (after === undefined) return "0";
-      if (known.size >= CURSORS_MAX) known.delete(known.keys().next().value!);
+      chars += after.length;
+      for (const [oldest, { length }] of known) {
+        if (known.size < CURSORS_MAX && chars <= CHARS_MAX) break;
+        known.delete(oldest);
+        chars -= length;
+      }
       known.set(String(++last), after);
       return String(last);
     },

@@ -1,26 +1,37 @@
 /** Redis glob patterns: `*`, `?`, `[a-c]`, `[^x]`, and `\` to escape a character. */
+import { CommandError } from "./reply.ts";
 
 export interface Glob {
   /** Every match starts with this prefix. */
   readonly prefix: string;
+  /** Throws CommandError if the pattern is too costly for this text. */
   readonly matches: (text: string) => boolean;
 }
 
 type Part = "any" | ((character: string) => boolean);
 
-/** Each star is tried at most once per character, so matching takes O(pattern length × text length). */
+/** Enough for the longest key, with every character escaped. */
+const PATTERN_CHARS_MAX = 2_048;
+
+/** A match may take this many comparisons for each character of the text and the pattern. Ordinary patterns take one or two. */
+const STEPS_PER_CHARACTER = 16;
+
+/** Throws CommandError. */
 export function parseGlob(pattern: string): Glob {
-  const parts = partsOf([...pattern]);
+  if (pattern.length > PATTERN_CHARS_MAX) throw new CommandError(`ERR a pattern is limited to ${PATTERN_CHARS_MAX} characters`);
   const [prefix = ""] = /^[^*?[\\]*/.exec(pattern) ?? [];
   if (pattern === `${prefix}*`) return { prefix, matches: (text) => text.startsWith(prefix) };
-  return { prefix, matches: (text) => matchesAll(parts, [...text]) };
+  const parts = partsOf([...pattern]);
+  return { prefix, matches: (text) => text.startsWith(prefix) && matchesAll(parts, [...text]) };
 }
 
+/** Only the last star is tried again, so the time is not exponential. The limit on steps keeps it from being quadratic. */
 function matchesAll(parts: readonly Part[], text: readonly string[]): boolean {
   let [part, at] = [0, 0];
   let star = -1;
   let starAt = 0;
-  while (at < text.length) {
+  for (let steps = STEPS_PER_CHARACTER * (text.length + parts.length); at < text.length; steps--) {
+    if (steps === 0) throw new CommandError("ERR the pattern takes too long to match: shorten the part after a *");
     const wanted = parts[part];
     if (wanted === "any") [star, starAt] = [part++, at];
     else if (wanted?.(text[at]!) === true) [part, at] = [part + 1, at + 1];
@@ -61,5 +72,8 @@ function classOf(inner: readonly string[]): (character: string) => boolean {
     const to = isRange ? inner[(at += 2)]! : from;
     ranges.push(from <= to ? [from, to] : [to, from]);
   }
-  return (character) => ranges.some(([from, to]) => from <= character && character <= to) !== isNegated;
+  const isInside = (character: string): boolean => ranges.some(([from, to]) => from <= character && character <= to);
+  // A long class would multiply the cost of each step.
+  const known = new Map<string, boolean>();
+  return (character) => (known.get(character) ?? known.set(character, isInside(character)).get(character)) !== isNegated;
 }

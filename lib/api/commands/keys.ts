@@ -1,6 +1,7 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
 import { databasePrefix, OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
+import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import {
   ALL_KEYS,
@@ -15,9 +16,10 @@ import {
   type Command,
   type Store,
 } from "./command.ts";
-import { take } from "./collections/members.ts";
+import { take } from "./collections/bounded.ts";
 import { parseGlob, type Glob } from "./glob.ts";
-import { OK, CommandError, Status, type Reply } from "./reply.ts";
+import { OK, CommandError, sizeOfReply, Status, type Reply } from "./reply.ts";
+import { createPacer, nextTurn } from "./turns.ts";
 import { ALL_DATABASES, keyOf } from "./values.ts";
 
 export const KEY_COMMANDS: readonly Command[] = [
@@ -146,6 +148,9 @@ const PAGE_KEYS = 1_000;
 /** Larger results need SCAN. */
 const KEYS_MAX = 100_000;
 
+/** EXISTS with up to this many keys is always atomic. */
+const EXISTS_AT_ONCE = 100;
+
 const ENCODINGS = { string: "raw", hash: "hashtable", set: "hashtable", zset: "skiplist", list: "quicklist" } as const;
 
 /** The members from which the size of a collection is estimated. */
@@ -166,7 +171,20 @@ function existsCommand(name: string): Command {
     effect: "read",
     keys: ALL_KEYS,
     about: "Counts how many of the keys exist",
-    run: ({ values }, keys) => keys.filter((key) => values.get(key) !== undefined).length,
+    run({ values }, keys) {
+      // Finding a key reads its value, however large.
+      const pace = createPacer();
+      let [at, count] = [0, 0];
+      const countRest = (): number | Promise<number> => {
+        while (at < keys.length) {
+          if (values.get(keys[at++]!) !== undefined) count++;
+          const pause = at % EXISTS_AT_ONCE === 0 ? pace() : undefined;
+          if (pause !== undefined) return pause.then(countRest);
+        }
+        return count;
+      };
+      return countRest();
+    },
   };
 }
 
@@ -292,15 +310,18 @@ function scan({ values, keyspace, cursors, database }: Store, [cursor, ...option
 async function allKeys({ keyspace, database }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
   const glob = parseGlob(pattern!.toString("utf8"));
   const keys: string[] = [];
+  const budget = new ReplyBudget();
   const prefix = databasePrefix(database);
   const nextPage = keyspace.pager({ prefix: prefix + glob.prefix, limit: PAGE_KEYS, omitsMembers: true });
   let after: string | undefined;
   do {
     const page = await nextPage();
-    keys.push(...page.entries.map(({ key }) => key.slice(prefix.length)).filter(glob.matches));
+    const matching = page.entries.map(({ key }) => key.slice(prefix.length)).filter(glob.matches);
+    budget.spend(0, sizeOfReply(matching));
+    keys.push(...matching);
     if (keys.length > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
     after = page.cursor;
-    if (after !== undefined) await new Promise((resolve) => setImmediate(resolve));
+    if (after !== undefined) await nextTurn();
   } while (after !== undefined);
   return keys;
 }

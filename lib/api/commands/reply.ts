@@ -111,12 +111,12 @@ export function toCommandError(error: unknown): CommandError | undefined {
 /** Counted for each element, so that a limit on bytes also bounds the number of objects. */
 export const ELEMENT_BYTES = 64;
 
-/** The memory that a reply takes, and an upper bound for its encoding. A value that is repeated counts each time. */
+/** About the memory that a reply takes. A value that is repeated counts each time. */
 export function sizeOfReply(reply: Reply): number {
   if (reply instanceof Uint8Array) return ELEMENT_BYTES + reply.length;
   if (reply === null || typeof reply === "number") return ELEMENT_BYTES;
   if (typeof reply === "string") return ELEMENT_BYTES + Buffer.byteLength(reply);
-  if (reply instanceof Status) return sizeOfReply(reply.text);
+  if (reply instanceof Status) return ELEMENT_BYTES + reply.text.length;
   if (reply instanceof CommandError) return sizeOfReply(reply.message);
   if (reply instanceof Pairs) return sizeOfReply(reply.pairs);
   if (reply instanceof Push) return sizeOfReply(reply.parts);
@@ -133,10 +133,12 @@ let at = 0;
 
 export function encodeReplies(replies: readonly Reply[], protocol: Protocol): Buffer {
   at = 0;
-  for (const reply of replies) write(reply, protocol);
-  const bytes = Buffer.from(scratch.subarray(0, at));
-  scratch = sharedBuffer;
-  return bytes;
+  try {
+    for (const reply of replies) write(reply, protocol);
+    return Buffer.from(scratch.subarray(0, at));
+  } finally {
+    scratch = sharedBuffer;
+  }
 }
 
 function write(reply: Reply, protocol: Protocol): void {

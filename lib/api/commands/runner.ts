@@ -23,6 +23,7 @@ import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts
 import { RoutedCommands, runForwarded } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
 import { Absences } from "./transactions/absences.ts";
+import { isTurnOver, nextTurn } from "./turns.ts";
 import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
@@ -75,7 +76,10 @@ export function createCommandRunner({
   };
   return {
     store,
-    runForwarded: (request, signal) => runForwarded({ ...store, signal }, request),
+    async runForwarded(request, signal) {
+      if (isTurnOver()) await nextTurn();
+      return runForwarded({ ...store, signal }, request);
+    },
     roleFor(name) {
       const effect = COMMANDS.get(name.toUpperCase())?.effect;
       return effect === undefined ? undefined : effect === "read" ? "ro" : "rw";

@@ -1,6 +1,7 @@
 /** String commands. */
 import type { Condition } from "../../core/data/condition.ts";
 import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
+import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { wasWritten } from "./transactions/changes.ts";
 import {
   ALL_KEYS,
@@ -90,7 +91,13 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: ALL_KEYS,
     about: "Returns the values of several keys",
-    run: ({ values }, keys) => keys.map((key) => values.kv.get(keyOf(key))).map((value) => (isOrdered(value) ? null : read(value))),
+    run({ values }, keys) {
+      const budget = new ReplyBudget();
+      return keys.map((key) => {
+        const value = values.kv.get(keyOf(key));
+        return isOrdered(value) ? null : read(value, budget);
+      });
+    },
   },
   {
     name: "MSET",
@@ -186,9 +193,11 @@ function isOrdered(value: KvValue | undefined): boolean {
 }
 
 /** A hash or a set reads as its JSON text, as over HTTP. */
-function read(value: KvValue | undefined): Uint8Array | null {
+function read(value: KvValue | undefined, budget = new ReplyBudget()): Uint8Array | null {
   if (isOrdered(value)) throw wrongType();
-  return value === undefined ? null : bytesOf(value);
+  if (value === undefined) return null;
+  budget.spendOnValue(value);
+  return bytesOf(value);
 }
 
 /**

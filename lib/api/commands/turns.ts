@@ -1,6 +1,6 @@
 /**
- * Shares the event loop among clients. Work that has used up its turn joins one queue, and each iteration of the loop resumes one entry of
- * it. So timers, peers and new requests are served between any two long steps, however many clients send them.
+ * Shares the event loop among clients. Work that has used up its turn joins one queue, and each iteration of the loop resumes it for one
+ * turn. So timers, peers and new requests are served between any two long steps, however many clients send them.
  */
 
 const TURN_MS = 10;
@@ -21,7 +21,7 @@ export function isTurnOver(): boolean {
   return false;
 }
 
-/** Resolves at the start of a new turn, after all who were already waiting. */
+/** Resolves in a later turn, after all who were already waiting. */
 export function nextTurn(): Promise<void> {
   schedule();
   return new Promise((resolve) => waiting.push(resolve));
@@ -39,18 +39,23 @@ export function createPacer(): () => Promise<void> | undefined {
 function schedule(): void {
   if (isScheduled) return;
   isScheduled = true;
-  setImmediate(resumeOne);
-  // Node runs the resumed work between the two. Input that arrives meanwhile then gets a turn of its own.
-  setImmediate(endTurn);
+  setImmediate(() => void resumeWaiting());
 }
 
-function resumeOne(): void {
-  endTurn();
+/** Those who wait get one turn together. The input that follows gets another. */
+async function resumeWaiting(): Promise<void> {
   isScheduled = false;
-  waiting.shift()?.();
+  turnStartedMs = performance.now();
+  for (let left = waiting.length; left > 0; left--) {
+    waiting.shift()!();
+    await afterMicrotasks();
+    if (isTurnOver()) break;
+  }
+  turnStartedMs = undefined;
   if (waiting.length > 0) schedule();
 }
 
-function endTurn(): void {
-  turnStartedMs = undefined;
+/** A tick that is requested from a microtask runs when no microtask is left, so the resumed work has reached its next real wait. */
+function afterMicrotasks(): Promise<void> {
+  return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
 }

@@ -4,8 +4,10 @@ import { createContextKey } from "@connectrpc/connect";
 export interface Caller {
   /** Read access has already been checked when a method runs. Throws ConnectError. */
   authorize(effect: "read" | "write"): void;
-  /** Call before sending a value, to charge it to the budget for unread responses. Throws ConnectError. */
-  willSend(bytes: Uint8Array): void;
+  /** Call once before sending a message, to charge its size to the budget for unread responses. Throws ConnectError. */
+  willSend(bytes: number, effect: "read" | "write"): void;
+  /** In a stream: the last message has been written. */
+  hasSent(): void;
 }
 
-export const CALLER = createContextKey<Caller>({ authorize: () => undefined, willSend: () => undefined });
+export const CALLER = createContextKey<Caller>({ authorize: () => undefined, willSend: () => undefined, hasSent: () => undefined });

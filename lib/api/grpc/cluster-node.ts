@@ -2,9 +2,10 @@
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { runRouted, type Store } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
-import { Pairs, CommandError, toCommandError, MultiReply, Status, type Reply } from "../commands/reply.ts";
+import { Pairs, CommandError, toCommandError, MultiReply, sizeOfReply, Status, type Reply } from "../commands/reply.ts";
 import type { CommandRunner } from "../commands/runner.ts";
 import { runAtomically } from "../commands/transactions/atomic.ts";
+import { isTurnOver, nextTurn } from "../commands/turns.ts";
 import { keyOf } from "../commands/values.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
@@ -17,11 +18,13 @@ const TRANSIENT = /^(LOADING|BUSY|MISCONF|CLUSTERDOWN|TRYAGAIN) /;
 /** Authorises and runs one command. Both schemas of the service use it. */
 export function createCommandCall({ commands }: GrpcDeps) {
   return async ({ command, key, args }: Pick<CommandRequest, "command" | "key" | "args">, caller: Caller): Promise<CommandResult> => {
-    caller.authorize(commands.roleFor(command) === "rw" ? "write" : "read");
+    const effect = commands.roleFor(command) === "rw" ? "write" : "read";
+    caller.authorize(effect);
+    if (isTurnOver()) await nextTurn();
     try {
-      const response = toResult(await runCommand(commands, command, key === "" ? args : [key, ...args]));
-      if (response.result?.case === "value") caller.willSend(response.result.value);
-      return response;
+      const reply = await runCommand(commands, command, key === "" ? args : [key, ...args]);
+      caller.willSend(sizeOfReply(reply), effect);
+      return toResult(reply);
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
       if (TRANSIENT.test(error.message)) throw new ConnectError(error.message, Code.Unavailable);
@@ -43,7 +46,10 @@ export function createClusterNode(deps: GrpcDeps): ServiceImpl<typeof ClusterNod
     runCommand: (request, { values }) => run(request, values.get(CALLER)),
     async *streamCommand(requests, { values }) {
       const caller = values.get(CALLER);
-      for await (const request of untilAborted(requests, stopping)) yield await run(request, caller);
+      for await (const request of untilAborted(requests, stopping)) {
+        yield await run(request, caller);
+        caller.hasSent();
+      }
     },
   };
 }

@@ -31,7 +31,10 @@ export function createGokvNode(deps: GrpcDeps): ServiceImpl<typeof ClusterNode> 
     runCommand: (request, { values }) => run(request, values.get(CALLER)),
     async *streamCommand(requests, { values }) {
       const caller = values.get(CALLER);
-      for await (const request of untilAborted(requests, stopping)) yield await run(request, caller);
+      for await (const request of untilAborted(requests, stopping)) {
+        yield await run(request, caller);
+        caller.hasSent();
+      }
     },
   };
 }

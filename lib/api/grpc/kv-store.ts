@@ -3,7 +3,10 @@ import { isUtf8 } from "node:buffer";
 import type { ServiceImpl } from "@connectrpc/connect";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
+import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { validateJson } from "../../core/json/json.ts";
+import { sizeOfReply } from "../commands/reply.ts";
+import { isTurnOver, nextTurn } from "../commands/turns.ts";
 import { bytesOf } from "../commands/values.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { KvStore } from "./generated/kvstore_pb.ts";
@@ -52,14 +55,17 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
 
     async get({ key }, { values }) {
       const reader = await keyspace.reader([key], { withSiblings: true });
+      if (isTurnOver()) await nextTurn();
       const resolved = reader.get(key);
       if (resolved === undefined) return { errorMessage: "key not found" };
       // A merged value has seen all of its siblings, so it is a single version.
       const stored = resolved.rule === "latest" || resolved.rule === "siblings" ? reader.siblings(key) : [resolved];
+      const budget = new ReplyBudget();
+      for (const version of stored) budget.spendOnValue(version);
+      values.get(CALLER).willSend(sizeOfReply(stored.map(({ value }) => value)), "read");
       const clocks = clocksOf(stored, nodeNames());
       return {
         versions: stored.map((version, i) => {
-          values.get(CALLER).willSend(version.value);
           const entries = [...clocks[i]!].map(([nodeId, counter]) => ({ nodeId, counter }));
           return { ...contentOf(version), vectorClock: { entries }, timestamp: timeNs(version), writerNodeId: version.writer };
         }),

@@ -5,9 +5,9 @@ import type { UniversalServerResponse } from "@connectrpc/connect/protocol";
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
 import type { IncomingMessage } from "node:http";
 import type { Http2Request, Http2Response } from "../../net/listener/http2/messages.ts";
-import { HttpError } from "../http/exchange/http-response.ts";
-import { CHUNK_BYTES, UnreadBudget } from "../http/exchange/response.ts";
+import { CHUNK_BYTES } from "../http/exchange/response.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
+import { UNREAD_BYTES_MAX } from "../../core/interface/reply-budget.ts";
 import { createClusterNode } from "./cluster-node.ts";
 import { CALLER, type Caller } from "./caller.ts";
 import type { Calls, GrpcDeps } from "./deps.ts";
@@ -31,6 +31,9 @@ const MESSAGE_BYTES_MIN = 4 * 1024 * 1024;
 /** Total for all requests that are being read. */
 const READING_BYTES_MAX = 256 * 1024 * 1024;
 
+/** Smaller responses are bounded well enough by the number of calls. */
+const COUNTED_BYTES_MIN = 16 * 1024;
+
 /** Streaming calls get a quarter of the request limit, so that they cannot lock out other clients. */
 const STREAMS_MAX = 200;
 
@@ -46,7 +49,7 @@ const UNITS_PER_HOUR: Readonly<Record<string, number>> = { H: 1, M: 60, S: 3_600
 
 export function createCalls(deps: GrpcDeps): Calls {
   const { valueBytesMax, meter, gate } = deps;
-  const unread = new UnreadBudget();
+  const unread = { bytes: 0 };
   const reading = { bytes: 0 };
   let streams = 0;
   const router = createConnectRouter({
@@ -104,19 +107,28 @@ function clampDeadline(headers: Headers): void {
     headers.set("grpc-timeout", `${DEADLINE_HOURS_MAX}H`);
 }
 
-function callerOf({ access }: GrpcDeps, unread: UnreadBudget, incoming: Http2Request, outgoing: Http2Response): Caller {
+function callerOf({ access }: GrpcDeps, unread: { bytes: number }, incoming: Http2Request, outgoing: Http2Response): Caller {
+  let own = 0;
+  const hold = (bytes: number): void => {
+    unread.bytes += bytes - own;
+    own = bytes;
+  };
+  outgoing.stream.once("close", () => hold(0));
   return {
     authorize(effect) {
       if (incoming.headers.origin !== undefined) throw new ConnectError("calls from web pages are not allowed", Code.PermissionDenied);
       const why = access?.denialFor(incoming as unknown as IncomingMessage, effect);
       if (why !== undefined) throw new ConnectError(why.problem, why.status === 401 ? Code.Unauthenticated : Code.PermissionDenied);
     },
-    willSend(body) {
-      try {
-        unread.add(body, outgoing);
-      } catch (error) {
-        throw error instanceof HttpError ? new ConnectError(error.message, Code.Unavailable) : error;
-      }
+    hasSent: () => hold(0),
+    willSend(bytes, effect) {
+      if (bytes < COUNTED_BYTES_MIN || outgoing.stream.closed) return;
+      // A write has already happened, so its reply gets more room, and a status that clients do not retry.
+      if (effect === "write" && unread.bytes + bytes > 2 * UNREAD_BYTES_MAX)
+        throw new ConnectError("the command has run, but too many large responses are being read to send its reply", Code.Unknown);
+      if (effect === "read" && unread.bytes + bytes > UNREAD_BYTES_MAX)
+        throw new ConnectError("too many large responses are being read; try again", Code.Unavailable);
+      hold(bytes);
     },
   };
 }

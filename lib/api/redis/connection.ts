@@ -5,6 +5,7 @@
  * before it are durable, and so sees them. Pipelined commands that read and write collections form a group of their own.
  */
 import type { Socket } from "node:net";
+import { OverBudgetError } from "../../core/interface/reply-budget.ts";
 import type { Log } from "../../core/ports.ts";
 import type { Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
 import { checkArity, effectOf, runRouted, type Command, type Effect, type Store } from "../commands/command.ts";
@@ -12,10 +13,13 @@ import { COMMANDS } from "../commands/commands.ts";
 import { argumentsIn, parseDatabase } from "../commands/databases.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
 import { unknownCommandMessage } from "../commands/unsupported.ts";
-import { encodeReplies, CommandError, OK, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
+import { CommandError, MultiReply, OK, sizeOfReply, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
 import type { NodeInfo, Session, SessionCommand } from "./session-types.ts";
 import { SESSION_COMMANDS } from "./session.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
+import { isTurnOver, nextTurn } from "../commands/turns.ts";
+import { TRANSACTION_BYTES_MAX, type Client, type ClientMemory } from "./client-memory.ts";
+import { Output } from "./output.ts";
 import { WriteTracker } from "./wait.ts";
 
 export type Role = "metrics" | "ro" | "rw";
@@ -53,6 +57,7 @@ export interface ConnectionDeps {
   readonly about: NodeInfo;
   readonly log: Log;
   readonly limits: ReaderLimits;
+  readonly memory: ClientMemory;
   /** Runs a task when all sockets that have input now have been read. */
   readonly afterInput: (task: () => void) => void;
 }
@@ -79,13 +84,6 @@ const UNAUTHENTICATED_LIMITS: ReaderLimits = { argumentsMax: 10, bytesMax: 16 * 
 /** Pending replies per connection. */
 const SLOTS_MAX = 1_000;
 
-/** How long one client may run before yielding, and after how many commands the time is checked. */
-const SLICE_MS = 2;
-const CLOCK_CHECK_EVERY = 32;
-
-/** Buffered replies are flushed at this size, so that backpressure from the socket takes effect. */
-const REPLY_BYTES_MAX = 256 * 1024;
-
 const LINGER_MS = 500;
 
 /** Finds out whether the machine of a waiting client has gone. */
@@ -96,21 +94,23 @@ const SUBSCRIBED_MODE_HINT =
 
 const INTERNAL = new CommandError("ERR internal error; see the node's log");
 
-/** A subscriber with more unread bytes than this is disconnected. */
-const UNREAD_BYTES_MAX = 8 * 1024 * 1024;
+const ALREADY_SENT = new MultiReply([]);
 
-export class Connection implements Session, Subscriber {
+/** A subscriber with more unread bytes than this is disconnected. */
+const MESSAGES_BYTES_MAX = 8 * 1024 * 1024;
+
+export class Connection implements Session, Subscriber, Client {
   readonly id: number;
   readonly address: string;
   readonly localAddress: string | undefined;
   name = "";
   store: Store;
-  protocol: Protocol = 2;
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;
   readonly #socket: Socket;
   readonly #deps: ConnectionDeps;
   readonly #reader: CommandReader;
+  readonly #output: Output;
   readonly #writeTracker = new WriteTracker();
   /** Aborted when the client has gone. It ends a command that waits. */
   readonly #gone = new AbortController();
@@ -118,8 +118,9 @@ export class Connection implements Session, Subscriber {
   #role: Role | undefined;
   /** The token set from which `#role` was derived. */
   #roleSource: Tokens | undefined;
-  #replies: Reply[] = [];
-  #replyBytes = 0;
+  /** The arguments of the running exclusive command, and of MULTI and WATCH. */
+  #exclusiveBytes = 0;
+  #transactionBytes = 0;
   readonly #slots: ReplySlot[] = [];
   /** A parsed command that waits for the running commands to finish. */
   #next: readonly Buffer[] | undefined;
@@ -138,6 +139,7 @@ export class Connection implements Session, Subscriber {
   #isEnding = false;
   #isInputClosed = false;
   #isWorking = false;
+  #isWaitingForTurn = false;
   #isScheduled = false;
 
   constructor(id: number, socket: Socket, deps: ConnectionDeps) {
@@ -149,7 +151,9 @@ export class Connection implements Session, Subscriber {
     this.store = { ...deps.store, signal: this.#gone.signal, groups: deps.store.groups.forClient() };
     this.transaction = new Transaction(deps.store);
     this.subscriptions = deps.store.channels.open(this);
+    this.#output = new Output(socket, { onGrowth: () => this.#reportMemory(), onError: (error) => this.#errorReply(error) });
     socket.on("close", () => {
+      this.#reportMemory();
       this.#gone.abort();
       this.subscriptions.close();
       this.transaction.unwatch();
@@ -161,6 +165,10 @@ export class Connection implements Session, Subscriber {
 
   get about(): NodeInfo {
     return this.#deps.about;
+  }
+
+  get protocol(): Protocol {
+    return this.#output.protocol;
   }
 
   /** The connection is only waiting for the rest of a partly received command. */
@@ -181,8 +189,7 @@ export class Connection implements Session, Subscriber {
   }
 
   setProtocol(protocol: Protocol): void {
-    this.#flush();
-    this.protocol = protocol;
+    this.#output.protocol = protocol;
   }
 
   authenticate(token: string, namesUser: boolean): void {
@@ -228,7 +235,7 @@ export class Connection implements Session, Subscriber {
   recheckToken(): void {
     const tokens = this.#deps.access?.tokens;
     if (tokens === undefined || this.#token === undefined || dataRoleOf(tokens(), this.#token) !== undefined) return;
-    this.#flush();
+    this.#output.flush();
     this.#socket.end("-NOAUTH the token has been revoked\r\n", () => this.#socket.destroy());
   }
 
@@ -241,18 +248,28 @@ export class Connection implements Session, Subscriber {
   }
 
   /** Sends a pub/sub message. */
-  sendMessage(bytes: Buffer): void {
+  sendMessage(bytes: Buffer, receivers: number): void {
     if (this.#isEnding || !this.#socket.writable) return;
     try {
       this.#checkRole("read");
-      if (this.#socket.writableLength > UNREAD_BYTES_MAX)
-        throw new CommandError(`it has more than ${UNREAD_BYTES_MAX} bytes of unread messages`);
     } catch (error) {
-      this.#deps.log.write("warn", `disconnected a subscriber: ${error instanceof Error ? error.message : String(error)}`);
-      return void this.#socket.destroy();
+      return this.disconnect((error as Error).message);
     }
-    this.#flush();
-    this.#socket.write(bytes);
+    if (this.#socket.writableLength <= MESSAGES_BYTES_MAX) this.#output.sendEncoded(bytes, receivers);
+    else this.disconnect(`it has more than ${MESSAGES_BYTES_MAX} bytes of unread messages`);
+  }
+
+  disconnect(reason: string): void {
+    this.#deps.log.write("warn", `disconnected a ${this.subscriptions.count > 0 ? "subscriber" : "Redis client"}: ${reason}`);
+    this.#isEnding = true;
+    this.#socket.destroy();
+    // Before the socket's event, so that no more messages are encoded for it.
+    this.subscriptions.close();
+  }
+
+  #reportMemory(): void {
+    const commandBytes = this.#reader.heldBytes + this.#exclusiveBytes + this.#transactionBytes + this.subscriptions.bytes;
+    this.#deps.memory.set(this, this.#socket.destroyed ? 0 : commandBytes + this.#output.unreadBytes);
   }
 
   end(): void {
@@ -276,7 +293,8 @@ export class Connection implements Session, Subscriber {
     this.#isWorking = true;
     const hasMore = this.#runCommands();
     this.#isWorking = false;
-    if (this.#replies.length > 0) this.#flushSoon();
+    this.#reportMemory();
+    if (this.#output.hasBuffered) this.#flushSoon();
     if (this.#slots.length === 0 && (this.#isEnding || (this.#isInputClosed && !hasMore))) this.#closeGracefully();
     // Backpressure: unread input stays in the kernel's buffers and with the client.
     // Behind a waiting command the input is read further, because only its end shows that the client has gone.
@@ -291,7 +309,7 @@ export class Connection implements Session, Subscriber {
 
   /** Reads and discards input for a moment before closing, so that a TCP reset does not destroy the last reply. */
   #closeGracefully(): void {
-    this.#flush();
+    this.#output.flush();
     if (!this.#socket.writableEnded) this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
     this.#isEnding = true;
     this.#socket.resume();
@@ -299,29 +317,32 @@ export class Connection implements Session, Subscriber {
 
   /** Returns true if a command could not start yet. */
   #runCommands(): boolean {
-    let untilMs = Infinity;
-    for (let begun = 1; !this.#isEnding; begun++) {
+    while (!this.#isEnding) {
       if (this.#mustWait()) return true;
       const args = this.#next ?? this.#read();
       this.#next = undefined;
       if (args === undefined) return false;
-      if (!this.#begin(args)) {
-        this.#next = args;
-        return true;
-      }
-      // Most packets hold one command, which needs no clock read.
-      if (begun === 2) untilMs = performance.now() + SLICE_MS;
-      if (begun % CLOCK_CHECK_EVERY === 0 && performance.now() > untilMs) {
-        setImmediate(() => this.#work());
-        return true;
-      }
+      if (this.#begin(args)) continue;
+      this.#next = args;
+      return true;
     }
     return false;
   }
 
   #mustWait(): boolean {
-    if (this.#replyBytes > REPLY_BYTES_MAX) this.#flush();
-    return this.#isExclusive || this.#slots.length >= SLOTS_MAX || this.#socket.writableNeedDrain || !this.#deps.gate.isOpen;
+    const isBusy = this.#isExclusive || this.#isWaitingForTurn || this.#slots.length >= SLOTS_MAX;
+    return isBusy || this.#socket.writableNeedDrain || !this.#deps.gate.isOpen;
+  }
+
+  /** Queues for the next turn if this one is over. */
+  #hasTurn(): boolean {
+    if (!isTurnOver()) return true;
+    this.#isWaitingForTurn = true;
+    void nextTurn().then(() => {
+      this.#isWaitingForTurn = false;
+      this.#work();
+    });
+    return false;
   }
 
   #read(): readonly Buffer[] | undefined {
@@ -335,7 +356,7 @@ export class Connection implements Session, Subscriber {
     }
   }
 
-  /** Returns false if the command must wait for the running ones. */
+  /** Returns false if the command must wait for the running ones, or for a turn. */
   #begin([word, ...args]: readonly Buffer[]): boolean {
     const name = word!.toString("latin1").toUpperCase();
     const command = COMMANDS.get(name);
@@ -360,12 +381,14 @@ export class Connection implements Session, Subscriber {
     const isOrdered = (effect === "write" || effect === "grouped") && routed?.isLocal(command!, stored) !== false;
     const mayPipeline = isOrdered && effect === this.#running && (effect === "write" ? !changes.isReserving : groups.isOpen);
     if (!mayPipeline && this.#slots.length > 0) return false;
+    // Pipelined writes only submit their work, and stay together for their commit.
+    if (effect !== "write" && !mayPipeline && !this.#hasTurn()) return false;
     this.#running = effect;
     this.#isPoppingHere = effect === "blocking" && routed?.isLocal(command!, stored) !== false;
     try {
       const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, stored);
       if (!(reply instanceof Promise)) this.#reply(reply);
-      else this.#await(reply, !isOrdered);
+      else this.#await(reply, isOrdered ? undefined : args);
     } catch (error) {
       this.#reply(this.#errorReply(error));
     }
@@ -375,6 +398,7 @@ export class Connection implements Session, Subscriber {
   /** Between MULTI and EXEC. */
   #queue(name: string, command: Command | undefined, args: readonly Buffer[]): void {
     try {
+      this.#holdForTransaction(args);
       const session = QUEUED_SESSION_COMMANDS.has(name) ? SESSION_TABLE.get(name)! : undefined;
       if (session !== undefined) {
         checkArity(session, args);
@@ -395,12 +419,30 @@ export class Connection implements Session, Subscriber {
     }
   }
 
+  /** Throws CommandError. */
+  #holdForTransaction(args: readonly Buffer[]): void {
+    const bytes = this.#transactionBytes + sizeOfReply(args);
+    if (bytes > TRANSACTION_BYTES_MAX)
+      throw new CommandError(`ERR the commands and watched keys of a transaction are limited to ${TRANSACTION_BYTES_MAX} bytes`);
+    this.#transactionBytes = bytes;
+  }
+
   #run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     this.#admit(command, args);
     const waits = command.effect === "blocking";
-    const reply = this.#measure(command.name, waits ? undefined : args, () => runRouted(this.store, command, args));
+    const reply = this.#measure(command.name, waits ? undefined : args, () => this.#runOrPage(command, args));
     if (waits && reply instanceof Promise) this.#beginWait();
     return reply;
+  }
+
+  #runOrPage(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+    try {
+      return runRouted(this.store, command, args);
+    } catch (error) {
+      if (!(error instanceof OverBudgetError) || command.inPages === undefined) throw error;
+      // A read starts only after all earlier replies, so it can write its own.
+      return this.#output.sendPages(command.inPages(this.store, args)).then(() => ALREADY_SENT);
+    }
   }
 
   #beginWait(): void {
@@ -455,6 +497,9 @@ export class Connection implements Session, Subscriber {
     if (command?.allowedBeforeAuth !== true) this.#checkRole("read");
     if (command === undefined) throw new CommandError(unknownCommandMessage(name));
     checkArity(command, args);
+    if (name === "WATCH") this.#holdForTransaction(args);
+    const endsTransaction = name === "UNWATCH" || (this.transaction.isOpen && (name === "EXEC" || name === "DISCARD"));
+    if (endsTransaction) this.#transactionBytes = 0;
     const reply = this.#measure(name, undefined, () => command.run(this, argumentsIn(this.store.database, command, args)));
     if (command.waits === true && reply instanceof Promise) this.#beginWait();
     return reply;
@@ -477,16 +522,19 @@ export class Connection implements Session, Subscriber {
 
   #reply(reply: Reply): void {
     if (this.#slots.length > 0) this.#slots.push({ reply });
-    else this.#send(reply);
+    else this.#output.send(reply);
   }
 
-  #await(work: Promise<Reply>, isExclusive: boolean): void {
+  /** With `exclusiveArgs`, no other command starts meanwhile. */
+  #await(work: Promise<Reply>, exclusiveArgs: readonly Buffer[] | undefined): void {
+    const isExclusive = exclusiveArgs !== undefined;
+    if (isExclusive) this.#exclusiveBytes = sizeOfReply(exclusiveArgs);
     const slot: ReplySlot = { reply: undefined };
     this.#slots.push(slot);
     this.#isExclusive = isExclusive;
     const onReply = (reply: Reply): void => {
       slot.reply = reply;
-      if (isExclusive) this.#isExclusive = false;
+      if (isExclusive) [this.#isExclusive, this.#exclusiveBytes] = [false, 0];
       this.#bytesBehindWait = undefined;
       this.#flushSoon();
     };
@@ -505,28 +553,15 @@ export class Connection implements Session, Subscriber {
     for (; ready < this.#slots.length; ready++) {
       const { reply } = this.#slots[ready]!;
       if (reply === undefined) break;
-      this.#send(reply);
+      this.#output.send(reply);
     }
     if (ready > 0) {
       this.#slots.splice(0, ready);
       this.#work();
     }
     this.#isScheduled = false;
-    this.#flush();
+    this.#output.flush();
   };
-
-  #send(reply: Reply): void {
-    this.#replies.push(reply);
-    if (reply instanceof Uint8Array) this.#replyBytes += reply.length;
-  }
-
-  #flush(): void {
-    if (this.#replies.length === 0) return;
-    const bytes = encodeReplies(this.#replies, this.protocol);
-    this.#replies = [];
-    this.#replyBytes = 0;
-    if (this.#socket.writable) this.#socket.write(bytes);
-  }
 
   #errorReply(error: unknown): CommandError {
     this.#deps.counts.refused++;

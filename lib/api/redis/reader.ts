@@ -5,7 +5,7 @@
  * Parsing takes linear time: the parser keeps its state within a partial command, and joins a long argument only when its last byte has
  * arrived. Arguments are views of the packets and must not be modified.
  */
-import { CommandError } from "../commands/reply.ts";
+import { CommandError, ELEMENT_BYTES } from "../commands/reply.ts";
 import { splitWords } from "../commands/split-words.ts";
 
 export interface ReaderLimits {
@@ -46,6 +46,12 @@ export class CommandReader {
   /** Part of a command has been received. */
   get hasPartialCommand(): boolean {
     return this.#argumentsLeft > 0 || this.#at < this.#buffer.length || this.#queuedBytes > 0;
+  }
+
+  /** The input that has not been returned as a command yet. */
+  get heldBytes(): number {
+    const parsed = this.#argumentsLeft === 0 ? 0 : this.#bytes - Math.max(0, this.#length) + ELEMENT_BYTES * this.#command.length;
+    return parsed + this.#buffer.length - this.#at + this.#queuedBytes;
   }
 
   push(packet: Buffer): void {
@@ -93,14 +99,17 @@ export class CommandReader {
       if (count > this.limits.argumentsMax)
         throw tooLarge(`invalid multibulk length: a command is limited to ${this.limits.argumentsMax} arguments`);
       this.#argumentsLeft = Math.max(0, count);
-      this.#command = [];
       this.#bytes = 0;
     }
     while (this.#argumentsLeft > 0) {
       if (!this.#readArgument()) return undefined;
       this.#argumentsLeft--;
     }
-    return this.#command;
+    // An idle connection must not keep its last command in memory.
+    const command = this.#command;
+    this.#command = [];
+    if (this.#at === this.#buffer.length) [this.#buffer, this.#at] = [EMPTY, 0];
+    return command;
   }
 
   #readArgument(): boolean {

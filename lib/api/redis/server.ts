@@ -5,6 +5,7 @@
 import type { Socket } from "node:net";
 import { COMMANDS } from "../commands/commands.ts";
 import { Census } from "./census.ts";
+import { ClientMemory } from "./client-memory.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
 import { isRedis } from "./listener.ts";
@@ -58,7 +59,8 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   };
   const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
-  const connectionDeps: ConnectionDeps = { counts, store, access, gate, about, log, limits, afterInput: createAfterInput() };
+  const memory = new ClientMemory();
+  const connectionDeps: ConnectionDeps = { counts, store, access, gate, about, log, limits, memory, afterInput: createAfterInput() };
   let lastId = 0;
 
   stopping.addEventListener("abort", () => {

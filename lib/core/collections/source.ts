@@ -113,7 +113,12 @@ export class ChangedSource implements Source {
   }
 
   countIn(span: Span): number | undefined {
-    return this.#changed.size === 0 ? this.#below.countIn?.(span) : undefined;
+    let count = this.#below.countIn?.(span);
+    if (count === undefined || count < this.#changed.size) return undefined;
+    const isInside = (member: Held | undefined): boolean =>
+      member !== undefined && span.from <= sortKey(span.by, member) && sortKey(span.by, member) < span.to;
+    for (const [id, after] of this.#changed) count += Number(isInside(after)) - Number(isInside(this.#below.get(id)));
+    return count;
   }
 
   inWrittenOrder(): Held[] {

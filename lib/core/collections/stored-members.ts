@@ -5,7 +5,7 @@ import type { Siblings } from "../data/entry.ts";
 import { ENTRY, keyFromBytes, keyToBytes, prefixEnd, type EntryKey } from "../data/layout.ts";
 import { ConcordError } from "../errors.ts";
 import type { CollectionType } from "../interface/collections.ts";
-import type { Storage, StorageKey, StoragePage, StorageReader } from "../ports.ts";
+import type { Storage, StorageCount, StorageKey, StoragePage, StorageReader } from "../ports.ts";
 import { unlessCleared } from "./derived.ts";
 import { memberIn, memberKey } from "./entries.ts";
 import { afterScore, END, SCORE_BYTES, type Ends } from "./ids.ts";
@@ -94,11 +94,11 @@ export class StoredMembers implements Source {
 
   /** Only in a sorted set is every row a member. */
   countIn(span: Span): number | undefined {
-    if (this.type !== "zset" || (this.#cleared ?? this.#afterMs) !== undefined || this.#reader.count === undefined) return undefined;
+    if (this.type !== "zset" || (this.#cleared ?? this.#afterMs) !== undefined) return undefined;
     const { from, to } = this.#rangeOf(span);
     let total = 0;
     for (let at: StorageKey | undefined = from; at !== undefined && at < to;) {
-      const { count, next } = this.#reader.count(at, to, COUNTED_ROWS);
+      const { count, next }: StorageCount = this.#reader.count?.(at, to, COUNTED_ROWS) ?? countByReading(this.#reader, at, to);
       total += count;
       at = next;
     }
@@ -110,6 +110,11 @@ export class StoredMembers implements Source {
     const rowOf = (bound: string): StorageKey => (bound === END ? prefixEnd(prefix) : prefix + (by === "name" ? keyToBytes(bound) : bound));
     return { prefix, from: rowOf(from), to: rowOf(to) };
   }
+}
+
+function countByReading(reader: RowReader, from: StorageKey, to: StorageKey): StorageCount {
+  const { rows, more } = reader.range(from, to, PAGE_ROWS_MAX);
+  return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
 }
 
 /** The first page is one row, because most walks want a member at one end. */

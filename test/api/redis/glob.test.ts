@@ -39,3 +39,10 @@ test("a pattern full of stars does not cause exponential backtracking", (t) => {
   const { matches } = parseGlob(`${"*a".repeat(500)}b`);
   t.false(matches("a".repeat(1_000)));
 });
+
+test("a pattern that is too long, or would take quadratic time, is refused", (t) => {
+  t.throws(() => parseGlob("?".repeat(2_049)), { message: /limited to 2048 characters/ });
+  const { matches } = parseGlob(`*${"a".repeat(1_000)}b`);
+  t.true(matches(`${"a".repeat(1_010)}b`));
+  t.throws(() => matches("a".repeat(100_000)), { message: /takes too long to match/ });
+});

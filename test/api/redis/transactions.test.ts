@@ -8,6 +8,7 @@ import { NULL_ARRAY, type Reply } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Transaction } from "../../../lib/api/commands/transactions/transaction.ts";
+import { ClientMemory } from "../../../lib/api/redis/client-memory.ts";
 import { Connection } from "../../../lib/api/redis/connection.ts";
 import { Statistics } from "../../../lib/api/redis/statistics.ts";
 import type { NodeInfo } from "../../../lib/api/redis/session-types.ts";
@@ -180,7 +181,11 @@ test("a pipelined write does not overtake one that a reservation delays", async 
   const gate = { isOpen: true, opened: Promise.resolve() };
   const limits = { argumentsMax: 10, bytesMax: 1_000 };
   const deps = { store, counts, gate, limits, access: undefined, about: { statistics: new Statistics() } as NodeInfo, log: logInto([]) };
-  const connection = new Connection(1, new PassThrough() as unknown as Socket, { ...deps, afterInput: queueMicrotask });
+  const connection = new Connection(1, new PassThrough() as unknown as Socket, {
+    ...deps,
+    memory: new ClientMemory(),
+    afterInput: queueMicrotask,
+  });
   const written: string[] = [];
   node.kv.watch("", ({ key }) => written.push(key));
   let runs = 0;

@@ -64,6 +64,21 @@ test.serial("a reader's runaway script ends at the time limit, while the node re
   t.is(await reader("EVAL_RO", "return 1", "0"), ":1");
 });
 
+test.serial("the time limit does not count the time in which a script waits for the node", async (t) => {
+  const store = await storeWithoutTimeLimit(t);
+  const limitMs = 300;
+  const run = runnerOn({ ...store, scripts: new Scripts(store.values.kv, limitMs) });
+  t.is(await run("EVAL", "return 1", "0"), "1");
+  // Holds the main thread without using the CPU, as a starved machine does.
+  const freeze = (): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, limitMs);
+  let freezes = 0;
+  const timer = setInterval(() => freezes++ < 3 && freeze(), 1);
+  t.teardown(() => clearInterval(timer));
+  t.is(await run("EVAL", "for i = 1, 100 do redis.call('INCR', 'n') end return redis.call('GET', 'n')", "0"), "100");
+  t.true(freezes >= 3);
+  t.regex(await run("EVAL", "while true do end", "0"), /^ERR the script ran for more than/);
+});
+
 test.serial("SCRIPT KILL stops a script inside a library call, and its writes are dropped", async (t) => {
   const run = runnerOn(await storeWithoutTimeLimit(t));
   const sha1 = await run("SCRIPT", "LOAD", `redis.call('SET', 'k', 'v') ${BACKTRACKING}`);
@@ -95,8 +110,9 @@ test.serial("a reader cannot multiply a large value, leave garbage for the next 
   const store = await storeWithoutTimeLimit(t);
   const run = runnerOn(store);
   await run("SET", "large", "x".repeat(1e6));
-  const many = "local keys = {} for i = 1, 500 do keys[i] = 'large' end return redis.call('MGET', unpack(keys))";
-  t.regex(await run("EVAL_RO", many, "0"), /^ERR a reply to a script is limited to \d+ bytes/);
+  const many = "local keys = {} for i = 1, tonumber(ARGV[1]) do keys[i] = 'large' end return redis.call('MGET', unpack(keys))";
+  t.regex(await run("EVAL_RO", many, "0", "20"), /^ERR a reply to a script is limited to \d+ bytes/);
+  t.regex(await run("EVAL_RO", many, "0", "500"), /^ERR one request can read or return at most \d+ bytes/);
 
   await runAtomically(store, async (draft) => {
     const replies: string[] = [];

@@ -1,13 +1,15 @@
-/** Unions, intersections and differences of sorted sets. An input may be a plain set, whose elements have the score 1. */
-import type { Collection, Member } from "../../../core/interface/collections.ts";
+/** Unions, intersections and differences of sorted sets. An input may be a set, whose elements have the score 1. */
+import type { Member } from "../../../core/interface/collections.ts";
+import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type Store } from "../command.ts";
 import { CommandError } from "../reply.ts";
 import { keyOf } from "../values.ts";
-import { parseLimit, readCollection, replaceMembers, splitKeys, take, type Args } from "./members.ts";
+import { expectAll, take, type BoundedCollection } from "./bounded.ts";
+import { parseLimit, readCollection, replaceMembers, splitKeys, type Args } from "./members.ts";
 import { additionsOf, parseScore, replyWith, type Scored } from "./sorted-sets.ts";
 
 interface Input {
-  readonly collection: Collection;
+  readonly collection: BoundedCollection;
   readonly weight: number;
 }
 
@@ -39,7 +41,8 @@ export const COMBINATION_COMMANDS: readonly Command[] = [
     about: "Counts the members in the intersection of sorted sets",
     run(store, args) {
       const [keys, options] = splitInputs("ZINTERCARD", args);
-      return take(intersection(inputsAt(store, keys, []), sum), parseLimit(options)).length;
+      const [inputs, limit] = [inputsAt(store, keys, []), parseLimit(options)];
+      return take(intersection(inputs, sum, limit), limit).length;
     },
   },
 ];
@@ -103,10 +106,11 @@ function parseOptions(name: string, args: Args, isWeighted: boolean) {
 }
 
 function inputsAt(store: Store, keys: Args, weights: readonly number[]): Input[] {
+  const budget = new ReplyBudget();
   return keys.map((key, i) => {
     const value = store.values.get(key);
     const isSet = value !== undefined && store.values.kindOf(keyOf(key), value) === "set";
-    return { collection: readCollection(store, isSet ? "set" : "zset", key), weight: weights[i] ?? 1 };
+    return { collection: readCollection(store, isSet ? "set" : "zset", key, budget), weight: weights[i] ?? 1 };
   });
 }
 
@@ -124,6 +128,7 @@ function smallestFirst(inputs: readonly Input[]): Input[] {
 }
 
 function union(inputs: readonly Input[], aggregate: Aggregate): Iterable<Scored> {
+  expectAll(inputs.map(({ collection }) => collection));
   const members = new Map<string, Scored>();
   for (const input of smallestFirst(inputs)) {
     for (const member of input.collection.members()) {
@@ -135,8 +140,9 @@ function union(inputs: readonly Input[], aggregate: Aggregate): Iterable<Scored>
   return members.values();
 }
 
-function* intersection(inputs: readonly Input[], aggregate: Aggregate): Iterable<Scored> {
+function* intersection(inputs: readonly Input[], aggregate: Aggregate, limit = Infinity): Iterable<Scored> {
   const [smallest, ...others] = smallestFirst(inputs);
+  smallest!.collection.budget.expect(Math.min(limit, smallest!.collection.count));
   for (const member of smallest!.collection.members()) {
     let score = weighted(smallest!, member);
     const isShared = others.every((input) => {
@@ -149,7 +155,7 @@ function* intersection(inputs: readonly Input[], aggregate: Aggregate): Iterable
 }
 
 function* difference([first, ...others]: readonly Input[]): Iterable<Scored> {
-  for (const member of first!.collection.members()) {
+  for (const member of first!.collection.all()) {
     if (others.every(({ collection }) => collection.get(member.name) === undefined))
       yield { name: member.name, score: weighted(first!, member) };
   }

@@ -4,7 +4,19 @@ import { textOfDecimal } from "../../../core/policy/decimal.ts";
 import { MANY, parseInteger, type Command } from "../command.ts";
 import { floatOf } from "../numbers.ts";
 import { CommandError, OK } from "../reply.ts";
-import { changeCommand, countAdded, randomCommand, readCommand, removeCommand, scanCommand, writeCommand, type Args } from "./members.ts";
+import { ALL_MEMBERS } from "./bounded.ts";
+import {
+  changeCommand,
+  countAdded,
+  listingCommand,
+  randomCommand,
+  readCommand,
+  removeCommand,
+  scanCommand,
+  writeCommand,
+  type Args,
+  type Listing,
+} from "./members.ts";
 
 const PAIRS = "key field value [field value ...]";
 
@@ -36,17 +48,9 @@ export const HASH_COMMANDS: readonly Command[] = [
   readCommand("hash", ["HMGET", "key field [field ...]", [2, MANY], "Returns the values of several fields"], (hash, fields) =>
     fields.map((field) => valueIn(hash, field)),
   ),
-  readCommand(
-    "hash",
-    ["HGETALL", "key", [1, 1], "Returns all fields"],
-    (hash) => new Map(Array.from(hash.members(), ({ name, value }) => [name, value])),
-  ),
-  readCommand("hash", ["HKEYS", "key", [1, 1], "Returns the names of all fields"], (hash) =>
-    Array.from(hash.members(), ({ name }) => name),
-  ),
-  readCommand("hash", ["HVALS", "key", [1, 1], "Returns the values of all fields"], (hash) =>
-    Array.from(hash.members(), ({ value }) => value),
-  ),
+  allFieldsCommand("HGETALL", "Returns all fields", (fields) => new Map(fields.map(({ name, value }) => [name, value]))),
+  allFieldsCommand("HKEYS", "Returns the names of all fields", (fields) => fields.map(({ name }) => name)),
+  allFieldsCommand("HVALS", "Returns the values of all fields", (fields) => fields.map(({ value }) => value)),
   readCommand("hash", ["HLEN", "key", [1, 1], "Counts the fields"], (hash) => hash.count),
   readCommand("hash", ["HEXISTS", "key field", [2, 2], "Checks whether a field exists"], (hash, [field]) =>
     Number(hash.get(field!) !== undefined),
@@ -59,6 +63,10 @@ export const HASH_COMMANDS: readonly Command[] = [
   randomCommand("hash", "HRANDFIELD", "WITHVALUES", ({ value }) => value),
   scanCommand("hash", "HSCAN", ({ name, value }) => [name, value]),
 ];
+
+function allFieldsCommand(name: string, about: string, replyOf: Listing["replyOf"]): Command {
+  return listingCommand("hash", [name, "key", [1, 1], about], () => ({ selection: ALL_MEMBERS, replyOf }));
+}
 
 function fieldsIn(command: string, args: Args): MemberChange[] {
   if (args.length % 2 === 1) throw new CommandError(`ERR wrong number of arguments for '${command}' command: each field needs a value`);

@@ -1,8 +1,11 @@
 /** List commands, apart from the pops (pops.ts). Elements that are pushed on different nodes all stay, in the order of their times. */
-import type { Collection, Member, MemberChange } from "../../../core/interface/collections.ts";
+import { checkChangeCount } from "../../../core/collections/changes.ts";
+import type { Member, MemberChange } from "../../../core/interface/collections.ts";
+import { andThen } from "../../../core/routing/keyspace.ts";
 import { MANY, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
-import { changeCommand, parseIndex, readCommand, removalsOf, take, writeCommand, type Args, type Outcome } from "./members.ts";
+import { byRank, visit, type BoundedCollection } from "./bounded.ts";
+import { changeCommand, listingCommand, parseIndex, readCommand, removalsOf, writeCommand, type Args, type Outcome } from "./members.ts";
 
 export type End = "left" | "right";
 
@@ -10,20 +13,21 @@ export const LIST_COMMANDS: readonly Command[] = [
   ...pushCommands("LPUSH", "left"),
   ...pushCommands("RPUSH", "right"),
   readCommand("list", ["LLEN", "key", [1, 1], "Counts the elements"], (list) => list.count),
-  readCommand("list", ["LRANGE", "key start stop", [3, 3], "Returns the elements between two indexes"], (list, [start, stop]) =>
-    list.slice(parseIndex(start!), parseIndex(stop!)).map(({ value }) => value),
-  ),
+  listingCommand("list", ["LRANGE", "key start stop", [3, 3], "Returns the elements between two indexes"], ([start, stop]) => ({
+    selection: byRank(parseIndex(start!), parseIndex(stop!)),
+    replyOf: (elements) => elements.map(({ value }) => value),
+  })),
   readCommand("list", ["LINDEX", "key index", [2, 2], "Returns the element at an index"], (list, [index]) =>
-    list.count === 0 ? null : (elementAt(list, index!)?.value ?? null),
+    list.count === 0 ? null : andThen(elementAt(list, index!), (element) => element?.value ?? null),
   ),
   readCommand(
     "list",
     ["LPOS", "key element [RANK rank] [COUNT count] [MAXLEN length]", [2, MANY], "Finds an element's index"],
     findIndexes,
   ),
-  changeCommand("list", ["LSET", "key index element", [3, 3], "Replaces the element at an index"], (list, [index, value]) => {
+  changeCommand("list", ["LSET", "key index element", [3, 3], "Replaces the element at an index"], async (list, [index, value]) => {
     if (list.count === 0) throw new CommandError("ERR no such key");
-    const element = elementAt(list, index!);
+    const element = await elementAt(list, index!);
     if (element === undefined) throw new CommandError("ERR index out of range");
     return { changes: [{ kind: "set", name: element.name, value }], reply: OK };
   }),
@@ -51,21 +55,44 @@ function pushCommands(name: string, end: End): Command[] {
   ];
 }
 
-function elementAt(list: Collection, arg: Buffer): Member | undefined {
-  const index = parseIndex(arg);
-  return index < -list.count ? undefined : list.slice(index, index)[0];
+/** An element this near to an end is read without a promise. */
+const NEAR_END = 4;
+
+function elementAt(list: BoundedCollection, arg: Buffer): Member | undefined | Promise<Member | undefined> {
+  const given = parseIndex(arg);
+  const index = given < 0 ? list.count + given : given;
+  if (index < 0 || index >= list.count) return undefined;
+  const distance = Math.min(index, list.count - 1 - index);
+  if (distance < NEAR_END) return list.slice(index, index)[0];
+  let found: Member | undefined;
+  return visit(byRank(distance, distance, distance < index).walk(list.unbounded), (element) => (found = element)).then(() => found);
 }
 
-/** The elements that equal `value`, among the first `length` from one end. */
-function* matchesOf(list: Collection, value: Buffer, reverse: boolean, length = Infinity): Iterable<{ name: Buffer; index: number }> {
-  let passed = 0;
-  for (const element of list.members({ by: "name", reverse })) {
-    if (element.value.equals(value)) yield { name: element.name, index: reverse ? list.count - 1 - passed : passed };
-    if (++passed >= length) return;
-  }
+interface Search {
+  /** Without it, every element matches. */
+  readonly value?: Buffer | undefined;
+  readonly reverse: boolean;
+  /** The number of matches to return, after `skipped` others. */
+  readonly count: number;
+  readonly skipped?: number;
+  /** The number of elements to examine. */
+  readonly length?: number;
 }
 
-function findIndexes(list: Collection, [value, ...options]: Args): Reply {
+/** Only the matches are spent, so a list of any length can be searched. */
+async function search(list: BoundedCollection, wanted: Search): Promise<{ readonly name: Buffer; readonly index: number }[]> {
+  const { value, reverse, count, skipped = 0, length = Infinity } = wanted;
+  const matches: { name: Buffer; index: number }[] = [];
+  let seen = 0;
+  await visit(byRank(0, length - 1, reverse).walk(list.unbounded), (element, passed) => {
+    if (value?.equals(element.value) === false || seen++ < skipped) return true;
+    list.budget.spend(1, 0);
+    return matches.push({ name: element.name, index: reverse ? list.count - 1 - passed : passed }) < count;
+  });
+  return matches;
+}
+
+async function findIndexes(list: BoundedCollection, [value, ...options]: Args): Promise<Reply> {
   const given = new Map<string, number>();
   for (let at = 0; at < options.length; at += 2) {
     const word = optionName(options[at]);
@@ -80,15 +107,15 @@ function findIndexes(list: Collection, [value, ...options]: Args): Reply {
     given.set(word, number);
   }
   const [rank, count] = [given.get("RANK") ?? 1, given.get("COUNT")];
-  const matches = matchesOf(list, value!, rank < 0, given.get("MAXLEN") || Infinity);
-  const indexes = take(matches, count === 0 ? Infinity : (count ?? 1), Math.abs(rank) - 1).map(({ index }) => index);
+  const limits = { count: count === 0 ? Infinity : (count ?? 1), skipped: Math.abs(rank) - 1, length: given.get("MAXLEN") || Infinity };
+  const indexes = (await search(list, { value, reverse: rank < 0, ...limits })).map(({ index }) => index);
   return count === undefined ? (indexes[0] ?? null) : indexes;
 }
 
-function insert(list: Collection, [where, pivot, value]: Args): Outcome {
+async function insert(list: BoundedCollection, [where, pivot, value]: Args): Promise<Outcome> {
   const isBefore = optionName(where) === "BEFORE";
   if (!isBefore && optionName(where) !== "AFTER") throw syntaxError("LINSERT takes BEFORE or AFTER");
-  const [found] = matchesOf(list, pivot!, false);
+  const [found] = await search(list, { value: pivot, reverse: false, count: 1 });
   if (found === undefined) return { reply: list.count === 0 ? 0 : -1 };
   const bound = { at: found.name, isExclusive: true };
   const [neighbour] = list.members(isBefore ? { by: "name", max: bound, reverse: true } : { by: "name", min: bound });
@@ -98,16 +125,19 @@ function insert(list: Collection, [where, pivot, value]: Args): Outcome {
   return { changes: [{ kind: "insert", left, right, value: value! }], reply };
 }
 
-function remove(list: Collection, [count, value]: Args): Outcome {
+async function remove(list: BoundedCollection, [count, value]: Args): Promise<Outcome> {
   const wanted = parseIndex(count!);
-  const changes = removalsOf(take(matchesOf(list, value!, wanted < 0), Math.abs(wanted) || Infinity));
+  const changes = removalsOf(await search(list, { value, reverse: wanted < 0, count: Math.abs(wanted) || Infinity }));
   return { changes, reply: changes.length };
 }
 
-function trim(list: Collection, args: Args): Outcome {
+async function trim(list: BoundedCollection, args: Args): Promise<Outcome> {
   const [start, stop] = args.map(parseIndex).map((index) => (index < 0 ? list.count + index : index)) as [number, number];
   const isEmptied = stop < Math.max(0, start);
-  const left = isEmptied ? list.slice(0, -1) : start > 0 ? list.slice(0, start - 1) : [];
-  const right = isEmptied || stop >= list.count - 1 ? [] : list.slice(stop + 1, -1);
+  const leftCount = isEmptied ? list.count : Math.min(list.count, Math.max(0, start));
+  const rightCount = isEmptied ? 0 : Math.max(0, list.count - 1 - stop);
+  checkChangeCount(leftCount + rightCount);
+  const left = leftCount === 0 ? [] : await search(list, { reverse: false, count: leftCount });
+  const right = rightCount === 0 ? [] : await search(list, { reverse: true, count: rightCount });
   return { changes: removalsOf(left.concat(right)), reply: OK };
 }

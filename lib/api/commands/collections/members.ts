@@ -5,11 +5,15 @@
  * - It writes without reading, and builds its reply from the receipt. Such writes are pipelined like SET.
  * - It reads and then writes, in a group commit (../transactions/group-commit.ts).
  */
-import type { Collection, CollectionResult, CollectionType, Member, MemberChange } from "../../../core/interface/collections.ts";
-import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Store } from "../command.ts";
+import { emptySource } from "../../../core/collections/source.ts";
+import { CollectionView } from "../../../core/collections/view.ts";
+import type { CollectionResult, CollectionType, Member, MemberChange } from "../../../core/interface/collections.ts";
+import { REPLY_ITEMS_MAX, ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Pages, type Store } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
-import { CommandError, Pairs, wrongType, type Reply } from "../reply.ts";
+import { CommandError, Pairs, sizeOfReply, wrongType, type Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
+import { BoundedCollection, bytesOfMember, visit, type Selection } from "./bounded.ts";
 
 export type Args = readonly Buffer[];
 
@@ -20,18 +24,15 @@ export function describe([name, usage, count, about]: Head): Pick<Command, "name
   return { name, usage, count, about };
 }
 
-/** A missing key is an empty collection. Throws CommandError if the key holds another type. */
-export function readCollection({ values }: Store, type: CollectionType, key: Buffer): Collection {
+/** A missing key is an empty collection. A command that reads several keys passes one budget. Throws CommandError for another type. */
+export function readCollection({ values }: Store, type: CollectionType, key: Buffer, budget = new ReplyBudget()): BoundedCollection {
   const value = values.get(key);
-  if (value === undefined) return emptyCollection(type);
+  if (value === undefined) return new BoundedCollection(new CollectionView(emptySource(type)), budget);
+  // A whole value is read and parsed before its first member.
+  if (value.collection === undefined) budget.spend(0, value.value.length);
   const collection = values.collectionIn(keyOf(key), value);
   if (collection?.type !== type) throw wrongType();
-  return collection;
-}
-
-function emptyCollection(type: CollectionType): Collection {
-  const [nothing, none] = [(): undefined => undefined, (): Member[] => []];
-  return { type, count: 0, get: nothing, rank: nothing, members: none, slice: none, random: none, countIn: () => 0 };
+  return new BoundedCollection(collection, budget);
 }
 
 export async function writeMembers(
@@ -60,10 +61,46 @@ export function removalsOf(members: Iterable<Pick<Member, "name">>): MemberChang
   return Array.from(members, ({ name }) => ({ kind: "remove", name }));
 }
 
+type Read<T> = (collection: BoundedCollection, args: Args, store: Store) => T | Promise<T>;
+
 /** `read` gets the arguments after the key. */
-export function readCommand(type: CollectionType, head: Head, read: (collection: Collection, args: Args, store: Store) => Reply): Command {
-  const run = (store: Store, args: Args): Reply => read(readCollection(store, type, args[0]!), args.slice(1), store);
+export function readCommand(type: CollectionType, head: Head, read: Read<Reply>): Command {
+  const run: Command["run"] = (store, args) => read(readCollection(store, type, args[0]!), args.slice(1), store);
   return { ...describe(head), effect: "read", keys: ONE_KEY, run };
+}
+
+export interface Listing {
+  readonly selection: Selection;
+  readonly replyOf: (members: readonly Member[]) => Reply;
+}
+
+/** A command that returns many members, and so may need pages. `parse` gets the arguments after the key. */
+export function listingCommand(type: CollectionType, head: Head, parse: (args: Args) => Listing): Command {
+  const read: Read<Reply> = (collection, args) => {
+    const { selection, replyOf } = parse(args);
+    return replyOf(selection.read(collection));
+  };
+  return { ...readCommand(type, head, read), inPages: (store, [key, ...args]) => pagesOf(store, type, key!, parse(args)) };
+}
+
+/** A page ends with the member that reaches one of these. */
+const PAGE_MEMBERS_MAX = 10_000;
+const PAGE_BYTES_MAX = 1024 * 1024;
+
+function pagesOf(store: Store, type: CollectionType, key: Buffer, { selection, replyOf }: Listing): Pages {
+  return async (onPage) => {
+    const page: Member[] = [];
+    let bytes = 0;
+    await visit(selection.walk(readCollection(store, type, key).unbounded), (member) => {
+      bytes += bytesOfMember(member);
+      if (page.push(member) < PAGE_MEMBERS_MAX && bytes < PAGE_BYTES_MAX) return true;
+      bytes = 0;
+      return onPage(replyOf(page.splice(0)));
+    });
+    // Throws if the key has moved to another node, or lost members, during the walk.
+    store.values.get(key);
+    onPage(replyOf(page));
+  };
 }
 
 export function writeCommand(
@@ -81,17 +118,15 @@ export interface Outcome {
   readonly reply: Reply;
 }
 
-type Decide = (collection: Collection, args: Args, store: Store) => Outcome;
-
 /** `decide` may be called several times. */
-export function changeCommand(type: CollectionType, head: Head, decide: Decide): Command {
+export function changeCommand(type: CollectionType, head: Head, decide: Read<Outcome>): Command {
   const run = (store: Store, args: Args): Promise<Reply> => changeMembers(store, type, args, decide);
   return { ...describe(head), effect: "grouped", keys: ONE_KEY, run };
 }
 
-export function changeMembers(store: Store, type: CollectionType, [key, ...args]: Args, decide: Decide): Promise<Reply> {
+export function changeMembers(store: Store, type: CollectionType, [key, ...args]: Args, decide: Read<Outcome>): Promise<Reply> {
   return store.groups.run(store, [key!], async (draft) => {
-    const { changes = [], reply } = decide(readCollection(draft, type, key!), args, draft);
+    const { changes = [], reply } = await decide(readCollection(draft, type, key!), args, draft);
     if (changes.length > 0) await writeMembers(draft, type, key!, changes);
     return reply;
   });
@@ -138,34 +173,25 @@ export function parseLimit([option, max, ...others]: Args): number {
   return parseIndex(max) || Infinity;
 }
 
-/** Skips `offset` items and takes up to `count`, without reading any further. */
-export function take<T>(items: Iterable<T>, count: number, offset = 0): T[] {
-  const taken: T[] = [];
-  if (count <= 0) return taken;
-  let skipped = 0;
-  for (const item of items) if (skipped++ >= offset && taken.push(item) >= count) break;
-  return taken;
-}
-
-/** A negative count allows repeats, so the collection does not bound the reply. */
-const REPEATED_MAX = 1_000_000;
-
 /** HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. With the `option`, each name is paired with `valueOf`. */
 export function randomCommand(type: CollectionType, name: string, option?: string, valueOf?: (member: Member) => Reply): Command {
   const usage = option === undefined ? "key [count]" : `key [count [${option}]]`;
   return readCommand(type, [name, usage, [1, option === undefined ? 2 : 3], "Returns random members"], (collection, [count, word]) => {
     if (word !== undefined && optionName(word) !== option) throw syntaxError(`${name} takes ${option}`);
     const wanted = count === undefined ? 1 : parseIndex(count);
-    if (wanted < -REPEATED_MAX) throw new CommandError(`ERR value is out of range: at most ${REPEATED_MAX} members may repeat`);
+    if (wanted < -REPLY_ITEMS_MAX) throw new CommandError(`ERR value is out of range: at most ${REPLY_ITEMS_MAX} members may repeat`);
+    collection.budget.expect(Math.min(Math.abs(wanted), collection.count));
     const picked = collection.count === 0 || wanted === 0 ? [] : collection.random(Math.abs(wanted), wanted < 0, Math.random);
     if (count === undefined) return picked[0]?.name ?? null;
-    return word === undefined ? picked.map((member) => member.name) : new Pairs(picked.map((member) => [member.name, valueOf!(member)]));
+    const reply = word === undefined ? picked.map((one) => one.name) : new Pairs(picked.map((one) => [one.name, valueOf!(one)]));
+    // A member that was read once can be in the reply many times.
+    new ReplyBudget().spend(0, sizeOfReply(reply));
+    return reply;
   });
 }
 
 /** A collection up to this size is returned in one page, as in Redis, and needs no cursor. */
 const SMALL_MEMBERS_MAX = 128;
-const PAGE_MEMBERS_MAX = 10_000;
 
 export function scanCommand(type: CollectionType, name: string, wordsOf: (member: Member) => readonly Reply[]): Command {
   const head: Head = [name, "key cursor [MATCH pattern] [COUNT count]", [2, 6], "Returns a page of members and the next cursor"];
@@ -181,10 +207,21 @@ export function scanCommand(type: CollectionType, name: string, wordsOf: (member
     }
     if (limit < 1) throw syntaxError("COUNT must be at least 1");
     const after = cursors.resolve(cursor!.toString("latin1"));
-    const isWhole = after === undefined && collection.count <= SMALL_MEMBERS_MAX;
+    const isSmall = after === undefined && collection.count <= SMALL_MEMBERS_MAX;
     const min = after === undefined ? undefined : { at: Buffer.from(after, "latin1"), isExclusive: true };
-    const page = isWhole ? [...collection.members()] : take(collection.members({ by: "name", min }), limit);
-    const next = isWhole || page.length < limit ? undefined : page.at(-1)!.name.toString("latin1");
+    const { members, isLast } = firstPage(collection.members({ by: "name", min }), isSmall ? Infinity : limit);
+    const page = isSmall && isLast ? [...collection.members()] : members;
+    const next = isLast ? undefined : members.at(-1)!.name.toString("latin1");
     return [cursors.issue(next), page.filter((member) => glob?.matches(member.name.toString("utf8")) !== false).flatMap(wordsOf)];
   });
+}
+
+function firstPage(all: Iterable<Member>, limit: number): { readonly members: readonly Member[]; readonly isLast: boolean } {
+  const members: Member[] = [];
+  let bytes = 0;
+  for (const member of all) {
+    bytes += bytesOfMember(member);
+    if (members.push(member) >= limit || bytes >= PAGE_BYTES_MAX) return { members, isLast: false };
+  }
+  return { members, isLast: true };
 }

@@ -1,8 +1,18 @@
 /** Sorted-set commands for ranges by rank, score and name. */
-import type { Bound, Collection, Member, MemberRange } from "../../../core/interface/collections.ts";
+import type { Bound, MemberRange } from "../../../core/interface/collections.ts";
 import { MANY, TWO_KEYS, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError } from "../reply.ts";
-import { changeCommand, parseIndex, readCollection, readCommand, removalsOf, replaceMembers, take, type Args } from "./members.ts";
+import { byRange, byRank, type Selection } from "./bounded.ts";
+import {
+  changeCommand,
+  listingCommand,
+  parseIndex,
+  readCollection,
+  readCommand,
+  removalsOf,
+  replaceMembers,
+  type Args,
+} from "./members.ts";
 import { additionsOf, parseScore, replyWith } from "./sorted-sets.ts";
 
 type By = "rank" | "score" | "name";
@@ -30,10 +40,10 @@ export const RANGE_COMMANDS: readonly Command[] = [
     keys: TWO_KEYS,
     about: "Stores a range of members in another key",
     run(store, [destination, source, ...args]) {
-      const { select, withScores } = parseQuery(args);
+      const { selection, withScores } = parseQuery(args);
       if (withScores) throw syntaxError("ZRANGESTORE always stores the scores");
       return store.groups.run(store, [destination!, source!], (draft) =>
-        replaceMembers(draft, "zset", destination!, additionsOf(select(readCollection(draft, "zset", source!)))),
+        replaceMembers(draft, "zset", destination!, additionsOf(selection.read(readCollection(draft, "zset", source!)))),
       );
     },
   },
@@ -46,9 +56,9 @@ export const RANGE_COMMANDS: readonly Command[] = [
 
 function rangeCommand(name: string, usage: string, order?: Order): Command {
   const about = `Returns a range of members by ${order?.by ?? "rank, score or name"}${order?.reverse === true ? ", highest first" : ""}`;
-  return readCommand("zset", [name, `key ${usage}`, [3, MANY], about], (set, args) => {
-    const { select, withScores } = parseQuery(args, order);
-    return replyWith(select(set), withScores);
+  return listingCommand("zset", [name, `key ${usage}`, [3, MANY], about], (args) => {
+    const { selection, withScores } = parseQuery(args, order);
+    return { selection, replyOf: (members) => replyWith(members, withScores) };
   });
 }
 
@@ -61,13 +71,13 @@ function countCommand(name: string, by: Exclude<By, "rank">): Command {
 
 function removeRangeCommand(name: string, usage: string, by: By): Command {
   return changeCommand("zset", [name, `key ${usage}`, [3, 3], `Removes a range of members by ${by}`], (set, args) => {
-    const changes = removalsOf(parseQuery(args, { by, reverse: false }).select(set));
+    const changes = removalsOf(parseQuery(args, { by, reverse: false }).selection.read(set));
     return { changes, reply: changes.length };
   });
 }
 
 interface Query {
-  readonly select: (set: Collection) => Member[];
+  readonly selection: Selection;
   readonly withScores: boolean;
 }
 
@@ -86,13 +96,12 @@ function parseQuery([first, last, ...options]: Args, order?: Order): Query {
   }
   if (by === undefined || by === "rank") {
     if (count !== -1) throw syntaxError("LIMIT is only supported in combination with either BYSCORE or BYLEX");
-    const [start, stop] = [parseIndex(first!), parseIndex(last!)];
-    return { withScores, select: (set) => set.slice(start, stop, reverse) };
+    return { withScores, selection: byRank(parseIndex(first!), parseIndex(last!), reverse) };
   }
   if (by === "name" && withScores) throw syntaxError("WITHSCORES not supported in combination with BYLEX");
   const range = reverse === true ? parseRange(by, last!, first!) : parseRange(by, first!, last!);
-  if (range === undefined || offset < 0) return { withScores, select: () => [] };
-  return { withScores, select: (set) => take(set.members({ ...range, reverse }), count < 0 ? Infinity : count, offset) };
+  if (range === undefined || offset < 0) return { withScores, selection: byRank(1, 0) };
+  return { withScores, selection: byRange({ ...range, reverse }, offset, count < 0 ? Infinity : count) };
 }
 
 /** Undefined for a range of names that starts at `+` or ends at `-`, and so is empty. */

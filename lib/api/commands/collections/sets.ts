@@ -1,29 +1,35 @@
 /** Set commands. An element that is added on one node while another removes it stays. */
-import type { Collection, MemberChange } from "../../../core/interface/collections.ts";
+import type { MemberChange } from "../../../core/interface/collections.ts";
+import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type Store } from "../command.ts";
-import { changeCommand, countAdded, parseCount, parseLimit, randomCommand, readCollection, readCommand } from "./members.ts";
+import { ALL_MEMBERS, expectAll, take, type BoundedCollection } from "./bounded.ts";
 import {
-  removalsOf,
-  removeCommand,
-  replaceMembers,
-  scanCommand,
-  splitKeys,
-  take,
-  writeCommand,
-  writeMembers,
-  type Args,
+  changeCommand,
+  countAdded,
+  listingCommand,
+  parseCount,
+  parseLimit,
+  randomCommand,
+  readCollection,
+  readCommand,
 } from "./members.ts";
+import { removalsOf, removeCommand, replaceMembers, scanCommand, splitKeys, writeCommand, writeMembers, type Args } from "./members.ts";
 
 export const SET_COMMANDS: readonly Command[] = [
   writeCommand("set", ["SADD", "key element [element ...]", [2, MANY], "Adds elements"], additionsOf, countAdded),
   removeCommand("set", ["SREM", "key element [element ...]", [2, MANY], "Removes elements"]),
   changeCommand("set", ["SPOP", "key [count]", [1, 2], "Removes and returns random elements"], (set, [count]) => {
-    const picked = set.random(count === undefined ? 1 : parseCount(count), false, Math.random);
+    const wanted = count === undefined ? 1 : parseCount(count);
+    set.budget.expect(Math.min(wanted, set.count));
+    const picked = set.random(wanted, false, Math.random);
     const names = picked.map(({ name }) => name);
     return { changes: removalsOf(picked), reply: count === undefined ? (names[0] ?? null) : new Set(names) };
   }),
   randomCommand("set", "SRANDMEMBER"),
-  readCommand("set", ["SMEMBERS", "key", [1, 1], "Returns all elements"], (set) => new Set(union([set]))),
+  listingCommand("set", ["SMEMBERS", "key", [1, 1], "Returns all elements"], () => ({
+    selection: ALL_MEMBERS,
+    replyOf: (elements) => new Set(elements.map(({ name }) => name)),
+  })),
   readCommand("set", ["SCARD", "key", [1, 1], "Counts the elements"], (set) => set.count),
   readCommand("set", ["SISMEMBER", "key element", [2, 2], "Checks whether an element is in the set"], (set, [element]) =>
     Number(set.get(element!) !== undefined),
@@ -45,7 +51,7 @@ export const SET_COMMANDS: readonly Command[] = [
     run(store, args) {
       const [keys, options] = splitKeys(args);
       const limit = parseLimit(options);
-      return take(intersection(setsAt(store, keys)), limit).length;
+      return take(intersection(setsAt(store, keys), limit), limit).length;
     },
   },
   {
@@ -66,8 +72,9 @@ function additionsOf(names: Iterable<Buffer>): MemberChange[] {
   return Array.from(distinct.values(), (name) => ({ kind: "set", name }));
 }
 
-function setsAt(store: Store, keys: Args): Collection[] {
-  return keys.map((key) => readCollection(store, "set", key));
+function setsAt(store: Store, keys: Args): BoundedCollection[] {
+  const budget = new ReplyBudget();
+  return keys.map((key) => readCollection(store, "set", key, budget));
 }
 
 async function move(draft: Store, [source, destination, name]: Args): Promise<number> {
@@ -81,7 +88,7 @@ async function move(draft: Store, [source, destination, name]: Args): Promise<nu
   return 1;
 }
 
-function operationCommands(name: string, result: string, combine: (sets: readonly Collection[]) => Iterable<Buffer>): Command[] {
+function operationCommands(name: string, result: string, combine: (sets: readonly BoundedCollection[]) => Iterable<Buffer>): Command[] {
   return [
     {
       name,
@@ -107,7 +114,8 @@ function operationCommands(name: string, result: string, combine: (sets: readonl
   ];
 }
 
-function* union(sets: readonly Collection[]): Iterable<Buffer> {
+function* union(sets: readonly BoundedCollection[]): Iterable<Buffer> {
+  expectAll(sets);
   const seen = new Set<string>();
   for (const set of sets) {
     for (const { name } of set.members()) {
@@ -117,11 +125,12 @@ function* union(sets: readonly Collection[]): Iterable<Buffer> {
 }
 
 /** Reads only the smallest set whole. */
-function* intersection(sets: readonly Collection[]): Iterable<Buffer> {
+function* intersection(sets: readonly BoundedCollection[], limit = Infinity): Iterable<Buffer> {
   const [smallest, ...others] = sets.toSorted((a, b) => a.count - b.count);
+  smallest!.budget.expect(Math.min(limit, smallest!.count));
   for (const { name } of smallest!.members()) if (others.every((set) => set.get(name) !== undefined)) yield name;
 }
 
-function* difference([first, ...others]: readonly Collection[]): Iterable<Buffer> {
-  for (const { name } of first!.members()) if (others.every((set) => set.get(name) === undefined)) yield name;
+function* difference([first, ...others]: readonly BoundedCollection[]): Iterable<Buffer> {
+  for (const { name } of first!.all()) if (others.every((set) => set.get(name) === undefined)) yield name;
 }

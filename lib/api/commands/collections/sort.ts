@@ -1,4 +1,5 @@
 /** SORT and SORT_RO: the elements of a list, set or sorted set, ordered by themselves or by the values of other keys. */
+import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type Store } from "../command.ts";
 import { databaseOf, storedKey } from "../databases.ts";
 import { wrongType, type Reply } from "../reply.ts";
@@ -77,14 +78,16 @@ function sort(store: Store, args: Args): (Buffer | null)[] {
   const type = value === undefined ? "list" : store.values.kindOf(keyOf(key), value);
   if (type === "string" || type === "hash") throw wrongType();
   const by = valuesOf(args, "BY").at(-1);
-  let elements = Array.from(readCollection(store, type, key).members(), (member) => (type === "list" ? member.value : member.name));
+  const budget = new ReplyBudget();
+  const place = { store, database: databaseOf(key), budget };
+  let elements = Array.from(readCollection(store, type, key, budget).all(), (member) => (type === "list" ? member.value : member.name));
   const isSorted = by?.includes("*") !== false;
-  if (isSorted)
-    elements = ordered(elements, names.includes("ALPHA"), (one) => (by === undefined ? one : lookUp(store, databaseOf(key), by, one)));
+  if (isSorted) elements = ordered(elements, names.includes("ALPHA"), (one) => (by === undefined ? one : lookUp(place, by, one)));
   if (names.lastIndexOf("DESC") > names.lastIndexOf("ASC")) elements.reverse();
   const page = elements.slice(offset, count < 0 ? undefined : offset + count);
   const gets = valuesOf(args, "GET");
-  return gets.length === 0 ? page : page.flatMap((element) => gets.map((pattern) => lookUp(store, databaseOf(key), pattern, element)));
+  budget.expect(page.length * gets.length);
+  return gets.length === 0 ? page : page.flatMap((element) => gets.map((pattern) => lookUp(place, pattern, element)));
 }
 
 function ordered(elements: readonly Buffer[], isAlpha: boolean, weightOf: (element: Buffer) => Buffer | null): Buffer[] {
@@ -97,8 +100,16 @@ function ordered(elements: readonly Buffer[], isAlpha: boolean, weightOf: (eleme
   return weighted.map(({ element }) => element);
 }
 
+/** Where patterns are looked up. */
+interface Place {
+  readonly store: Store;
+  readonly database: number;
+  readonly budget: ReplyBudget;
+}
+
 /** `#` is the element itself. In any other pattern the element replaces the first `*`, and `->` names a field. */
-function lookUp(store: Store, database: number, pattern: Buffer, element: Buffer): Buffer | null {
+function lookUp({ store, database, budget }: Place, pattern: Buffer, element: Buffer): Buffer | null {
+  budget.spend(1, pattern.length + element.length);
   if (pattern.toString("latin1") === "#") return element;
   const star = pattern.indexOf("*");
   if (star < 0) return null;
@@ -109,6 +120,9 @@ function lookUp(store: Store, database: number, pattern: Buffer, element: Buffer
     Buffer.concat([pattern.subarray(0, star), element, pattern.subarray(star + 1, hasField ? arrow : undefined)]),
   );
   const value = key.length === 0 ? undefined : store.values.get(key);
-  if (value === undefined || store.values.kindOf(keyOf(key), value) !== (hasField ? "hash" : "string")) return null;
-  return hasField ? (readCollection(store, "hash", key).get(pattern.subarray(arrow + 2))?.value ?? null) : Buffer.from(bytesOf(value));
+  if (value === undefined) return null;
+  if (value.collection === undefined) budget.spend(0, value.value.length);
+  if (store.values.kindOf(keyOf(key), value) !== (hasField ? "hash" : "string")) return null;
+  if (!hasField) return Buffer.from(bytesOf(value));
+  return readCollection(store, "hash", key, budget).get(pattern.subarray(arrow + 2))?.value ?? null;
 }

@@ -12,7 +12,8 @@ import { encodeReplies, Push, CommandError, type Protocol, type Reply } from "..
 /** A client's connection. */
 export interface Subscriber {
   readonly protocol: Protocol;
-  sendMessage(bytes: Buffer): void;
+  /** `receivers` clients get the same bytes. */
+  sendMessage(bytes: Buffer, receivers: number): void;
 }
 
 export interface Publication {
@@ -47,6 +48,8 @@ export type SubscriptionKind = "channel" | "pattern";
 
 export interface Subscriptions {
   readonly count: number;
+  /** About the memory that they take. */
+  readonly bytes: number;
   /** Returns the new number of subscriptions. Throws CommandError. */
   add(kind: SubscriptionKind, name: string): number;
   remove(kind: SubscriptionKind, name: string): number;
@@ -56,6 +59,18 @@ export interface Subscriptions {
 
 /** The maximum number of channels and patterns per client. */
 const SUBSCRIPTIONS_MAX = 10_000;
+
+/** Every message is matched against every pattern, so the names of channels and the patterns of a client must be short. */
+const CHANNEL_BYTES_MAX = 2_048;
+const PATTERN_BYTES_PER_CLIENT = 512 * 1024;
+
+/** A parsed pattern has a function for each character. */
+const MEMORY_PER_PATTERN_BYTE = 128;
+
+/** Throws CommandError. */
+export function checkChannel({ length }: Uint8Array | string): void {
+  if (length > CHANNEL_BYTES_MAX) throw new CommandError(`ERR the name of a channel is limited to ${CHANNEL_BYTES_MAX} bytes`);
+}
 
 interface Pattern {
   readonly glob: Glob;
@@ -84,30 +99,41 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
     const name = latin1Of(channel);
     let receivers = sendToAll(channels.get(name), ["message", channel, message]);
     for (const [pattern, { glob, subscribers }] of patterns)
-      if (glob.matches(name)) receivers += sendToAll(subscribers, ["pmessage", Buffer.from(pattern, "latin1"), channel, message]);
+      if (matches(glob, name)) receivers += sendToAll(subscribers, ["pmessage", Buffer.from(pattern, "latin1"), channel, message]);
     return receivers;
   };
 
   const open = (subscriber: Subscriber): Subscriptions => {
     const own = { channel: new Set<string>(), pattern: new Set<string>() };
-    // `count` is a plain field because it is read before every command.
-    const recount = (): number => (subscriptions.count = own.channel.size + own.pattern.size);
-    const subscriptions: Subscriptions & { count: number } = {
+    const nameBytes = { channel: 0, pattern: 0 };
+    // These are fields and not getters because they are read for every command.
+    const recount = (): number => {
+      subscriptions.bytes = nameBytes.channel + MEMORY_PER_PATTERN_BYTE * nameBytes.pattern;
+      return (subscriptions.count = own.channel.size + own.pattern.size);
+    };
+    const subscriptions: Subscriptions & { count: number; bytes: number } = {
       count: 0,
+      bytes: 0,
       add(kind, name) {
         if (own[kind].has(name)) return recount();
         if (recount() >= SUBSCRIPTIONS_MAX)
           throw new CommandError(`ERR a client can subscribe to at most ${SUBSCRIPTIONS_MAX} channels and patterns`);
+        checkChannel(name);
+        if (kind === "pattern" && nameBytes.pattern + name.length > PATTERN_BYTES_PER_CLIENT)
+          throw new CommandError(`ERR the patterns of a client are limited to ${PATTERN_BYTES_PER_CLIENT} bytes together`);
         own[kind].add(name);
+        nameBytes[kind] += name.length;
         const existing = subscribersAt(kind, name);
         (existing ?? register(kind, name)).add(subscriber);
         if (existing === undefined) for (const callback of changed) callback();
         return recount();
       },
       remove(kind, name) {
-        const subscribers = own[kind].delete(name) ? subscribersAt(kind, name) : undefined;
-        subscribers?.delete(subscriber);
-        if (subscribers?.size !== 0) return recount();
+        if (!own[kind].delete(name)) return recount();
+        nameBytes[kind] -= name.length;
+        const subscribers = subscribersAt(kind, name)!;
+        subscribers.delete(subscriber);
+        if (subscribers.size > 0) return recount();
         (kind === "channel" ? channels : patterns).delete(name);
         for (const callback of changed) callback();
         return recount();
@@ -137,7 +163,7 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
     patterns: () => patterns.size,
     countReceivers(channel) {
       const name = latin1Of(channel);
-      const all = [...patterns.values()].filter(({ glob }) => glob.matches(name));
+      const all = [...patterns.values()].filter(({ glob }) => matches(glob, name));
       return all.reduce((sum, { subscribers }) => sum + subscribers.size, channels.get(name)?.size ?? 0);
     },
     hasSubscribersFor(prefix) {
@@ -148,16 +174,27 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
   };
 }
 
+/** A subscriber's costly pattern must not fail the publisher. */
+function matches(glob: Glob, channel: string): boolean {
+  try {
+    return glob.matches(channel);
+  } catch {
+    return false;
+  }
+}
+
 function sendToAll(subscribers: ReadonlySet<Subscriber> | undefined, parts: readonly Reply[]): number {
   if (subscribers === undefined) return 0;
+  // A subscriber that is too slow leaves the set.
+  const count = subscribers.size;
   const encoded = new Map<Protocol, Buffer>();
   for (const subscriber of subscribers) {
     const { protocol } = subscriber;
     let bytes = encoded.get(protocol);
     if (bytes === undefined) encoded.set(protocol, (bytes = encodeReplies([new Push(parts)], protocol)));
-    subscriber.sendMessage(bytes);
+    subscriber.sendMessage(bytes, count);
   }
-  return subscribers.size;
+  return count;
 }
 
 function latin1Of({ buffer, byteOffset, byteLength }: Uint8Array): string {

@@ -1,8 +1,9 @@
 /** Pub/sub commands: PUBLISH, which every protocol can run, and the subscription commands of a Redis connection. */
+import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { NO_KEYS, type Command } from "../command.ts";
 import { parseGlob } from "../glob.ts";
-import { Push, CommandError, MultiReply, type Reply } from "../reply.ts";
-import type { Channels, SubscriptionKind, Subscriptions } from "./channels.ts";
+import { Push, CommandError, MultiReply, sizeOfReply, type Reply } from "../reply.ts";
+import { checkChannel, type Channels, type SubscriptionKind, type Subscriptions } from "./channels.ts";
 
 export const PUBLISH: Command = {
   name: "PUBLISH",
@@ -12,8 +13,11 @@ export const PUBLISH: Command = {
   effect: "change",
   keys: NO_KEYS,
   about: "Sends a message to the subscribers on all nodes; returns the number on this node",
-  // Copied, because the arguments are views of a network packet and may be queued for a slow peer.
-  run: ({ channels }, [channel, message]) => channels.publish({ channel: Buffer.from(channel!), message: Buffer.from(message!) }),
+  run({ channels }, [channel, message]) {
+    checkChannel(channel!);
+    // Copied, because the arguments are views of a network packet and may be queued for a slow peer.
+    return channels.publish({ channel: Buffer.from(channel!), message: Buffer.from(message!) });
+  },
 };
 
 const REPLY_KINDS = { channel: ["subscribe", "unsubscribe"], pattern: ["psubscribe", "punsubscribe"] } as const;
@@ -38,8 +42,7 @@ export function runPubsub(channels: Channels, word: string, args: readonly Buffe
       `ERR unknown subcommand '${word.slice(0, 40)}': PUBSUB takes CHANNELS [pattern], NUMSUB [channel ...] and NUMPAT`,
     );
   const glob = args.length === 0 ? undefined : parseGlob(args[0]!.toString("latin1"));
-  return channels
-    .channels()
-    .filter((name) => glob?.matches(name) !== false)
-    .map((name) => Buffer.from(name, "latin1"));
+  const names = channels.channels().filter((name) => glob?.matches(name) !== false);
+  new ReplyBudget().spend(names.length, sizeOfReply(names));
+  return names.map((name) => Buffer.from(name, "latin1"));
 }

@@ -2,10 +2,12 @@
 import { setImmediate } from "node:timers/promises";
 import { MessageChannel, Worker, type MessagePort } from "node:worker_threads";
 import { CommandError } from "../reply.ts";
-import type { Job, Value, WorkerData, WorkerMessage } from "./messages.ts";
+import type { Job, TimedMessage, Value, WorkerData } from "./messages.ts";
+import { startStopwatch } from "./stopwatch.ts";
 
 /** What a script may still use. The scripts of one transaction share a budget. */
 export interface Budget {
+  /** The time in which the script or one of its commands runs. Waiting for the node or for the machine does not count. */
   timeMs: number;
   /** For writes, published messages and replies, which the main thread holds until the commit. */
   bytes: number;
@@ -16,6 +18,12 @@ export type CallHandler = (words: readonly string[]) => Promise<Value>;
 
 export const TIME_MS_MAX = 5_000;
 
+/** With its waiting. On a busy node, a loop of quick commands would otherwise hold the worker for hours. */
+const ELAPSED_MS_MAX = 60_000;
+
+const CHECK_EVERY_MS = 50;
+
+/** The running time of the scripts before it that a job waits for. */
 const QUEUE_MS_MAX = 2 * TIME_MS_MAX;
 
 /** An unused worker is stopped to free its memory. */
@@ -28,14 +36,16 @@ export class LuaThread {
   #instance: Instance | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #idleTimer: NodeJS.Timeout | undefined;
+  /** The running time of all jobs so far. */
+  #usedMs = 0;
   /** When the current job began; undefined when there is none. */
   busySinceMs: number | undefined;
 
   /** Rejects with CommandError if the job is killed, exceeds a limit, or has waited too long. */
   run(job: Job, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
-    const queuedMs = performance.now();
+    const usedBeforeMs = this.#usedMs;
     const result = this.#last.then(() => {
-      if (performance.now() - queuedMs > QUEUE_MS_MAX) throw new CommandError("BUSY other scripts keep this node busy; try again");
+      if (this.#usedMs - usedBeforeMs > QUEUE_MS_MAX) throw new CommandError("BUSY other scripts keep this node busy; try again");
       if (budget.timeMs <= 0) throw timedOut();
       return this.#execute(job, budget, onCall);
     });
@@ -55,28 +65,35 @@ export class LuaThread {
     // The start of the worker is not charged to the script.
     if (isNew) await instance.receive();
     const startMs = (this.busySinceMs = performance.now());
+    const allowedMs = budget.timeMs;
     // This timer also keeps the process alive while the job runs.
-    const timer = setTimeout(() => {
-      // A timer may fire a fraction of a millisecond early, which would leave time for the next script.
+    const timer = setInterval(() => {
+      const isLate = performance.now() - startMs > ELAPSED_MS_MAX;
+      if (!isLate && instance.runningMs <= Math.max(0, budget.timeMs)) return;
       budget.timeMs = 0;
-      instance.stop(timedOut());
-    }, budget.timeMs);
+      instance.stop(isLate ? aborted(`the script did not end within ${ELAPSED_MS_MAX / 1000} seconds on this busy node`) : timedOut());
+    }, CHECK_EVERY_MS);
     try {
       instance.send(job);
       for (;;) {
         const message = await instance.receive();
+        budget.timeMs -= message.usedMs;
         if (message.kind === "done") return message.value;
         if (message.kind === "aborted") throw aborted(message.reason);
+        if (budget.timeMs <= 0) throw timedOut();
         // Node delivers a run of messages without polling for I/O in between.
         await setImmediate();
-        if (message.kind === "call") instance.reply(await onCall(message.words));
+        const stopwatch = startStopwatch();
+        const value = message.kind === "call" ? await onCall(message.words) : null;
+        budget.timeMs -= stopwatch();
+        instance.reply(value);
       }
     } catch (error) {
       instance.stop(error as Error);
       throw error;
     } finally {
-      clearTimeout(timer);
-      budget.timeMs -= performance.now() - startMs;
+      clearInterval(timer);
+      this.#usedMs += allowedMs - budget.timeMs;
       this.busySinceMs = undefined;
       this.#idleTimer = setTimeout(() => instance.stop(new Error("idle")), IDLE_MS).unref();
     }
@@ -98,15 +115,16 @@ class Instance {
   readonly #worker: Worker;
   readonly #replies: MessagePort;
   readonly #signal = new Int32Array(new SharedArrayBuffer(4));
-  #receiver: { resolve(message: WorkerMessage): void; reject(error: Error): void } | undefined;
+  #receiver: { resolve(message: TimedMessage): void; reject(error: Error): void } | undefined;
   #stoppedBy: Error | undefined;
+  #stopwatch = startStopwatch();
 
   constructor() {
     const { port1, port2 } = new MessageChannel();
     this.#replies = port1;
     this.#worker = startWorker({ replies: port2, signal: this.#signal });
     this.#worker.once("message", () => this.#worker.unref());
-    this.#worker.on("message", (message: WorkerMessage) => this.#receiver?.resolve(message));
+    this.#worker.on("message", (message: TimedMessage) => this.#receiver?.resolve(message));
     this.#worker.on("error", (error: NodeJS.ErrnoException) =>
       this.stop(error.code === "ERR_WORKER_OUT_OF_MEMORY" ? aborted("the script needs too much memory") : error),
     );
@@ -116,17 +134,25 @@ class Instance {
     return this.#stoppedBy === undefined;
   }
 
+  /** How long the worker has been at its current step; 0 if it waits for the main thread. */
+  get runningMs(): number {
+    return Atomics.load(this.#signal, 0) === 1 ? this.#stopwatch() : 0;
+  }
+
   send(job: Job): void {
+    this.#stopwatch = startStopwatch();
+    Atomics.store(this.#signal, 0, 1);
     this.#worker.postMessage(job);
   }
 
   reply(value: Value): void {
+    this.#stopwatch = startStopwatch();
     this.#replies.postMessage(value);
     Atomics.store(this.#signal, 0, 1);
     Atomics.notify(this.#signal, 0);
   }
 
-  receive(): Promise<WorkerMessage> {
+  receive(): Promise<TimedMessage> {
     if (this.#stoppedBy !== undefined) return Promise.reject(this.#stoppedBy);
     return new Promise((resolve, reject) => (this.#receiver = { resolve, reject }));
   }
@@ -142,7 +168,8 @@ class Instance {
 function startWorker(workerData: WorkerData): Worker {
   // The flags of an embedding program, such as --input-type or --import, are not meant for this thread.
   const options = { workerData, transferList: [workerData.replies], execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX } };
-  if (import.meta.url.endsWith(".js")) return new Worker(new URL("./worker.js", import.meta.url), options);
+  if (import.meta.url.endsWith(".js"))
+    return new Worker(new URL("./worker.js", import.meta.url), { ...options, execArgv: ["--enable-source-maps"] });
   // Run from the sources: tsx does not register itself in worker threads on Node 20.
   const [loader, source] = [import.meta.resolve("tsx/esm/api"), new URL("./worker.ts", import.meta.url)].map((url) => JSON.stringify(url));
   return new Worker(`import(${loader}).then((tsx) => (tsx.register(), import(${source})))`, { ...options, eval: true });

@@ -1,5 +1,6 @@
 /** The messages between the main thread and a Lua worker, and the size limit that both sides apply to them. */
 import type { MessagePort } from "node:worker_threads";
+import { ELEMENT_BYTES } from "../reply.ts";
 
 /** A Redis reply. Strings are binary, one character for each byte (latin1): they are much cheaper to send between threads than Buffers. */
 export type Value = null | number | string | { readonly ok: string } | { readonly err: string } | readonly Value[];
@@ -26,7 +27,10 @@ export type WorkerMessage =
   /** A limit was exceeded. The worker must not be used again. */
   | { readonly kind: "aborted"; readonly reason: string };
 
-/** The worker blocks on `signal` until the reply to a call is waiting in `replies`. */
+/** `usedMs` is the time that the worker has run since it received its last message. */
+export type TimedMessage = WorkerMessage & { readonly usedMs: number };
+
+/** `signal` is 1 while the worker has work. After a call it blocks until the main thread has put the reply into `replies` and set it. */
 export interface WorkerData {
   readonly replies: MessagePort;
   readonly signal: Int32Array;
@@ -34,9 +38,6 @@ export interface WorkerData {
 
 /** The size limit of a message: twice the largest value that a node can store. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
-
-/** The overhead added to the size of each element, so that the byte limits also bound the number of objects. */
-export const ELEMENT_BYTES = 64;
 
 export function sizeOf(value: Value): number {
   if (typeof value === "string") return ELEMENT_BYTES + value.length;

@@ -3,7 +3,8 @@
  *
  * The engine's globals are read-only, so the replacements reach the script as local variables.
  */
-import { ELEMENT_BYTES, MESSAGE_BYTES_MAX } from "./messages.ts";
+import { ELEMENT_BYTES } from "../reply.ts";
+import { MESSAGE_BYTES_MAX } from "./messages.ts";
 
 /** The locals that the prelude passes to a script, in order. */
 export const LOCALS = "redis, string, struct, tonumber, pcall, __receiver";

@@ -1,6 +1,6 @@
 /** Converts between the replies of commands and the values that are exchanged with a Lua worker. */
-import { Double, NULL_ARRAY, Pairs, CommandError, Status, type Reply } from "../reply.ts";
-import { ELEMENT_BYTES, MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
+import { Double, ELEMENT_BYTES, NULL_ARRAY, Pairs, CommandError, Status, type Reply } from "../reply.ts";
+import { MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
 
 /** The RESP2 form of a reply. Throws CommandError before it copies more than the limit: MGET can name one large value thousands of times. */
 export function toValue(whole: Reply): Value {

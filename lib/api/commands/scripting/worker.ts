@@ -8,6 +8,7 @@ import { load, type ReplyValue } from "lua-redis-wasm";
 import { MESSAGE_BYTES_MAX, sizeOf, type Job, type RunJob, type Value, type WorkerData, type WorkerMessage } from "./messages.ts";
 import { PRELUDE } from "./prelude.ts";
 import { toCode } from "./source.ts";
+import { startStopwatch } from "./stopwatch.ts";
 
 const { replies, signal } = workerData as WorkerData;
 
@@ -28,7 +29,10 @@ const engine = (await load({ profile: "redis-7.0", limits: { maxFuel: INSTRUCTIO
   log: () => undefined,
 });
 
+let stopwatch = startStopwatch();
+
 parentPort!.on("message", (job: Job) => {
+  stopwatch = startStopwatch();
   try {
     send(job.kind === "compile" ? { kind: "done", value: compile(job.source) } : run(job));
   } catch (error) {
@@ -39,7 +43,8 @@ parentPort!.on("message", (job: Job) => {
 send({ kind: "ready" });
 
 function send(message: WorkerMessage): void {
-  parentPort!.postMessage(message);
+  Atomics.store(signal, 0, 0);
+  parentPort!.postMessage({ ...message, usedMs: stopwatch() });
 }
 
 function compile(source: string): Value {
@@ -66,10 +71,10 @@ function run({ code, keys, args }: RunJob): WorkerMessage {
 function call(command: Buffer[]): ReplyValue {
   const words = command.map((word) => word.toString("latin1"));
   if (sizeOf(words) > MESSAGE_BYTES_MAX) return toEngine({ err: `ERR a command in a script is limited to ${MESSAGE_BYTES_MAX} bytes` });
-  Atomics.store(signal, 0, 0);
   send({ kind: "call", words });
   // A notification for the previous call can arrive late.
   while (Atomics.load(signal, 0) === 0) Atomics.wait(signal, 0, 0);
+  stopwatch = startStopwatch();
   return toEngine(receiveMessageOnPort(replies)!.message as Value);
 }
 

@@ -1,0 +1,147 @@
+/**
+ * Two ways to read members without stalling the node: in one step that a ReplyBudget bounds, or in a walk that pauses for other clients.
+ */
+import type { Held, Source, Span } from "../../../core/collections/source.ts";
+import { CollectionView, sourceIn } from "../../../core/collections/view.ts";
+import type { Collection, Member, MemberRange } from "../../../core/interface/collections.ts";
+import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { createPacer } from "../turns.ts";
+
+/** Spends every member that it reads, also those that it only passes. */
+export class BoundedCollection extends CollectionView {
+  /** For `visit`. */
+  readonly unbounded: Collection;
+  readonly budget: ReplyBudget;
+
+  constructor(collection: Collection, budget: ReplyBudget) {
+    super(new BoundedSource(sourceIn(collection), budget));
+    this.unbounded = collection;
+    this.budget = budget;
+  }
+
+  /** Like `members()`, but refuses a collection with too many before it reads any. */
+  all(): Iterable<Member> {
+    this.budget.expect(this.count);
+    return this.members();
+  }
+
+  override slice(start: number, stop: number, reverse = false): Member[] {
+    const { offset, count } = ranksOf(this, start, stop);
+    if (count > 0) this.budget.expect(Math.min(offset + count, this.count - offset));
+    return super.slice(start, stop, reverse);
+  }
+}
+
+class BoundedSource implements Source {
+  readonly type: Source["type"];
+  readonly ends: Source["ends"];
+  readonly #source: Source;
+  readonly #budget: ReplyBudget;
+
+  constructor(source: Source, budget: ReplyBudget) {
+    this.type = source.type;
+    this.ends = source.ends;
+    this.#source = source;
+    this.#budget = budget;
+  }
+
+  get count(): number {
+    return this.#source.count;
+  }
+
+  get(id: string): Held | undefined {
+    const member = this.#source.get(id);
+    this.#budget.spend(1, member === undefined ? 0 : bytesOfMember(member));
+    return member;
+  }
+
+  *walk(span: Span): Iterable<Held> {
+    for (const member of this.#source.walk(span)) {
+      this.#budget.spend(1, bytesOfMember(member));
+      yield member;
+    }
+  }
+
+  countIn(span: Span): number | undefined {
+    return this.#source.countIn?.(span);
+  }
+}
+
+/** Refuses to read all members of collections that share a budget, before any is read. */
+export function expectAll(collections: readonly BoundedCollection[]): void {
+  collections[0]!.budget.expect(collections.reduce((sum, { count }) => sum + count, 0));
+}
+
+export function bytesOfMember({ name, value }: Member): number {
+  return name.length + value.length;
+}
+
+/** The `count` members that follow the first `offset`. */
+export interface Walk {
+  readonly members: Iterable<Member>;
+  readonly offset: number;
+  readonly count: number;
+}
+
+/**
+ * Calls `onMember` until it returns false. A long walk pauses, and so is no snapshot: only a transaction notices a change in between.
+ */
+export async function visit({ members, offset, count }: Walk, onMember: (member: Member, index: number) => unknown): Promise<void> {
+  if (count <= 0) return;
+  const pace = createPacer();
+  let index = 0;
+  for (const member of members) {
+    if (index >= offset && onMember(member, index) === false) return;
+    if (++index >= offset + count) return;
+    const pause = pace();
+    if (pause !== undefined) await pause;
+  }
+}
+
+/** Some members of a collection, which can be read in both ways. */
+export interface Selection {
+  read(collection: BoundedCollection): Member[];
+  walk(collection: Collection): Walk;
+}
+
+export const ALL_MEMBERS: Selection = {
+  read: (collection) => [...collection.all()],
+  walk: (collection) => ({ members: collection.members({ by: "name" }), offset: 0, count: Infinity }),
+};
+
+/** The indexes are those of `Collection.slice`. */
+export function byRank(start: number, stop: number, reverse = false): Selection {
+  return {
+    read: (collection) => collection.slice(start, stop, reverse),
+    walk: (collection) => ({
+      members: collection.members({ by: collection.type === "zset" ? "score" : "name", reverse }),
+      ...ranksOf(collection, start, stop),
+    }),
+  };
+}
+
+export function byRange(range: MemberRange, offset: number, count: number): Selection {
+  return {
+    read(collection) {
+      // Counting is much faster than reading.
+      if (Math.min(offset + count, collection.count) > REPLY_ITEMS_MAX) collection.budget.expect(collection.countIn(range));
+      return take(collection.members(range), count, offset);
+    },
+    walk: (collection) => ({ members: collection.members(range), offset, count }),
+  };
+}
+
+function ranksOf({ count }: Collection, start: number, stop: number): Omit<Walk, "members"> {
+  const first = Math.max(0, start < 0 ? count + start : start);
+  const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
+  return { offset: first, count: last - first + 1 };
+}
+
+/** Skips `offset` items and takes up to `count`, without reading any further. */
+export function take<T>(items: Iterable<T>, count: number, offset = 0): T[] {
+  const taken: T[] = [];
+  if (count <= 0) return taken;
+  let skipped = 0;
+  for (const item of items) if (skipped++ >= offset && taken.push(item) >= count) break;
+  return taken;
+}

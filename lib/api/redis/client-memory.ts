@@ -1,0 +1,42 @@
+/**
+ * Bounds the memory that all Redis clients of a node hold together. As with Redis's `maxmemory-clients`, those that hold the most are
+ * disconnected, so a client that does not read cannot get the commands of others refused.
+ */
+import { UNREAD_BYTES_MAX } from "../../core/interface/reply-budget.ts";
+
+/** For the commands in one MULTI, and the keys that it watches. */
+export const TRANSACTION_BYTES_MAX = 128 * 1024 * 1024;
+
+const TOTAL_BYTES_MAX = UNREAD_BYTES_MAX + TRANSACTION_BYTES_MAX;
+
+/** Less is bounded well enough by the number of connections. */
+const COUNTED_BYTES_MIN = 16 * 1024;
+
+export interface Client {
+  disconnect(reason: string): void;
+}
+
+export class ClientMemory {
+  readonly #held = new Map<Client, number>();
+  #total = 0;
+
+  /** Records what a client holds now. It may disconnect any client. */
+  set(client: Client, bytes: number): void {
+    this.#forget(client);
+    if (bytes < COUNTED_BYTES_MIN) return;
+    this.#held.set(client, bytes);
+    this.#total += bytes;
+    while (this.#total > TOTAL_BYTES_MAX) {
+      const [largest, held] = [...this.#held].reduce((a, b) => (b[1] > a[1] ? b : a));
+      this.#forget(largest);
+      largest.disconnect(`all clients hold more than ${TOTAL_BYTES_MAX} bytes of commands and unread replies, and it holds ${held}`);
+    }
+  }
+
+  #forget(client: Client): void {
+    const bytes = this.#held.get(client);
+    if (bytes === undefined) return;
+    this.#total -= bytes;
+    this.#held.delete(client);
+  }
+}

@@ -1,0 +1,106 @@
+/** The replies of one Redis connection on their way to the socket. Small replies are encoded and written together. */
+import type { Socket } from "node:net";
+import { ReplyBudget } from "../../core/interface/reply-budget.ts";
+import type { Pages } from "../commands/command.ts";
+import { encodeReplies, sizeOfReply, type CommandError, type Protocol, type Reply } from "../commands/reply.ts";
+
+/** Buffered replies are flushed at this size, so that backpressure from the socket takes effect. */
+const BUFFERED_BYTES_MAX = 256 * 1024;
+
+export interface OutputEvents {
+  /** `unreadBytes` has grown. */
+  onGrowth(): void;
+  /** Returns the reply that replaces one that could not be encoded. */
+  onError(error: unknown): CommandError;
+}
+
+export class Output {
+  readonly #socket: Socket;
+  readonly #events: OutputEvents;
+  #protocol: Protocol = 2;
+  #buffered: Reply[] = [];
+  #bufferedBytes = 0;
+  /** The pages of a reply that is not complete yet. */
+  #pagedBytes = 0;
+  /** This connection's share of what it has written since the socket was last empty. */
+  #writtenBytes = 0;
+
+  constructor(socket: Socket, events: OutputEvents) {
+    this.#socket = socket;
+    this.#events = events;
+  }
+
+  get protocol(): Protocol {
+    return this.#protocol;
+  }
+
+  set protocol(protocol: Protocol) {
+    this.flush();
+    this.#protocol = protocol;
+  }
+
+  get hasBuffered(): boolean {
+    return this.#buffered.length > 0;
+  }
+
+  get unreadBytes(): number {
+    return this.#pagedBytes + Math.min(this.#writtenBytes, this.#socket.writableLength);
+  }
+
+  send(reply: Reply): void {
+    this.#buffered.push(reply);
+    this.#bufferedBytes += sizeOfReply(reply);
+    if (this.#bufferedBytes > BUFFERED_BYTES_MAX) this.flush();
+  }
+
+  /** `receivers` connections share the memory of these bytes. */
+  sendEncoded(bytes: Buffer, receivers = 1): void {
+    this.flush();
+    if (!this.#socket.writable) return;
+    if (this.#socket.writableLength === 0) this.#writtenBytes = 0;
+    this.#writtenBytes += bytes.length / receivers;
+    this.#socket.write(bytes);
+    if (this.#socket.writableLength > 0) this.#events.onGrowth();
+  }
+
+  /** Sends the pages as one reply. RESP starts it with the number of elements, so nothing is sent before the last page is encoded. */
+  async sendPages(pages: Pages): Promise<void> {
+    const budget = new ReplyBudget();
+    const bodies: Buffer[] = [];
+    let [type, length] = ["", 0];
+    try {
+      await pages((page) => {
+        const bytes = encodeReplies([page], this.#protocol);
+        const bodyAt = bytes.indexOf("\n") + 1;
+        type = bytes.toString("latin1", 0, 1);
+        length += Number(bytes.toString("latin1", 1, bodyAt));
+        budget.spend(0, bytes.length);
+        bodies.push(bytes.subarray(bodyAt));
+        this.#pagedBytes += bytes.length;
+        this.#events.onGrowth();
+        return this.#socket.writable;
+      });
+    } finally {
+      this.#pagedBytes = 0;
+    }
+    for (const bytes of [Buffer.from(`${type}${length}\r\n`), ...bodies]) this.sendEncoded(bytes);
+  }
+
+  flush(): void {
+    if (!this.hasBuffered) return;
+    const replies = this.#buffered;
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    if (this.#socket.writable) this.sendEncoded(this.#encode(replies));
+  }
+
+  /** A reply that cannot be encoded fails alone. */
+  #encode(replies: readonly Reply[]): Buffer {
+    try {
+      return encodeReplies(replies, this.#protocol);
+    } catch (error) {
+      if (replies.length === 1) return encodeReplies([this.#events.onError(error)], this.#protocol);
+      return Buffer.concat(replies.map((reply) => this.#encode([reply])));
+    }
+  }
+}
