@@ -1,4 +1,5 @@
 /** `concord certs`: creates a CA and a certificate for each node, without openssl. Running it again renews the certificates. */
+import { readdirSync, statSync } from "node:fs";
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { createCommand } from "../cli/command.ts";
@@ -43,7 +44,7 @@ export const certs = createCommand({
     ["concord certs --hosts=n1.example.org+10.0.0.1,n2.example.org+10.0.0.2", "two nodes, each reachable by name and by address"],
   ],
   async run({ out, hosts: hostsText, days: daysText }, { stdout }) {
-    const hosts = readHosts(hostsText ?? "localhost");
+    const hosts = readHosts(hostsText ?? defaultHost(out));
     const days = readCount("days", daysText, 1, DAYS_MAX);
     if (out === "") throw usageFailure("--out must be the name of a folder");
     const { fillCertificateFolder, OWN_NAMES } = await import("../../lib/net/auth/certificate-folder.ts");
@@ -65,6 +66,15 @@ export const certs = createCommand({
     return EXIT.done;
   },
 });
+
+/** Somebody who forgets --hosts at a renewal must not believe that the nodes' certificates are new. */
+function defaultHost(folder: string): string {
+  const others = (statSync(folder, { throwIfNoEntry: false })?.isDirectory() === true ? readdirSync(folder) : []).filter((name) =>
+    /^(?!(?:ca|server)\.crt$).*\.crt$/.test(name),
+  );
+  if (others.length === 0) return "localhost";
+  throw usageFailure(`--hosts is missing, and ${folder} holds ${others.join(", ")}: name the hosts to renew or add`);
+}
 
 function readHosts(text: string): string[][] {
   const parts = text.split(",").map((part) => part.trim());

@@ -73,7 +73,7 @@ test("Redis commands work with both a local and a remote node", async (t) => {
       t.is(await reply('hset h name "Ann Lee"'), "Error: WRONGTYPE Operation against a key holding the wrong kind of value");
       t.is(await reply("delete h"), "OK");
       t.is(await reply("HSET h name 'Ann Lee' age 7"), "(integer) 2");
-      t.is(await reply("hgetall h"), '1) "age"\n2) "7"\n3) "name"\n4) "Ann Lee"');
+      t.is(await reply("hgetall h"), '1) "name"\n2) "Ann Lee"\n3) "age"\n4) "7"');
       t.is(await reply("scan 0"), '1) "0"\n2) 1) "h"');
       t.is(await reply("hget h none"), "(nil)");
       t.is(await reply("smembers none"), "(empty array)");

@@ -23,6 +23,8 @@ test("nodes start from variables and a .env file, share the keys over TLS, and s
   const tls = "TLS_CERT_PATH=certs/server.crt TLS_KEY_PATH=certs/server.key";
   const shared = `HOST=localhost ${tls} ${SETTINGS} CONCORD_COPIES=1 CONCORD_PARTITIONS=8 CONCORD_CLUSTERPB=gokv`;
   t.like(await run("concord certs"), { exitCode: 0 });
+  await run("concord certs --out=named --hosts=n1");
+  t.regex((await run("concord certs --out=named")).output, /--hosts is missing, and named holds n1\.crt/, "a renewal needs its hosts");
   // A Compose file passes unset variables as empty strings.
   const one = start(`NODE_ID=one PORT=${a} SEED_NODE_ID= SEED_NODE_ADDR= ${shared} concord`);
   await one.prints("cleanup_interval is ignored, because keys expire on time");
