@@ -5,7 +5,7 @@
 import { isEtcdError } from "../client/error.ts";
 import type { Operation } from "../client/messages.ts";
 import type { Backend } from "./commit.ts";
-import { LIMITS } from "./plan.ts";
+import { LIMITS } from "./checks.ts";
 
 /** Keys times revisions. Beyond it the keys count as created, so the client repeats its transaction. */
 const READS_MAX = 32 * LIMITS.keys;

@@ -1,19 +1,13 @@
-/**
- * Writes agreed keys. One loop serves conditions, increments and touches: read the keys, plan the changes, and commit them in a transaction
- * that requires every key to be unchanged. A transaction that fails this test returns the current values, for the next attempt.
- */
+/** The two requests on which agreed keys are built: a read at one revision, and puts and deletes on condition that keys have given revisions. */
 import { randomUUID } from "node:crypto";
 
-import { ConcordError } from "../../core/errors.ts";
-import type { KvOperation } from "../../core/interface/kv.ts";
-import { KeyQueue } from "../../core/key-queue.ts";
+import type { Delete, Put } from "../../core/interface/operation.ts";
 import type { Clock } from "../../core/ports.ts";
 import { isEtcdError } from "../client/error.ts";
 import type { Compare, Operation, RangeResult, TxnRequest, TxnResult } from "../client/messages.ts";
-import { SharedIncrements } from "./increments.ts";
+import { checkTotalBytes, LIMITS } from "./checks.ts";
 import type { Lease, Leases } from "./leases.ts";
 import type { Link } from "./link.ts";
-import { LIMITS, planWithoutReading, planWrite, type Committed, type Draft, type Plan } from "./plan.ts";
 import { decodeRecord, encodeRecord, type Names, type StoredRecord } from "./record.ts";
 import { SharedTransactions } from "./shared-transactions.ts";
 
@@ -30,8 +24,7 @@ export interface Backend {
 
 export type Held = ReadonlyMap<string, StoredRecord | undefined>;
 
-/** How long a write keeps losing to other nodes' writes before it gives up. */
-const CONTENTION_MS_MAX = 5_000;
+export type Change = Put | Delete;
 
 /** Reads the keys at one revision. */
 export async function readRecords({ link, reads, names }: Backend, keys: readonly string[]): Promise<Held> {
@@ -42,14 +35,6 @@ export async function readRecords({ link, reads, names }: Backend, keys: readonl
 
 export class Committer {
   readonly #backend: Backend;
-  /** Writes to one key would otherwise make each other retry. */
-  readonly #queue = new KeyQueue();
-  readonly #increments = new SharedIncrements((key, operations, onTurn) =>
-    this.#queue.run([key], async () => {
-      onTurn?.();
-      return this.#loop(operations, [key], await readRecords(this.#backend, [key]));
-    }),
-  );
   readonly #puts = new SharedTransactions((success) => this.#backend.link.send((client, options) => client.txn({ success }, options)));
 
   constructor(backend: Backend) {
@@ -57,49 +42,23 @@ export class Committer {
   }
 
   /**
-   * The operations must have been validated. `reads`: the result must include keys that the write leaves unchanged. `onRead` receives the
-   * records on which the conditions are about to be checked.
+   * Applies the changes, which must be valid and of distinct keys, if the keys in `revisions` still have those (0 for an absent key).
+   * Otherwise resolves with what all the keys hold. `read` has the records whose lease a put may keep.
    */
-  async write(operations: readonly KvOperation[], reads: boolean, onRead?: (held: Held) => void): Promise<Committed> {
-    const only = operations.length === 1 ? operations[0] : undefined;
-    if (only?.increment !== undefined && only.condition === undefined && this.#queue.has(only.key)) return this.#increments.add(only);
-    const keys = [...new Set(operations.map(({ key }) => key))];
-    const direct = planWithoutReading(operations, this.#backend.link.clusterId);
-    if (direct === undefined || (reads && direct.changes.size < keys.length))
-      return this.#queue.run(keys, async () => this.#loop(operations, keys, await readRecords(this.#backend, keys), onRead));
-    const attempt = async (): Promise<Committed> => {
-      const outcome = await this.#commit(direct, direct.revisions, keys);
-      if (!("deleted" in outcome)) return this.#loop(operations, keys, outcome.current, onRead);
-      const { held, deleted } = outcome;
-      return { held, changed: operations.map(({ key, value }, at) => direct.changed[at]! && (value !== undefined || deleted.has(key))) };
-    };
-    // Such writes may overlap each other, but must not overtake a queued one.
-    return keys.some((key) => this.#queue.has(key)) ? this.#queue.run(keys, attempt) : attempt();
-  }
-
-  async #loop(operations: readonly KvOperation[], keys: readonly string[], first: Held, onRead?: (held: Held) => void): Promise<Committed> {
-    const deadlineMs = performance.now() + CONTENTION_MS_MAX;
-    for (let held = first; performance.now() < deadlineMs;) {
-      onRead?.(held);
-      const plan = planWrite(operations, held, this.#backend.link.clusterId);
-      if (plan.changes.size === 0) return { changed: plan.changed, held };
-      const outcome = await this.#commit(plan, new Map(keys.map((key) => [key, held.get(key)?.revision ?? 0])), keys);
-      if ("deleted" in outcome) return { changed: plan.changed, steps: plan.steps, held: new Map([...held, ...outcome.held]) };
-      held = outcome.current;
-    }
-    throw new ConcordError("overloaded", "other writes kept changing the agreed key, so this one was not applied; try again");
-  }
-
-  async #commit(
-    plan: Plan,
+  async commit(
+    changes: readonly Change[],
     revisions: ReadonlyMap<string, number>,
-    keys: readonly string[],
+    read: Held = new Map(),
     isFull = false,
   ): Promise<Applied | { readonly current: Held }> {
     const { link, leases, names } = this.#backend;
     const id = randomUUID();
-    const granted = await this.#grant(plan);
-    const records = new Map([...plan.changes].map(([key, draft]) => [key, draft && this.#recordOf(id, draft, granted.get(key))]));
+    const keys = [...new Set([...revisions.keys(), ...changes.map(({ key }) => key)])];
+    const puts = changes.filter((change) => change.kind === "put");
+    checkTotalBytes(puts);
+    const granted = await this.#grant(puts.filter((put) => leaseKeptBy(put, read) === undefined));
+    const recordOf = (put: Put): StoredRecord => this.#recordOf(id, put, granted.get(put.key) ?? leaseKeptBy(put, read));
+    const records = new Map(changes.map((change) => [change.key, change.kind === "put" ? recordOf(change) : undefined]));
     const compare: Compare[] = [...revisions].map(([key, modRevision]) => ({ key: names.keys + key, modRevision }));
     const success = this.#operationsOf(id, records, isFull);
     const request = { compare, success, failure: compare.length === 0 ? [] : readsOf(names, keys) };
@@ -115,8 +74,7 @@ export class Committer {
       const applied = mayApply ? await this.#findApplied(id, records, revisions) : undefined;
       if (applied !== undefined) return applied;
       // A full etcd refuses every put, also a deletion's marker. Deleting must still work, because only that makes room.
-      const onlyDeletes = [...records.values()].every((record) => record === undefined);
-      if (isEtcdError(error, "no-space") && onlyDeletes && !isFull) return this.#commit(plan, revisions, keys, true);
+      if (isEtcdError(error, "no-space") && puts.length === 0 && !isFull) return this.commit(changes, revisions, read, true);
       throw link.errorOf(error);
     }
     leases.settle(granted.values(), result.succeeded);
@@ -138,16 +96,15 @@ export class Committer {
     return this.#backend.link.send((client, options) => client.txn(request, options));
   }
 
-  async #grant({ changes }: Plan): Promise<Map<string, Lease>> {
-    const wanted = [...changes].flatMap(([key, draft]) => (typeof draft?.expiry === "number" ? [[key, draft.expiry] as const] : []));
-    return new Map(await Promise.all(wanted.map(async ([key, ttlMs]) => [key, await this.#backend.leases.grant(ttlMs)] as const)));
+  async #grant(puts: readonly Put[]): Promise<Map<string, Lease>> {
+    const expiring = puts.filter(({ ttlMs }) => ttlMs !== undefined);
+    return new Map(await Promise.all(expiring.map(async ({ key, ttlMs }) => [key, await this.#backend.leases.grant(ttlMs!)] as const)));
   }
 
-  #recordOf(id: string, { contentType, value, rule, expiry, writtenMs }: Draft, granted: Lease | undefined): StoredRecord {
+  #recordOf(id: string, { contentType = "", value, parts, isCounter, writtenMs }: Put, lease: Lease | undefined): StoredRecord {
     const { writer, clock } = this.#backend;
-    const kept = typeof expiry === "object" ? expiry : undefined;
-    const lease = { lease: granted?.id ?? kept?.lease, expiry: granted?.expiry ?? kept?.expiry };
-    return { id, writer, writtenMs: writtenMs ?? clock.now().wallMs, contentType, value, rule, ...lease, revision: 0 };
+    const content = { contentType, value, rule: isCounter === true ? "counter" : parts } as const;
+    return { id, writer, writtenMs: writtenMs ?? clock.now().wallMs, ...content, lease: lease?.id, expiry: lease?.expiry, revision: 0 };
   }
 
   #operationsOf(id: string, records: Held, isFull: boolean): Operation[] {
@@ -186,6 +143,11 @@ interface Applied {
   readonly held: Held;
   /** The deleted keys that had existed. */
   readonly deleted: ReadonlySet<string>;
+}
+
+function leaseKeptBy({ key, keptExpiryMs }: Put, read: Held): Lease | undefined {
+  const { lease, expiry } = read.get(key) ?? {};
+  return lease !== undefined && expiry !== undefined && expiry.atMs === keptExpiryMs ? { id: lease, expiry } : undefined;
 }
 
 function atRevision(records: Held, revision: number): Held {

@@ -1,20 +1,20 @@
 /** The `RemoteKv` of agreed keys. etcd is their only store, and every read is linearizable. */
-import { ConcordError } from "../../core/errors.ts";
-import { checkKey } from "../../core/interface/checks.ts";
 import type { KvCount, KvCountOptions, KvHolder, KvListing, KvOperation, KvValue, KvWhy } from "../../core/interface/kv.ts";
 import type { KeyWatcher, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import type { RemoteReceipt, RemoteSnapshot, RemoteWriteOptions } from "../../core/interface/remote.ts";
-import { toKeyOperation, toKvOperation } from "../../core/interface/operation.ts";
+import { toKeyOperation } from "../../core/interface/operation.ts";
 import type { Clock } from "../../core/ports.ts";
+import type { Transact } from "../../core/transactions/transactions.ts";
 import { noteAbsence } from "./absence.ts";
 import { Changes } from "./changes.ts";
-import { Committer, readRecords, type Backend, type Held } from "./commit.ts";
+import type { Backend } from "./commit.ts";
 import { Leases } from "./leases.ts";
 import { Link, type LinkDeps } from "./link.ts";
 import { countRecords, listRecords } from "./list.ts";
-import { checkKeyCount, checkOperations, LIMITS } from "./plan.ts";
+import { LIMITS } from "./checks.ts";
 import { DEFAULT_NAMESPACE, namesIn, tagOf, tokenOf, viewOf, type StoredRecord } from "./record.ts";
 import { SharedTransactions } from "./shared-transactions.ts";
+import { Writes } from "./writes.ts";
 
 export interface EtcdKvOptions extends LinkDeps {
   readonly clock: Clock;
@@ -31,9 +31,8 @@ export class EtcdKv implements RemoteKv {
   readonly kind = "agreed";
   readonly limits = LIMITS;
   readonly backend: Backend;
-  readonly #committer: Committer;
+  readonly #writes: Writes;
   readonly #changes: Changes;
-  readonly #valueBytesMax: number;
   readonly #majority: () => number;
 
   constructor(options: EtcdKvOptions) {
@@ -41,35 +40,25 @@ export class EtcdKv implements RemoteKv {
     const link = new Link(options);
     const reads = new SharedTransactions((success) => link.read((client, call) => client.txn({ success }, call)));
     this.backend = { link, reads, clock, writer, leases: new Leases(link, clock), names: namesIn(namespace) };
-    this.#committer = new Committer(this.backend);
+    this.#writes = new Writes(this.backend, valueBytesMax);
     this.#changes = new Changes(this.backend);
-    this.#valueBytesMax = valueBytesMax;
     this.#majority = majority;
   }
 
   async read(keys: readonly string[]): Promise<RemoteSnapshot> {
-    const distinct = [...new Set(keys)];
-    for (const key of distinct) checkKey(key);
-    checkKeyCount(distinct.length);
-    return { values: await this.#valuesOf(keys, await readRecords(this.backend, distinct)), copies: this.#majority() };
+    const values = await this.#writes.read([...new Set(keys)]);
+    return { values: keys.map((key) => values.get(key)), copies: this.#majority() };
   }
 
-  async write(given: readonly KvOperation[], { withValues = false, onConflict }: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
-    const operations = given.map(toKeyOperation).map(toKvOperation);
-    checkOperations(operations, this.#valueBytesMax);
-    const keys = operations.map(({ key }) => key);
-    let read: Held | undefined;
-    const { changed, held } = await this.#committer
-      .write(operations, withValues, onConflict && ((records) => (read = records)))
-      .catch(async (error: unknown) => {
-        if (read !== undefined && error instanceof ConcordError && error.code === "condition-failed")
-          onConflict!(await this.#valuesOf(keys, read));
-        throw error;
-      });
-    const tags = keys.map((key) => tagOf(this.backend.link.clusterId, held.get(key)?.revision ?? 0));
-    const values = withValues ? await this.#valuesOf(keys, held) : undefined;
-    return { changed, tags, tokens: keys.map((key, at) => tokenOf(key, tags[at]!)), values, copies: this.#majority() };
+  async write(given: readonly KvOperation[], options: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
+    const operations = given.map(toKeyOperation);
+    const { changed, values } = await this.#writes.write(operations, options);
+    const tags = values.map((value) => value?.tag ?? tagOf(this.backend.link.clusterId, 0));
+    const tokens = operations.map(({ key }, at) => tokenOf(key, tags[at]!));
+    return { changed, tags, tokens, values: options.withValues === true ? values : undefined, copies: this.#majority() };
   }
+
+  readonly transact: Transact = (keys, body, turn) => this.#writes.transactions.run(keys, body, turn);
 
   noteAbsence(keys: readonly string[]): Promise<() => Promise<boolean>> {
     return noteAbsence(this.backend, keys);
@@ -111,11 +100,6 @@ export class EtcdKv implements RemoteKv {
   close(): void {
     this.#changes.close();
     this.backend.leases.close();
-  }
-
-  async #valuesOf(keys: readonly string[], held: Held): Promise<(KvValue | undefined)[]> {
-    await this.backend.leases.learn([...held.values()]);
-    return keys.map((key) => held.get(key) && this.#view(key, held.get(key)!));
   }
 
   #view(key: string, record: StoredRecord): KvValue {

@@ -14,6 +14,7 @@ import type { KeyRouter, RemoteKv, RemoteListing, RemoteRangeOptions } from "../
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
+import type { TransactingSource } from "../../core/transactions/transactions.ts";
 import type { EtcdKv } from "./etcd-kv.ts";
 import { isUnderAny } from "./prefix-rules.ts";
 import type { Prefixes } from "./prefixes.ts";
@@ -57,7 +58,7 @@ function createRefusingSource(prefixes: Prefixes): RemoteKv {
   return { kind: "agreed", read: refuse, write: refuse, list: refuse, count: refuse, conflicts: refuse, why: refuse, holders: refuse };
 }
 
-function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, hasHidden: () => boolean): RemoteKv {
+function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, hasHidden: () => boolean): TransactingSource {
   const isPending = (key: string): boolean => prefixes.isPending(key);
 
   const untilActive = async (keys: readonly string[]): Promise<void> => {
@@ -84,6 +85,7 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, ha
     kind: etcd.kind,
     limits: etcd.limits,
     read: (keys) => whenActive(keys, () => etcd.read(keys)),
+    transact: (keys, body, turn) => whenActive(keys, () => etcd.transact(keys, body, turn)),
     why: (key) => whenActive([key], () => etcd.why(key)),
     noteAbsence: (keys) => etcd.noteAbsence(keys),
     holders: () => etcd.holders(),

@@ -1,11 +1,11 @@
 /**
  * The Command type, and helpers that parse arguments. Commands do not depend on connections, so Redis, gRPC and the console can share them.
  */
-import type { KvValue } from "../../core/interface/kv.ts";
+import type { Delete, Touch } from "../../core/interface/operation.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
+import type { Transactions } from "../../core/transactions/transactions.ts";
 import type { Absences } from "./transactions/absences.ts";
-import type { Changes } from "./transactions/changes.ts";
 import type { Channels } from "./pubsub/channels.ts";
 import type { Counters } from "./counters.ts";
 import type { Cursors } from "./cursors.ts";
@@ -24,8 +24,6 @@ import type { Values } from "./values.ts";
 export type Effect = "read" | "write" | "change" | "grouped" | "blocking";
 
 export interface Store {
-  /** The keys are stored where collections have no member entries, such as in etcd. */
-  readonly wholeValues?: boolean | undefined;
   readonly values: Values;
   /** The keys of the whole cluster, for commands that name no key. `values` has only those that a routed command may use. */
   readonly keyspace: Keyspace;
@@ -33,7 +31,8 @@ export interface Store {
   readonly routed: CommandRouting | undefined;
   readonly absences: Absences;
   readonly replication: Replication | undefined;
-  readonly changes: Changes;
+  /** On the keys of `values`. */
+  readonly transactions: Transactions;
   readonly groups: Groups;
   readonly blocking: Blocking;
   readonly counters: Counters;
@@ -180,6 +179,10 @@ export function effectOf({ effect, effectWith }: Command, args: readonly Buffer[
   return effectWith === undefined ? effect : effectWith(args);
 }
 
+export function isScript({ name }: Pick<Command, "name">): boolean {
+  return name.startsWith("EVAL");
+}
+
 export function syntaxError(problem: string): CommandError {
   return new CommandError(`ERR syntax error: ${problem}`);
 }
@@ -211,6 +214,11 @@ export function mayExpire(option: string, currentTtlMs: number | undefined, ttlM
   return option !== "LT" || ttlMs < (currentTtlMs ?? Infinity);
 }
 
+/** Sets a key's TTL, or removes it. An expiry in the past deletes the key. */
+export function expiring(key: string, ttlMs: number | undefined): Touch | Delete {
+  return ttlMs === undefined || ttlMs > 0 ? { kind: "touch", key, ttlMs } : { kind: "delete", key };
+}
+
 /** Options that are followed by a time. */
 export const EXPIRY_OPTIONS: readonly string[] = ["EX", "PX", "EXAT", "PXAT"];
 
@@ -227,10 +235,4 @@ export function timeToLive(unit: string, arg: Buffer | undefined, nowMs: number,
   const ttlMs = unit.endsWith("AT") ? ms - nowMs : ms;
   if (ttlMs <= TTL_MS_MAX) return ttlMs;
   throw new CommandError(`ERR invalid expire time in '${command.toLowerCase()}' command: the maximum is 100 years`);
-}
-
-/** Write options that keep the key's current TTL. */
-export function keepTtl(current: KvValue | undefined): { readonly ttlMs?: number; readonly keptExpiryMs: number } {
-  const keptExpiryMs = current?.expiresAtMs ?? 0;
-  return current?.expiresInMs === undefined ? { keptExpiryMs } : { keptExpiryMs, ttlMs: Math.max(1, current.expiresInMs) };
 }

@@ -5,6 +5,7 @@ import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import {
   ALL_KEYS,
+  expiring,
   MANY,
   mayExpire,
   NO_KEYS,
@@ -19,6 +20,7 @@ import {
 import { take } from "./collections/bounded.ts";
 import { parseGlob, type Glob } from "./glob.ts";
 import { OK, CommandError, sizeOfReply, Status, type Reply } from "./reply.ts";
+import { changeKey } from "./transactions/atomic.ts";
 import { createPacer, nextTurn } from "./turns.ts";
 import { ALL_DATABASES, keyOf } from "./values.ts";
 
@@ -54,9 +56,9 @@ export const KEY_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: ONE_KEY,
     about: "Removes the expiry of a key",
-    run: ({ changes }, [key]) =>
-      changes.change(key!, (current) =>
-        current?.expiresInMs === undefined ? { reply: 0 } : { write: { value: undefined, touch: true }, reply: 1 },
+    run: (store, [key]) =>
+      changeKey(store, key!, (current, name) =>
+        current?.expiresInMs === undefined ? { reply: 0 } : { write: { kind: "touch", key: name }, reply: 1 },
       ),
   },
   {
@@ -87,7 +89,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     keys: NO_KEYS,
     readsAllKeys: true,
     about: "Counts the keys",
-    run: ({ values, keyspace, database }) => countKeys(values.kv, keyspace, database),
+    run: ({ keyspace, database }) => countKeys(keyspace.kv, keyspace, database),
   },
   {
     name: "RANDOMKEY",
@@ -197,7 +199,7 @@ function deleteCommand(name: string): Command {
     keys: ALL_KEYS,
     about: "Deletes keys and returns how many existed",
     async run({ values }, keys) {
-      const { changed } = await values.kv.write(keys.map((key) => ({ key: keyOf(key), value: undefined })));
+      const { changed } = await values.kv.write(keys.map((key) => ({ kind: "delete", key: keyOf(key) })));
       return changed.filter(Boolean).length;
     },
   };
@@ -223,7 +225,7 @@ function flushCommand(name: string, what: string, prefixesOf: (store: Store) => 
 async function deleteAll(keyspace: Keyspace, prefix: string): Promise<void> {
   for (const nextPage = keyspace.pager({ prefix, limit: PAGE_KEYS, omitsMembers: true }); ;) {
     const { entries, cursor } = await nextPage();
-    const deletes = entries.map(({ key }) => ({ key, value: undefined }));
+    const deletes = entries.map(({ key }) => ({ kind: "delete", key }) as const);
     if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true });
     if (cursor === undefined) return;
   }
@@ -253,8 +255,8 @@ function expireCommand(name: string, time: string, unit: string): Command {
     effect: "change",
     keys: ONE_KEY,
     about: "Sets when a key expires",
-    run({ changes, nowMs }, [key, amount, ...options]) {
-      const ttlMs = timeToLive(unit, amount, nowMs(), name);
+    run(store, [key, amount, ...options]) {
+      const ttlMs = timeToLive(unit, amount, store.nowMs(), name);
       const words = options.map(optionName);
       const unknown = words.find((word) => !["NX", "XX", "GT", "LT"].includes(word));
       if (unknown !== undefined) throw new CommandError(`ERR Unsupported option ${unknown.slice(0, 40)}`);
@@ -262,9 +264,9 @@ function expireCommand(name: string, time: string, unit: string): Command {
       if (words.includes("NX") && words.some((word) => word !== "NX")) {
         throw new CommandError("ERR NX and XX, GT or LT options at the same time are not compatible");
       }
-      return changes.change(key!, (current) => {
+      return changeKey(store, key!, (current, stored) => {
         if (current === undefined || !words.every((word) => mayExpire(word, current.expiresInMs, ttlMs))) return { reply: 0 };
-        return { write: ttlMs > 0 ? { value: undefined, touch: true, ttlMs } : { value: undefined }, reply: 1 };
+        return { write: expiring(stored, ttlMs), reply: 1 };
       });
     },
   };

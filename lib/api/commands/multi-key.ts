@@ -36,7 +36,7 @@ export const MULTI_KEY_COMMANDS: readonly Command[] = [
       const destination = storedKey(parseDatabase(database!), clientKey(key!));
       return store.groups.run(store, [key!, destination], async (draft) => {
         if ((await copy(draft, key!, destination, false)) === 0) return 0;
-        await draft.values.kv.write([{ key: keyOf(key!), value: undefined }]);
+        await draft.values.kv.write([{ kind: "delete", key: keyOf(key!) }]);
         return 1;
       });
     },
@@ -73,16 +73,14 @@ async function rename(draft: Store, key: Buffer, other: Buffer, replaces: boolea
   if (draft.values.get(key) === undefined) throw new CommandError("ERR no such key");
   if (key.equals(other)) return Number(replaces);
   if ((await copy(draft, key, other, replaces)) === 0) return 0;
-  await draft.values.kv.write([{ key: keyOf(key), value: undefined }]);
+  await draft.values.kv.write([{ kind: "delete", key: keyOf(key) }]);
   return 1;
 }
 
 async function write({ values, nowMs }: Store, from: string, to: string, stored: KvValue): Promise<void> {
   const ttlMs = stored.expiresInMs === undefined ? undefined : Math.max(1, stored.expiresInMs);
   const collection = values.collectionIn(from, stored);
-  const content =
-    collection === undefined
-      ? { value: stored.value, contentType: stored.contentType }
-      : { value: undefined, collection: copyOf(collection, nowMs()) };
-  await values.kv.write([{ key: to, ttlMs, ...content }]);
+  if (collection === undefined)
+    await values.kv.write([{ kind: "put", key: to, value: stored.value, contentType: stored.contentType, ttlMs }]);
+  else await values.kv.write([{ kind: "members", key: to, collection: copyOf(collection, nowMs()), ttlMs }]);
 }

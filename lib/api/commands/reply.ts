@@ -88,6 +88,12 @@ const ERROR_PREFIXES: { readonly [code in ErrorCode]?: string } = {
 
 const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";
 
+/** Throws a reply that is an error. */
+export function unlessError(reply: Reply): Reply {
+  if (reply instanceof CommandError) throw reply;
+  return reply;
+}
+
 export function wrongType(): CommandError {
   return new CommandError(WRONG_TYPE);
 }

@@ -9,13 +9,14 @@ import type { Replication } from "../../core/interface/replication.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
+import { localBackend } from "../../core/transactions/backend.ts";
+import { Transactions } from "../../core/transactions/transactions.ts";
 import { WaitingClients } from "./collections/blocking.ts";
-import { createGroups } from "./transactions/group-commit.ts";
-import { createChanges } from "./transactions/changes.ts";
+import { ClientGroups } from "./transactions/group-commit.ts";
 import { createChannels, type CountSubscribers, type Publication } from "./pubsub/channels.ts";
 import { checkArity, runRouted, type Store } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
-import { createCounters } from "./counters.ts";
+import { Counters } from "./counters.ts";
 import { createCursors } from "./cursors.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
@@ -67,11 +68,12 @@ export function createCommandRunner({
   countAtPeers,
 }: RunnerDeps): CommandRunner {
   const values = createValues(kv, policies);
+  const backend = localBackend(kv, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key) }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
   const store: Store = {
     ...{ keyspace, replication, routed: keyspace.storesAll ? undefined : new RoutedCommands(keyspace.sources), absences: new Absences(kv) },
-    ...{ groups: createGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
-    ...{ values, changes: createChanges(values, reserve), counters: createCounters(kv), cursors: createCursors() },
+    ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
+    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(kv), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },
   };
   return {

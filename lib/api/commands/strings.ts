@@ -1,15 +1,16 @@
 /** String commands. */
 import type { Condition } from "../../core/data/condition.ts";
-import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KvValue } from "../../core/interface/kv.ts";
+import { keepTtl, type Delete, type Put } from "../../core/interface/operation.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
-import { wasWritten } from "./transactions/changes.ts";
+import { wasWritten } from "../../core/transactions/backend.ts";
 import {
   ALL_KEYS,
-  keepTtl,
   MANY,
   ONE_KEY,
   syntaxError,
   timeToLive,
+  expiring,
   EXPIRY_OPTIONS,
   parseInteger,
   optionName,
@@ -17,6 +18,7 @@ import {
   type Store,
 } from "./command.ts";
 import { OK, CommandError, wrongType, type Reply } from "./reply.ts";
+import { changeKey } from "./transactions/atomic.ts";
 import { bytesOf, keyOf } from "./values.ts";
 
 const EMPTY = new Uint8Array(0);
@@ -62,8 +64,11 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: ONE_KEY,
     about: "Writes a value and returns the previous one",
-    run: ({ values, changes }, [key, value]) =>
-      changes.change(key!, (current, name) => ({ write: values.stringWrite(key!, value!), reply: readToChange(values, name, current) })),
+    run: (store, [key, value]) =>
+      changeKey(store, key!, (current, name) => ({
+        write: store.values.stringWrite(key!, value!),
+        reply: readToChange(store, name, current),
+      })),
   },
   {
     name: "GETDEL",
@@ -72,8 +77,11 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: ONE_KEY,
     about: "Returns the value and deletes the key",
-    run: ({ values, changes }, [key]) =>
-      changes.change(key!, (current, name) => ({ write: current && { value: undefined }, reply: readToChange(values, name, current) })),
+    run: (store, [key]) =>
+      changeKey(store, key!, (current, name) => ({
+        write: current && { kind: "delete", key: name },
+        reply: readToChange(store, name, current),
+      })),
   },
   {
     name: "GETEX",
@@ -153,17 +161,17 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: ONE_KEY,
     about: "Overwrites part of a value, padding with zero bytes if needed",
-    run({ values, changes }, [key, offset, part]) {
+    run(store, [key, offset, part]) {
       const start = parseInteger(offset!);
       if (start < 0) throw new CommandError("ERR offset is out of range");
       if (start + part!.length > RANGE_END_MAX) throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-      return changes.change(key!, (current, name) => {
-        const before = readToChange(values, name, current) ?? EMPTY;
+      return changeKey(store, key!, (current, name) => {
+        const before = readToChange(store, name, current) ?? EMPTY;
         if (part!.length === 0) return { reply: before.length };
         const whole = Buffer.alloc(Math.max(before.length, start + part!.length));
         whole.set(before);
         whole.set(part!, start);
-        return { write: { ...values.stringWrite(key!, whole), ...keepTtl(current) }, reply: whole.length };
+        return { write: { ...store.values.stringWrite(key!, whole), ...keepTtl(current) }, reply: whole.length };
       });
     },
   },
@@ -174,10 +182,10 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "change",
     keys: ONE_KEY,
     about: "Appends to a value",
-    run: ({ values, changes }, [key, more]) =>
-      changes.change(key!, (current, name) => {
-        const whole = Buffer.concat([readToChange(values, name, current) ?? EMPTY, more!]);
-        return { write: { ...values.stringWrite(key!, whole), ...keepTtl(current) }, reply: whole.length };
+    run: (store, [key, more]) =>
+      changeKey(store, key!, (current, name) => {
+        const whole = Buffer.concat([readToChange(store, name, current) ?? EMPTY, more!]);
+        return { write: { ...store.values.stringWrite(key!, whole), ...keepTtl(current) }, reply: whole.length };
       }),
   },
 ];
@@ -203,7 +211,7 @@ function read(value: KvValue | undefined, budget = new ReplyBudget()): Uint8Arra
 /**
  * Rejects a string command on a hash or a set, unless the key's merge policy gave it that type. Under such a policy SET stores JSON too.
  */
-function readToChange(values: Store["values"], key: string, value: KvValue | undefined): Uint8Array | null {
+function readToChange({ values }: Store, key: string, value: KvValue | undefined): Uint8Array | null {
   if (value !== undefined && values.kindOf(key, value) !== "string" && !["fields", "union"].includes(values.policyOf(key)))
     throw wrongType();
   return read(value);
@@ -241,19 +249,20 @@ function setOptions(args: readonly Buffer[], nowMs: number): SetOptions {
 }
 
 /** An expiry in the past turns the write into a delete. */
-function withTtl(write: Omit<KvOperation, "key">, ttlMs: number | undefined): Omit<KvOperation, "key"> {
+function withTtl(write: Put, ttlMs: number | undefined): Put | Delete {
   if (ttlMs === undefined) return write;
-  return ttlMs > 0 ? { ...write, ttlMs } : { value: undefined };
+  return ttlMs > 0 ? { ...write, ttlMs } : { kind: "delete", key: write.key };
 }
 
-async function setWithOptions({ values, changes, nowMs }: Store, args: readonly Buffer[]): Promise<Reply> {
+async function setWithOptions(store: Store, args: readonly Buffer[]): Promise<Reply> {
+  const { values, nowMs } = store;
   const [key, value] = args as readonly [Buffer, Buffer];
   const { ttlMs, condition, returnsOld, keepsTtl } = setOptions(args, nowMs());
   const write = withTtl(values.stringWrite(key, value), ttlMs);
-  if (!returnsOld && !keepsTtl) return (await wasWritten(values.kv, [{ ...write, key: keyOf(key), condition }])) ? OK : null;
-  return changes.change(key, (current, name) => {
+  if (!returnsOld && !keepsTtl) return (await wasWritten(values.kv, [{ ...write, condition }])) ? OK : null;
+  return changeKey(store, key, (current, name) => {
     const isMet = condition === undefined || (condition === PRESENT) === (current !== undefined);
-    const reply = returnsOld ? readToChange(values, name, current) : isMet ? OK : null;
+    const reply = returnsOld ? readToChange(store, name, current) : isMet ? OK : null;
     return { write: isMet ? { ...write, ...(keepsTtl ? keepTtl(current) : {}) } : undefined, reply };
   });
 }
@@ -270,17 +279,16 @@ function setExpiringCommand(name: string, usage: string, unit: string): Command 
   };
 }
 
-function getAndTouch({ values, changes, nowMs }: Store, [key, option, time]: readonly Buffer[]): Promise<Reply> {
+function getAndTouch(store: Store, [key, option, time]: readonly Buffer[]): Promise<Reply> {
   const word = optionName(option);
   const persists = word === "PERSIST" && time === undefined;
   if (option !== undefined && !persists && !EXPIRY_OPTIONS.includes(word))
     throw syntaxError("GETEX takes EX, PX, EXAT or PXAT with a time, or PERSIST");
-  const ttlMs = option === undefined || persists ? undefined : timeToLive(word, time, nowMs(), "GETEX");
+  const ttlMs = option === undefined || persists ? undefined : timeToLive(word, time, store.nowMs(), "GETEX");
   if (ttlMs !== undefined && parseInteger(time!) <= 0) throw new CommandError("ERR invalid expire time in 'getex' command");
-  return changes.change(key!, (current, name) => {
-    const write = ttlMs !== undefined && ttlMs <= 0 ? { value: undefined } : { value: undefined, touch: true, ttlMs };
+  return changeKey(store, key!, (current, name) => {
     const isUnchanged = current === undefined || option === undefined || (persists && current.expiresInMs === undefined);
-    return { write: isUnchanged ? undefined : write, reply: readToChange(values, name, current) };
+    return { write: isUnchanged ? undefined : expiring(name, ttlMs), reply: readToChange(store, name, current) };
   });
 }
 

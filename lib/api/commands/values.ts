@@ -9,9 +9,11 @@ import { collectionOf, collectionTypeOf } from "../../core/collections/whole.ts"
 import type { Collection, CollectionType } from "../../core/interface/collections.ts";
 import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
-import type { Kv, KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KvValue } from "../../core/interface/kv.ts";
+import type { Put } from "../../core/interface/operation.ts";
 import { validateJson } from "../../core/json/json.ts";
 import type { Policies, PolicyName } from "../../core/policy/names.ts";
+import type { KeyAccess } from "../../core/transactions/draft.ts";
 import { CommandError } from "./reply.ts";
 
 const TEXT = "text/plain; charset=utf-8";
@@ -23,9 +25,9 @@ export const ALL_DATABASES: readonly string[] = ["", OTHER_DATABASES];
 export type Kind = "string" | CollectionType;
 
 export interface Values {
-  readonly kv: Kv;
-  /** Returns the same view over another Kv, such as a draft. */
-  on(kv: Kv): Values;
+  readonly kv: KeyAccess;
+  /** Returns the same view over other keys, such as a draft. */
+  on(kv: KeyAccess): Values;
   /** Returns undefined if the key is absent or holds an empty hash or set as a whole value. */
   get(key: Buffer): KvValue | undefined;
   /** Like `get`, for a value that was already read. */
@@ -35,12 +37,10 @@ export interface Values {
   collectionIn(key: string, value: KvValue): Collection | undefined;
   policyOf(key: string): PolicyName;
   /** Builds the write that stores a string. */
-  stringWrite(key: Buffer, bytes: Buffer): StringWrite;
+  stringWrite(key: Buffer, bytes: Buffer): Put;
 }
 
-export type StringWrite = Pick<KvOperation, "key" | "value" | "contentType" | "validated">;
-
-export function createValues(kv: Kv, policies: Policies): Values {
+export function createValues(kv: KeyAccess, policies: Policies): Values {
   const policyOf = (key: string): PolicyName => (policies.rules.length === 0 ? "latest" : policies.of(keyToBytes(key)));
 
   const kindOf = (key: string, value: KvValue): Kind => collectionTypeOf(value, policyOf(key)) ?? "string";
@@ -51,13 +51,13 @@ export function createValues(kv: Kv, policies: Policies): Values {
     return isEmpty ? undefined : value;
   };
 
-  const stringFor = (key: string, bytes: Buffer): StringWrite => {
-    if (isWholeNumber(bytes)) return { key, value: bytes, contentType: "", validated: true };
-    if (!isUtf8(bytes)) return { key, value: bytes, contentType: BYTES };
+  const stringFor = (key: string, bytes: Buffer): Put => {
+    if (isWholeNumber(bytes)) return { kind: "put", key, value: bytes, contentType: "", validated: true };
+    if (!isUtf8(bytes)) return { kind: "put", key, value: bytes, contentType: BYTES };
     const policy = policyOf(key);
     // The other policies only accept JSON, and report their own error for plain text.
     const isJson = policy !== "latest" && policy !== "siblings" && policy !== "agreed" && validateJson(bytes.toString("utf8")).ok;
-    return { key, value: bytes, contentType: isJson ? "" : TEXT };
+    return { kind: "put", key, value: bytes, contentType: isJson ? "" : TEXT };
   };
 
   return {

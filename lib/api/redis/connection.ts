@@ -374,12 +374,12 @@ export class Connection implements Session, Subscriber, Client {
       this.#reply(this.#errorReply(new CommandError(`ERR Can't execute '${name.slice(0, 40).toLowerCase()}': ${SUBSCRIBED_MODE_HINT}`)));
       return true;
     }
-    const { changes, routed, groups, database } = this.store;
+    const { transactions, routed, groups, database } = this.store;
     const effect = command === undefined ? "read" : effectOf(command, args);
     const stored = command === undefined ? args : argumentsIn(database, command, args);
     // A write that goes to another node could be overtaken by the next one.
     const isOrdered = (effect === "write" || effect === "grouped") && routed?.isLocal(command!, stored) !== false;
-    const mayPipeline = isOrdered && effect === this.#running && (effect === "write" ? !changes.isReserving : groups.isOpen);
+    const mayPipeline = isOrdered && effect === this.#running && (effect === "write" ? !transactions.isReserving : groups.isOpen);
     if (!mayPipeline && this.#slots.length > 0) return false;
     // Pipelined writes only submit their work, and stay together for their commit.
     if (effect !== "write" && !mayPipeline && !this.#hasTurn()) return false;

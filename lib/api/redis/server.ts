@@ -43,7 +43,7 @@ const SHUTDOWN_GRACE_MS = 6_000;
 
 export function createRedisServer(deps: RedisDeps): RedisServer {
   const { store, access, gate, log, stopping, valueBytesMax } = deps;
-  const { kv } = store.values;
+  const { kv } = store.keyspace;
   const startedMs = performance.now();
   const sockets = new Map<Socket, Connection>();
   const offered = SESSION_COMMANDS.filter((command) => deps.about.ring !== undefined || !CLUSTER_COMMANDS.includes(command));

@@ -4,7 +4,7 @@
  */
 import type { Condition } from "../data/condition.ts";
 import type { CollectionWrite } from "./collections.ts";
-import type { KvOperation } from "./kv.ts";
+import type { KvOperation, KvValue } from "./kv.ts";
 
 interface OnKey {
   readonly key: string;
@@ -23,6 +23,8 @@ export interface Put extends OnKey, Fields<"contentType" | "validated" | "token"
   readonly parts?: KvOperation["parts"];
   readonly changedParts?: KvOperation["changedParts"];
   readonly partTtlsMs?: KvOperation["partTtlsMs"];
+  /** The value is the sum after an increment. Only a store of whole values records this. */
+  readonly isCounter?: boolean | undefined;
 }
 
 export interface Delete extends OnKey, Fields<"token"> {
@@ -62,6 +64,12 @@ export interface Check extends OnKey {
 }
 
 export type KeyOperation = Put | Delete | Touch | Increment | Members | Check;
+
+/** The fields of a put that keep the key's current TTL. */
+export function keepTtl(current: KvValue | undefined): Pick<Put, "ttlMs" | "keptExpiryMs"> {
+  const remainingMs = current?.expiresInMs;
+  return { keptExpiryMs: current?.expiresAtMs ?? 0, ttlMs: remainingMs === undefined ? undefined : Math.max(1, remainingMs) };
+}
 
 export function toKeyOperation(operation: KvOperation): KeyOperation {
   if ("kind" in operation) return operation as KeyOperation;

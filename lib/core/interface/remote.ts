@@ -91,8 +91,7 @@ export interface Source {
   /** Reads the keys at one instant. */
   read(keys: readonly string[], options?: RemoteReadOptions): Promise<RemoteSnapshot>;
   /**
-   * Applies the operations atomically. They may be of every kind, including increments and touches. A delete with `beside` changes nothing
-   * and only carries its condition.
+   * Applies the operations atomically. They may be of every kind, including increments and touches.
    */
   write(operations: readonly KvOperation[], options?: RemoteWriteOptions): Promise<RemoteReceipt>;
   /** Lists only the keys of this source. The cursor is a key or a folder: all before it have been listed. */
@@ -111,7 +110,7 @@ export interface Source {
   noteAbsence?(keys: readonly string[]): Promise<() => Promise<boolean>>;
   /**
    * Has the holder run a Redis command, transaction or script whole: it passes `request` to `CommandRunner.runForwarded`, and returns the
-   * result. Without this method, commands run on this node over a snapshot, and commit with a condition on each key that they read.
+   * result. Without this method, commands run on this node, as transactions of the source.
    * With a `signal` the command may wait without limit, so no timeout applies. When it aborts, the holder's signal must abort too.
    */
   runCommands?(

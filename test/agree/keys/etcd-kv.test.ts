@@ -165,7 +165,7 @@ test.serial("writes and listings give the same results as on a lone node", async
   const name = fc.string({ unit: fc.constantFrom("a", "/", "é"), minLength: 1, maxLength: 3 });
   const maybe = <T>(arbitrary: fc.Arbitrary<T>) => fc.option(arbitrary, { nil: undefined, freq: 2 });
   const action = fc.constantFrom<Partial<KvOperation>>(
-    ...["1", '{"x":2}', '"text"'].map((text) => ({ value: Buffer.from(text) })),
+    ...["1", "2.5", '"7"', '{"x":2}', '{"x":"3"}', '"text"'].map((text) => ({ value: Buffer.from(text) })),
     ...[{}, { increment: 2 }, { increment: "0.5" }, { increments: new Map([["x", 1]]) }, { touch: true }],
   );
   const operation = fc.record({

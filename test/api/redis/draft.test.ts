@@ -2,17 +2,18 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import type { Kv, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
-import { commit } from "../../../lib/api/commands/transactions/changes.ts";
-import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
+import type { KvValue } from "../../../lib/core/interface/kv.ts";
+import { toKeyOperation, toKvOperation, type KeyOperation } from "../../../lib/core/interface/operation.ts";
+import { commitTo, localBackend } from "../../../lib/core/transactions/backend.ts";
+import { Draft, type KeyAccess } from "../../../lib/core/transactions/draft.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createTestNode } from "../../support/driven-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holds, holdsAsync } from "../../support/property.ts";
 
 const ttlMs = fc.constantFrom(undefined, 5_000, 60_000);
 const bytes = (text: string) => Buffer.from(text);
 
-const anyOperation: fc.Arbitrary<KvOperation> = fc
+const anyOperation: fc.Arbitrary<KeyOperation> = fc
   .record({
     key: fc.constantFrom("a", "b"),
     what: fc.oneof(
@@ -40,9 +41,9 @@ const anyOperation: fc.Arbitrary<KvOperation> = fc
       fc.record({ value: fc.constant(undefined), increment: fc.integer({ min: -3, max: 3 }), ttlMs }),
     ),
   })
-  .map(({ key, what }) => ({ key, ...what }));
+  .map(({ key, what }) => toKeyOperation({ key, ...what }));
 
-const shownBy = (kv: Kv) => ["a", "b"].map((key) => summary(kv.get(key)));
+const shownBy = (kv: KeyAccess) => ["a", "b"].map((key) => summary(kv.get(key)));
 
 function summary(value: KvValue | undefined): unknown {
   const { contentType, value: shown, expiresInMs, partsExpireAtMs } = value ?? {};
@@ -54,7 +55,7 @@ function summary(value: KvValue | undefined): unknown {
 }
 
 /** Applies the operations singly. Returns for each whether it changed anything or was rejected. */
-async function applyEach(kv: Kv, operations: readonly KvOperation[]): Promise<unknown[]> {
+async function applyEach(kv: KeyAccess, operations: readonly KeyOperation[]): Promise<unknown[]> {
   const outcomes: unknown[] = [];
   for (const operation of operations) {
     outcomes.push(
@@ -74,12 +75,27 @@ test("a draft reads and commits the same state as its operations applied one by 
       const clock = createClock();
       const [{ kv: one }, { kv: other }] = [await createTestNode("a", { clock }), await createTestNode("b", { clock })];
       for (const kv of [one, other]) await applyEach(kv, before);
-      const draft = createDraft(other, () => clock.now().wallMs);
-      assert.deepEqual(await applyEach(draft.kv, operations), await applyEach(one, operations));
-      assert.deepEqual(shownBy(draft.kv), shownBy(one));
-      assert.ok(await commit(other, { reads: draft.reads(), writes: draft.writes() }));
+      const draft = new Draft(localBackend(other, { nowMs: () => clock.now().wallMs, random: Math.random, policyOf: () => "latest" }));
+      assert.deepEqual(await applyEach(draft, operations), await applyEach(one, operations));
+      assert.deepEqual(shownBy(draft), shownBy(one));
+      assert.equal(await commitTo(other, draft), undefined);
       assert.deepEqual(shownBy(other), shownBy(one));
     }),
     { numRuns: 300 },
+  );
+});
+
+test("an operation is unchanged after its trip through the public form", (t) => {
+  const others = fc.constantFrom<KeyOperation>(
+    { kind: "check", key: "a", condition: { kind: "absent" } },
+    { kind: "delete", key: "a", token: "t" },
+    { kind: "members", key: "a", collection: { type: "set", changes: [] }, removesTtl: true },
+  );
+  const defined = (operation: KeyOperation) => new Map(Object.entries(operation).filter(([, value]) => value !== undefined));
+  holds(
+    t,
+    fc.property(fc.oneof(anyOperation, others), (operation) =>
+      assert.deepEqual(defined(toKeyOperation(toKvOperation(operation))), defined(operation)),
+    ),
   );
 });

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
-import { createDraft } from "../../../lib/api/commands/transactions/draft.ts";
 import { databasePrefix, inDatabase, membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
 import { keyFromBytes } from "../../../lib/core/data/layout.ts";
 import type { MemberChange } from "../../../lib/core/interface/collections.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
+import { Draft } from "../../../lib/core/transactions/draft.ts";
 import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createTestNode, type TestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -25,13 +25,12 @@ test("a sorted set is ordered by score and name, in the store and in a draft", a
     const node = await createTestNode("a");
     const asChanges = (list: typeof stored): MemberChange[] => list.map(([one, at]) => (at === null ? remove(one) : scored(one, at)));
     await change(node, "zset", ...asChanges(stored));
-    const draft = createDraft(node.kv, () => 0);
-    for (const one of asChanges(drafted))
-      await draft.kv.write([{ key: "k", value: undefined, collection: { type: "zset", changes: [one] } }]);
+    const draft = new Draft({ get: (key) => node.kv.get(key), nowMs: () => 0, random: Math.random, policyOf: () => "latest" });
+    for (const one of asChanges(drafted)) await draft.write([{ kind: "members", key: "k", collection: { type: "zset", changes: [one] } }]);
     const model = [...new Map([...stored, ...drafted].map(([one, at]) => [one.toString("hex"), at]))]
       .flatMap(([hex, at]) => (at === null ? [] : [{ hex, at }]))
       .sort((a, b) => (a.at === b.at ? (a.hex < b.hex ? -1 : 1) : a.at < b.at ? -1 : 1));
-    for (const kv of [draft.kv, node.kv]) {
+    for (const kv of [draft, node.kv]) {
       const zset = kv.get("k")?.collection;
       const hexes = (members: Iterable<{ name: Buffer }> = []): string[] => [...members].map((member) => member.name.toString("hex"));
       assert.deepEqual(
@@ -47,7 +46,7 @@ test("a sorted set is ordered by score and name, in the store and in a draft", a
       );
       assert.equal(zset?.countIn({ by: "score", min: { at: min, isExclusive: true } }) ?? 0, model.filter(({ at }) => at > min).length);
       for (const [rank, { hex }] of model.entries()) assert.equal(zset!.rank(Buffer.from(hex, "hex")), rank);
-      if (kv === draft.kv) await node.kv.write(draft.writes());
+      if (kv === draft) await node.kv.write([...draft.writes().values()]);
     }
   });
   await holdsAsync(t, property, { numRuns: 40 });

@@ -41,7 +41,7 @@ export async function writeMembers(
   key: Buffer,
   changes: readonly MemberChange[],
 ): Promise<CollectionResult> {
-  const { collections } = await values.kv.write([{ key: keyOf(key), value: undefined, collection: { type, changes } }]);
+  const { collections } = await values.kv.write([{ kind: "members", key: keyOf(key), collection: { type, changes } }]);
   return collections![0]!;
 }
 
@@ -52,8 +52,8 @@ export async function replaceMembers(
   key: Buffer,
   changes: readonly MemberChange[],
 ): Promise<number> {
-  const content = changes.length === 0 ? {} : { collection: { type, changes, replaces: true } };
-  await values.kv.write([{ key: keyOf(key), value: undefined, ...content }]);
+  if (changes.length === 0) await values.kv.write([{ kind: "delete", key: keyOf(key) }]);
+  else await values.kv.write([{ kind: "members", key: keyOf(key), collection: { type, changes, replaces: true } }]);
   return changes.length;
 }
 

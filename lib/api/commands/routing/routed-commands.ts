@@ -1,6 +1,6 @@
 /**
- * Runs commands where their keys are stored. A node of the ring gets the whole command, script or transaction. For etcd it runs here, on a
- * snapshot (on-snapshot.ts).
+ * Runs commands where their keys are stored. A node of the ring gets the whole command, script or transaction. For etcd it runs here
+ * (remote-transactions.ts).
  */
 import { ConcordError } from "../../../core/errors.ts";
 import type { Source } from "../../../core/interface/remote.ts";
@@ -8,7 +8,7 @@ import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError, followMoves, gather, isElsewhere, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
 import {
   checkArity,
-  effectOf,
+  isScript,
   keysOf,
   ONE_KEY,
   type Command,
@@ -18,17 +18,14 @@ import {
   type Together,
 } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
-import { CommandError, NULL_ARRAY, OK, toCommandError, type Reply } from "../reply.ts";
-import { runQueue, runTogether } from "../transactions/together.ts";
+import { CommandError, NULL_ARRAY, OK, toCommandError, unlessError, type Reply } from "../reply.ts";
+import { runTogether } from "../transactions/together.ts";
 import { keyOf } from "../values.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, decodeForwardedReply, encodeForwarded, encodeForwardedReply } from "./forwarded.ts";
-import { SnapshotRunner, writingTo } from "./on-snapshot.ts";
+import { RemoteTransactions } from "./remote-transactions.ts";
 
 type Args = readonly Buffer[];
-
-/** They write without reading, unless an option says otherwise, and so need no snapshot. */
-const BLIND_WRITES: ReadonlySet<string> = new Set(["SET", "SETEX", "PSETEX", "SETNX", "MSET", "MSETNX", "DEL", "UNLINK"]);
 
 /** Commands that are split if their keys have several sources. */
 const SPLIT: ReadonlySet<string> = new Set(["MGET", "MSET", "DEL", "UNLINK", "EXISTS", "TOUCH"]);
@@ -48,11 +45,11 @@ const BETWEEN_NODES = new Map([WAIT_AT_HOLDER, WATCH_AT_HOLDER].map((command) =>
 
 export class RoutedCommands implements CommandRouting {
   readonly #sources: Sources;
-  readonly #snapshots: SnapshotRunner;
+  readonly #remote: RemoteTransactions;
 
   constructor(sources: Sources) {
     this.#sources = sources;
-    this.#snapshots = new SnapshotRunner(sources);
+    this.#remote = new RemoteTransactions(sources);
   }
 
   isLocal(command: Command, args: Args): boolean {
@@ -77,7 +74,7 @@ export class RoutedCommands implements CommandRouting {
       if (source === this.#sources.local) return (together.notes?.size ?? 0) > 0 ? NULL_ARRAY : runTogether(store, together);
       if (source.runCommands !== undefined) return forwardTogether(source, store, together);
       const isWrite = together.queue.some(({ command }) => (COMMANDS.get(command.name)?.effect ?? "read") !== "read");
-      return this.#snapshots.run(store, { source, keys, isWrite, body: (draft) => runQueue(draft, together) });
+      return this.#remote.runTogether(source, store, together, keys, isWrite ? "alone" : "none");
     });
   }
 
@@ -88,14 +85,8 @@ export class RoutedCommands implements CommandRouting {
   #runAt(source: Source, store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
     if (source === this.#sources.local) return command.run(store, args);
     return source.runCommands === undefined
-      ? this.#runOnSnapshot(source, store, command, args, keys)
+      ? this.#remote.runCommand(source, store, command, args, keys)
       : forward(source, store, command, args);
-  }
-
-  async #runOnSnapshot(source: Source, store: Store, command: Command, args: Args, keys: readonly string[]): Promise<Reply> {
-    if (BLIND_WRITES.has(command.name) && effectOf(command, args) === "write") return command.run(writingTo(store, source), args);
-    const job = { source, keys, isWrite: command.effect !== "read" };
-    return unlessError(await this.#snapshots.runCommand(store, job, { command, args, keys: [] }));
   }
 
   #runSplit(store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
@@ -122,15 +113,6 @@ function joinReplies({ name, effect }: Command, parts: Parts<Reply>): Reply {
   if (name === "MSET") return OK;
   if (name === "MGET") return gather(parts, (reply) => reply as readonly Reply[]);
   return parts.done.reduce((sum, { result }) => sum + (result as number), 0);
-}
-
-function isScript({ name }: Pick<Command, "name">): boolean {
-  return name.startsWith("EVAL");
-}
-
-function unlessError(reply: Reply): Reply {
-  if (reply instanceof CommandError) throw reply;
-  return reply;
 }
 
 async function forward(source: Source, store: Store, command: Command, args: Args): Promise<Reply> {

@@ -3,8 +3,8 @@ import { ConcordError } from "../../../core/errors.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
 import { checkArity, countedKeys, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type Store } from "../command.ts";
 import { argumentsIn, clientKey, parseDatabase } from "../databases.ts";
-import { OK, CommandError, toCommandError, Status, type Reply } from "../reply.ts";
-import { runAtomically, withOwnQueues } from "../transactions/atomic.ts";
+import { OK, CommandError, toCommandError, unlessError, Status, type Reply } from "../reply.ts";
+import { runAtomically } from "../transactions/atomic.ts";
 import { unknownCommandMessage } from "../unsupported.ts";
 import { aborted, type Budget } from "./lua-thread.ts";
 import { MESSAGE_BYTES_MAX, sizeOf, type Value } from "./messages.ts";
@@ -97,9 +97,7 @@ async function evaluate(
     charge(budget, value);
     return toReply(value);
   };
-  const reply = await runAtomically(mayWrite ? store : withOwnQueues(store), body, args.slice(0, keyCount));
-  if (reply instanceof CommandError) throw reply;
-  return reply;
+  return unlessError(await runAtomically(store, body, args.slice(0, keyCount), mayWrite ? "alone" : "none"));
 }
 
 interface CallContext {

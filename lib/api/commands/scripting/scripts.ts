@@ -1,6 +1,6 @@
 /** A node's scripting state: the script cache and the two Lua threads. */
 import { hash } from "node:crypto";
-import type { Kv } from "../../../core/interface/kv.ts";
+import type { KeyAccess } from "../../../core/transactions/draft.ts";
 import { CommandError } from "../reply.ts";
 import { LuaThread, TIME_MS_MAX, type Budget } from "./lua-thread.ts";
 import { MESSAGE_BYTES_MAX } from "./messages.ts";
@@ -26,19 +26,19 @@ const FLAGS = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cro
 export class Scripts {
   /** Separate, so that a read-only token can neither delay the scripts of writers nor share Lua state with them. */
   readonly threads = { ro: new LuaThread(), rw: new LuaThread() } as const;
-  readonly #kv: Kv;
+  readonly #kv: KeyAccess;
   readonly #timeMs: number;
   readonly #cache = new Map<string, Script>();
-  readonly #budgets = new WeakMap<Kv, Budget>();
+  readonly #budgets = new WeakMap<KeyAccess, Budget>();
   #cacheBytes = 0;
 
-  constructor(kv: Kv, timeMs = TIME_MS_MAX) {
+  constructor(kv: KeyAccess, timeMs = TIME_MS_MAX) {
     this.#kv = kv;
     this.#timeMs = timeMs;
   }
 
   /** `kv` is the node's own, or the draft of a transaction, whose scripts share one budget. */
-  budgetFor(kv: Kv): Budget {
+  budgetFor(kv: KeyAccess): Budget {
     const budget = this.#budgets.get(kv) ?? { timeMs: this.#timeMs, bytes: HELD_BYTES_MAX };
     if (kv !== this.#kv) this.#budgets.set(kv, budget);
     return budget;

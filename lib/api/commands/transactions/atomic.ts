@@ -1,43 +1,69 @@
-/** Runs several commands as one serializable transaction on this node: against a draft (draft.ts), which is then validated and committed (changes.ts). */
+/** Runs commands as a transaction (lib/core/transactions/README.md). They get a `Store` whose keys are those of the draft. */
+import type { KvValue } from "../../../core/interface/kv.ts";
+import type { KeyOperation } from "../../../core/interface/operation.ts";
+import { localBackend } from "../../../core/transactions/backend.ts";
+import type { Draft } from "../../../core/transactions/draft.ts";
+import { Transactions, type Turn } from "../../../core/transactions/transactions.ts";
+import type { Body, Store } from "../command.ts";
+import { Counters } from "../counters.ts";
 import type { Publication } from "../pubsub/channels.ts";
-import type { Store } from "../command.ts";
-import { createCounters } from "../counters.ts";
 import type { Reply } from "../reply.ts";
-import { createChanges } from "./changes.ts";
-import { createDraft } from "./draft.ts";
+import { keyOf } from "../values.ts";
+
+/** The result of one attempt. Its messages are published only if the attempt commits. */
+export interface Outcome {
+  readonly reply: Reply;
+  readonly published: readonly Publication[];
+}
 
 /** On a draft, a command's group is the transaction itself. */
 const IN_TRANSACTION: Store["groups"] = { isOpen: false, run: (draft, _, body) => body(draft), forClient: () => IN_TRANSACTION };
 
-/**
- * `body` may span many event loop iterations, and is called again with a new draft after a conflict. If it rejects, nothing is written.
- * The transaction waits behind others that use any of `keys`. The list need not be complete: every key that `body` reads is validated.
- */
-export async function runAtomically(store: Store, body: (draft: Store) => Promise<Reply>, keys: readonly Buffer[] = []): Promise<Reply> {
-  const committed = await store.changes.transact(keys.map(String), async (snapshot) => {
-    const draft = createDraft(store.values.kv, store.nowMs, {
-      policyOf: (key) => store.values.policyOf(key),
-      wholeValues: store.wholeValues,
-    });
-    for (const key of snapshot) draft.kv.get(key);
-    const values = store.values.on(draft.kv);
-    const published: Publication[] = [];
-    const channels: Store["channels"] = {
-      ...store.channels,
-      publish(publication) {
-        published.push(publication);
-        return store.channels.countReceivers(publication.channel);
-      },
-    };
-    const writers = { changes: createChanges(values), counters: createCounters(draft.kv), groups: IN_TRANSACTION };
-    const reply = await body({ ...store, ...writers, values, channels, signal: undefined });
-    return { reads: draft.reads(), writes: draft.writes(), result: { reply, published } };
-  });
-  for (const publication of committed.published) store.channels.publish(publication);
-  return committed.reply;
+/** Runs `body` as one serializable transaction on the keys of `store`. `keys` need not name all that it reads. */
+export async function runAtomically(store: Store, body: Body, keys: readonly Buffer[] = [], turn: Turn = "alone"): Promise<Reply> {
+  return publish(store, await store.transactions.run(keys.map(String), (draft) => attempt(store, draft, body), turn));
 }
 
-/** Transactions on the returned store never delay other clients, even when they retry. They are validated as usual. */
-export function withOwnQueues(store: Store): Store {
-  return { ...store, changes: createChanges(store.values) };
+export async function attempt(store: Store, draft: Draft, body: Body): Promise<Outcome> {
+  const published: Publication[] = [];
+  const channels: Store["channels"] = {
+    ...store.channels,
+    publish(publication) {
+      published.push(publication);
+      return store.channels.countReceivers(publication.channel);
+    },
+  };
+  const reply = await body({
+    ...store,
+    values: store.values.on(draft),
+    // A script inside MULTI gets a draft of its own, because it may be aborted.
+    transactions: new Transactions(localBackend(draft, draft.options)),
+    counters: new Counters(draft),
+    groups: IN_TRANSACTION,
+    channels,
+    signal: undefined,
+  });
+  return { reply, published };
+}
+
+export function publish({ channels }: Store, { reply, published }: Outcome): Reply {
+  for (const publication of published) channels.publish(publication);
+  return reply;
+}
+
+/** What a command on one key writes, if anything, and its reply. */
+interface Change {
+  readonly write?: KeyOperation | undefined;
+  readonly reply: Reply;
+}
+
+/** Reads one key and then writes it. `decide` may be called several times. */
+export function changeKey(store: Store, arg: Buffer, decide: (current: KvValue | undefined, key: string) => Change): Promise<Reply> {
+  const key = keyOf(arg);
+  const body = async (draft: Draft): Promise<Reply> => {
+    const { write, reply } = decide(store.values.unlessEmpty(key, draft.get(key)), key);
+    if (write !== undefined) await draft.write([write]);
+    return reply;
+  };
+  return store.transactions.run([key], body, "alone");
 }

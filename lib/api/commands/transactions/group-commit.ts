@@ -1,103 +1,71 @@
 /**
- * Group commit for commands that read before they write, such as HSET and LPOP.
- *
- * One at a time, such commands on one key would each wait for a sync. Instead, the commands that a client has pipelined, and those of all
- * clients that wait for the same keys, run in order on one draft and are committed as one write.
+ * Group commit for commands that read before they write, such as LPOP. The commands that a client has pipelined form a group, which takes
+ * one shared turn: it runs on one draft with those of other clients that wait for the same keys, and all are committed as one write.
  */
-import { ConcordError } from "../../../core/errors.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { BATCH_JOBS_MAX } from "../../../core/transactions/batcher.ts";
+import type { Draft } from "../../../core/transactions/draft.ts";
 import type { Body, Groups, Store } from "../command.ts";
-import { CommandError, sizeOfReply, type Reply } from "../reply.ts";
-import { createPacer, nextTurn } from "../turns.ts";
-import { runAtomically } from "./atomic.ts";
-
-interface Job {
-  readonly store: Store;
-  readonly body: Body;
-  readonly resolve: (reply: Reply) => void;
-  readonly reject: (error: unknown) => void;
-}
+import { CommandError, sizeOfReply, unlessError, type Reply } from "../reply.ts";
+import { createPacer } from "../turns.ts";
+import { attempt, publish, type Outcome } from "./atomic.ts";
 
 interface Group {
-  readonly keys: Map<string, Buffer>;
-  readonly jobs: Job[];
+  readonly keys: Set<string>;
+  readonly bodies: ((draft: Draft) => Promise<Outcome>)[];
+  /** Resolves when the group is submitted, with a promise for each body. */
+  readonly outcomes: Promise<Promise<Outcome>[]>;
 }
 
-/** Bounds how long the first command of a group waits for its reply. */
-const JOBS_MAX = 256;
+export class ClientGroups implements Groups {
+  #last: Group | undefined;
 
-export function createGroups(): Groups {
-  /** For each key, the last group that waits for it and has not started. */
-  const waiting = new Map<string, Group>();
+  get isOpen(): boolean {
+    return this.#last !== undefined && this.#last.bodies.length < BATCH_JOBS_MAX;
+  }
 
-  const submit = (group: Group): void => {
-    const names = [...group.keys.keys()];
-    const earlier = waiting.get(names[0]!);
-    if (earlier !== undefined && earlier.jobs.length < JOBS_MAX && names.every((name) => waiting.get(name) === earlier))
-      return void earlier.jobs.push(...group.jobs);
-    for (const name of names) waiting.set(name, group);
-    void commit(group, () => {
-      for (const name of names) if (waiting.get(name) === group) waiting.delete(name);
-    });
-  };
+  async run(store: Store, keys: readonly Buffer[], body: Body): Promise<Reply> {
+    const group = this.isOpen ? this.#last! : this.#begin(store);
+    for (const key of keys) group.keys.add(String(key));
+    const at = group.bodies.push((draft) => attemptShared(store, draft, body)) - 1;
+    const outcomes = await group.outcomes;
+    return unlessError(publish(store, await outcomes[at]!));
+  }
 
-  const forClient = (): Groups => {
-    let open: Group | undefined;
-    const begin = (): Group => {
-      const group: Group = { keys: new Map(), jobs: [] };
-      queueMicrotask(() => {
-        if (open === group) open = undefined;
-        submit(group);
-      });
-      return group;
+  forClient(): Groups {
+    return new ClientGroups();
+  }
+
+  /** A connection starts its pipelined commands synchronously, so the group is complete in the next microtask. */
+  #begin({ transactions }: Store): Group {
+    const submit = (): Promise<Outcome>[] => {
+      if (this.#last === group) this.#last = undefined;
+      return transactions.runAll([...group.keys], group.bodies);
     };
-    return {
-      forClient,
-      get isOpen() {
-        return open !== undefined && open.jobs.length < JOBS_MAX;
-      },
-      run: (store, keys, body) =>
-        new Promise((resolve, reject) => {
-          if (open === undefined || open.jobs.length >= JOBS_MAX) open = begin();
-          for (const key of keys) open.keys.set(key.toString("latin1"), key);
-          open.jobs.push({ store, body, resolve, reject });
-        }),
-    };
-  };
-
-  return forClient();
+    const group: Group = { keys: new Set(), bodies: [], outcomes: Promise.resolve().then(submit) };
+    return (this.#last = group);
+  }
 }
 
-/** Settles every job. After `close`, no job may join the group. */
-async function commit({ keys, jobs }: Group, close?: () => void): Promise<void> {
-  const runAll = async (draft: Store): Promise<Reply> => {
-    close?.();
-    const replies: Reply[] = [];
-    const [budget, pace] = [new ReplyBudget(), createPacer()];
-    for (const { body } of jobs) {
-      replies.push(await runOne(body, draft).finally(pace));
-      budget.spend(0, sizeOfReply(replies.at(-1)!));
+/** The commands on one draft hold their replies and the event loop together, so they share these limits. */
+const limits = new WeakMap<Draft, { readonly budget: ReplyBudget; readonly pace: ReturnType<typeof createPacer> }>();
+
+/**
+ * Runs a command on a draft that others share. A CommandError becomes its reply, and the others go on. Any other error may come after a
+ * part of the command's writes, so it discards the draft.
+ */
+export async function attemptShared(store: Store, draft: Draft, body: Body): Promise<Outcome> {
+  if (!limits.has(draft)) limits.set(draft, { budget: new ReplyBudget(), pace: createPacer() });
+  const { budget, pace } = limits.get(draft)!;
+  const outcome = await attempt(store, draft, async (drafted) => {
+    try {
+      return await body(drafted);
+    } catch (error) {
+      if (error instanceof CommandError) return error;
+      throw error;
     }
-    return replies;
-  };
-  try {
-    const replies = (await runAtomically(jobs[0]!.store, runAll, [...keys.values()])) as readonly Reply[];
-    jobs.forEach(({ resolve, reject }, i) => (replies[i] instanceof Error ? reject(replies[i]) : resolve(replies[i]!)));
-  } catch (error) {
-    close?.();
-    // One refused write fails the whole group, so its commands are repeated singly. After any other error the group may have been stored.
-    const isRefused = error instanceof ConcordError && (error.code === "invalid" || error.code === "too-large");
-    if (isRefused && jobs.length > 1) for (const job of jobs) await nextTurn().then(() => commit({ keys, jobs: [job] }));
-    else for (const { reject } of jobs) reject(error);
-  }
-}
-
-/** An error of the store may come after a part of the command's writes, so it discards the draft. */
-async function runOne(body: Body, draft: Store): Promise<Reply> {
-  try {
-    return await body(draft);
-  } catch (error) {
-    if (error instanceof CommandError) return error;
-    throw error;
-  }
+  });
+  budget.spend(0, sizeOfReply(outcome.reply));
+  await pace();
+  return outcome;
 }

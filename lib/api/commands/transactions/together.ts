@@ -4,14 +4,14 @@ import { isElsewhere } from "../../../core/routing/spread.ts";
 import type { Store, Together } from "../command.ts";
 import { NULL_ARRAY, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
 import { createPacer } from "../turns.ts";
-import { runAtomically, withOwnQueues } from "./atomic.ts";
+import { runAtomically } from "./atomic.ts";
 
 export function runTogether(store: Store, together: Together): Promise<Reply> {
   const { queue, watched } = together;
   const keys = [...[...watched.keys()].map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
   // A read-only token can send a slow script. Writers must not queue behind it.
   const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
-  return runAtomically(hasReadOnlyScript ? withOwnQueues(store) : store, (draft) => runQueue(draft, together), keys);
+  return runAtomically(store, (draft) => runQueue(draft, together), keys, hasReadOnlyScript ? "none" : "alone");
 }
 
 /** Reads the watched keys through the draft, so that its commit validates them too. As in Redis, a failed command does not stop the others. */

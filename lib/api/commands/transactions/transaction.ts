@@ -23,7 +23,7 @@ export class Transaction {
 
   constructor(store: Store) {
     this.#store = store;
-    this.#watched = new WatchedKeys(store.values.kv);
+    this.#watched = new WatchedKeys(store.keyspace.kv);
   }
 
   get isOpen(): boolean {
@@ -81,7 +81,7 @@ export class Transaction {
 
   unwatch(): Reply {
     this.#watched.clear();
-    this.#watched = new WatchedKeys(this.#store.values.kv);
+    this.#watched = new WatchedKeys(this.#store.keyspace.kv);
     return OK;
   }
 
@@ -89,7 +89,7 @@ export class Transaction {
     const [queue, isBroken, watched] = [this.#queue, this.#isBroken, this.#watched];
     if (queue === undefined) throw new CommandError("ERR EXEC without MULTI");
     // These keys stay watched until the commit, even if the connection closes first.
-    this.#watched = new WatchedKeys(this.#store.values.kv);
+    this.#watched = new WatchedKeys(this.#store.keyspace.kv);
     this.#end();
     try {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");

@@ -1,0 +1,87 @@
+/** What transactions need from a store: a read, and a write on condition that the keys are unchanged. */
+import type { Condition } from "../data/condition.ts";
+import { ConcordError } from "../errors.ts";
+import type { KvValue } from "../interface/kv.ts";
+import type { KeyOperation } from "../interface/operation.ts";
+import type { MaybePromise, RemoteWriteOptions } from "../interface/remote.ts";
+import type { Reserve } from "../interface/reserve.ts";
+import type { Draft, KeyAccess, Snapshot } from "./draft.ts";
+import type { DraftOptions } from "./drafted-key.ts";
+
+export interface Conflict {
+  /** The values that the commit found. The loser then needs no read, and so gets ahead of the winner's next transaction. */
+  readonly current?: Snapshot | undefined;
+}
+
+export interface Backend extends DraftOptions {
+  read(keys: readonly string[]): MaybePromise<Snapshot>;
+  /** Stores the draft's writes atomically, unless a key that it read has changed. */
+  commit(draft: Draft): Promise<Conflict | undefined>;
+  /** Without it, a retry holds back no other writer. */
+  readonly reserve?: Reserve | undefined;
+  /** Called when a transaction starts. The result says whether it gets another attempt after this many conflicts. */
+  patience(): (conflicts: number) => boolean;
+}
+
+/** On this node a third attempt is rare: the second has read other keys, or outlasted its reservation. */
+const LOCAL_ATTEMPTS_MAX = 16;
+
+/** Writers on other nodes cannot be held back, so a transaction may lose to them many times. */
+const REMOTE_MS_MAX = 5_000;
+
+/** A slow script may use up that time in one attempt. */
+const REMOTE_ATTEMPTS_MIN = 3;
+
+/** For keys that can be read at once: those of this node, or those in the draft of an enclosing transaction. */
+export function localBackend(keys: KeyAccess, { nowMs, random, policyOf, storesWholeValues }: DraftOptions, reserve?: Reserve): Backend {
+  const get = (key: string): KvValue | undefined => keys.get(key);
+  return {
+    nowMs,
+    random,
+    policyOf,
+    storesWholeValues,
+    reserve,
+    get,
+    read: (names) => snapshotOf(names, names.map(get)),
+    commit: (draft) => commitTo(keys, draft),
+    patience: () => (conflicts) => conflicts < LOCAL_ATTEMPTS_MAX,
+  };
+}
+
+export function remotePatience(monotonicMs: () => number): Backend["patience"] {
+  return () => {
+    const untilMs = monotonicMs() + REMOTE_MS_MAX;
+    return (conflicts) => conflicts < REMOTE_ATTEMPTS_MIN || monotonicMs() < untilMs;
+  };
+}
+
+export function snapshotOf(keys: readonly string[], values: readonly (KvValue | undefined)[]): Snapshot {
+  return new Map(keys.map((key, at) => [key, values[at]]));
+}
+
+interface Writer {
+  write(operations: readonly KeyOperation[], options?: RemoteWriteOptions): Promise<unknown>;
+}
+
+/** Commits a draft as one write, which has a condition for every key that the draft has read. */
+export async function commitTo(writer: Writer, draft: Draft): Promise<Conflict | undefined> {
+  const [reads, writes] = [draft.reads(), draft.writes()];
+  const operations = [...reads].map(([key, read]): KeyOperation => {
+    const condition: Condition = read === undefined ? { kind: "absent" } : { kind: "matching", tags: [read.tag] };
+    return { ...(writes.get(key) ?? { kind: "check", key }), condition };
+  });
+  let current: Snapshot | undefined;
+  const onConflict = (values: readonly (KvValue | undefined)[]): void => void (current = snapshotOf([...reads.keys()], values));
+  return (await wasWritten(writer, operations, { onConflict })) ? undefined : { current };
+}
+
+/** Resolves with false if a condition was not met. */
+export async function wasWritten(writer: Writer, operations: readonly KeyOperation[], options?: RemoteWriteOptions): Promise<boolean> {
+  try {
+    await writer.write(operations, options);
+    return true;
+  } catch (error) {
+    if (error instanceof ConcordError && error.code === "condition-failed") return false;
+    throw error;
+  }
+}
