@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildBrowserFiles } from "./browser-files.mjs";
-import { bundleCommand } from "./bundle.mjs";
+import { bundleCommand, bundleLuaWorker } from "./bundle.mjs";
 
 const ENTRY_POINTS = ["lib/index", "lib/client/sdk/connect", "lib/client/adapters/keyv", "lib/client/adapters/unstorage"];
 
@@ -21,6 +21,7 @@ tsc(".ci/tsconfig.build.json", "--emitDeclarationOnly");
 // The declarations keep their comments for editors. The JavaScript is almost a megabyte smaller without them.
 tsc(".ci/tsconfig.build.json", "--declaration", "false", "--removeComments", "--noCheck");
 await bundleCommand();
+await bundleLuaWorker("dist/lib/api/commands/scripting");
 // The client and the adapters also ship as CommonJS, because Jest and older bundlers cannot require() ES modules.
 tsc(".ci/tsconfig.commonjs.json");
 writeFileSync("dist/commonjs/package.json", '{"type":"commonjs"}\n');

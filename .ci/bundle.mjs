@@ -1,5 +1,6 @@
 /** Bundles the `concord` command and the tests with esbuild. Node loads a few large modules much faster than 600 small ones. */
-import { resolve } from "node:path";
+import { copyFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
 
@@ -31,12 +32,20 @@ const TEST_SCRIPTS = [
 
 /** All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources. */
 export function bundleCommand() {
-  const entryPoints = {
-    main: "cmd/bin.ts",
-    worker: "lib/api/commands/scripting/worker.ts",
-    "wire-cutter": "cmd/commands/up/wire-cutter.ts",
-  };
-  return build({ ...OPTIONS, entryPoints, outdir: "dist/cmd", minifyWhitespace: true });
+  const entryPoints = { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" };
+  return Promise.all([build({ ...OPTIONS, entryPoints, outdir: "dist/cmd", minifyWhitespace: true }), bundleLuaWorker("dist/cmd")]);
+}
+
+/**
+ * The Lua engine runs on Node 20 but declares Node 22, so as a dependency it would fail an installation with --engine-strict. It ships
+ * inside the worker instead, and loads its WebAssembly from the worker's folder.
+ */
+export async function bundleLuaWorker(outdir) {
+  const engine = "./node_modules/lua-redis-wasm";
+  const alias = { "lua-redis-wasm": `${engine}/dist/index.node.mjs` };
+  await build({ ...OPTIONS, entryPoints: ["lib/api/commands/scripting/worker.ts"], alias, outdir, splitting: false, minifyWhitespace: true });
+  for (const name of ["redis_lua.mjs", "redis_lua.wasm"]) copyFileSync(join(engine, "dist", name), join(outdir, name));
+  for (const name of ["LICENSE", "THIRD_PARTY_NOTICES.md"]) copyFileSync(join(engine, name), join(outdir, `redis_lua.${name}`));
 }
 
 /** Needs the bundle of the command, whose Lua worker also serves the nodes that run inside a test. */

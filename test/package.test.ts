@@ -1,8 +1,9 @@
 /** Checks the installed size, and that require() works where it cannot load ES modules, as in Jest. */
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
 
@@ -36,16 +37,33 @@ test("the client and the adapters load with require() and have types", async (t)
   }
 });
 
-interface Locked {
-  readonly packages: Readonly<Record<string, { readonly dev?: boolean; readonly devOptional?: boolean; readonly peer?: boolean }>>;
+interface LockedPackage {
+  readonly dev?: boolean;
+  readonly devOptional?: boolean;
+  readonly peer?: boolean;
+  readonly engines?: { readonly node?: string };
 }
+
+const locked = (JSON.parse(readFileSync("package-lock.json", "utf8")) as { packages: Readonly<Record<string, LockedPackage>> }).packages;
+
+test("every package that is installed with this one accepts its oldest version of Node", (t) => {
+  const semver = createRequire(resolve("package.json"))("semver") as {
+    minVersion(range: string): object;
+    satisfies(version: object, range: string): boolean;
+  };
+  const oldest = semver.minVersion(locked[""]!.engines!.node!);
+  const excluding = Object.keys(locked).filter((path) => !semver.satisfies(oldest, locked[path]!.engines?.node ?? "*"));
+  t.deepEqual(
+    excluding.filter((path) => locked[path]!.dev !== true),
+    [],
+  );
+});
 
 /** An installation may take 50 MB, of which the package's own files take 3. */
 const LIBRARIES_MB_MAX = 47;
 
 test("the installed dependencies fit the size limit", (t) => {
-  const { packages } = JSON.parse(readFileSync("package-lock.json", "utf8")) as Locked;
-  const folders = Object.entries(packages).flatMap(([path, { dev, devOptional, peer }]) =>
+  const folders = Object.entries(locked).flatMap(([path, { dev, devOptional, peer }]) =>
     path === "" || dev === true || devOptional === true || peer === true || !existsSync(path) ? [] : [path],
   );
   const bytesIn = (folder: string): number =>

@@ -55,7 +55,8 @@ test("the project: lib has few folders, and no folder has too many files", (t) =
 
 test("the project: the dependencies in package.json match the library table", (t) => {
   const { dependencies } = JSON.parse(readText("package.json")) as { dependencies: Record<string, string> };
-  t.deepEqual(Object.keys(dependencies).sort(), Object.keys(libraries).sort());
+  // The build bundles the Lua engine.
+  t.deepEqual([...Object.keys(dependencies), "lua-redis-wasm"].sort(), Object.keys(libraries).sort());
 });
 
 // Planted examples.
