@@ -43,7 +43,14 @@ export function bundleCommand() {
 export async function bundleLuaWorker(outdir) {
   const engine = "./node_modules/lua-redis-wasm";
   const alias = { "lua-redis-wasm": `${engine}/dist/index.node.mjs` };
-  await build({ ...OPTIONS, entryPoints: ["lib/api/commands/scripting/worker.ts"], alias, outdir, splitting: false, minifyWhitespace: true });
+  await build({
+    ...OPTIONS,
+    entryPoints: ["lib/api/commands/scripting/worker.ts"],
+    alias,
+    outdir,
+    splitting: false,
+    minifyWhitespace: true,
+  });
   for (const name of ["redis_lua.mjs", "redis_lua.wasm"]) copyFileSync(join(engine, "dist", name), join(outdir, name));
   for (const name of ["LICENSE", "THIRD_PARTY_NOTICES.md"]) copyFileSync(join(engine, name), join(outdir, `redis_lua.${name}`));
 }

@@ -28,6 +28,7 @@ interface LargeDatabase {
 }
 
 const PAGE_KEYS = 1_000;
+const PAGE_BYTES = 8 * 1024 * 1024;
 
 /** After each page, a pass pauses for this many times as long as the page took. */
 const PAUSE_FACTOR = 50;
@@ -88,6 +89,7 @@ export class Census {
     const { entries, cursor } = this.#kv.list({
       prefix: databasePrefix(database),
       limit: PAGE_KEYS,
+      bytesMax: PAGE_BYTES,
       ...(after === undefined ? {} : { after }),
     });
     for (const { value } of entries) {

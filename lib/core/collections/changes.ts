@@ -151,17 +151,24 @@ export function additionOf(type: CollectionType, { name, value, score, json, exp
   return { kind: "set", name, value, score, json, ttlMs: expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) };
 }
 
+/** No transaction could write more. */
+const COPIED_BYTES_MAX = 128 * 1024 * 1024;
+
 const PAGED_BY = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN", list: "LRANGE" } as const;
 
 /** The write that makes a key a copy of the collection, without the key's TTL. Throws `too-large`. */
 export function copyOf(collection: Collection, nowMs: number): CollectionWrite {
   const { type } = collection;
-  if (collection.count > MEMBER_CHANGES_MAX) {
+  const refusal = (limit: string): ConcordError => {
     const advice = `read it in pages with ${PAGED_BY[type]}, and write each page to the new key`;
-    throw new ConcordError(
-      "too-large",
-      `a collection of over ${MEMBER_CHANGES_MAX} members cannot be renamed, moved or copied at once; ${advice}`,
-    );
-  }
-  return { type, replaces: true, changes: Array.from(collection.members(), (member) => additionOf(type, member, nowMs)) };
+    return new ConcordError("too-large", `a collection of over ${limit} cannot be renamed, moved or copied at once; ${advice}`);
+  };
+  if (collection.count > MEMBER_CHANGES_MAX) throw refusal(`${MEMBER_CHANGES_MAX} members`);
+  let bytes = 0;
+  const changes = Array.from(collection.members(), (member) => {
+    bytes += member.value.length + (type === "list" ? 0 : member.name.length);
+    if (bytes > COPIED_BYTES_MAX) throw refusal(`${COPIED_BYTES_MAX} bytes`);
+    return additionOf(type, member, nowMs);
+  });
+  return { type, replaces: true, changes };
 }

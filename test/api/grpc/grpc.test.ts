@@ -111,6 +111,20 @@ test("commands run in unary and streaming calls, and report their errors", async
   t.deepEqual([heartbeat.node_id, heartbeat.hash], ["n1", node.kv.hash()]);
 });
 
+test("a reply over the budget is refused, and a stream can return more than the limit on unread responses", async (t) => {
+  const { call, stream } = clusterNode(t, await startTestNode(t));
+  const value = Buffer.alloc(1_000_000, 0xff);
+  await call("RunCommand", { command: "SET", key: "k", args: [value] });
+  const refused = await call("RunCommand", { command: "MGET", key: "k", args: bytes(..."k".repeat(100)) });
+  t.regex(refused.error_message, /^ERR one request can read or return at most/);
+
+  const conversation = stream("StreamCommand");
+  for (let i = 0; i < 140; i++) conversation.write({ command: "GET", key: "k" });
+  let received = 0;
+  for await (const answer of conversation.end() as AsyncIterable<{ value: Buffer }>) received += answer.value.length;
+  t.is(received, 140 * value.length);
+});
+
 test("HSET with 0 seconds removes the expiry, and HDEL without fields deletes a hash and nothing else", async (t) => {
   const { call } = clusterNode(t, await startTestNode(t));
   const run = (command: string, key: string, ...args: string[]) => call("RunCommand", { command, key, args: bytes(...args) });

@@ -211,6 +211,17 @@ test("a subscriber that does not read is disconnected, and the others get every 
   await until(t, "the other has all", () => bytes > published * message.length);
 });
 
+test("channel names and patterns are limited, and a costly pattern does not fail the publisher", async (t) => {
+  const { port } = await startTestNode(t);
+  const [subscriber, publisher] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
+  for (const line of [`SUBSCRIBE ${"a".repeat(2_049)}`, `PUBLISH ${"a".repeat(2_049)} hello`])
+    t.regex(await publisher.roundTrip(`${line}\r\n`), /^-ERR the name of a channel is limited to 2048 bytes/);
+  const patterns = Array.from({ length: 600 }, (_, i) => `PSUBSCRIBE *${"a".repeat(1_000)}${i}\r\n`);
+  t.regex(await subscriber.roundTrip(`${patterns.join("")}PING end\r\n`, "end\r\n"), /-ERR the patterns of a client are limited/);
+  t.is(await publisher.roundTrip(`PUBLISH ${"a".repeat(2_000)} hello\r\n`), ":0\r\n");
+  t.is(await publisher.roundTrip(`PUBLISH ${"a".repeat(1_000)}7 hello\r\n`), ":1\r\n");
+});
+
 test("partly written replies arrive whole and in order while other clients are served", async (t) => {
   const { port, kv } = await startTestNode(t);
   const values = ["a", "b", "c"].map((letter) => letter.repeat(70_001));
