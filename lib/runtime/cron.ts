@@ -1,6 +1,6 @@
 /**
  * The ping scheduler: node-cron fires a tick every second, and each tick sends the pings that are due. The path is
- * `createCronTicker` → `tick` in server/serve.ts → `Node.tick` → cluster/membership/pinger.ts, which pings each peer every `--pingfreq` seconds.
+ * `createCronTicker` → `tick` in server/assemble.ts → `Node.tick` → cluster/membership/pinger.ts, which pings each peer every `--pingfreq` seconds.
  * Timeouts and sweeps run on the same tick. A pattern for the ping interval itself would not do: cron cannot express "every 7 seconds".
  *
  * node-cron follows the wall clock. When the clock is set back, or daylight saving time ends, a recurring task stops firing. When it is set

@@ -1,18 +1,16 @@
 /** Builds the Redis command runner, and the broadcast that sends pub/sub messages to the other nodes. */
 import type { Keyspace } from "../core/routing/keyspace.ts";
-import type { Replication } from "../core/interface/replication.ts";
-import type { Reserve } from "../core/interface/reserve.ts";
 import type { Clock, Log, Random } from "../core/ports.ts";
 import type { Policies } from "../core/policy/names.ts";
 import type { Transport } from "../core/wire/transport.ts";
 import { Broadcast, type BroadcastDeps } from "../cluster/node/broadcast.ts";
+import type { Node } from "../cluster/node/node.ts";
 import { createCommandRunner, type CommandRunner } from "../api/commands/runner.ts";
 
-export interface CommandsDeps extends Pick<BroadcastDeps, "members" | "later"> {
+export interface CommandsDeps extends Pick<BroadcastDeps, "later"> {
   readonly transport: Transport;
   readonly keyspace: Keyspace;
-  readonly reserve: Reserve;
-  readonly replication: Replication;
+  readonly node: Node;
   readonly policies: Policies;
   readonly clock: Clock;
   readonly random: Random;
@@ -24,9 +22,11 @@ export interface Commands {
   readonly broadcast: Broadcast;
 }
 
-export function createCommands({ keyspace, reserve, replication, policies, clock, random, log, ...others }: CommandsDeps): Commands {
+export function createCommands({ keyspace, node, policies, clock, random, log, transport, later }: CommandsDeps): Commands {
   const broadcast = new Broadcast({
-    ...others,
+    transport,
+    later,
+    members: () => node.replica.membership.members(),
     firstExchange: random.uint32(),
     onPublished: (publications) => publications.forEach((publication) => runner.store.channels.deliver(publication)),
     subscribersOf: (channel) => runner.store.channels.countSubscribers(channel),
@@ -36,8 +36,8 @@ export function createCommands({ keyspace, reserve, replication, policies, clock
   const runner = createCommandRunner({
     kv: keyspace.kv,
     keyspace,
-    reserve,
-    replication,
+    reserve: node.reservations.reserve,
+    replication: node.replication,
     policies,
     nowMs,
     toPeers: (publication) => broadcast.publish(publication),

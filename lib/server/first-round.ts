@@ -7,20 +7,19 @@
  */
 import type { Gate } from "../api/http/app.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
+import type { NodePart } from "./parts.ts";
 
-export interface FirstRound {
+export interface FirstRound extends NodePart {
   readonly gate: Gate;
-  /** Opens the gate if the round is complete. Call this after each event. */
+  /** Opens the gate if the round is complete. */
   check(): void;
-  /** Opens the gate unconditionally. */
-  end(): void;
 }
 
-/** `allAreKnown` returns false while more peers may still be discovered. */
+/** `othersAreReady` returns false while another part of the node is still starting. */
 export function createFirstRound(
   replica: Pick<Replica, "membership" | "repairingWith" | "load">,
   waitMsMax: number,
-  allAreKnown: () => boolean = () => true,
+  othersAreReady: () => boolean,
 ): FirstRound {
   let isOpen = false;
   let open: () => void = () => undefined;
@@ -32,9 +31,10 @@ export function createFirstRound(
   };
   const timer = setTimeout(end, waitMsMax);
   const isComplete = (): boolean => {
-    if (replica.repairingWith !== undefined || replica.load.wantedPulls > 0 || !allAreKnown()) return false;
+    if (replica.repairingWith !== undefined || replica.load.wantedPulls > 0 || !othersAreReady()) return false;
     return replica.membership.members().every(({ status }) => status !== "unknown");
   };
+  const check = (): void => void (!isOpen && isComplete() && end());
   return {
     gate: {
       get isOpen() {
@@ -42,7 +42,10 @@ export function createFirstRound(
       },
       opened,
     },
-    check: () => void (!isOpen && isComplete() && end()),
-    end,
+    check,
+    onEvent: ({ kind }) => void (kind !== "members-changed" && check()),
+    onTick: check,
+    notReady: () => (isOpen ? undefined : "the first round with the peers is not over"),
+    drain: end,
   };
 }

@@ -5,7 +5,6 @@
 import type { PeerInbox } from "../api/http/peer/peer.ts";
 import type { MergePairs } from "../api/http/store/store.ts";
 import { ConcordError } from "../core/errors.ts";
-import type { Kv } from "../core/interface/kv.ts";
 import type { Keyspace } from "../core/routing/keyspace.ts";
 import type { Clock, Log } from "../core/ports.ts";
 import type { MemberView } from "../core/interface/status.ts";
@@ -18,49 +17,52 @@ import { createBaseMemory } from "../net/transport/base-memory.ts";
 import { createBasePeers } from "../net/transport/base-peer.ts";
 import { createHttpTransport, type HttpTransport, type HttpTransportOptions } from "../net/transport/http.ts";
 import { createHttpReversePoll } from "../net/transport/reverse-poll.ts";
+import type { NodePart } from "./parts.ts";
 
 export interface LinksDeps extends HttpTransportOptions {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly log: Log;
-  /** Getters, because the node and the kv are built after the transport. Both exist before the first message. */
-  readonly node: () => Node;
-  readonly kv: () => Kv;
-  readonly keyspace: () => Keyspace;
-  /** Undefined if no broker is configured. */
-  readonly broker: BrokerLink | undefined;
   /** A partitioned node refuses the base protocol, which assumes all keys on each node, and reverse polls, which carry no requests of clients. */
   readonly isPartitioned?: boolean;
 }
 
-export interface Links {
+/** What is built over the transport, and receives from it. */
+export interface Receivers {
+  readonly node: Node;
+  readonly keyspace: Keyspace;
+  /** Undefined if no broker is configured. */
+  readonly broker: BrokerLink | undefined;
+}
+
+export interface Links extends NodePart {
+  /** True while a broker may still reveal more nodes. */
+  readonly isStarting: boolean;
   readonly transport: Transport;
   /** Receives the requests of peers. */
   readonly inbox: PeerInbox;
   readonly takePairs: MergePairs;
   /** True while data is being sent to a peer. */
   readonly isBusy: boolean;
-  /** Reports that a push to this peer was dropped. */
-  forget(peer: string): void;
   /** Which side opens the connection, if only one can. `peer` is the member's address on this node. */
   sideOf(peer: string): MemberView["connects"];
-  /** Sends a plain HTTP request to a peer. */
+  /** Sends an HTTP request to a peer. */
   readonly request: HttpTransport["request"];
-  /** Call once, after the node and the kv exist. */
-  begin(): void;
+  /** Call once, before the first message. */
+  connect(receivers: Receivers): void;
   /** Ends the pending reverse polls and stops starting new work. */
   leave(): void;
-  /** Aborts the requests in flight. */
-  close(): Promise<void>;
 }
 
 const NO_BASE_PROTOCOL = "a partitioned cluster does not replicate with stores that speak only the base protocol";
 
-export function createLinks({ replica, clock, log, node, kv, keyspace, broker, isPartitioned = false, ...options }: LinksDeps): Links {
+export function createLinks({ replica, clock, log, isPartitioned = false, ...options }: LinksDeps): Links {
+  let node: Node;
+  let broker: BrokerLink | undefined;
   const http = createHttpTransport(options);
   const later = (afterMs: number, run: () => void): void => void setTimeout(run, afterMs).unref();
-  const receive: Node["receive"] = (from, message, reply) => node().receive(from, message, reply);
-  const unreachable: Node["unreachable"] = (to, why) => node().unreachable(to, why);
+  const receive: Node["receive"] = (from, message, reply) => node.receive(from, message, reply);
+  const unreachable: Node["unreachable"] = (to, why) => node.unreachable(to, why);
   const reversePolling = new ReversePolling({
     address: options.address,
     transport: http,
@@ -71,11 +73,11 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, i
     clock,
     later,
   });
-  const open = () => {
-    const memory = createBaseMemory(keyspace());
+  const open = (keyspace: Keyspace) => {
+    const memory = createBaseMemory(keyspace);
     const request: (typeof http)["request"] = (to, peerRequest) => http.request(to, peerRequest);
-    const answered = (from: string): void => node().answeredBase(from);
-    return { memory, basePeers: createBasePeers({ kv: kv(), memory, log, request, answered, receive, unreachable }) };
+    const answered = (from: string): void => node.answeredBase(from);
+    return { memory, basePeers: createBasePeers({ kv: keyspace.kv, memory, log, request, answered, receive, unreachable }) };
   };
   let base: ReturnType<typeof open>;
   return {
@@ -88,10 +90,10 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, i
     },
     inbox: {
       get stopped() {
-        return node().stopped;
+        return node.stopped;
       },
       get backlog() {
-        return node().backlog;
+        return node.backlog;
       },
       receive: (from, message, reply) => reversePolling.request(from, message, reply),
       reversePolling: isPartitioned ? undefined : reversePolling,
@@ -101,10 +103,16 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, i
       return http.pushesInFlight > 0 || base.basePeers.isWorking || broker?.isBusy === true;
     },
     request: (to, peerRequest) => http.request(to, peerRequest),
-    forget: (peer) => base.basePeers.forget(peer),
+    get isStarting() {
+      return broker?.isDiscoveryDone === false;
+    },
+    onEvent(event) {
+      if (event.kind === "push-dropped") base.basePeers.forget(event.peer);
+    },
     sideOf: (peer) => reversePolling.sideOf(replica.membership.find(peer)?.route ?? peer),
-    begin() {
-      base = open();
+    connect(receivers) {
+      ({ node, broker } = receivers);
+      base = open(receivers.keyspace);
       http.attach({
         receive(from, message) {
           // The connection leads back to this node. Reconnect, because a load balancer picks a node for each connection.
@@ -112,8 +120,8 @@ export function createLinks({ replica, clock, log, node, kv, keyspace, broker, i
           reversePolling.receive(from, message);
         },
         unreachable: (to, why) => reversePolling.unreachable(to, why),
-        hungUp: (to) => node().hungUp(to),
-        moving: (to, exchange, received) => node().moving(to, exchange, received),
+        hungUp: (to) => node.hungUp(to),
+        moving: (to, exchange, received) => node.moving(to, exchange, received),
         // A peer that uses reverse polls is unreachable, so the server at its address is something else.
         sendToBasePeer(to, message) {
           if (isPartitioned) unreachable(to, `it is no Concord node, and ${NO_BASE_PROTOCOL}`);

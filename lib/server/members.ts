@@ -7,17 +7,38 @@ import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
 import type { Member, Replica } from "../cluster/replica/replica.ts";
-import type { Agreement } from "./agreement.ts";
 import { joinNode } from "./join.ts";
 import type { Links } from "./links.ts";
+
+/** A second list of members that follows the cluster's: the etcd group. */
+export interface Group {
+  /** Leaves the group, before the node leaves the cluster. Rejects with ConcordError, and then stays in it. */
+  resign(): Promise<void>;
+  /** Asks to join again, because the node stays after all. */
+  stay(): void;
+  /** Removes the member of a node that is down. Returns false if there is no such member. */
+  forget(name: string): boolean;
+  /** The name of the node whose member of the group listens at this address. */
+  nameAt(address: string): string | undefined;
+  /** Why the node of this name cannot use the group; undefined if it can. */
+  whyOutside(name: string): string | undefined;
+}
+
+const NO_GROUP: Group = {
+  resign: () => Promise.resolve(),
+  stay: () => undefined,
+  forget: () => false,
+  nameAt: () => undefined,
+  whyOutside: () => undefined,
+};
 
 export interface MembersDeps {
   readonly name: string;
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly node: () => Pick<Node, "operate" | "discovered">;
+  readonly node: Pick<Node, "operate" | "discovered">;
   readonly links: Pick<Links, "request">;
-  readonly agreement?: Pick<Agreement, "resign" | "stay" | "forget" | "nameAt" | "seatOf"> | undefined;
+  readonly group?: Group | undefined;
 }
 
 export interface MemberRow {
@@ -67,9 +88,9 @@ export const LEAVE_FAILURE_MESSAGES: Readonly<Record<Exclude<LeaveResult, "left"
 };
 
 export function createMembers(deps: MembersDeps): Members {
-  const { name: ownName, replica, clock, links } = deps;
+  const { name: ownName, replica, clock, links, group = NO_GROUP } = deps;
   const { membership, members: exchange, self } = replica;
-  const own = createOwnLeave(deps);
+  const own = createOwnLeave(deps, group);
   /** Members whose leave this node has forwarded and not yet reported as done: their ids, by the name that the caller used. */
   const forwarded = new Map<string, string>();
 
@@ -152,23 +173,23 @@ export function createMembers(deps: MembersDeps): Members {
       throw new ConcordError("peer-failed", `${row.name} answered ${status}${detail === undefined ? "" : `: ${detail}`}`);
     },
     forget(name) {
-      // A node that has been silent for long is no longer listed, but keeps its seat in the etcd group.
+      // A node that has been silent for long is no longer listed, but is still in the etcd group.
       const isListed = list().some((row) => [row.name, row.id, ...row.addresses].includes(name.replace(/\/$/, "")));
-      if (!isListed && deps.agreement?.forget(name) === true) return;
+      if (!isListed && group.forget(name)) return;
       const { id, state, asked, addresses, name: memberName } = find(name);
       if (asked === true) throw new ConcordError("invalid", "a node cannot forget itself: use concord leave");
       if (state === "up" || state === "slow")
         throw new ConcordError("invalid", `${memberName} is up: use concord leave, which first copies its data to another member`);
-      deps.node().operate({ type: "forget", id: incarnationIn(id), address: addresses[0] ?? "" });
+      deps.node.operate({ type: "forget", id: incarnationIn(id), address: addresses[0] ?? "" });
     },
-    join: (address) => joinNode(address, deps),
+    join: (address) => joinNode(address, { ...deps, group }),
     onEvent: own.onEvent,
     left: own.left,
   };
 }
 
 /** This node's own leave. The replica decides (cluster/replica/leave.ts); this passes its result to the callers. */
-function createOwnLeave({ replica: { membership }, node, agreement }: MembersDeps) {
+function createOwnLeave({ replica: { membership }, node }: MembersDeps, group: Group) {
   let attempt: Promise<void> | undefined;
   let onResult: ((result: LeaveResult) => void) | undefined;
   let resolveLeft: () => void = () => undefined;
@@ -176,13 +197,15 @@ function createOwnLeave({ replica: { membership }, node, agreement }: MembersDep
 
   const run = async (): Promise<void> => {
     // First, because a group that loses a voter without notice may lose its majority.
-    if (agreement !== undefined) await agreement.resign();
+    await group.resign();
     const result = await new Promise<LeaveResult>((resolve) => {
       onResult = resolve;
-      node().operate({ type: "leave" });
+      node.operate({ type: "leave" });
     });
-    if (result !== "left") agreement?.stay();
-    if (result !== "left") throw new ConcordError("too-few-copies", LEAVE_FAILURE_MESSAGES[result]);
+    if (result !== "left") {
+      group.stay();
+      throw new ConcordError("too-few-copies", LEAVE_FAILURE_MESSAGES[result]);
+    }
     const untilMs = performance.now() + GOODBYE_MS;
     do await pause(POLL_MS);
     while (membership.members().some(({ isUp, ping }) => isUp && ping !== undefined) && performance.now() < untilMs);

@@ -21,7 +21,7 @@ export const LONG_WAL_FORMAT = 3;
 /** The folder may hold partitions, collections, other databases or agreed keys, which older releases would misread. Its WAL may be long. */
 export const EXTENDED_FORMAT = 4;
 export const MARKER_FILE = "concord-format.json";
-/** Lists the agreed prefixes (lib/server/agreed-folder.ts). */
+/** Lists the agreed prefixes (lib/server/agreed/folder.ts). */
 export const PREFIXES_FILE = "concord-agreed.json";
 
 const MARKER_NAME = "concord storage";

@@ -15,7 +15,7 @@ test("the deployment and container files use only flags and metrics that exist",
       [],
     );
   }
-  const sources = ["observability/metrics", "observability/agreement-metrics", "maintenance/maintenance", "ring/operations"];
+  const sources = ["observability/metrics", "agreed/metrics", "maintenance/maintenance", "ring/operations"];
   const code = sources.map((name) => readText(`lib/server/${name}.ts`)).join("");
   const metrics = new Set([...code.matchAll(/"(concord_\w+)"/g)].map(([, name]) => name));
   const used = [...readText("examples/operate/concord-alerts.yml").matchAll(/concord_\w+/g)].map(([name]) => name);

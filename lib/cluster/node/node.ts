@@ -65,7 +65,7 @@ export class Node {
   readonly reservations: Reservations;
   readonly replication: NodeReplication;
   readonly #deps: NodeDeps;
-  readonly #listeners: NodeListeners;
+  #listeners: NodeListeners;
   readonly #pending = new PendingRequests();
   readonly #space: SpaceCheck;
   /** Inputs that the replica has not seen yet. */
@@ -87,6 +87,11 @@ export class Node {
     this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later });
     this.replication = new NodeReplication(deps.replica, deps.clock, () => this.tick("wake"));
     this.#space = new SpaceCheck(deps.replica.placement.reader, deps.storage, (queued) => this.#enqueue(queued));
+  }
+
+  /** For listeners that are built over this node. Call it before the first input. */
+  listen(listeners: NodeListeners): void {
+    this.#listeners = listeners;
   }
 
   /** Why the node accepts no more requests; undefined while it does. */

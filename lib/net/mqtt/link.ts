@@ -51,8 +51,8 @@ export interface BrokerLinkDeps {
   readonly log: Log;
   /** Ids are in their internal format: eight characters, one per byte. */
   readonly self: { readonly id: string; readonly instance: string; readonly name: string };
-  readonly node: () => ServedNode;
-  readonly kv: () => Pick<Kv, "watch" | "write" | "list">;
+  readonly node: ServedNode;
+  readonly kv: Pick<Kv, "watch" | "write" | "list">;
   readonly storage: Pick<StorageReader, "get">;
   readonly policies: Policies;
   readonly digestKey: DigestKey;
@@ -210,7 +210,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       timer = setInterval(tick, TICK_MS).unref();
       if (!deps.hasBridge) return;
       bridge = new Bridge({
-        ...{ kv: deps.kv(), held: new LocalValues(deps), waiting, isActiveBridge, nowMs },
+        ...{ kv: deps.kv, held: new LocalValues(deps), waiting, isActiveBridge, nowMs },
         received: openReceivedVersions(deps.folder, (problem) =>
           log.write("warn", `cannot save the versions received on ${topic}: ${problem}`),
         ),

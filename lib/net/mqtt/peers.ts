@@ -28,7 +28,7 @@ export interface ServedNode {
 }
 
 export interface BrokerPeersDeps extends Pick<ExchangesDeps, "keys" | "timeoutMs" | "onRefused">, Pick<PresenceDeps, "self" | "silenceMs"> {
-  readonly node: () => ServedNode;
+  readonly node: ServedNode;
   readonly connection: () => Connection;
   /** The topic prefix. */
   readonly prefix: string;
@@ -76,14 +76,14 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
     publish: (hello) => publish(nodesTopic, hello),
     onPresent({ id, instance, name }, address) {
       known.add(address);
-      node().discovered({ address, name, id: incarnationIn(id), instance: incarnationIn(instance) });
+      node.discovered({ address, name, id: incarnationIn(id), instance: incarnationIn(instance) });
     },
-    onLeft: (address) => node().unreachable(address, "it has left the broker"),
+    onLeft: (address) => node.unreachable(address, "it has left the broker"),
   });
 
   const handleRequest = async (from: string, frame: Uint8Array): Promise<ExchangeResponse> => {
     if (!isAtBroker(from)) return { status: 400, body: Buffer.from("the sender must have an mqtt: address") };
-    const { stopped, backlog } = node();
+    const { stopped, backlog } = node;
     if (stopped !== undefined || backlog.isFull) return { status: 503, body: NO_BODY };
     let release: (() => void) | undefined;
     try {
@@ -95,7 +95,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
       const reply = await budget.hold(
         message,
         frame.length,
-        () => new Promise<Message | undefined>((resolve) => node().receive(from, message, resolve)),
+        () => new Promise<Message | undefined>((resolve) => node.receive(from, message, resolve)),
       );
       return reply === undefined ? { status: 204, body: NO_BODY } : { status: 200, body: await encoded(reply) };
     } catch (error) {
@@ -116,14 +116,14 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
 
   const exchange = async (to: string, message: Message): Promise<void> => {
     const instance = presence.instanceOf(to);
-    if (instance === undefined) return node().unreachable(to, connection().isUp ? "it has left the broker" : "the broker is down");
-    const response = await exchanges.request(instance, await encoded(message), () => node().moving(to, message.exchange, true));
+    if (instance === undefined) return node.unreachable(to, connection().isUp ? "it has left the broker" : "the broker is down");
+    const response = await exchanges.request(instance, await encoded(message), () => node.moving(to, message.exchange, true));
     if (response.status === 204 || response.status === 503) return;
     if (response.status !== 200)
-      return node().unreachable(to, `it responded with ${response.status}: ${Buffer.from(response.body).toString("utf8", 0, 200)}`);
+      return node.unreachable(to, `it responded with ${response.status}: ${Buffer.from(response.body).toString("utf8", 0, 200)}`);
     const decoded = await runDeferred(decodeSteps(response.body), defer);
-    if (!decoded.ok) return node().unreachable(to, `its response is invalid: ${decoded.problem}`);
-    if (decoded.message.kind === rowOf(message.kind).answer) node().receive(to, withSenderAddress(to, decoded.message));
+    if (!decoded.ok) return node.unreachable(to, `its response is invalid: ${decoded.problem}`);
+    if (decoded.message.kind === rowOf(message.kind).answer) node.receive(to, withSenderAddress(to, decoded.message));
   };
 
   return {
@@ -138,7 +138,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
         .then(() => exchange(to, message))
         .catch((error: unknown) => {
           const why = failureReason(error);
-          if (why !== undefined && !isClosed) node().unreachable(to, why);
+          if (why !== undefined && !isClosed) node.unreachable(to, why);
         })
         .finally(() => (pushesUnderWay -= pushes));
     },
@@ -151,7 +151,7 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
     announce: () => presence.announce(),
     onDown(why) {
       presence.forgetAll();
-      for (const address of known) node().unreachable(address, `the broker is down: ${why}`);
+      for (const address of known) node.unreachable(address, `the broker is down: ${why}`);
       known.clear();
     },
     presentNodes: () => presence.presentNodes(performance.now()),

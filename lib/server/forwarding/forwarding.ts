@@ -2,12 +2,11 @@
 import type { RingForwarding } from "../../api/http/peer/ring.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
-import type { ReplicaEvent } from "../../core/interface/output.ts";
-import type { KeyRouter } from "../../core/interface/remote.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import { OnceClient } from "../../net/transport/once.ts";
 import type { NodeAccess } from "../access.ts";
 import type { ServeOptions } from "../options.ts";
+import type { NodePart } from "../parts.ts";
 import { MESSAGE_BYTES_MAX, type ForwardedWriteOptions } from "./calls.ts";
 import { clientAddressOf, printableId, routesOf } from "./directory.ts";
 import { Holder, type HolderDeps } from "./holder.ts";
@@ -22,15 +21,9 @@ export interface ForwardingDeps extends Omit<HolderDeps, "stores">, Pick<InboxDe
   readonly server: { readonly port: number };
 }
 
-export interface Forwarding extends RingForwarding {
-  readonly router: KeyRouter;
+export interface Forwarding extends RingForwarding, NodePart {
   /** The keys in the partitions of all nodes, including those that an agreed prefix hides. */
   readonly stored: Pick<Keyspace, "list" | "write">;
-  onEvent(event: ReplicaEvent): void;
-  /** Call when the node begins to stop. Other nodes turn to other holders, and this node's own requests can still finish. */
-  stop(): void;
-  /** Aborts the requests in flight. */
-  close(): Promise<void>;
 }
 
 /** Undefined if the node is not partitioned. */
@@ -59,10 +52,12 @@ export function forwardingOf(deps: ForwardingDeps, options: Partial<ServeOptions
       routesOf({ replica: node.replica, servers, clientAddress }, ring.stores.partitions, localAddress?.replace(/^::ffff:/, "")),
     bytesMax: MESSAGE_BYTES_MAX,
     answer: (body, hangUp) => inbox.answer(body, hangUp),
+    start: (assembled) => holder.start(assembled),
     onEvent(event) {
       if (event.kind === "ring-routes") for (const part of [holder, servers, router]) part.onRoutes();
     },
-    stop() {
+    // Other nodes turn to other holders, and this node's own requests can still finish.
+    drain() {
       inbox.stop();
       router.stopWatching();
     },

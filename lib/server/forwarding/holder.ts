@@ -1,23 +1,19 @@
 /** Answers calls from the partitions of this node. It never forwards: for any other partition it throws `elsewhere`. */
 import { setImmediate } from "node:timers/promises";
-import type { CommandRunner } from "../../api/commands/runner.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
-import type { Source } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
+import type { Assembled } from "../parts.ts";
 import type { KeyCall, ResultOf, Scope, WatchCall } from "./calls.ts";
 import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, type SentEvent } from "./values.ts";
 
 export interface HolderDeps {
   readonly stores: PartitionStores;
   readonly kv: NodeKv;
-  /** Getters, because both are built over the router. */
-  readonly local: () => Source;
-  readonly runner: () => CommandRunner;
 }
 
 export interface HolderWatcher {
@@ -34,9 +30,15 @@ const COUNT_MS = 50;
 export class Holder {
   readonly #deps: HolderDeps;
   readonly #watches = new Map<HolderWatcher, Set<Partition>>();
+  #node: Assembled | undefined;
 
   constructor(deps: HolderDeps) {
     this.#deps = deps;
+  }
+
+  /** Call before the first `run`. */
+  start(node: Assembled): void {
+    this.#node = node;
   }
 
   /** `signal` ends a blocking command. */
@@ -71,7 +73,8 @@ export class Holder {
   }
 
   async #run(call: KeyCall, signal: AbortSignal | undefined): Promise<ResultOf<KeyCall>> {
-    const local = this.#deps.local();
+    const { keyspace, runner } = this.#node!;
+    const { local } = keyspace.sources;
     switch (call.method) {
       case "read":
         return mapSnapshot(await local.read(call.keys, call.options), sentValue);
@@ -80,7 +83,7 @@ export class Holder {
         return mapReceipt(await target.write(call.operations, call.options), sentValue);
       }
       case "commands":
-        return this.#deps.runner().runForwarded(call.request, call.mayBlock ? signal : undefined);
+        return runner.runForwarded(call.request, call.mayBlock ? signal : undefined);
       case "why":
         return mapWhy(await local.why(call.key), sentValue);
       case "holders":

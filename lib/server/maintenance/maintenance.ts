@@ -6,6 +6,7 @@ import type { Family } from "../../runtime/metrics.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
 import type { BackupOptions } from "../../storage/backup/backup.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
+import type { NodePart } from "../parts.ts";
 import { createBackups, type BackupPlan } from "./backups.ts";
 import { createCompactions } from "./compactions.ts";
 
@@ -17,18 +18,9 @@ export interface MaintenanceDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly stopping: AbortSignal;
-  readonly node: () => Node;
+  readonly node: Node;
   readonly clusterRows?: BackupOptions["clusterRows"];
   readonly agreedRows?: BackupOptions["agreedRows"];
-}
-
-export interface NodeMaintenance extends Maintenance {
-  /** Fields for GET /status. */
-  about(): Readonly<Record<string, unknown>>;
-  /** Problems that need the operator's attention. */
-  attention(): string[];
-  readonly families: readonly Family[];
-  onTick(): void;
 }
 
 /** How long a backup waits for a scrub to rebuild or quarantine a damaged record. A large store may need longer. */
@@ -43,10 +35,10 @@ export async function healDamage(node: Node): Promise<void> {
   while (node.replica.scrubber.isRunning && performance.now() < endMs);
 }
 
-export function createMaintenance({ node, plan, disk, ...deps }: MaintenanceDeps): NodeMaintenance {
-  const heal = (): Promise<void> => healDamage(node());
+export function createMaintenance({ node, plan, disk, ...deps }: MaintenanceDeps): Maintenance & NodePart {
+  const heal = (): Promise<void> => healDamage(node);
   const backups = createBackups({ ...deps, plan, heal });
-  const compactions = createCompactions({ ...deps, disk, scrub: () => void node().scrub("damage") });
+  const compactions = createCompactions({ ...deps, disk, scrub: () => void node.scrub("damage") });
   return {
     backup: () => backups.stream(),
     compact: () => compactions.begin(),

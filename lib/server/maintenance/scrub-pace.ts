@@ -17,7 +17,7 @@ export interface PacedNode {
   tick(type: "scrub-slice"): void;
 }
 
-export function createScrubPace(node: () => PacedNode): ScrubPace {
+export function createScrubPace(node: PacedNode): ScrubPace {
   let timer: NodeJS.Timeout | undefined;
   let done = -1;
   const stop = (): void => {
@@ -25,11 +25,11 @@ export function createScrubPace(node: () => PacedNode): ScrubPace {
     timer = undefined;
   };
   const requestSlice = (): void => {
-    const { slices, isRunning } = node().replica.scrubber;
+    const { slices, isRunning } = node.replica.scrubber;
     if (!isRunning) return stop();
     if (slices === done) return;
     done = slices;
-    node().tick("scrub-slice");
+    node.tick("scrub-slice");
   };
   return {
     onEvent({ kind }) {

@@ -1,20 +1,7 @@
-/** The health of a node: why it is not ready, and how much input it has rejected. */
-import type { Gate } from "../../api/http/app.ts";
+/** How much input a node has rejected. */
 import type { Meter } from "../../net/listener/meter.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { Node } from "../../cluster/node/node.ts";
-import { ringOf } from "../../cluster/ring/ring.ts";
 import type { EventCounters } from "./counters.ts";
-
-/** Undefined if the node is ready for clients. */
-export function notReadyReason(node: Pick<Node, "stopped" | "replica">, gate: Pick<Gate, "isOpen">): string | undefined {
-  if (node.stopped !== undefined) return node.stopped.message;
-  if (!gate.isOpen) return "the first round with the peers is not over";
-  const ring = ringOf(node.replica);
-  return ring !== undefined && ring.table === undefined
-    ? "the ring has no layout table yet; it needs an answer from every listed peer"
-    : undefined;
-}
 
 export interface RejectionCounts {
   /** Rejected requests, by reason. */

@@ -29,10 +29,10 @@ export interface MetricsDeps {
   readonly isReady: () => boolean;
   /** Undefined without a certificate. */
   readonly certificateUntilMs: () => number | undefined;
-  readonly grpc: () => Pick<GrpcEndpoint, "counts">;
-  readonly redis: () => Pick<RedisServer, "connections" | "counts">;
-  /** The metrics of backups, compaction and agreement. */
-  readonly maintenance: readonly Family[];
+  readonly grpc: Pick<GrpcEndpoint, "counts">;
+  readonly redis: Pick<RedisServer, "connections" | "counts">;
+  /** The metrics of the node's parts. */
+  readonly families: readonly Family[];
   /** Undefined if no broker is configured. */
   readonly broker: Pick<BrokerLink, "view"> | undefined;
 }
@@ -53,7 +53,7 @@ export function createNodeMetrics(deps: MetricsDeps): NodeMetrics {
     ...peerMetrics(deps),
     ...repairMetrics(deps),
     ...storeMetrics(deps),
-    ...deps.maintenance,
+    ...deps.families,
     ...processMetrics(deps, lag),
   ];
   let loading: Promise<Metrics> | undefined;
@@ -113,10 +113,10 @@ function redisMetrics({ redis }: MetricsDeps): Family[] {
       name: "concord_redis_commands_total",
       help: "Redis commands by kind: read, write or other.",
       labels: ["kind"],
-      read: () => (["read", "write", "other"] as const).map((kind) => ({ labels: { kind }, value: redis().counts[kind] })),
+      read: () => (["read", "write", "other"] as const).map((kind) => ({ labels: { kind }, value: redis.counts[kind] })),
     },
-    counter("concord_redis_refused_total", "Redis commands that returned an error.", () => redis().counts.refused),
-    gauge("concord_redis_connections", "Open Redis protocol connections.", () => redis().connections),
+    counter("concord_redis_refused_total", "Redis commands that returned an error.", () => redis.counts.refused),
+    gauge("concord_redis_connections", "Open Redis protocol connections.", () => redis.connections),
   ];
 }
 
@@ -127,7 +127,7 @@ function grpcMetrics({ grpc }: MetricsDeps): Family[] {
       name: "concord_grpc_calls_total",
       help: "gRPC calls by method and status code.",
       labels: ["method", "code"],
-      read: () => grpc().counts.map(({ method, code, count }) => ({ labels: { method, code }, value: count })),
+      read: () => grpc.counts.map(({ method, code, count }) => ({ labels: { method, code }, value: count })),
     },
   ];
 }

@@ -32,9 +32,9 @@ export interface Observer extends MessageListener, NodeEvents {
 export interface ObserverDeps {
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly kv: () => Pick<NodeKv, "list" | "siblings" | "stores">;
+  readonly kv: Pick<NodeKv, "list" | "siblings" | "stores">;
   /** Undefined without agreement. */
-  readonly agreed?: () => AgreedSources | undefined;
+  readonly agreed?: AgreedSources | undefined;
 }
 
 const LOG_LIMITS = { eventsMax: 1_000, bytesMax: 4 * 1024 * 1024 } as const;
@@ -194,14 +194,14 @@ function createStoreEvents({ kv, replica, agreed }: ObserverDeps, add: (name: st
 
   /** A partitioned node has an identity and a context per copy, which are not shown. */
   const about = (): object => {
-    const { stores } = kv();
+    const { stores } = kv;
     const { root, count, keyCount, siblingCount } = stores.totals();
     const [hash, counts] = [storeHash(root, count), { keys: keyCount, values: keyCount + siblingCount, agreement: preview?.group() }];
     if (ring !== undefined) return { hashHere: hash, ...counts, partitions: ring.partitions, copies: copiesIn(ring) };
     const { incarnation, context } = stores.all()[0]!;
     return { hash, ...counts, writesAs: incarnation && formatIncarnation(incarnation), seen: seenIn(context) };
   };
-  const keys = (): object => ({ ...showKeys(kv(), ring && ((key) => ring.partitionOf(keyToBytes(key)))), shownAgreed: preview?.shown });
+  const keys = (): object => ({ ...showKeys(kv, ring && ((key) => ring.partitionOf(keyToBytes(key)))), shownAgreed: preview?.shown });
   const emitChanges = (): void => {
     waiting = undefined;
     drainedMs = Math.max(drainedMs, performance.now()) + STORE_EVERY_MS;
@@ -214,8 +214,7 @@ function createStoreEvents({ kv, replica, agreed }: ObserverDeps, add: (name: st
   return {
     now: (withKeys) => (withKeys ? { ...about(), ...keys() } : about()),
     emitSnapshot() {
-      const sources = agreed?.();
-      preview = sources && followAgreed(sources, () => this.onChanged([]));
+      preview = agreed && followAgreed(agreed, () => this.onChanged([]));
       add("store", about(), keys());
     },
     onChanged(names) {

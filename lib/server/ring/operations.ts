@@ -14,6 +14,7 @@ import type { Family } from "../../runtime/metrics.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
 import type { Links } from "../links.ts";
 import { healDamage } from "../maintenance/maintenance.ts";
+import type { NodePart } from "../parts.ts";
 import { askPeer, Census, NO_ROOT, type CensusDeps } from "./census.ts";
 import { clusterRows } from "./cluster-backup.ts";
 import { PartitionCopies, type PartRequest } from "./partition-copies.ts";
@@ -41,7 +42,7 @@ export function ringOperationsOf(parts: RingNodeParts): RingOperations | undefin
 const CHANGE_MS_MAX = 5_000;
 const POLL_EVERY_MS = 20;
 
-export class RingOperations implements RingAdmin {
+export class RingOperations implements RingAdmin, NodePart {
   readonly #deps: RingOperationsDeps;
   readonly #census: Census;
   readonly #backups: PartitionCopies;
@@ -116,7 +117,7 @@ export class RingOperations implements RingAdmin {
     return clusterRows({ mode: this.#mode(), census: () => this.#census.take(), readPart, unavailable });
   }
 
-  /** Fields for GET /status. `keys`, `count` and `hash` describe the whole cluster. */
+  /** `keys`, `count` and `hash` describe the whole cluster. */
   about(): RingStatus & { readonly keysHere: number; readonly keys: number; readonly count: number; readonly hash: string } {
     const { stores, ring } = this.#deps;
     const nodes = this.#lastReported();
@@ -136,7 +137,10 @@ export class RingOperations implements RingAdmin {
     return { keys, count, hash, keysHere: own.keysHere!, partitions, moves: report.moves.filter(({ node }) => node === own.name) };
   }
 
-  /** Problems that need the operator's attention. */
+  notReady(): string | undefined {
+    return this.#deps.ring.table === undefined ? "the ring has no layout table yet; it needs an answer from every listed peer" : undefined;
+  }
+
   attention(): string[] {
     const { replica, links, ring } = this.#deps;
     const waiting = ring.table === undefined ? [`This node has no layout table yet: ${this.#view().waiting}.`] : [];

@@ -1,24 +1,24 @@
 /** Connects a node to its agreed keys (lib/agree/keys), and keeps a node without etcd from serving them beside other nodes. */
-import { backupRows } from "../agree/keys/backup.ts";
-import { EtcdKv } from "../agree/keys/etcd-kv.ts";
-import { HiddenKeys, storedUnder } from "../agree/keys/hidden.ts";
-import { KeyCount } from "../agree/keys/key-count.ts";
-import { isUnderAny, parsePrefixReport } from "../agree/keys/prefix-rules.ts";
-import { Prefixes, type PrefixView } from "../agree/keys/prefixes.ts";
-import { createAgreedRouter, type OrdinaryKeys } from "../agree/keys/router.ts";
-import type { EtcdClient } from "../agree/client/client.ts";
-import { findProgram } from "../agree/member/program.ts";
-import { parseReport } from "../agree/member/report.ts";
-import { whyNoMajority } from "../agree/member/view.ts";
-import type { Replica } from "../cluster/replica/replica.ts";
-import { ConcordError } from "../core/errors.ts";
-import type { Kv } from "../core/interface/kv.ts";
-import type { KeyRouter } from "../core/interface/remote.ts";
-import type { Clock, Log, StorageChange } from "../core/ports.ts";
-import { loadRestored, readAgreedFolder, savePrefixes, type AgreedFolder } from "./agreed-folder.ts";
+import { backupRows } from "../../agree/keys/backup.ts";
+import { EtcdKv } from "../../agree/keys/etcd-kv.ts";
+import { HiddenKeys, storedUnder } from "../../agree/keys/hidden.ts";
+import { KeyCount } from "../../agree/keys/key-count.ts";
+import { isUnderAny, parsePrefixReport } from "../../agree/keys/prefix-rules.ts";
+import { Prefixes } from "../../agree/keys/prefixes.ts";
+import { createAgreedRouter, type OrdinaryKeys } from "../../agree/keys/router.ts";
+import type { EtcdClient } from "../../agree/client/client.ts";
+import { findProgram } from "../../agree/member/program.ts";
+import { parseReport } from "../../agree/member/report.ts";
+import { whyNoMajority } from "../../agree/member/view.ts";
+import type { Replica } from "../../cluster/replica/replica.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { Kv } from "../../core/interface/kv.ts";
+import type { Clock, Log, StorageChange } from "../../core/ports.ts";
+import { loadRestored, readAgreedFolder, savePrefixes, type AgreedFolder } from "./folder.ts";
 import type { Agreement } from "./agreement.ts";
-import { readMembersFile } from "./members-file.ts";
-import type { NodeOptions } from "./options.ts";
+import { readMembersFile } from "../members-file.ts";
+import type { NodeOptions } from "../options.ts";
+import type { NodePart } from "../parts.ts";
 
 export interface AgreedPlan extends AgreedFolder {
   /** All prefixes known at the start. */
@@ -27,22 +27,10 @@ export interface AgreedPlan extends AgreedFolder {
   readonly hasMet: boolean;
 }
 
-export interface AgreedKeys {
-  /** Undefined without etcd. */
-  readonly router: KeyRouter | undefined;
+export interface AgreedKeys extends NodePart {
   /** The node serves agreed keys from its own store, so a second node would grant the same locks. */
   readonly isAlone: boolean;
-  /** Call before serving requests. Without etcd, it loads the agreed keys of a restored backup. `opened`: clients are served from then on. */
-  start(opened: Promise<void>): Promise<void>;
-  readonly backupRows: (() => AsyncIterable<readonly StorageChange[]>) | undefined;
-  /** Whether clients cannot see this key in the node's own store. */
-  hides(key: string): boolean;
-  /** Reads the peers' last pings. Call it on each tick. */
-  checkPeers(): void;
-  /** Fields for GET /status. */
-  about(): { readonly agreedPrefixes?: readonly PrefixView[]; readonly agreedKeys?: number | undefined };
-  attention(): string[];
-  stop(): void;
+  readonly backupRows?: () => AsyncIterable<readonly StorageChange[]>;
 }
 
 export interface AgreedKeysDeps {
@@ -52,8 +40,7 @@ export interface AgreedKeysDeps {
   readonly replica: Replica;
   /** The node's own store, without routing. */
   readonly kv: Kv;
-  /** Undefined unless the node is partitioned. */
-  readonly forwarding?: { readonly stored: OrdinaryKeys } | undefined;
+  readonly stored: OrdinaryKeys;
   readonly clock: Clock;
   readonly log: Log;
   readonly valueBytesMax: number;
@@ -111,18 +98,12 @@ function withoutEtcd({ agreedPlan, agreement, replica, kv, clock, fail }: Agreed
     }
   };
   return {
-    router: undefined,
     isAlone: agreement !== undefined || agreedPlan.prefixes.length > 0,
-    async start(opened) {
+    async start({ opened }) {
       void opened.then(checkPeers);
       if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.write([operation]));
     },
-    backupRows: undefined,
-    hides: () => false,
-    checkPeers,
-    about: () => ({}),
-    attention: () => [],
-    stop: () => undefined,
+    onTick: checkPeers,
   };
 }
 
@@ -162,15 +143,15 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   };
   const timer = setTimeout(() => void round(), SYNC_EVERY_MS).unref();
   return {
-    router: createAgreedRouter(etcd, prefixes, deps.forwarding?.stored ?? kv, () => hidden.some().length > 0),
+    router: createAgreedRouter(etcd, prefixes, deps.stored, () => hidden.some().length > 0),
     isAlone: false,
-    async start(opened) {
+    async start({ opened }) {
       await prefixes.start();
       void opened.then(() => prefixes.learnFromPeers());
     },
     hides: (key) => isUnderAny(prefixes.known, key),
     backupRows: () => backupRows(etcd.backend, prefixes.known),
-    checkPeers: () => prefixes.learnFromPeers(),
+    onTick: () => prefixes.learnFromPeers(),
     about: () => ({ agreedPrefixes: prefixes.view(), agreedKeys: count.value }),
     attention: () => (prefixes.isComplete ? [...pending.lasting(), ...hidden.problems(agreement.peers())] : [prefixes.whyIncomplete]),
     stop() {

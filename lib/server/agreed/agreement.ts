@@ -1,28 +1,31 @@
 /** Connects a node to its source of agreement (lib/agree/member): an etcd member of its own, or an existing cluster. */
 import { setTimeout as pause } from "node:timers/promises";
-import type { EtcdClient } from "../agree/client/client.ts";
-import type { Backend, Nodes } from "../agree/member/backend.ts";
-import { openExternal } from "../agree/member/external.ts";
-import { hasMemberFolder } from "../agree/member/folder.ts";
-import { VOTERS_MAX } from "../agree/member/group-change.ts";
-import { Member } from "../agree/member/member.ts";
-import { checkMemberHost, openMember, type HostNode } from "../agree/member/open.ts";
-import { checkProgram, findProgram, HOW_TO_GET_ETCD } from "../agree/member/program.ts";
-import { parseReport, type Report } from "../agree/member/report.ts";
-import { problemsOf } from "../agree/member/view.ts";
-import type { PeerInbox } from "../api/http/peer/peer.ts";
-import type { Node } from "../cluster/node/node.ts";
-import type { Replica } from "../cluster/replica/replica.ts";
-import { formatIncarnation } from "../core/data/dot.ts";
-import { ConcordError } from "../core/errors.ts";
-import type { AgreementView } from "../core/interface/status.ts";
-import type { Log } from "../core/ports.ts";
-import { REPORT_BYTES_MAX } from "../core/wire/extras.ts";
-import { DEFAULT_HOSTNAME } from "../net/listener/server.ts";
-import { readMembersFile } from "./members-file.ts";
-import type { NodeOptions, ServeOptions } from "./options.ts";
+import type { EtcdClient } from "../../agree/client/client.ts";
+import type { Backend, Nodes } from "../../agree/member/backend.ts";
+import { openExternal } from "../../agree/member/external.ts";
+import { hasMemberFolder } from "../../agree/member/folder.ts";
+import { VOTERS_MAX } from "../../agree/member/group-change.ts";
+import { Member } from "../../agree/member/member.ts";
+import { checkMemberHost, openMember, type HostNode } from "../../agree/member/open.ts";
+import { checkProgram, findProgram, HOW_TO_GET_ETCD } from "../../agree/member/program.ts";
+import { parseReport, type Report } from "../../agree/member/report.ts";
+import { problemsOf } from "../../agree/member/view.ts";
+import type { PeerInbox } from "../../api/http/peer/peer.ts";
+import type { Node } from "../../cluster/node/node.ts";
+import type { Replica } from "../../cluster/replica/replica.ts";
+import { formatIncarnation } from "../../core/data/dot.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { AgreementView } from "../../core/interface/status.ts";
+import type { Log } from "../../core/ports.ts";
+import { REPORT_BYTES_MAX } from "../../core/wire/extras.ts";
+import { DEFAULT_HOSTNAME } from "../../net/listener/server.ts";
+import { readMembersFile } from "../members-file.ts";
+import type { Group } from "../members.ts";
+import type { NodePart } from "../parts.ts";
+import { agreementMetrics } from "./metrics.ts";
+import type { NodeOptions, ServeOptions } from "../options.ts";
 
-export interface Agreement {
+export interface Agreement extends NodePart, Group {
   /** Undefined for a lone node without etcd, which keeps agreed keys in its own store and refuses members. */
   readonly client: EtcdClient | undefined;
   /** Names what is missing. Undefined if etcd had a leader at the last check. */
@@ -36,21 +39,6 @@ export interface Agreement {
   /** False while more peers may be discovered, or one has neither answered nor failed. */
   hasTriedAll(): boolean;
   view(): AgreementView;
-  /** Problems that need an operator. */
-  attention(): readonly string[];
-  /** True while clients should still wait for the group to form, which takes a second or two if all nodes are up. */
-  readonly isStarting: boolean;
-  /** Gives up the node's seat, before the node leaves the cluster. Rejects with ConcordError, and then keeps the seat. */
-  resign(): Promise<void>;
-  /** Asks for a seat again, because the node stays after all. */
-  stay(): void;
-  /** Removes the member of a node that is down. Returns false if there is no such member. */
-  forget(name: string): boolean;
-  /** The name of the node whose etcd member listens at this address. */
-  nameAt(address: string): string | undefined;
-  /** Whether the node of this name can use the group, is still joining it, or uses another one. */
-  seatOf(name: string): "has" | "joining" | "apart";
-  stop(): Promise<void>;
 }
 
 /** Opens the backend once the data folder is locked. Resolves with undefined for a lone node without etcd. */
@@ -90,7 +78,7 @@ export interface AgreementDeps {
   readonly backend: Backend | undefined;
   readonly name: string;
   readonly replica: Replica;
-  readonly node: () => Pick<Node, "operate">;
+  readonly node: Pick<Node, "operate">;
   readonly log: Log;
   /** False while a broker may still reveal more nodes. */
   readonly allAreKnown: () => boolean;
@@ -109,7 +97,7 @@ const RESIGN_POLL_MS = 50;
 export function createAgreement(deps: AgreementDeps): Agreement {
   const { backend, node, log } = deps;
   let own: Report = {};
-  const send = (change: Report): void => node().operate({ type: "report", text: JSON.stringify((own = { ...own, ...change })) });
+  const send = (change: Report): void => node.operate({ type: "report", text: JSON.stringify((own = { ...own, ...change })) });
   const nodes: Nodes = { ...nodesOf(deps), publish: send };
   const view = (): AgreementView => backend?.view(nodes) ?? ALONE;
   const outage = createOutageLog(log);
@@ -132,11 +120,14 @@ export function createAgreement(deps: AgreementDeps): Agreement {
     peers: () => nodes.peers().map(({ report: { prefixes }, ...peer }) => ({ ...peer, prefixes })),
     hasTriedAll: () => nodes.hasTriedAll(),
     view,
+    about: () => ({ agreement: view() }),
+    families: agreementMetrics(view),
     attention() {
       const current = view();
       const isPassing = !current.hasMajority && !outage.isLong && nodes.peers().every(({ isUp }) => isUp);
       return backend === undefined || isPassing ? [] : problemsOf(current, backend.rivals(nodes));
     },
+    // The group forms in a second or two if all nodes are up.
     get isStarting() {
       return member !== undefined && !view().hasMajority && nodes.peers().every(({ isUp, report }) => isUp && report.member !== undefined);
     },
@@ -147,13 +138,13 @@ export function createAgreement(deps: AgreementDeps): Agreement {
       const self = { name: deps.name, report: { member: { peerUrl: view().url } } };
       return [self, ...nodes.peers()].find(({ report }) => hostOf(report.member?.peerUrl) === hostOf(address))?.name;
     },
-    seatOf(name) {
-      if (backend?.rivals(nodes).includes(name) === true) return "apart";
+    whyOutside(name) {
+      if (backend?.rivals(nodes).includes(name) === true) return "it is still in another etcd group";
       const { members, voters } = view();
       const isVoter = members.some((one) => one.name === name && one.role !== "learner");
-      return member === undefined || isVoter || voters >= VOTERS_MAX ? "has" : "joining";
+      return member === undefined || isVoter || voters >= VOTERS_MAX ? undefined : "it is not in the etcd group yet";
     },
-    async stop() {
+    async close() {
       stopping.abort();
       // Closing the client ends the calls of the current round.
       await Promise.all([backend?.client.close(), rounds]);

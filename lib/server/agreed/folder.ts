@@ -2,15 +2,15 @@
 import { createReadStream, existsSync } from "node:fs";
 import { readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { prefixesIn, writesIn } from "../agree/keys/backup.ts";
-import { ConcordError } from "../core/errors.ts";
-import type { KvOperation } from "../core/interface/kv.ts";
-import type { Clock, StorageChange } from "../core/ports.ts";
-import { fileError } from "../storage/atomic-file.ts";
-import { piecesIn } from "../storage/backup/backup-format.ts";
-import { RESTORED_AGREED_FILE } from "../storage/backup/restore.ts";
-import { EXTENDED_FORMAT, markFormat, PREFIXES_FILE } from "../storage/folder.ts";
-import { syncFile, syncFolder } from "../storage/fsync.ts";
+import { prefixesIn, writesIn } from "../../agree/keys/backup.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { KvOperation } from "../../core/interface/kv.ts";
+import type { Clock, StorageChange } from "../../core/ports.ts";
+import { fileError } from "../../storage/atomic-file.ts";
+import { piecesIn } from "../../storage/backup/backup-format.ts";
+import { RESTORED_AGREED_FILE } from "../../storage/backup/restore.ts";
+import { EXTENDED_FORMAT, markFormat, PREFIXES_FILE } from "../../storage/folder.ts";
+import { syncFile, syncFolder } from "../../storage/fsync.ts";
 
 export interface AgreedFolder {
   /** The prefixes whose keys this node has left to etcd. */

@@ -1,0 +1,77 @@
+/** Builds what operators see of a node: its log of events, status, health, metrics and the cluster view. */
+import { join } from "node:path";
+import type { RejectedRequest } from "../../api/http/app.ts";
+import type { NodeKv } from "../../cluster/node/kv.ts";
+import type { ReplicaEvent } from "../../core/interface/output.ts";
+import type { Log } from "../../core/ports.ts";
+import { DATA_FILE } from "../../storage/lmdb/probe.ts";
+import type { NodeAccess } from "../access.ts";
+import type { Links } from "../links.ts";
+import type { NodeTime } from "../node-time.ts";
+import type { NodeOptions } from "../options.ts";
+import type { NodeParts } from "../parts.ts";
+import { createAbout, requestsOf } from "./about.ts";
+import { attentionOf, attentionOfMembers, SEE_STATUS } from "./attention.ts";
+import { createCluster } from "./cluster.ts";
+import { EventCounters } from "./counters.ts";
+import { refusedOf } from "./health.ts";
+import { createHistory } from "./history.ts";
+import { lineOf } from "./log-lines.ts";
+import { createNodeMetrics, type MetricsDeps } from "./metrics.ts";
+
+export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "node" | "clock" | "redis" | "grpc" | "broker"> {
+  readonly name: string;
+  readonly address: string;
+  readonly log: Log;
+  /** Must already have every part that has metrics. The reports add their own parts. */
+  readonly parts: NodeParts;
+  readonly kv: NodeKv;
+  readonly links: Links;
+  readonly access: Pick<NodeAccess, "certificateUntilMs">;
+  readonly time: NodeTime;
+  readonly data: { readonly ring?: object | undefined };
+  readonly notReady: () => string | undefined;
+}
+
+export function createReports(deps: ReportsDeps, { folder, merge = [] }: NodeOptions) {
+  const { version, server, clock, log, parts, kv, access, notReady } = deps;
+  const { replica } = deps.node;
+  const requests = () => requestsOf(server.meter, deps.redis);
+  const isReady = () => notReady() === undefined;
+
+  const history = createHistory(clock, requests);
+  const counters = new EventCounters();
+  const logEvent = (event: ReplicaEvent): void => {
+    const line = counters.add(event, performance.now()) ? lineOf(event, deps.data.ring !== undefined) : undefined;
+    if (line !== undefined) log.write(line.level, line.text);
+  };
+  const metrics = createNodeMetrics({
+    ...deps,
+    counters,
+    isReady,
+    stores: kv.stores,
+    families: parts.families,
+    file: folder === undefined ? undefined : join(folder, DATA_FILE),
+    certificateUntilMs: () => access.certificateUntilMs,
+  });
+  parts.add({ onEvent: logEvent }, history, metrics);
+
+  const attention = () => [...attentionOf(kv.status()), ...attentionOfMembers(replica.members), ...parts.attention()];
+  const others = () => ({
+    version,
+    ready: isReady(),
+    refused: refusedOf(server.meter, counters, kv.stores.all()),
+    attention: attention(),
+    clock: deps.time.about(replica),
+    merge,
+    keysHere: kv.stores.totals().keyCount,
+    ...parts.about(),
+  });
+  const about = createAbout({ folder, requests, others, history: () => history.view(replica.membership), slowMs: () => history.slowMs });
+  return {
+    about,
+    health: { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() },
+    cluster: createCluster({ ...deps, replica, status: (withHistory) => ({ ...kv.status(), ...about(withHistory) }) }),
+    onRejected: (request: RejectedRequest): void => history.onRefused(request),
+  };
+}

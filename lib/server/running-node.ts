@@ -1,0 +1,33 @@
+/** What a program gets when it starts a node. */
+import type { Kv } from "../core/interface/kv.ts";
+import type { ClusterKv } from "../core/routing/cluster-kv.ts";
+
+export interface RunningNode {
+  readonly name: string;
+  /** The base URL under which the peers know this node. */
+  readonly address: string;
+  /** The base URL for clients on this machine. */
+  readonly url: string;
+  readonly port: number;
+  /** The keys that this node stores. Reads are synchronous, and throw `elsewhere` for an agreed key or a key on another node of the ring. */
+  readonly kv: Kv;
+  /** Every key of the cluster, wherever it is stored. */
+  readonly keys: ClusterKv;
+  /** Runs a Redis command line such as `HSET user:7 name Ann`. Resolves with the reply, formatted as redis-cli prints it. */
+  command(line: string): Promise<string>;
+  /** Resolves when the first round with the peers has finished. The node serves clients from then on. */
+  readonly ready: Promise<void>;
+  /** Resolves on a fatal error (a failed disk, a broken invariant), which is already logged. The caller must still call `stop`. */
+  readonly failed: Promise<Error>;
+  /**
+   * Leaves the cluster: rejects new writes and waits until another member holds all of this node's data. Resolves with true once the node
+   * has left, or with false if leaving is still in progress. Rejects with ConcordError if the node cannot leave.
+   */
+  leave(): Promise<boolean>;
+  /** Resolves when the node has left the cluster, regardless of who requested it. The caller must still call `stop`. */
+  readonly left: Promise<void>;
+  /** Runs the periodic work. The ticker calls this about once a second. */
+  tick(): void;
+  /** Rejects new writes, finishes pending work within a deadline, and releases the port and the data folder. Idempotent. */
+  stop(): Promise<void>;
+}
