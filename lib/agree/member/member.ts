@@ -29,7 +29,7 @@ const KEYS = { key: "concord/keys/", end: "concord/keys0", limit: 1, keysOnly: t
 /** A member that is changing state is polled quickly for this long. */
 const BUSY_MS = 10_000;
 
-export class Member implements Backend {
+export class EtcdMember implements Backend {
   readonly client: EtcdClient;
   readonly #settings: MemberSettings;
   readonly #folder: MemberFolder;

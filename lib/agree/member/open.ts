@@ -5,7 +5,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Log } from "../../core/ports.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
 import { MemberFolder } from "./folder.ts";
-import { Member } from "./member.ts";
+import { EtcdMember } from "./member.ts";
 import { ELECTION_MS, type AgreeOptions } from "./options.ts";
 import { addressIn, choosePort, urlOf } from "./peer-port.ts";
 import { QUOTA_BYTES } from "./upkeep.ts";
@@ -32,7 +32,7 @@ export function checkMemberHost(hostname: string, hasKey: boolean): void {
 }
 
 /** Rejects with ConcordError. The member starts with its first round. */
-export async function openMember(program: string, options: AgreeOptions, node: HostNode): Promise<Member> {
+export async function openMember(program: string, options: AgreeOptions, node: HostNode): Promise<EtcdMember> {
   const { address, keys, log } = node;
   const hostname = options.hostname ?? node.hostname;
   // etcd listens only on IP addresses. If the name does not resolve, choosing the port reports it.
@@ -47,7 +47,7 @@ export async function openMember(program: string, options: AgreeOptions, node: H
     const peerUrl = urlOf(host, await choosePort({ host: listenHost, given: options.port, remembered, nodePort: node.port }));
     if (!folder.hasData) await folder.save({ peerUrl });
     const { electionMs = ELECTION_MS.usual, quotaBytes = QUOTA_BYTES } = options;
-    const member = new Member({ program, folder, listenHost, peerUrl, electionMs, quotaBytes, keys, log, address, mayFound: !node.joins });
+    const member = new EtcdMember({ program, folder, listenHost, peerUrl, electionMs, quotaBytes, keys, log, address, mayFound: !node.joins });
     if (options.recover !== undefined) await member.recover(options.recover);
     return member;
   } catch (error) {

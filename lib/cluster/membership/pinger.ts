@@ -43,7 +43,7 @@ export interface DiscoveredNode extends NodeIds {
   readonly address: string;
   readonly name: string;
   /** True if another member reported the node. */
-  readonly isTold?: boolean | undefined;
+  readonly isNotified?: boolean | undefined;
 }
 
 /** What gossip reports about the members. In a large cluster this node pings only some of them (neighbours.ts). */
@@ -232,7 +232,7 @@ export class Pinger {
       member.lastSeenMs = now.monotonicMs;
       outputs.push({
         type: "event",
-        event: { kind: "peer-learned", peer: member.address, name: candidate.name, ...(candidate.isTold === true && { isTold: true }) },
+        event: { kind: "peer-learned", peer: member.address, name: candidate.name, ...(candidate.isNotified === true && { isNotified: true }) },
       });
       outputs.push(this.#ping(member, summary(), now));
     }
@@ -415,11 +415,11 @@ class UnknownNodes {
   /** Keyed by instance. */
   readonly #waiting = new Map<string, UnknownNode>();
 
-  add({ instance, address, name, id, isTold }: DiscoveredNode, monotonicMs: number): void {
+  add({ instance, address, name, id, isNotified }: DiscoveredNode, monotonicMs: number): void {
     const known = this.#waiting.get(instance);
     if (known === undefined && this.#waiting.size >= UNKNOWN_NODES_MAX) return;
     // The address may have changed to a reverse-poll address (lib/cluster/node/reverse-poll.ts).
-    this.#waiting.set(instance, { address, name, id, instance, isTold, sinceMs: known?.sinceMs ?? monotonicMs });
+    this.#waiting.set(instance, { address, name, id, instance, isNotified, sinceMs: known?.sinceMs ?? monotonicMs });
   }
 
   /**

@@ -8,7 +8,7 @@ import type { Member } from "../membership/member.ts";
 import { Copy, type CopyPeers } from "./copy.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { rejectClient } from "./operations.ts";
-import type { DataInput, DataMessage, Load, NodeParts, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
+import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
 import { write } from "./write.ts";
 
 export function fullCopyOf(store: Store): PlacementPlan {
@@ -25,10 +25,10 @@ export class FullCopy implements Placement {
   readonly data: Store;
   readonly reader: StorageReader;
   readonly scrubber: ScrubStatus;
-  readonly #node: NodeParts;
+  readonly #node: PlacementDeps;
   readonly #leave: Leave;
 
-  constructor(store: Store, node: NodeParts, now: Now) {
+  constructor(store: Store, node: PlacementDeps, now: Now) {
     const { membership, members, pings } = node;
     this.copy = new Copy(store, allMembers(node), node, now);
     this.data = store;
@@ -164,7 +164,7 @@ export class FullCopy implements Placement {
   }
 }
 
-function allMembers({ membership, members }: NodeParts): CopyPeers {
+function allMembers({ membership, members }: PlacementDeps): CopyPeers {
   const nodeCount = () => 1 + membership.members().length;
   return {
     members: () => members.members(),

@@ -474,7 +474,7 @@ export class MemberExchange implements GossipView {
       const isMet = isSelf || (known !== undefined && (known.isUp || known.instance === instance));
       if (belongs !== "here" || isMet || (id !== self.id && this.#memberList.find(id)?.belongs !== "here")) return [];
       // The last address is the route that the reporting peer uses.
-      return addresses.filter((address) => !address.includes("#")).map((address) => ({ address, name, id, instance, isTold: true }));
+      return addresses.filter((address) => !address.includes("#")).map((address) => ({ address, name, id, instance, isNotified: true }));
     });
   }
 

@@ -142,9 +142,9 @@ export class PeerPings {
   }
 
   onDiscovered(discovered: DiscoveredNode, now: Now): Output[] {
-    const { address, instance, id, isTold } = discovered;
+    const { address, instance, id, isNotified } = discovered;
     // A report from another member may describe an earlier run of this node.
-    const renewed = isTold === true ? [] : this.#deps.self.onPeerIds({ address, instance, extras: { id } }, now);
+    const renewed = isNotified === true ? [] : this.#deps.self.onPeerIds({ address, instance, extras: { id } }, now);
     return [...renewed, ...this.#withConsequences(this.#pinger.onDiscovered(discovered, this.#summary, now), now)];
   }
 

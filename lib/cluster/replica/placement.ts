@@ -17,7 +17,7 @@ import type { MemberExchange } from "./member-exchange.ts";
 import type { DataListener, PeerPings } from "./peer-pings.ts";
 
 /** The parts of the replica that all copies share. */
-export interface NodeParts extends CopyDeps {
+export interface PlacementDeps extends CopyDeps {
   readonly self: Identity;
   readonly members: MemberExchange;
   readonly pings: PeerPings;
@@ -30,7 +30,7 @@ export interface PlacementPlan {
   /** Nothing has ever been written here. */
   isNew(): boolean;
   rotateIncarnation(): void;
-  create(node: NodeParts, now: Now): Placement;
+  create(node: PlacementDeps, now: Now): Placement;
 }
 
 /** The changes of all copies, which commit as one batch. */

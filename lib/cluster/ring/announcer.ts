@@ -2,7 +2,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Member } from "../membership/member.ts";
-import type { NodeParts } from "../replica/placement.ts";
+import type { PlacementDeps } from "../replica/placement.ts";
 import type { Alarm } from "./alarm.ts";
 
 /** The pause between two announcements grows with the cluster, which limits them to 200 pings a second. */
@@ -10,13 +10,13 @@ const PAUSE_MS_PER_MEMBER = 5;
 const PAUSE_MS_MIN = 20;
 
 export class Announcer {
-  readonly #node: NodeParts;
+  readonly #node: PlacementDeps;
   readonly #alarm: Alarm;
   /** The members that have been sent the current report. */
   #informed = new WeakSet<Member>();
   #nextMs = -Infinity;
 
-  constructor(node: NodeParts, alarm: Alarm) {
+  constructor(node: PlacementDeps, alarm: Alarm) {
     this.#node = node;
     this.#alarm = alarm;
   }

@@ -5,7 +5,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Bundle, BundleAnswer, BundlePart, CopyMessage, Push } from "../../core/wire/message.ts";
-import type { NodeParts } from "../replica/placement.ts";
+import type { PlacementDeps } from "../replica/placement.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Copies, RingCopy } from "./copies.ts";
 import type { Layout } from "./layout.ts";
@@ -32,7 +32,7 @@ interface InFlight {
 }
 
 export class Bundles {
-  readonly #node: NodeParts;
+  readonly #node: PlacementDeps;
   readonly #copies: Copies;
   readonly #layout: Layout;
   readonly #alarm: Alarm;
@@ -41,7 +41,7 @@ export class Bundles {
   readonly #inFlight = new Map<string, InFlight>();
   #nextFlushMs = -Infinity;
 
-  constructor(node: NodeParts, copies: Copies, layout: Layout, alarm: Alarm) {
+  constructor(node: PlacementDeps, copies: Copies, layout: Layout, alarm: Alarm) {
     this.#node = node;
     this.#copies = copies;
     this.#layout = layout;

@@ -11,7 +11,7 @@ import { newIncarnation } from "../../core/data/dot.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { PARTITIONS_DEFAULT } from "../../core/partitions/slots.ts";
 import type { Now } from "../../core/ports.ts";
-import type { NodeParts } from "../replica/placement.ts";
+import type { PlacementDeps } from "../replica/placement.ts";
 import type { RingPeer } from "./peers.ts";
 import { firstTable, withReplacedNode, type Table } from "./table.ts";
 
@@ -32,7 +32,7 @@ export function isConverted(stores: PartitionStores): boolean {
 
 /** Why this node does not found a ring now, as a clause. Undefined if it may. */
 export function whyNotFounding(
-  { self, membership, members }: NodeParts,
+  { self, membership, members }: PlacementDeps,
   stores: PartitionStores,
   live: readonly RingPeer[],
 ): string | undefined {
@@ -62,7 +62,7 @@ function claimOf(hasCopies: boolean, partitions: number): number {
 }
 
 export function foundRing(
-  { self, random }: NodeParts,
+  { self, random }: PlacementDeps,
   stores: PartitionStores,
   copies: number,
   live: readonly RingPeer[],

@@ -5,20 +5,20 @@
 import type { LeaveResult, Output } from "../../core/interface/output.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Now } from "../../core/ports.ts";
-import type { NodeParts } from "../replica/placement.ts";
+import type { PlacementDeps } from "../replica/placement.ts";
 import type { RingPeer } from "./peers.ts";
 import { hasNode, withoutNode, type Table } from "./table.ts";
 
 type Obstacle = Exclude<LeaveResult, "left">;
 
 export class RingLeave {
-  readonly #node: NodeParts;
+  readonly #node: PlacementDeps;
   readonly #stores: PartitionStores;
   #timeoutMs: number | undefined;
   #progress = "";
   #progressMs = 0;
 
-  constructor(node: NodeParts, stores: PartitionStores) {
+  constructor(node: PlacementDeps, stores: PartitionStores) {
     this.#node = node;
     this.#stores = stores;
   }

@@ -17,7 +17,7 @@ import { refusedOf } from "../repair/puller.ts";
 import type { CopyDeps } from "../replica/copy.ts";
 import { LEAVE_TIMEOUT_MS } from "../replica/leave.ts";
 import { withPingExtras } from "../replica/ping-extras.ts";
-import type { DataInput, DataMessage, Load, NodeParts, Placement, PlacementPlan } from "../replica/placement.ts";
+import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan } from "../replica/placement.ts";
 import { Alarm } from "./alarm.ts";
 import { Announcer } from "./announcer.ts";
 import { Bundles, refusalOf } from "./bundles.ts";
@@ -81,7 +81,7 @@ export class Ring implements Placement {
   readonly scrubber: Scrubs;
   readonly #copies: Copies;
   readonly #options: RingOptions;
-  readonly #node: NodeParts;
+  readonly #node: PlacementDeps;
   readonly #alarm = new Alarm();
   readonly #layout: Layout;
   readonly #peers: RingPeers;
@@ -109,7 +109,7 @@ export class Ring implements Placement {
   #isDropping = false;
   #nextDropMs = -Infinity;
 
-  constructor(stores: PartitionStores, options: RingOptions, node: NodeParts, now: Now) {
+  constructor(stores: PartitionStores, options: RingOptions, node: PlacementDeps, now: Now) {
     this.stores = this.data = stores;
     this.reader = stores.reader;
     this.#options = options;
@@ -523,7 +523,7 @@ export class Ring implements Placement {
     if (table === undefined || members.hasLeft) return [];
     const absent = membership.members().filter(({ id, isUp, ping }) => !isUp && ping === undefined && hasNode(table, id));
     const targets = [...absent.map(({ id, route }) => ({ id, address: route })), ...this.#editor.unknown(table)];
-    return targets.flatMap(({ id, address }) => pings.onDiscovered({ id, address, name: "", instance: "", isTold: true }, now));
+    return targets.flatMap(({ id, address }) => pings.onDiscovered({ id, address, name: "", instance: "", isNotified: true }, now));
   }
 
   #onContinue(now: Now): Output[] {
@@ -545,7 +545,7 @@ export class Ring implements Placement {
   }
 }
 
-function copyDepsOf(node: NodeParts, mayStart: () => boolean): CopyDeps {
+function copyDepsOf(node: PlacementDeps, mayStart: () => boolean): CopyDeps {
   const { answerBytesMax, stepEntriesMax, answerStepMax } = node.options;
   const steps = {
     answerBytesMax: Math.min(answerBytesMax, PAGE_BYTES_MAX),

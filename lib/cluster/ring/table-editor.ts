@@ -5,7 +5,7 @@
  * Whether a member is up is never a reason for an edit.
  */
 import type { Now } from "../../core/ports.ts";
-import type { NodeParts } from "../replica/placement.ts";
+import type { PlacementDeps } from "../replica/placement.ts";
 import { hasNode, withCopies, withNode, withoutNode, withReplacedNode, type NodeId, type Table, type TableNode } from "./table.ts";
 
 /** How long the assignments of a replaced member are kept for the new node at its address. */
@@ -20,13 +20,13 @@ const ADDRESS_EVERY_MS = 10_000;
 type Standing = "member" | "replaced" | "gone";
 
 export class TableEditor {
-  readonly #node: NodeParts;
+  readonly #node: PlacementDeps;
   /** When each assigned node was first seen to be replaced. */
   readonly #replacedMs = new Map<NodeId, number>();
   #unassignedSinceMs: number | undefined;
   #addressMs = -Infinity;
 
-  constructor(node: NodeParts) {
+  constructor(node: PlacementDeps) {
     this.#node = node;
   }
 

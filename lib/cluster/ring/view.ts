@@ -4,7 +4,7 @@ import type { Partition } from "../../core/data/placement.ts";
 import type { RepairProgress } from "../../core/interface/output.ts";
 import type { CopyState } from "../../core/partitions/partition-stores.ts";
 import type { Member } from "../membership/member.ts";
-import type { NodeParts } from "../replica/placement.ts";
+import type { PlacementDeps } from "../replica/placement.ts";
 import type { Copies } from "./copies.ts";
 import type { RingPeer } from "./peers.ts";
 import { isHolder, type NodeId, type Table } from "./table.ts";
@@ -62,7 +62,7 @@ export interface RingView {
 }
 
 /** `known`: the peers of this ring, including those that are down. */
-export function viewPartition(node: NodeParts, own: Copies, table: Table, known: readonly RingPeer[], partition: Partition): PartitionView {
+export function viewPartition(node: PlacementDeps, own: Copies, table: Table, known: readonly RingPeer[], partition: Partition): PartitionView {
   const { self, membership } = node;
   const viewOf = (id: NodeId): CopyView => {
     const isAssigned = isHolder(table, partition, id);

@@ -107,8 +107,8 @@ export type ReplicaEvent =
   | { readonly kind: "peer-up"; readonly peer: string; readonly name: string }
   /** `isNew` is true if the peer has not been up since this node started. */
   | { readonly kind: "peer-down"; readonly peer: string; readonly why: string; readonly isNew?: boolean }
-  /** `isTold` is true if another member reported the peer. Otherwise the peer pinged this node. */
-  | { readonly kind: "peer-learned"; readonly peer: string; readonly name: string; readonly isTold?: boolean }
+  /** `isNotified` is true if another member reported the peer. Otherwise the peer pinged this node. */
+  | { readonly kind: "peer-learned"; readonly peer: string; readonly name: string; readonly isNotified?: boolean }
   /** The address turned out to belong to another known peer or to this node, and is no longer a separate peer. */
   | { readonly kind: "peer-merged"; readonly peer: string; readonly into: string | undefined }
   /** The peer belongs to another cluster, so no data is exchanged with it. */

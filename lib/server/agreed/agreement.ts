@@ -5,7 +5,7 @@ import type { Backend, Nodes } from "../../agree/member/backend.ts";
 import { openExternal } from "../../agree/member/external.ts";
 import { hasMemberFolder } from "../../agree/member/folder.ts";
 import { VOTERS_MAX } from "../../agree/member/group-change.ts";
-import { Member } from "../../agree/member/member.ts";
+import { EtcdMember } from "../../agree/member/member.ts";
 import { checkMemberHost, openMember, type HostNode } from "../../agree/member/open.ts";
 import { checkProgram, findProgram, HOW_TO_GET_ETCD } from "../../agree/member/program.ts";
 import { parseReport, type Report } from "../../agree/member/report.ts";
@@ -107,7 +107,7 @@ export function createAgreement(deps: AgreementDeps): Agreement {
     deps.onRound();
   };
   const rounds = backend && runRounds(() => backend.step(nodes).finally(afterRound), log, stopping.signal);
-  const member = backend instanceof Member ? backend : undefined;
+  const member = backend instanceof EtcdMember ? backend : undefined;
   return {
     client: backend?.client,
     whyUnavailable: () => view().why,
@@ -217,7 +217,7 @@ function createOutageLog(log: Log) {
   };
 }
 
-async function resign(member: Member, view: () => AgreementView): Promise<void> {
+async function resign(member: EtcdMember, view: () => AgreementView): Promise<void> {
   const untilMs = performance.now() + RESIGN_MS;
   member.isLeaving = true;
   while (member.hasSeat && performance.now() < untilMs) await pause(RESIGN_POLL_MS);

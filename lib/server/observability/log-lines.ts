@@ -140,7 +140,7 @@ function lineOfMember(event: EventOf<`peer-${string}` | "alone">): Line {
       return warn(aloneText(event.unreached));
     case "peer-learned":
       if (isAtBroker(event.peer)) return info(`Peer ${event.peer} was discovered through the broker`);
-      if (event.isTold === true) return info(`Peer ${event.peer} was discovered through another member`);
+      if (event.isNotified === true) return info(`Peer ${event.peer} was discovered through another member`);
       return info(`Peer ${event.peer} pinged this node and was added to the peer list`);
     case "peer-foreign":
       return warn(refusedText(event));
