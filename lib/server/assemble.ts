@@ -43,6 +43,7 @@ import { createObserver } from "./observability/observer.ts";
 import { createReports } from "./observability/reports.ts";
 import { definedOf, type NodeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
+import { partitionedView } from "./ring/events.ts";
 import { placementOf, type NodeData } from "./ring/open-data.ts";
 import { ringOperationsOf } from "./ring/operations.ts";
 import type { RunningNode } from "./running-node.ts";
@@ -91,7 +92,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.kv });
   const { runner, broadcast } = createCommands({ ...base, keyspace, transport: links.transport, later });
   const members = createMembers({ ...base, group: agreement });
-  const observer = createObserver({ ...base, agreed: agreement && { agreement, router: agreed.router } });
+  const view = resources.data.ring && partitionedView(resources.data.ring.stores);
+  const observer = createObserver({ ...base, view, agreed: agreement && { agreement, router: agreed.router } });
   const backupRows = { agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
   const maintenance = createMaintenance({ ...base, ...backupRows, plan: options.backups });
   parts.add(members, observer, maintenance, broker && { about: () => ({ mqtt: broker.view() }) });

@@ -18,7 +18,7 @@ export function isElsewhere(error: unknown): error is ConcordError {
 }
 
 /** How often a request follows a key that moves while the request runs. */
-export const MOVES_MAX = 3;
+const MOVES_MAX = 3;
 
 /** Repeats `attempt` while it rejects with `elsewhere`. Each attempt must look up its source again, and gets the error of the last one. */
 export function followMoves<T>(attempt: (moved?: ConcordError) => Promise<T>): Promise<T>;

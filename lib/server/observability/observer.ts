@@ -9,17 +9,15 @@ import { createEventLog, renderEvent, type EventLog } from "../../api/http/excha
 import type { NodeEvent, NodeEvents } from "../../api/http/v1/node-events.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { Digest, storeHash } from "../../core/data/digest.ts";
-import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { MessageListener } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
-import { ringOf } from "../../cluster/ring/ring.ts";
-import { followAgreed, type AgreedPreview, type AgreedSources } from "./agreed-events.ts";
+import { followAgreed, type AgreedPreview, type AgreedSources } from "../agreed/events.ts";
 import { hashIn, namesOf, summarizeMessage, seenIn } from "./message-summary.ts";
-import { copiesIn, hasSameCopies } from "./ring-events.ts";
 import { showKeys } from "./shown-keys.ts";
 
 export interface Observer extends MessageListener, NodeEvents {
@@ -29,7 +27,19 @@ export interface Observer extends MessageListener, NodeEvents {
   stop(): void;
 }
 
+/** What the events show of the node's data. */
+export interface DataView {
+  /** Fields of a store event. `hash` covers the keys of this node. */
+  describe(hash: string): object;
+  /** Whether the peer that sent `theirs` has the same data; undefined if it does not say. `reply`: this node's answer, if there is one. */
+  isSameAs(theirs: Message, reply: Message | undefined): boolean | undefined;
+  readonly partitionOf?: (key: string) => number;
+  readonly changesWithPings?: boolean;
+}
+
 export interface ObserverDeps {
+  /** By default that of a node with all keys in one store. */
+  readonly view?: DataView | undefined;
   readonly replica: Replica;
   readonly clock: Clock;
   readonly kv: Pick<NodeKv, "list" | "siblings" | "stores">;
@@ -47,7 +57,7 @@ const STORE_EVERY_MS = 50;
 const BURST_MAX = 10;
 
 export function createObserver(deps: ObserverDeps): Observer {
-  const { replica, clock } = deps;
+  const { replica, clock, view = singleStoreView(replica) } = deps;
   const log = createEventLog<NodeEvent>(LOG_LIMITS);
   let isOn = false;
   let listeners = 0;
@@ -60,7 +70,7 @@ export function createObserver(deps: ObserverDeps): Observer {
       return { number, bytes: bytesOf(about), withKeys: keys === undefined ? undefined : bytesOf({ ...about, ...keys }) };
     });
   };
-  const storeEvents = createStoreEvents(deps, add);
+  const storeEvents = createStoreEvents(deps, view, add);
   /** The first event is a snapshot of the store, which later events build on. */
   const startRecording = (): void => {
     clearTimeout(stopTimer);
@@ -99,14 +109,11 @@ export function createObserver(deps: ObserverDeps): Observer {
     const member = byId ?? membership.find(address);
     return { peer: member?.address ?? address, name: member?.name ?? "" };
   };
-  const ring = ringOf(replica);
   /** `theirs`: the peer's message that is compared with this node's data, if it is a ping or a pong. */
   const addMessage = (way: "sent" | "received", peer: object, message: Message, theirs?: Message): void => {
-    const same =
-      theirs && (ring ? hasSameCopies(ring.stores, theirs) : hasHash(theirs, () => (way === "sent" ? hashIn(message) : hashOf(replica))));
+    const same = theirs && view.isSameAs(theirs, way === "sent" ? message : undefined);
     add(message.kind, { way, ...peer, exchange: message.exchange, ...summarizeMessage(message), same });
-    // The end of a drop has no event, but it is announced.
-    if (ring !== undefined && way === "sent" && message.kind === "ping") storeEvents.onChanged([]);
+    if (view.changesWithPings === true && way === "sent" && message.kind === "ping") storeEvents.onChanged([]);
   };
   return {
     get isOn() {
@@ -142,9 +149,17 @@ function timesNow(clock: Clock): { readonly atMs: number; readonly machineMs: nu
   return { atMs: Math.round(clock.now().wallMs), machineMs: seconds * 1_000 + Math.round(nanoseconds / 1_000) / 1_000 };
 }
 
-function hasHash(message: Message, own: () => string | undefined): boolean | undefined {
-  const hash = hashIn(message);
-  return hash === undefined ? undefined : hash === own();
+function singleStoreView(replica: Replica): DataView {
+  return {
+    describe(hash) {
+      const { incarnation, context } = replica.store;
+      return { hash, writesAs: incarnation && formatIncarnation(incarnation), seen: seenIn(context) };
+    },
+    isSameAs(theirs, reply) {
+      const hash = hashIn(theirs);
+      return hash === undefined ? undefined : hash === (reply === undefined ? hashOf(replica) : hashIn(reply));
+    },
+  };
 }
 
 function hashOf({ placement }: Replica): string {
@@ -183,25 +198,19 @@ interface StoreEvents {
 }
 
 /** Emits an event whenever the store changes. Rapid changes are coalesced into one event. */
-function createStoreEvents({ kv, replica, agreed }: ObserverDeps, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
+function createStoreEvents({ kv, agreed }: ObserverDeps, view: DataView, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
   let changed = new Set<EntryKey>();
   /** Leaky bucket: each event moves this time forward by STORE_EVERY_MS. */
   let drainedMs = -Infinity;
   let last = "";
   let waiting: NodeJS.Timeout | undefined;
   let preview: AgreedPreview | undefined;
-  const ring = ringOf(replica)?.stores;
 
-  /** A partitioned node has an identity and a context per copy, which are not shown. */
   const about = (): object => {
-    const { stores } = kv;
-    const { root, count, keyCount, siblingCount } = stores.totals();
-    const [hash, counts] = [storeHash(root, count), { keys: keyCount, values: keyCount + siblingCount, agreement: preview?.group() }];
-    if (ring !== undefined) return { hashHere: hash, ...counts, partitions: ring.partitions, copies: copiesIn(ring) };
-    const { incarnation, context } = stores.all()[0]!;
-    return { hash, ...counts, writesAs: incarnation && formatIncarnation(incarnation), seen: seenIn(context) };
+    const { root, count, keyCount, siblingCount } = kv.stores.totals();
+    return { ...view.describe(storeHash(root, count)), keys: keyCount, values: keyCount + siblingCount, agreement: preview?.group() };
   };
-  const keys = (): object => ({ ...showKeys(kv, ring && ((key) => ring.partitionOf(keyToBytes(key)))), shownAgreed: preview?.shown });
+  const keys = (): object => ({ ...showKeys(kv, view.partitionOf), shownAgreed: preview?.shown });
   const emitChanges = (): void => {
     waiting = undefined;
     drainedMs = Math.max(drainedMs, performance.now()) + STORE_EVERY_MS;

@@ -1,12 +1,25 @@
 /** What the event stream shows of a partitioned node. Such nodes hold different keys, so they are compared partition by partition. */
+import { keyToBytes } from "../../core/data/layout.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Message } from "../../core/wire/message.ts";
+import type { DataView } from "../observability/observer.ts";
 
 /** Enough to tell two copies apart on a page. */
 const HASH_BYTES = 5;
 
+/** A partitioned node has an identity and a context per copy, which are not shown. */
+export function partitionedView(stores: PartitionStores): DataView {
+  return {
+    describe: (hash) => ({ hashHere: hash, partitions: stores.partitions, copies: copiesIn(stores) }),
+    isSameAs: (theirs) => hasSameCopies(stores, theirs),
+    partitionOf: (key) => stores.partitionOf(keyToBytes(key)),
+    // The end of a drop has no event, but it is announced.
+    changesWithPings: true,
+  };
+}
+
 /** `writes` counts the writes that the copy has accepted from clients under its current identity. */
-export function copiesIn(stores: PartitionStores): object[] {
+function copiesIn(stores: PartitionStores): object[] {
   return stores.held().map((partition) => {
     const store = stores.get(partition);
     if (store === undefined) return { partition, state: "dropping", hash: "", keys: 0, writes: 0 };
@@ -18,7 +31,7 @@ export function copiesIn(stores: PartitionStores): object[] {
 }
 
 /** Whether the partitions that both this node and the sender of a ping serve have the same values. Undefined for other messages. */
-export function hasSameCopies(stores: PartitionStores, message: Message): boolean | undefined {
+function hasSameCopies(stores: PartitionStores, message: Message): boolean | undefined {
   if (message.kind !== "ping" && message.kind !== "pong") return undefined;
   return message.extras?.ring?.copies.every(
     ({ partition, state, root }) => state !== "ready" || !stores.isServing(partition) || stores.get(partition)!.summary().root === root,

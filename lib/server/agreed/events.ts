@@ -1,7 +1,7 @@
 /** What the event stream shows of agreement: the state of the etcd group, and the first agreed keys. Both are followed only on demand. */
 import type { KeyRouter } from "../../core/interface/remote.ts";
-import type { Agreement } from "../agreed/agreement.ts";
-import { PREVIEW, showValue } from "./shown-keys.ts";
+import type { Agreement } from "./agreement.ts";
+import { PREVIEW, showValue } from "../observability/shown-keys.ts";
 
 export interface AgreedSources {
   readonly agreement: Pick<Agreement, "view">;
