@@ -47,7 +47,18 @@ export async function openMember(program: string, options: AgreeOptions, node: H
     const peerUrl = urlOf(host, await choosePort({ host: listenHost, given: options.port, remembered, nodePort: node.port }));
     if (!folder.hasData) await folder.save({ peerUrl });
     const { electionMs = ELECTION_MS.usual, quotaBytes = QUOTA_BYTES } = options;
-    const member = new EtcdMember({ program, folder, listenHost, peerUrl, electionMs, quotaBytes, keys, log, address, mayFound: !node.joins });
+    const member = new EtcdMember({
+      program,
+      folder,
+      listenHost,
+      peerUrl,
+      electionMs,
+      quotaBytes,
+      keys,
+      log,
+      address,
+      mayFound: !node.joins,
+    });
     if (options.recover !== undefined) await member.recover(options.recover);
     return member;
   } catch (error) {

@@ -232,7 +232,12 @@ export class Pinger {
       member.lastSeenMs = now.monotonicMs;
       outputs.push({
         type: "event",
-        event: { kind: "peer-learned", peer: member.address, name: candidate.name, ...(candidate.isNotified === true && { isNotified: true }) },
+        event: {
+          kind: "peer-learned",
+          peer: member.address,
+          name: candidate.name,
+          ...(candidate.isNotified === true && { isNotified: true }),
+        },
       });
       outputs.push(this.#ping(member, summary(), now));
     }

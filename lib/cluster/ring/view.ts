@@ -62,7 +62,13 @@ export interface RingView {
 }
 
 /** `known`: the peers of this ring, including those that are down. */
-export function viewPartition(node: PlacementDeps, own: Copies, table: Table, known: readonly RingPeer[], partition: Partition): PartitionView {
+export function viewPartition(
+  node: PlacementDeps,
+  own: Copies,
+  table: Table,
+  known: readonly RingPeer[],
+  partition: Partition,
+): PartitionView {
   const { self, membership } = node;
   const viewOf = (id: NodeId): CopyView => {
     const isAssigned = isHolder(table, partition, id);

@@ -198,7 +198,11 @@ interface StoreEvents {
 }
 
 /** Emits an event whenever the store changes. Rapid changes are coalesced into one event. */
-function createStoreEvents({ kv, agreed }: ObserverDeps, view: DataView, add: (name: string, fields: object, keys?: object) => void): StoreEvents {
+function createStoreEvents(
+  { kv, agreed }: ObserverDeps,
+  view: DataView,
+  add: (name: string, fields: object, keys?: object) => void,
+): StoreEvents {
   let changed = new Set<EntryKey>();
   /** Leaky bucket: each event moves this time forward by STORE_EVERY_MS. */
   let drainedMs = -Infinity;
