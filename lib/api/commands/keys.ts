@@ -144,8 +144,8 @@ export const KEY_COMMANDS: readonly Command[] = [
   flushCommand("FLUSHALL", "all databases", () => ALL_DATABASES),
 ];
 
-/** Keys read at a time, before yielding to other clients. */
-const PAGE_KEYS = 1_000;
+/** What is read at a time, before yielding to other clients. Listing a key reads its value. */
+const PAGE = { limit: 1_000, bytesMax: 8 * 1024 * 1024, omitsMembers: true } as const;
 
 /** Larger results need SCAN. */
 const KEYS_MAX = 100_000;
@@ -223,7 +223,7 @@ function flushCommand(name: string, what: string, prefixesOf: (store: Store) => 
 }
 
 async function deleteAll(keyspace: Keyspace, prefix: string): Promise<void> {
-  for (const nextPage = keyspace.pager({ prefix, limit: PAGE_KEYS, omitsMembers: true }); ;) {
+  for (const nextPage = keyspace.pager({ prefix, ...PAGE }); ;) {
     const { entries, cursor } = await nextPage();
     const deletes = entries.map(({ key }) => ({ kind: "delete", key }) as const);
     if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true });
@@ -296,8 +296,8 @@ function scan({ values, keyspace, cursors, database }: Store, [cursor, ...option
   const after = cursors.resolve(cursor!.toString("latin1"));
   const prefix = databasePrefix(database);
   const listed = keyspace.list({
-    limit: Math.min(limit, PAGE_KEYS),
-    omitsMembers: true,
+    ...PAGE,
+    limit: Math.min(limit, PAGE.limit),
     ...(after === undefined ? {} : { after: prefix + after }),
     prefix: prefix + (glob?.prefix ?? ""),
   });
@@ -314,7 +314,7 @@ async function allKeys({ keyspace, database }: Store, [pattern]: readonly Buffer
   const keys: string[] = [];
   const budget = new ReplyBudget();
   const prefix = databasePrefix(database);
-  const nextPage = keyspace.pager({ prefix: prefix + glob.prefix, limit: PAGE_KEYS, omitsMembers: true });
+  const nextPage = keyspace.pager({ prefix: prefix + glob.prefix, ...PAGE });
   let after: string | undefined;
   do {
     const page = await nextPage();
@@ -339,6 +339,6 @@ async function randomKey({ keyspace, database }: Store): Promise<Reply> {
   const [from, to] = [first, last].map((key) => key.charCodeAt(shared) || 0) as [number, number];
   const place = String.fromCharCode(from + Math.floor(Math.random() * (to - from + 1)));
   const start = shared === first.length ? first : first.slice(0, shared) + place;
-  const { entries } = await keyspace.list({ prefix, start, limit: 100, omitsMembers: true });
+  const { entries } = await keyspace.list({ prefix, start, ...PAGE, limit: 100 });
   return (entries[Math.floor(Math.random() * entries.length)]?.key ?? first).slice(prefix.length);
 }

@@ -292,7 +292,10 @@ function getAndTouch(store: Store, [key, option, time]: readonly Buffer[]): Prom
   });
 }
 
+/** Of a key that is named twice, only the last value is written. Each write would read the stored one again. */
 function pairsOf(args: readonly Buffer[]): (readonly [key: Buffer, value: Buffer])[] {
   if (args.length % 2 === 1) throw new CommandError("ERR wrong number of arguments for 'mset' command: each key needs a value");
-  return args.flatMap((key, i) => (i % 2 === 0 ? [[key, args[i + 1]!] as const] : []));
+  const pairs = new Map<string, readonly [Buffer, Buffer]>();
+  for (let at = 0; at < args.length; at += 2) pairs.set(args[at]!.toString("latin1"), [args[at]!, args[at + 1]!]);
+  return [...pairs.values()];
 }

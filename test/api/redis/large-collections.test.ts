@@ -101,3 +101,17 @@ test.serial("a hash of few large values is scanned in pages, and is too large to
   for (let i = 70; i < 135; i++) await client.hset("k", i, value);
   await t.throwsAsync(client.rename("k", "to"), { message: /over 134217728 bytes cannot be renamed.*HSCAN/ });
 });
+
+test("a page of keys ends early if their values are large, and KEYS and FLUSHDB still cover all", async (t) => {
+  const { port } = await startTestNode(t);
+  const client = new Redis(port, "127.0.0.1");
+  t.teardown(() => client.disconnect());
+  for (let i = 0; i < 20; i++) await client.set(`k${i}`, Buffer.alloc(1_000_000, 0xff));
+  const [cursor, keys] = await client.scan(0, "COUNT", 1_000);
+  t.true(cursor !== "0" && keys.length < 20);
+  t.is((await client.keys("*")).length, 20);
+  await client.flushdb();
+  t.is(await client.dbsize(), 0);
+  await client.sadd("s", Buffer.from([0xff]));
+  t.deepEqual(await client.sort("s", "ALPHA", "GET", "*"), [null], "a pattern that makes no valid key finds nothing");
+});

@@ -35,8 +35,8 @@ function isMemberOrder({ words, redis, node, earlier }: Mismatch): boolean {
 for (const kind of ["agreed", "ring"] as const) {
   test(`random programs get the same replies from a source of the kind "${kind}" as from a node's own store`, async (t) => {
     const double = createDouble((await startTestNode(t)).kv, kind);
-    const [plain, routed] = await Promise.all([startTestNode(t), startTestNode(t, { router: routerOver([double], () => double) })]);
-    const [expected, actual] = [await connectResp(t, plain.port), await connectResp(t, routed.port)];
+    const [local, routed] = await Promise.all([startTestNode(t), startTestNode(t, { router: routerOver([double], () => double) })]);
+    const [expected, actual] = [await connectResp(t, local.port), await connectResp(t, routed.port)];
     for (const send of [expected, actual]) await send("HELLO", "3");
     const property = fc.asyncProperty(anyProgram, async (program) => {
       for (const mismatch of await findMismatches(expected, actual, program)) {
@@ -71,6 +71,16 @@ test("MGET, MSET, EXISTS and DEL are split among sources, and listings cover all
   t.deepEqual(await pipeline(send, "FLUSHDB; DBSIZE"), ["+OK", ":0"]);
 });
 
+test("the budget for replies holds at a holder, and for the parts of a split MGET together", async (t) => {
+  const { node } = await startRoutedNode(t);
+  const send = await connectResp(t, node.port);
+  for (const key of ["a", "x", "lock:a"]) await send("SET", key, "v".repeat(500_000));
+  for (const counts of [{ x: 200 }, { a: 130, x: 10 }, { "lock:a": 200 }]) {
+    const keys = Object.entries(counts).flatMap(([key, count]) => Array.from({ length: count }, () => key));
+    t.regex((await send("MGET", ...keys)) as string, /^-ERR one request can read or return at most/);
+  }
+});
+
 test("keys that cannot change together get CROSSSLOT, and nothing is written", async (t) => {
   const { node } = await startRoutedNode(t);
   const send = await connectResp(t, node.port);
@@ -93,7 +103,7 @@ test("keys that cannot change together get CROSSSLOT, and nothing is written", a
   t.deepEqual((await pipeline(send, "MULTI; SET a{x} 1; PING; RENAME a{x} b{x}; EXEC")).at(-1), "[+OK +PONG +OK]");
 });
 
-test("on agreed keys a read is one read, a plain write needs none, and a script fetches what it has not declared", async (t) => {
+test("on agreed keys a read is one read, a blind write needs none, and a script fetches what it has not declared", async (t) => {
   const { node, agreed } = await startRoutedNode(t);
   const send = await connectResp(t, node.port);
   const callsOf = async (...words: readonly string[]): Promise<string> => `${shown(await send(...words))} ${agreed.calls.splice(0).join()}`;

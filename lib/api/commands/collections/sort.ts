@@ -1,4 +1,5 @@
 /** SORT and SORT_RO: the elements of a list, set or sorted set, ordered by themselves or by the values of other keys. */
+import { isUtf8 } from "node:buffer";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type Store } from "../command.ts";
 import { databaseOf, storedKey } from "../databases.ts";
@@ -119,7 +120,7 @@ function lookUp({ store, database, budget }: Place, pattern: Buffer, element: Bu
     database,
     Buffer.concat([pattern.subarray(0, star), element, pattern.subarray(star + 1, hasField ? arrow : undefined)]),
   );
-  const value = key.length === 0 ? undefined : store.values.get(key);
+  const value = key.length === 0 || !isUtf8(key) ? undefined : store.values.get(key);
   if (value === undefined) return null;
   if (value.collection === undefined) budget.spend(0, value.value.length);
   if (store.values.kindOf(keyOf(key), value) !== (hasField ? "hash" : "string")) return null;

@@ -4,6 +4,7 @@
  */
 import { ConcordError } from "../../../core/errors.ts";
 import type { Source } from "../../../core/interface/remote.ts";
+import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError, followMoves, gather, isElsewhere, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
 import {
@@ -18,7 +19,7 @@ import {
   type Together,
 } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
-import { CommandError, NULL_ARRAY, OK, toCommandError, unlessError, type Reply } from "../reply.ts";
+import { CommandError, NULL_ARRAY, OK, sizeOfReply, toCommandError, unlessError, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
 import { keyOf } from "../values.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
@@ -94,10 +95,13 @@ export class RoutedCommands implements CommandRouting {
     // The command itself reports a missing value.
     if (args.length % step !== 0 || (command.effect === "read" && this.isLocal(command, args))) return command.run(store, args);
     const items = keys.map((key, at) => ({ key, args: args.slice(at * step, (at + 1) * step) }));
-    const sent = spread(this.#sources, items, { isLoose: command.name !== "MSET" }, (source, some) => {
+    const budget = new ReplyBudget();
+    const sent = spread(this.#sources, items, { isLoose: command.name !== "MSET" }, async (source, some) => {
       const ownArgs = some.flatMap((item) => item.args);
       const ownKeys = some.map(({ key }) => key);
-      return this.#runAt(source, store, command, ownArgs, ownKeys);
+      const reply = await this.#runAt(source, store, command, ownArgs, ownKeys);
+      budget.spend(0, sizeOfReply(reply));
+      return reply;
     });
     return sent.then((parts) => joinReplies(command, parts));
   }

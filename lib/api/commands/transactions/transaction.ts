@@ -56,7 +56,7 @@ export class Transaction {
 
   watch(keys: readonly Buffer[]): Reply | Promise<Reply> {
     if (this.#queue !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
-    const [names, watched] = [keys.map(keyOf), this.#watched];
+    const [names, watched] = [[...new Set(keys.map(keyOf))], this.#watched];
     return andThen(this.#store.keyspace.reader(names), (reader) => {
       // The connection may have closed meanwhile.
       if (watched !== this.#watched) return OK;
