@@ -38,12 +38,11 @@ export interface Source {
 
 /** Reads all members at once. */
 export function inWrittenOrder(source: Source): Held[] {
-  return (
-    source.inWrittenOrder?.() ??
-    [...source.walk(ALL_BY_NAME)].sort(
-      ({ origin: a }, { origin: b }) => compareStamps(a!.stamp, b!.stamp) || (a!.position ?? 0) - (b!.position ?? 0),
-    )
-  );
+  return source.inWrittenOrder?.() ?? [...source.walk(ALL_BY_NAME)].sort(byTimeOfWriting);
+}
+
+export function byTimeOfWriting({ origin: a }: Held, { origin: b }: Held): number {
+  return compareStamps(a!.stamp, b!.stamp) || (a!.position ?? 0) - (b!.position ?? 0);
 }
 
 export const ALL_BY_NAME: Span = { by: "name", from: "", to: END, reverse: false };

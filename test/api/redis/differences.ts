@@ -109,5 +109,6 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "replica count": {},
   "blocked clients": {},
   "large changes": {},
+  "large replies": {},
   "whole values": {},
 };

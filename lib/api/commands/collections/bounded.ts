@@ -1,7 +1,7 @@
 /**
  * Two ways to read members without stalling the node: in one step that a ReplyBudget bounds, or in a walk that pauses for other clients.
  */
-import type { Held, Source, Span } from "../../../core/collections/source.ts";
+import { ALL_BY_NAME, byTimeOfWriting, type Held, type Source, type Span } from "../../../core/collections/source.ts";
 import { CollectionView, sourceIn } from "../../../core/collections/view.ts";
 import type { Collection, Member, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
@@ -60,6 +60,12 @@ class BoundedSource implements Source {
       this.#budget.spend(1, bytesOfMember(member));
       yield member;
     }
+  }
+
+  inWrittenOrder(): Held[] {
+    // The first read refuses large members before all are in memory.
+    const members = [...this.walk(ALL_BY_NAME)];
+    return this.#source.inWrittenOrder?.() ?? members.sort(byTimeOfWriting);
   }
 
   countIn(span: Span): number | undefined {
