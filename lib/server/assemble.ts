@@ -18,6 +18,7 @@ import { Replica, type ReplicaOptions } from "../cluster/replica/replica.ts";
 import type { Policies } from "../core/policy/names.ts";
 import type { Log, Random } from "../core/ports.ts";
 import { createClusterKv } from "../core/routing/cluster-kv.ts";
+import { adaptRouter } from "../core/routing/own-router.ts";
 import { Keyspace } from "../core/routing/keyspace.ts";
 import type { HttpServer } from "../net/listener/server.ts";
 import type { BrokerAccess } from "../net/mqtt/link.ts";
@@ -85,8 +86,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const forwarding = forwardingOf(base, options);
   const ring = ringOperationsOf(base);
   const agreement = options.agree && createAgreement({ ...base, allAreKnown: () => !links.isStarting, onRound: () => round.check() });
-  const agreed = createAgreedKeys({ ...base, agreement, stored: forwarding?.stored ?? kv }, options);
-  parts.add({ router: options.router }, agreement, agreed, forwarding, ring);
+  const agreed = createAgreedKeys({ ...base, agreement, stored: forwarding?.stored ?? new Keyspace(kv) }, options);
+  parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
   const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.kv });

@@ -11,6 +11,7 @@ import { ConcordError } from "../core/errors.ts";
 import { isPartitionCount, PARTITIONS_MAX } from "../core/partitions/slots.ts";
 import { CLUSTERPB_SCHEMAS } from "./clusterpb.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";
+import type { KvOperation } from "../core/interface/kv.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Log, Storage } from "../core/ports.ts";
 import { ENTRY_BYTES_MAX } from "../core/store/capacity.ts";
@@ -70,7 +71,7 @@ export interface NodeOptions {
   /** An open storage to use instead of a folder or memory. The node closes it on shutdown. */
   readonly storage?: Storage | undefined;
   /** Sends some keys to a store of the caller's own, ahead of agreement and the ring. For tests and experiments. */
-  readonly router?: KeyRouter | undefined;
+  readonly router?: KeyRouter<KvOperation> | undefined;
   /** The maximum size of a value: 1 MiB by default, 8 MiB at most. */
   readonly valueBytesMax?: number | undefined;
   readonly pingEveryMs?: number | undefined;

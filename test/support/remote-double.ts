@@ -3,7 +3,8 @@ import { setImmediate } from "node:timers/promises";
 import type { ExecutionContext } from "ava";
 import { createCommandRunner } from "../../lib/api/commands/runner.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
-import type { Kv } from "../../lib/core/interface/kv.ts";
+import { toKeyOperation, type KeyOperation, type LocalKv } from "../../lib/core/interface/operation.ts";
+import type { Kv, KvOperation } from "../../lib/core/interface/kv.ts";
 import type { KeyRouter, KeyWatcher, Source } from "../../lib/core/interface/remote.ts";
 import { Policies } from "../../lib/core/policy/names.ts";
 import { keepPage } from "../../lib/core/routing/kept-pages.ts";
@@ -11,8 +12,13 @@ import { localSource } from "../../lib/core/routing/local-source.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { startTestNode, type TestNode } from "./nodes.ts";
 
+/** A double is used directly, or through the option `router`, whose sources get the public form. */
+type AnyOperation = KeyOperation | KvOperation;
+
+const typed = (operation: AnyOperation): KeyOperation => ("kind" in operation ? operation : toKeyOperation(operation));
+
 export interface Double {
-  readonly source: Source;
+  readonly source: Source<AnyOperation>;
   readonly kv: Kv;
   /** The methods that were called, in order. */
   readonly calls: string[];
@@ -24,7 +30,7 @@ export interface Double {
 }
 
 export function createDouble(kv: Kv, kind: "agreed" | "ring", name = "holder"): Double {
-  const inner = localSource(kv);
+  const inner = localSource(kv as LocalKv);
   const limits = kind === "agreed" ? { keys: 128, bytes: 1024 * 1024 } : undefined;
   const call = async <T>(method: string, work: () => T | Promise<T>, isWrite = false, keys = 0): Promise<T> => {
     double.calls.push(method);
@@ -36,14 +42,14 @@ export function createDouble(kv: Kv, kind: "agreed" | "ring", name = "holder"): 
     if (isWrite && double.losesAnswers) throw new ConcordError("unknown-outcome", `${name} did not answer the write`);
     return result;
   };
-  const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  const runner = createCommandRunner({ kv: kv as LocalKv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   const runCommands: NonNullable<Source["runCommands"]> = (request, { isWrite, signal }) =>
     call("runCommands", () => runner.runForwarded(request, signal), isWrite);
-  const source: Source = {
+  const source: Source<AnyOperation> = {
     kind,
     limits,
     read: (keys, options) => call("read", () => inner.read(keys, options), false, keys.length),
-    write: (operations, options) => call("write", () => inner.write(operations, options), true, operations.length),
+    write: (operations, options) => call("write", () => inner.write(operations.map(typed), options), true, operations.length),
     list: (options) => call("list", () => keepPage(kv.list(options))),
     count: (options) => call("count", () => inner.count(options)),
     conflicts: (options) => call("conflicts", () => keepPage(kv.conflicts(options))),
@@ -55,7 +61,7 @@ export function createDouble(kv: Kv, kind: "agreed" | "ring", name = "holder"): 
   return double;
 }
 
-export interface DoubleRouter extends KeyRouter {
+export interface DoubleRouter extends KeyRouter<AnyOperation> {
   /** Tells all watchers that they may have missed changes. */
   signalGap(): void;
 }
@@ -63,7 +69,7 @@ export interface DoubleRouter extends KeyRouter {
 export function routerOver(
   doubles: readonly Double[],
   place: (key: string) => Double | undefined,
-  more: Partial<KeyRouter> = {},
+  more: Partial<KeyRouter<AnyOperation>> = {},
 ): DoubleRouter {
   const watchers = new Set<KeyWatcher>();
   return {

@@ -4,7 +4,7 @@
 import { keyFromBytes, keyToBytes } from "../../core/data/layout.ts";
 import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { KvOperation } from "../../core/interface/kv.ts";
+import type { Put } from "../../core/interface/operation.ts";
 import type { StorageChange } from "../../core/ports.ts";
 import type { Backend } from "./commit.ts";
 import { listRecords } from "./list.ts";
@@ -34,8 +34,8 @@ export function prefixesIn(rows: readonly StorageChange[]): string[] {
 }
 
 /** Writes that create the keys unless they exist. No lease has survived, so here the cluster time decides what has expired. */
-export function writesIn(rows: readonly StorageChange[], nowMs: number): KvOperation[] {
-  return rows.flatMap((row): KvOperation[] => {
+export function writesIn(rows: readonly StorageChange[], nowMs: number): Put[] {
+  return rows.flatMap((row): Put[] => {
     if (!row.key.startsWith(KEY)) return [];
     const key = keyFromBytes(row.key.slice(KEY.length));
     const record = parseRecord(Buffer.from(row.value ?? []));
@@ -43,6 +43,8 @@ export function writesIn(rows: readonly StorageChange[], nowMs: number): KvOpera
     const { value, contentType, rule, expiry, writtenMs } = record;
     const ttlMs = expiry && Math.min(expiry.ttlMs, expiry.atMs - nowMs);
     const parts = rule === "counter" ? undefined : rule;
-    return ttlMs !== undefined && ttlMs <= 0 ? [] : [{ key, value, contentType, parts, ttlMs, writtenMs, condition: { kind: "absent" } }];
+    return ttlMs !== undefined && ttlMs <= 0
+      ? []
+      : [{ kind: "put", key, value, contentType, parts, ttlMs, writtenMs, condition: { kind: "absent" } }];
   });
 }

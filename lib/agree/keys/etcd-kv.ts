@@ -1,8 +1,8 @@
 /** The `RemoteKv` of agreed keys. etcd is their only store, and every read is linearizable. */
-import type { KvCount, KvCountOptions, KvHolder, KvListing, KvOperation, KvValue, KvWhy } from "../../core/interface/kv.ts";
+import type { KvCount, KvCountOptions, KvHolder, KvListing, KvValue, KvWhy } from "../../core/interface/kv.ts";
 import type { KeyWatcher, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import type { RemoteReceipt, RemoteSnapshot, RemoteWriteOptions } from "../../core/interface/remote.ts";
-import { toKeyOperation } from "../../core/interface/operation.ts";
+import type { KeyOperation } from "../../core/interface/operation.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Transact } from "../../core/transactions/transactions.ts";
 import { noteAbsence } from "./absence.ts";
@@ -50,8 +50,7 @@ export class EtcdKv implements RemoteKv {
     return { values: keys.map((key) => values.get(key)), copies: this.#majority() };
   }
 
-  async write(given: readonly KvOperation[], options: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
-    const operations = given.map(toKeyOperation);
+  async write(operations: readonly KeyOperation[], options: RemoteWriteOptions = {}): Promise<RemoteReceipt> {
     const { changed, values } = await this.#writes.write(operations, options);
     const tags = values.map((value) => value?.tag ?? tagOf(this.backend.link.clusterId, 0));
     const tokens = operations.map(({ key }, at) => tokenOf(key, tags[at]!));

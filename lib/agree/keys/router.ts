@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
-import { toKeyOperation, type KeyOperation } from "../../core/interface/operation.ts";
+import type { KeyOperation } from "../../core/interface/operation.ts";
 import type { KeyRouter, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
@@ -95,14 +95,14 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, ha
     async write(operations, options) {
       const keys = operations.map(({ key }) => key);
       const writeAgreed = () => whenActive(keys, () => etcd.write(operations, options));
-      if (!operations.map(toKeyOperation).every(isPlainDelete)) return writeAgreed();
+      if (!operations.every(isPlainDelete)) return writeAgreed();
       if (keys.some(isPending)) await prefixes.sync();
       if (keys.every(isPending)) {
         const { changed, tags, tokens, copies } = await stored.write(operations, options);
         return { changed, tags, tokens, copies, values: keys.map(() => undefined) };
       }
       if (!hasHidden()) return writeAgreed();
-      const hidden = await stored.write(keys.map((key) => ({ key, value: undefined })));
+      const hidden = await stored.write(operations);
       const receipt = await writeAgreed();
       return { ...receipt, changed: receipt.changed.map((isChanged, at) => isChanged || hidden.changed[at]!) };
     },

@@ -4,12 +4,13 @@
  * All protocols of a node share one runner and its Store. This serialises read-modify-write commands on a key, and gives each INCR a
  * distinct result.
  */
-import type { Kv } from "../../core/interface/kv.ts";
+import type { LocalKv } from "../../core/interface/operation.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
 import { localBackend } from "../../core/transactions/backend.ts";
+import type { KeyAccess } from "../../core/transactions/draft.ts";
 import { Transactions } from "../../core/transactions/transactions.ts";
 import { WaitingClients } from "./collections/blocking.ts";
 import { ClientGroups } from "./transactions/group-commit.ts";
@@ -28,7 +29,7 @@ import { isTurnOver, nextTurn } from "./turns.ts";
 import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
-  readonly kv: Kv;
+  readonly kv: LocalKv;
   /** By default `kv` has every key. */
   readonly keyspace?: Keyspace;
   /** Without it, a transaction can lose to other writers until it gives up with BUSY. */
@@ -67,14 +68,15 @@ export function createCommandRunner({
   toPeers,
   countAtPeers,
 }: RunnerDeps): CommandRunner {
-  const values = createValues(kv, policies);
-  const backend = localBackend(kv, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key) }, reserve);
+  const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
+  const values = createValues(keys, policies);
+  const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key) }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
   const store: Store = {
     ...{ keyspace, replication, routed: keyspace.storesAll ? undefined : new RoutedCommands(keyspace.sources), absences: new Absences(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
-    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(kv), cursors: createCursors() },
-    ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(kv), nowMs },
+    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: createCursors() },
+    ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
   };
   return {
     store,

@@ -2,7 +2,8 @@
 import { isUtf8 } from "node:buffer";
 import type { ServiceImpl } from "@connectrpc/connect";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
-import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KvValue } from "../../core/interface/kv.ts";
+import type { Put } from "../../core/interface/operation.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { validateJson } from "../../core/json/json.ts";
 import { sizeOfReply } from "../commands/reply.ts";
@@ -33,7 +34,7 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
   };
 
   /** Text is stored as a JSON string, as in the base protocol, unless the key's merge policy needs parsed JSON. */
-  const contentFor = (key: string, text: string, data: Uint8Array): Pick<KvOperation, "value" | "contentType" | "validated"> => {
+  const contentFor = (key: string, text: string, data: Uint8Array): Pick<Put, "value" | "contentType" | "validated"> => {
     if (data.length > 0) return { value: data, contentType: BYTES };
     const policy = commands.store.values.policyOf(key);
     const isJson = policy !== "latest" && policy !== "siblings" && policy !== "agreed" && validateJson(text).ok;
@@ -45,7 +46,7 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
       values.get(CALLER).authorize("write");
       if (data.length > 0 && value !== "") return { errorMessage: "set either value or data, not both" };
       try {
-        await keyspace.write([{ key, ...contentFor(key, value, data) }]);
+        await keyspace.write([{ kind: "put", key, ...contentFor(key, value, data) }]);
         return { success: true };
       } catch (error) {
         if (error instanceof ConcordError && CLIENT_ERRORS.has(error.code)) return { errorMessage: error.message };

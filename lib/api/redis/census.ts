@@ -6,7 +6,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { DATABASES, databasePrefix } from "../../core/data/reserved-keys.ts";
-import type { Kv } from "../../core/interface/kv.ts";
+import type { LocalKv } from "../../core/interface/operation.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import { countKeys } from "../commands/keys.ts";
 
@@ -37,12 +37,12 @@ const PAUSE_FACTOR = 50;
 const INTEREST_MS = 120_000;
 
 export class Census {
-  readonly #kv: Kv;
+  readonly #kv: LocalKv;
   readonly #stopping: AbortSignal;
   readonly #large = new Map<number, LargeDatabase>();
   #askedMs = 0;
 
-  constructor(kv: Kv, stopping: AbortSignal) {
+  constructor(kv: LocalKv, stopping: AbortSignal) {
     this.#kv = kv;
     this.#stopping = stopping;
   }

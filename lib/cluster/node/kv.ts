@@ -12,9 +12,9 @@ import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../
 import { ConcordError } from "../../core/errors.ts";
 import { checkKey } from "../../core/interface/checks.ts";
 import type { Changed } from "../../core/store/change.ts";
-import type { Kv, KvEvent, KvOperation, KvReceipt, KvWriteOptions, NodeStatus } from "../../core/interface/kv.ts";
+import type { Kv, KvEvent, KvReceipt, KvWriteOptions, NodeStatus } from "../../core/interface/kv.ts";
 import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/data/layout.ts";
-import { toKeyOperation } from "../../core/interface/operation.ts";
+import { toKeyOperation, type KeyOperation, type LocalKv } from "../../core/interface/operation.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
@@ -61,7 +61,7 @@ export interface KvDeps {
 }
 
 /** The interface, plus the callbacks that the node must call. */
-export interface NodeKv extends Kv {
+export interface NodeKv extends LocalKv {
   /** Where the keys are stored. On a partitioned node, lists, counts and watches cover the partitions that serve clients here. */
   readonly stores: KvStores;
   /** Lists and counts only these partitions. The calls throw `elsewhere` if one of them does not serve clients here. */
@@ -162,7 +162,8 @@ export function createKv(deps: KvDeps): NodeKv {
       return result.copies - spare;
     },
 
-    write,
+    apply,
+    write: async (operations, options) => apply(operations.map(toKeyOperation), options),
 
     why(key) {
       const bytes = checkKey(key);
@@ -235,9 +236,9 @@ export function createKv(deps: KvDeps): NodeKv {
     },
   };
 
-  async function write(operations: readonly KvOperation[], options: KvWriteOptions = {}): Promise<KvReceipt> {
+  async function apply(operations: readonly KeyOperation[], options: KvWriteOptions = {}): Promise<KvReceipt> {
     const { wallMs } = clock.now();
-    const translated = operations.map((operation, at) => translator.translate(toKeyOperation(operation), at, wallMs));
+    const translated = operations.map((operation, at) => translator.translate(operation, at, wallMs));
     const keys = translated.map(({ key }) => key);
     const bytes = translated.reduce((sum, operation) => sum + bytesOf(operation), 0);
     if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", BACKLOG_FULL);

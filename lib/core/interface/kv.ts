@@ -46,7 +46,7 @@ export interface KvValue {
 export interface KvOperation {
   readonly key: string;
   /** Undefined deletes the key. */
-  readonly value?: Uint8Array | undefined;
+  readonly value: Uint8Array | undefined;
   readonly contentType?: string;
   /** Skips JSON validation, because the caller has already done it. */
   readonly validated?: boolean;

@@ -4,7 +4,7 @@
  */
 import type { Condition } from "../data/condition.ts";
 import type { CollectionWrite } from "./collections.ts";
-import type { KvOperation, KvValue } from "./kv.ts";
+import type { Kv, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "./kv.ts";
 
 interface OnKey {
   readonly key: string;
@@ -65,6 +65,12 @@ export interface Check extends OnKey {
 
 export type KeyOperation = Put | Delete | Touch | Increment | Members | Check;
 
+/** A node's own keys, as the rest of the node uses them. */
+export interface LocalKv extends Kv {
+  /** What `write` calls, once it has converted its operations. */
+  readonly apply: (operations: readonly KeyOperation[], options?: KvWriteOptions) => Promise<KvReceipt>;
+}
+
 /** The fields of a put that keep the key's current TTL. */
 export function keepTtl(current: KvValue | undefined): Pick<Put, "ttlMs" | "keptExpiryMs"> {
   const remainingMs = current?.expiresInMs;
@@ -72,7 +78,6 @@ export function keepTtl(current: KvValue | undefined): Pick<Put, "ttlMs" | "kept
 }
 
 export function toKeyOperation(operation: KvOperation): KeyOperation {
-  if ("kind" in operation) return operation as KeyOperation;
   const { key, value, collection, touch, token, beside, ttlMs, condition } = operation;
   const by = operation.increment ?? operation.increments;
   if (collection !== undefined) return { kind: "members", key, collection, ttlMs, removesTtl: touch, condition };

@@ -15,13 +15,13 @@ import type {
   KvHolder,
   KvListing,
   KvListOptions,
-  KvOperation,
   KvRangeOptions,
   KvReceipt,
   KvValue,
   KvWhy,
   KvWriteOptions,
 } from "./kv.ts";
+import type { KeyOperation } from "./operation.ts";
 
 export type MaybePromise<T> = T | Promise<T>;
 
@@ -87,13 +87,13 @@ export interface KeyWatcher {
  * One place where keys are stored. It validates keys, values and tokens as `Kv` does, and options mean the same. A page that is returned
  * without a promise is valid only until the next await (routing/kept-pages.ts).
  */
-export interface Source {
+export interface Source<Operation = KeyOperation> {
   /** Reads the keys at one instant. */
   read(keys: readonly string[], options?: RemoteReadOptions): Promise<RemoteSnapshot>;
   /**
    * Applies the operations atomically. They may be of every kind, including increments and touches.
    */
-  write(operations: readonly KvOperation[], options?: RemoteWriteOptions): Promise<RemoteReceipt>;
+  write(operations: readonly Operation[], options?: RemoteWriteOptions): Promise<RemoteReceipt>;
   /** Lists only the keys of this source. The cursor is a key or a folder: all before it have been listed. */
   list(options: RemoteRangeOptions): MaybePromise<RemoteListing>;
   count(options: KvCountOptions): MaybePromise<KvCount>;
@@ -125,18 +125,18 @@ export function isLinearizable(source: Source): boolean {
   return source.kind === "agreed";
 }
 
-export interface KeyRouter {
+export interface KeyRouter<Operation = KeyOperation> {
   /**
    * The source of the key, or undefined if this node stores it. It is called for every key of every request, so it must be fast, and it
    * never throws: an unreachable source rejects its calls instead. Keys with the same source object may share one call.
    */
-  route(key: string): Source | undefined;
+  route(key: string): Source<Operation> | undefined;
   /**
    * The sources that may hold keys with this prefix, for lists and counts. Together with what the local `Kv` lists in the same synchronous
    * step, they cover each key exactly once. They need not be the objects that `route` returns. An object must never
    * cover other keys later: return a new one when partitions move.
    */
-  sources(prefix: string): readonly Source[];
+  sources(prefix: string): readonly Source<Operation>[];
   /** Whether this router has a source for every key with this prefix. The local store and later routers are then not asked. */
   covers?(prefix: string): boolean;
   /**

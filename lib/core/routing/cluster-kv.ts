@@ -1,10 +1,11 @@
 /** The asynchronous key-value interface for embedding programs: every key of the cluster, wherever it is stored. */
-import type { KvCount, KvCountOptions, KvListing, KvListOptions, KvValue } from "../interface/kv.ts";
+import type { KvCount, KvCountOptions, KvListing, KvListOptions, KvOperation, KvValue } from "../interface/kv.ts";
+import { toKeyOperation } from "../interface/operation.ts";
 import type { KeyWatcher, RemoteListing, RemoteRangeOptions, Source } from "../interface/remote.ts";
 import { keepPage } from "./kept-pages.ts";
 import { andThen, type Keyspace } from "./keyspace.ts";
 
-export interface ClusterKv extends Pick<Source, "read" | "write" | "why" | "holders"> {
+export interface ClusterKv extends Pick<Source<KvOperation>, "read" | "write" | "why" | "holders"> {
   /** Resolves with undefined if the key does not exist. */
   get(key: string): Promise<KvValue | undefined>;
   list(options: RemoteRangeOptions): Promise<RemoteListing>;
@@ -23,7 +24,7 @@ export function createClusterKv(keyspace: Keyspace, yieldTurn: () => Promise<voi
       const siblings = withSiblings === true ? keys.map((key) => reader.siblings(key)) : undefined;
       return { values: keys.map((key) => reader.get(key)), siblings, copies };
     },
-    write: (operations, options) => keyspace.write(operations, options),
+    write: async (operations, options) => keyspace.write(operations.map(toKeyOperation), options),
     list: async (options) => andThen(keyspace.list(options), keepPage),
     async count(options) {
       const { count } = await keyspace.count(options, () => yieldTurn().then(() => true));

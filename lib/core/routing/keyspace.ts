@@ -4,7 +4,8 @@
  * This node is one source among others, but it answers reads at once, without a promise.
  */
 import { ConcordError } from "../errors.ts";
-import type { Kv, KvCountOptions, KvHolder, KvListing, KvListOptions, KvOperation, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
+import type { KvCountOptions, KvHolder, KvListing, KvListOptions, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
+import { toKeyOperation, type KeyOperation, type LocalKv } from "../interface/operation.ts";
 import {
   isLinearizable,
   type KeyRouter,
@@ -24,13 +25,13 @@ export { andThen, type MaybePromise } from "../interface/remote.ts";
 
 export class Keyspace {
   /** The keys of this node. It throws `elsewhere` for any other key, instead of reading it as absent or storing a second copy. */
-  readonly kv: Kv;
+  readonly kv: LocalKv;
   readonly sources: Sources;
   /** No key is ever stored elsewhere. Only for shortcuts: the general path must give the same result. */
   readonly storesAll: boolean;
 
   /** `routers` are in order of precedence. Once `stopping` has aborted, this node rejects writes to its keys. */
-  constructor(kv: Kv, routers: readonly KeyRouter[] = [], stopping?: AbortSignal) {
+  constructor(kv: LocalKv, routers: readonly KeyRouter[] = [], stopping?: AbortSignal) {
     this.storesAll = routers.length === 0;
     this.kv = this.#guard(kv, stopping);
     this.sources = new Sources(localSource(this.kv), routers);
@@ -55,12 +56,12 @@ export class Keyspace {
   }
 
   /** Local operations reach the node before this returns. Rejects with `cross-slot` if keys that must change together cannot. */
-  write(operations: readonly KvOperation[], options: RoutedWriteOptions = {}): Promise<KvReceipt> {
-    return this.storesAll ? this.kv.write(operations, options) : writeRouted(this.sources, operations, options);
+  write(operations: readonly KeyOperation[], options: RoutedWriteOptions = {}): Promise<KvReceipt> {
+    return this.storesAll ? this.kv.apply(operations, options) : writeRouted(this.sources, operations, options);
   }
 
   /** Like one `write` for each operation. After a source has failed, its remaining operations get the same error and are not sent. */
-  writeEach(operations: readonly KvOperation[]): Promise<Rejections> {
+  writeEach(operations: readonly KeyOperation[]): Promise<Rejections> {
     return writeEach(this.sources, operations);
   }
 
@@ -96,10 +97,16 @@ export class Keyspace {
     return () => stops.forEach((stop) => stop());
   }
 
-  #guard(kv: Kv, stopping: AbortSignal | undefined): Kv {
+  #guard(kv: LocalKv, stopping: AbortSignal | undefined): LocalKv {
     const local = (key: string): string => {
       if (!this.isLocal(key)) throw new ElsewhereError(key);
       return key;
+    };
+    const apply: LocalKv["apply"] = (operations, options) => {
+      const remote = this.storesAll ? undefined : operations.find(({ key }) => !this.isLocal(key));
+      if (remote !== undefined) return Promise.reject(new ElsewhereError(remote.key));
+      if (stopping?.aborted === true) return Promise.reject(new ConcordError("stopping", "this node is stopping; ask another one"));
+      return kv.apply(operations, options);
     };
     return {
       ...kv,
@@ -110,12 +117,8 @@ export class Keyspace {
       holders: async (key) => kv.holders(local(key)),
       // A node that joins late may bring keys under an agreed prefix. Their changes are not changes of the agreed keys.
       watch: (prefix, listener) => kv.watch(prefix, (event) => void (isLinearizable(this.sources.of(event.key)) || listener(event))),
-      write: (operations, options) => {
-        const remote = this.storesAll ? undefined : operations.find(({ key }) => !this.isLocal(key));
-        if (remote !== undefined) return Promise.reject(new ElsewhereError(remote.key));
-        if (stopping?.aborted === true) return Promise.reject(new ConcordError("stopping", "this node is stopping; ask another one"));
-        return kv.write(operations, options);
-      },
+      apply,
+      write: async (operations, options) => apply(operations.map(toKeyOperation), options),
     };
   }
 }

@@ -1,9 +1,10 @@
 /** This node as a source of keys. A holder answers forwarded requests with it. */
-import type { Kv, KvValue } from "../interface/kv.ts";
+import type { KvValue } from "../interface/kv.ts";
+import type { LocalKv } from "../interface/operation.ts";
 import type { Source } from "../interface/remote.ts";
 
 /** Each call reaches `kv` before it returns, so calls take effect in the order in which they were made. */
-export function localSource(kv: Kv): Source {
+export function localSource(kv: LocalKv): Source {
   return {
     async read(keys, { copies = 1, token, withSiblings, bytesMax = Infinity } = {}) {
       const isRefreshed = copies > 1 || token !== undefined;
@@ -19,7 +20,7 @@ export function localSource(kv: Kv): Source {
         copies: counts.length === 0 ? 1 : Math.min(...counts),
       };
     },
-    write: (operations, options) => kv.write(operations, options),
+    write: kv.apply,
     list: (options) => kv.list(options),
     count: (options) => kv.count(options),
     conflicts: (options) => kv.conflicts(options),

@@ -1,6 +1,7 @@
 /** Sends the operations of a write to the sources of their keys. A write is repeated only after an answer that it was not applied. */
 import { ConcordError, type ErrorCode } from "../errors.ts";
-import type { KvOperation, KvReceipt } from "../interface/kv.ts";
+import type { KvReceipt } from "../interface/kv.ts";
+import type { KeyOperation } from "../interface/operation.ts";
 import type { RemoteWriteOptions, Source } from "../interface/remote.ts";
 import { KeyQueue } from "../key-queue.ts";
 import type { Sources } from "./sources.ts";
@@ -11,7 +12,7 @@ export interface RoutedWriteOptions extends RemoteWriteOptions {
   readonly isLoose?: boolean | undefined;
 }
 
-type Operations = readonly KvOperation[];
+type Operations = readonly KeyOperation[];
 
 /** A write with a condition is atomic as a whole. Any other is atomic within each source. */
 export function writeRouted(sources: Sources, operations: Operations, options: RoutedWriteOptions): Promise<KvReceipt> {
@@ -39,8 +40,8 @@ async function writeSplit(sources: Sources, operations: Operations, options: Rou
   };
 }
 
-function bytesOf({ key, value }: KvOperation): number {
-  return Buffer.byteLength(key) + (value?.length ?? 0);
+function bytesOf(operation: KeyOperation): number {
+  return Buffer.byteLength(operation.key) + (operation.kind === "put" ? operation.value.length : 0);
 }
 
 /** For each operation: its error, or undefined if it was stored. */
@@ -79,7 +80,7 @@ async function tryTogether(source: Source, operations: Operations): Promise<bool
 
 async function writeSingly(sources: Sources, operations: Operations): Promise<Rejections> {
   const queue = new KeyQueue();
-  const write = (operation: KvOperation): Promise<ConcordError | undefined> =>
+  const write = (operation: KeyOperation): Promise<ConcordError | undefined> =>
     queue.run([operation.key], () => writeAtomically(sources, [operation], {}).then(() => undefined, asRejection));
   const rejections: Rejections = [];
   for (let at = 0; at < operations.length; at += SINGLE_WRITES_MAX)

@@ -13,7 +13,8 @@
  */
 import { hash } from "node:crypto";
 import type { Pair } from "../../core/json/json.ts";
-import type { KvOperation, KvValue } from "../../core/interface/kv.ts";
+import type { KvValue } from "../../core/interface/kv.ts";
+import type { Put } from "../../core/interface/operation.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { KeyReader } from "../../core/routing/routed-reads.ts";
 
@@ -37,7 +38,7 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
   const receivedTokens = new Map<string, string>();
 
   /** Returns undefined if the pair should be ignored. */
-  const operationOf = (kv: KeyReader, { key, valueText }: Pair): KvOperation | undefined => {
+  const operationOf = (kv: KeyReader, { key, valueText }: Pair): Put | undefined => {
     const value = Buffer.from(valueText, "utf8");
     const held = kv.siblings(key);
     const equals = (sibling: KvValue): boolean => sibling.contentType === "" && value.equals(sibling.value);
@@ -46,12 +47,12 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
     const [shown] = held;
     const sentDigests = [...sent.values()].map((digests) => digests.get(key));
     if (sentDigests.includes(digestOf(valueText))) return undefined;
-    if (shown === undefined) return { key, value };
+    if (shown === undefined) return { kind: "put", key, value };
     const token = receivedTokens.get(key);
-    if (token !== undefined) return { key, value, token };
+    if (token !== undefined) return { kind: "put", key, value, token };
     const shownDigest = digestOf(Buffer.from(shown.value).toString("utf8"));
     const allHaveSeen = sentDigests.length > 0 && held.length === 1 && sentDigests.every((digest) => digest === shownDigest);
-    return { key, value, beside: !allHaveSeen };
+    return { kind: "put", key, value, beside: !allHaveSeen };
   };
 
   const mergeBatch = async (pairs: readonly Pair[]): Promise<void> => {

@@ -4,7 +4,7 @@ import { readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { prefixesIn, writesIn } from "../../agree/keys/backup.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { KvOperation } from "../../core/interface/kv.ts";
+import type { Put } from "../../core/interface/operation.ts";
 import type { Clock, StorageChange } from "../../core/ports.ts";
 import { fileError } from "../../storage/atomic-file.ts";
 import { piecesIn } from "../../storage/backup/backup-format.ts";
@@ -52,8 +52,8 @@ export async function savePrefixes(folder: string, prefixes: readonly string[]):
 }
 
 /** Passes each restored key to `write`, and then removes the file. Safe to repeat after a failure. */
-export async function loadRestored(folder: string, clock: Clock, write: (operation: KvOperation) => Promise<unknown>): Promise<void> {
-  const create = (operation: KvOperation): Promise<unknown> =>
+export async function loadRestored(folder: string, clock: Clock, write: (operation: Put) => Promise<unknown>): Promise<void> {
+  const create = (operation: Put): Promise<unknown> =>
     write(operation).catch((error: unknown) => {
       if (!(error instanceof ConcordError && error.code === "condition-failed")) throw error;
     });

@@ -12,7 +12,7 @@ import { parseReport } from "../../agree/member/report.ts";
 import { whyNoMajority } from "../../agree/member/view.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { Kv } from "../../core/interface/kv.ts";
+import type { LocalKv } from "../../core/interface/operation.ts";
 import type { Clock, Log, StorageChange } from "../../core/ports.ts";
 import { loadRestored, readAgreedFolder, savePrefixes, type AgreedFolder } from "./folder.ts";
 import type { Agreement } from "./agreement.ts";
@@ -39,7 +39,7 @@ export interface AgreedKeysDeps {
   readonly name: string;
   readonly replica: Replica;
   /** The node's own store, without routing. */
-  readonly kv: Kv;
+  readonly kv: LocalKv;
   readonly stored: OrdinaryKeys;
   readonly clock: Clock;
   readonly log: Log;
@@ -101,7 +101,7 @@ function withoutEtcd({ agreedPlan, agreement, replica, kv, clock, fail }: Agreed
     isAlone: agreement !== undefined || agreedPlan.prefixes.length > 0,
     async start({ opened }) {
       void opened.then(checkPeers);
-      if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.write([operation]));
+      if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.apply([operation]));
     },
     onTick: checkPeers,
   };
@@ -123,7 +123,7 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
     async save(list) {
       if (folder !== undefined) await savePrefixes(folder, list);
       // A write that changes nothing resolves after all earlier ones.
-      await kv.write([{ key: "agreed", value: undefined, beside: true }]).catch(() => undefined);
+      await kv.apply([{ kind: "check", key: "agreed" }]).catch(() => undefined);
     },
     holdsKeys: (prefix, counts) => storedUnder(kv, prefix, counts, 1).length > 0,
     prepare: agreedPlan.restored.length === 0 ? undefined : createRestorer(deps, folder!, etcd, () => prefixes.active),

@@ -5,6 +5,7 @@ import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
+import { toKeyOperation } from "../../core/interface/operation.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import type { Assembled } from "../parts.ts";
@@ -79,8 +80,8 @@ export class Holder {
       case "read":
         return mapSnapshot(await local.read(call.keys, call.options), sentValue);
       case "write": {
-        const target = call.options.isLeftover === true ? this.#deps.kv : local;
-        return mapReceipt(await target.write(call.operations, call.options), sentValue);
+        const target = call.options.isLeftover === true ? { write: this.#deps.kv.apply } : local;
+        return mapReceipt(await target.write(call.operations.map(toKeyOperation), call.options), sentValue);
       }
       case "commands":
         return runner.runForwarded(call.request, call.mayBlock ? signal : undefined);

@@ -1,5 +1,5 @@
 /** Some partitions of the ring as a `RemoteKv`. It finds their servers anew for each call, so it stays valid while they move. */
-import { toKeyOperation, toKvOperation } from "../../core/interface/operation.ts";
+import { toKvOperation } from "../../core/interface/operation.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
 import type { RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
@@ -36,7 +36,7 @@ export function sourceOf(servers: Servers, scope: Scope): RemoteKv {
       mapReceipt(
         await servers.call(scope, {
           method: "write",
-          operations: operations.map(toKeyOperation).map(toKvOperation),
+          operations: operations.map(toKvOperation),
           options: { copies, local, withValues, isLeftover },
         }),
         receivedValue,

@@ -8,6 +8,7 @@ import { EtcdClient } from "../../../lib/agree/client/client.ts";
 import { EtcdKv, type EtcdKvOptions } from "../../../lib/agree/keys/etcd-kv.ts";
 import { remainingOf } from "../../../lib/agree/keys/leases.ts";
 import { inDatabase } from "../../../lib/core/data/reserved-keys.ts";
+import { toKeyOperation, toKvOperation, type KeyOperation } from "../../../lib/core/interface/operation.ts";
 import type { KvEvent, KvListing, KvOperation, KvRangeOptions } from "../../../lib/core/interface/kv.ts";
 import { createNode } from "../../../lib/server/embedded.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
@@ -31,8 +32,9 @@ function store(t: ExecutionContext): (options?: Partial<EtcdKvOptions> & { url?:
   };
 }
 
-const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(text), ...more });
-const remove = (key: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: undefined, ...more });
+const put = (key: string, text: string, more: Partial<KvOperation> = {}): KeyOperation =>
+  toKeyOperation({ key, value: Buffer.from(text), ...more });
+const remove = (key: string, more: Partial<KvOperation> = {}): KeyOperation => toKeyOperation({ key, value: undefined, ...more });
 const valueOf = async (kv: EtcdKv, key: string) => (await kv.read([key])).values[0];
 const textOf = async (kv: EtcdKv, key: string) => (await valueOf(kv, key))?.value.toString();
 const leaseCount = async (): Promise<number> =>
@@ -50,7 +52,7 @@ test.serial("leases of replaced, deleted and rejected values are freed", async (
 test.serial("bytes and content types come back unchanged, and namespaces are separate", async (t) => {
   const [kv, other] = [store(t)(), store(t)()];
   const value = Buffer.from([0, 10, 255]);
-  const { tags } = await kv.write([{ key: "é/1", value, contentType: "image/png" }]);
+  const { tags } = await kv.write([{ kind: "put", key: "é/1", value, contentType: "image/png" }]);
   t.like(await valueOf(kv, "é/1"), { value, contentType: "image/png", tag: tags[0], rule: "agreed", expiresInMs: undefined });
   t.is(await valueOf(other, "é/1"), undefined);
   t.deepEqual((await kv.write([remove("é/1"), remove("none")])).changed, [true, false]);
@@ -71,7 +73,7 @@ test.serial("simultaneous reads and writes share transactions, and each gets its
   const receipts = await Promise.all(writes.map((write) => kv.write([write])));
   t.true(new Set(receipts.map(({ tags }) => tags[0])).size < 20);
   const texts = await Promise.all([...writes.map(({ key }) => textOf(kv, key)), textOf(kv, "none")]);
-  t.true(writes.every(({ value }, at) => texts[at] === String(value)));
+  t.true(writes.map(toKvOperation).every(({ value }, at) => texts[at] === String(value)));
   t.is(texts.at(-1), undefined);
 });
 
@@ -147,7 +149,7 @@ test("the lease bounds the remaining time, and the clock only refines it", (t) =
 
 test.serial("the largest write is accepted, and anything larger is refused before it is sent", async (t) => {
   const kv = store(t)();
-  const many = (count: number, bytes: number): KvOperation[] =>
+  const many = (count: number, bytes: number): KeyOperation[] =>
     Array.from({ length: count }, (_, at) => ({
       ...put(String(at).padEnd(1024, "k"), "v".repeat(bytes), { condition: { kind: "absent" } }),
       contentType: "t".repeat(255),
@@ -192,7 +194,7 @@ test.serial("writes and listings give the same results as on a lone node", async
     const prefix = `${run++}:`;
     for (const { key, action: more, condition } of operations) {
       const one = [remove(prefix + key, { ...more, condition })];
-      assert.deepEqual(await outcome(kv.write(one)), await outcome(node.kv.write(one)));
+      assert.deepEqual(await outcome(kv.write(one)), await outcome(node.kv.write(one.map(toKvOperation))));
     }
     const within = { ...options, prefix, start: options.start && prefix + options.start, end: options.end && prefix + options.end };
     assert.deepEqual(await listed((page) => kv.list(page), within), await listed((page) => node.kv.list(page), within));

@@ -6,6 +6,7 @@ import { credentials, status, type ServiceError } from "@grpc/grpc-js";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
+import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { createGrpcEndpoint } from "../../../lib/api/grpc/handler.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
@@ -211,7 +212,7 @@ test("calls over the limit get UNAVAILABLE, but health checks are still served",
   const { kv } = await startTestNode(t);
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 1 });
   t.teardown(() => server.close(0));
-  const commands = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  const commands = createCommandRunner({ kv: kv as LocalKv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   const gate = { isOpen: true, opened: Promise.resolve() };
   const rest = { access: undefined, log: { write: () => undefined }, notReady: () => undefined, valueBytesMax: 1_000_000 };
   const door = createGrpcEndpoint({ kv, commands, gate, meter: server.meter, stopping: new AbortController().signal, ...rest });

@@ -73,7 +73,11 @@ test("a draft reads and commits the same state as its operations applied one by 
     t,
     fc.asyncProperty(fc.array(anyOperation, { maxLength: 5 }), fc.array(anyOperation, { maxLength: 8 }), async (before, operations) => {
       const clock = createClock();
-      const [{ kv: one }, { kv: other }] = [await createTestNode("a", { clock }), await createTestNode("b", { clock })];
+      const start = async (name: string): Promise<KeyAccess> => {
+        const { kv } = await createTestNode(name, { clock });
+        return { get: (key) => kv.get(key), write: kv.apply };
+      };
+      const [one, other] = [await start("a"), await start("b")];
       for (const kv of [one, other]) await applyEach(kv, before);
       const draft = new Draft(localBackend(other, { nowMs: () => clock.now().wallMs, random: Math.random, policyOf: () => "latest" }));
       assert.deepEqual(await applyEach(draft, operations), await applyEach(one, operations));

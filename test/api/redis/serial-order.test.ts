@@ -5,6 +5,7 @@ import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
+import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { startCluster, until } from "../../support/nodes.ts";
@@ -134,7 +135,7 @@ test("MULTI, WATCH and scripts are serializable alongside HTTP writers and a pee
 });
 
 /** Runs without sockets or timers, so a seed decides the whole schedule. */
-async function runInProcess(plant: (kv: Kv) => Kv): Promise<string | undefined> {
+async function runInProcess(plant: (kv: LocalKv) => LocalKv): Promise<string | undefined> {
   const { node, kv } = await createTestNode("a");
   const deps = { kv: plant(kv), reserve: node.reservations.reserve, policies: new Policies([]), nowMs: () => 0, toPeers: () => undefined };
   const { store } = createCommandRunner(deps);
@@ -159,9 +160,15 @@ async function runInProcess(plant: (kv: Kv) => Kv): Promise<string | undefined> 
 
 test("the check finds a commit that validates only the keys it writes, or none", async (t) => {
   t.is(await runInProcess((kv) => kv), undefined);
-  const onlyWritten = (kv: Kv): Kv => ({ ...kv, write: (operations) => kv.write(operations.filter(({ value }) => value !== undefined)) });
+  const onlyWritten = (kv: LocalKv): LocalKv => ({
+    ...kv,
+    apply: (operations) => kv.apply(operations.filter(({ kind }) => kind !== "check")),
+  });
   t.regex((await runInProcess(onlyWritten)) ?? "", /^no serial order/);
-  const none = (kv: Kv): Kv => ({ ...kv, write: (operations) => kv.write(operations.map((one) => ({ ...one, condition: undefined }))) });
+  const none = (kv: LocalKv): LocalKv => ({
+    ...kv,
+    apply: (operations) => kv.apply(operations.map((one) => ({ ...one, condition: undefined }))),
+  });
   t.regex((await runInProcess(none)) ?? "", /but its writers are/);
 });
 

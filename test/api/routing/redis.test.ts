@@ -6,6 +6,7 @@ import fc from "fast-check";
 import { decodeForwardedReply, encodeForwarded } from "../../../lib/api/commands/routing/forwarded.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
+import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -225,8 +226,8 @@ test("keyspace notifications include remote keys", async (t) => {
 test("a holder refuses forwarded keys that it does not store, and never forwards them again", async (t) => {
   const { node, router, y } = await startRoutedNode(t);
   const holder = createCommandRunner({
-    kv: node.kv,
-    keyspace: new Keyspace(node.kv, [router]),
+    kv: node.kv as LocalKv,
+    keyspace: new Keyspace(node.kv as LocalKv, [router]),
     policies: new Policies([]),
     nowMs: Date.now,
     toPeers: () => undefined,

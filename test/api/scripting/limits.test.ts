@@ -14,6 +14,7 @@ import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Scripts } from "../../../lib/api/commands/scripting/scripts.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
+import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { temporaryFolder } from "../../e2e/support.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
@@ -22,8 +23,8 @@ import { connectResp, itemsOf, type Resp } from "../redis/resp-client.ts";
 /** So that a slow machine cannot reach the time limit before the limit under test. */
 async function storeWithoutTimeLimit(t: ExecutionContext): Promise<Store> {
   const { kv } = await startTestNode(t);
-  const { store } = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
-  return { ...store, scripts: new Scripts(kv, 3_600_000) };
+  const { store } = createCommandRunner({ kv: kv as LocalKv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  return { ...store, scripts: new Scripts(store.values.kv, 3_600_000) };
 }
 
 /** Returns the start of each reply or error as text. */

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
+import { toKeyOperation } from "../../../lib/core/interface/operation.ts";
 import { INBOX_MAX } from "../../../lib/cluster/node/node.ts";
 import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -42,15 +43,15 @@ test("a value is returned as written, with its writer, time and content type", a
 
 test("writeEach stores or rejects each operation separately", async (t) => {
   const { kv } = await createTestNode("a");
-  t.deepEqual(await new Keyspace(kv).writeEach([put("a", "1"), put("a", "2"), put("b", "3")]), [undefined, undefined, undefined]);
-  const taken = { condition: { kind: "absent" } } as const;
-  const refusals = await new Keyspace(kv).writeEach([
-    put("", "0"),
-    put("a", "4", taken),
-    put("c", "5", taken),
-    put("a", "{"),
-    put("b", "6"),
+  t.deepEqual(await new Keyspace(kv).writeEach([put("a", "1"), put("a", "2"), put("b", "3")].map(toKeyOperation)), [
+    undefined,
+    undefined,
+    undefined,
   ]);
+  const taken = { condition: { kind: "absent" } } as const;
+  const refusals = await new Keyspace(kv).writeEach(
+    [put("", "0"), put("a", "4", taken), put("c", "5", taken), put("a", "{"), put("b", "6")].map(toKeyOperation),
+  );
   t.deepEqual(
     refusals.map((error) => error?.code),
     ["invalid", "condition-failed", undefined, "invalid", undefined],
@@ -65,7 +66,7 @@ test("writeEach accepts more operations than the inbox holds", async (t) => {
   const { kv } = await createTestNode("a");
   const operations = Array.from({ length: INBOX_MAX + 2_000 }, (_, n) => put(`k${n}`, "1"));
   // The invalid key makes each operation a request of its own.
-  const errors = await new Keyspace(kv).writeEach([put("", "1"), ...operations]);
+  const errors = await new Keyspace(kv).writeEach([put("", "1"), ...operations].map(toKeyOperation));
   t.deepEqual(
     errors.flatMap((error) => error?.code ?? []),
     ["invalid"],

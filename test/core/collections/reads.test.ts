@@ -46,7 +46,7 @@ test("a sorted set is ordered by score and name, in the store and in a draft", a
       );
       assert.equal(zset?.countIn({ by: "score", min: { at: min, isExclusive: true } }) ?? 0, model.filter(({ at }) => at > min).length);
       for (const [rank, { hex }] of model.entries()) assert.equal(zset!.rank(Buffer.from(hex, "hex")), rank);
-      if (kv === draft) await node.kv.write([...draft.writes().values()]);
+      if (kv === draft) await node.kv.apply([...draft.writes().values()]);
     }
   });
   await holdsAsync(t, property, { numRuns: 40 });

@@ -4,6 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
+import type { Put } from "../../../lib/core/interface/operation.ts";
 import type { KvListing, KvOperation, KvRangeOptions } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
@@ -12,7 +13,7 @@ import { createTestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { createDouble, routerOver } from "../../support/remote-double.ts";
 
-const put = (key: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from("1"), ...more });
+const put = (key: string, more: Partial<Put> = {}): Put => ({ kind: "put", key, value: Buffer.from("1"), ...more });
 
 /** U+FF5E sorts before U+1F600 in UTF-8, and after it in UTF-16. */
 const anyText = (minLength: number) => fc.string({ unit: fc.constantFrom("a", "b", "/", "\uff5e", "\u{1f600}"), minLength, maxLength: 4 });
@@ -123,7 +124,7 @@ test("an increment returns its sum, and is not repeated, when its key moves just
   const { here, doubles } = await createStores();
   const router = routerOver(doubles, (key) => (here.get(key) === undefined ? undefined : doubles[0]));
   const keyspace = new Keyspace(here, [router]);
-  const { values } = await keyspace.write([{ key: "a", value: undefined, increment: 1 }], { withValues: true });
+  const { values } = await keyspace.write([{ kind: "increment", key: "a", by: 1 }], { withValues: true });
   t.is(String(values![0]!.value), "1");
   const runner = createCommandRunner({ kv: keyspace.kv, keyspace, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   t.is(await runner.run("INCR", ["b"]), 1);
@@ -176,7 +177,7 @@ test("of a split write, only the part that has moved is sent again, and the rece
   let [holder] = doubles;
   const keyspace = new Keyspace(here, [routerOver(doubles, (key) => (key.startsWith("x") ? holder : undefined))]);
   doubles[0].before = () => ((holder = doubles[1]), Promise.reject(new ConcordError("elsewhere", "moved")));
-  const operations = ["x1", "a", "x2", "b"].map((key, at) => ({ key, value: undefined, increment: at + 1 }));
+  const operations = ["x1", "a", "x2", "b"].map((key, at) => ({ kind: "increment", key, by: at + 1 }) as const);
   const { values } = await keyspace.write(operations, { withValues: true });
   t.is(values!.map((value) => String(value!.value)).join(), "1,2,3,4");
   t.deepEqual([doubles[0].calls, doubles[1].calls], [["write"], ["write"]]);

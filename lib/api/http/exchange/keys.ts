@@ -1,5 +1,5 @@
 /** What the handlers of key routes share: submitting a write, and streaming pages of keys. */
-import type { KvOperation } from "../../../core/interface/kv.ts";
+import type { KeyOperation } from "../../../core/interface/operation.ts";
 import type { RemoteReceipt } from "../../../core/interface/remote.ts";
 import type { Keyspace, MaybePromise } from "../../../core/routing/keyspace.ts";
 import type { RoutedWriteOptions } from "../../../core/routing/routed-writes.ts";
@@ -10,7 +10,7 @@ import { httpResponse, type HttpResponse } from "./http-response.ts";
 export function submitWrite(
   keyspace: Keyspace,
   outgoing: Pipelined,
-  operations: readonly KvOperation[],
+  operations: readonly KeyOperation[],
   options?: RoutedWriteOptions,
 ): Promise<RemoteReceipt> {
   const written = keyspace.write(operations, options);

@@ -29,7 +29,7 @@ export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies): KeyRoutes {
       const [key, valueText] = pair;
       checkKey(key);
       try {
-        const operation = { key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
+        const operation = { kind: "put", key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
         await submitWrite(keyspace, outgoing, [operation]);
       } catch (error) {
         if (error instanceof ConcordError && error.code === "condition-failed") throw new HttpError(409, `key ${key} already exists`);
@@ -48,7 +48,7 @@ export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies): KeyRoutes {
 
     async remove({ key, outgoing }) {
       checkKey(key, 414);
-      const { changed } = await submitWrite(keyspace, outgoing, [{ key, value: undefined }]);
+      const { changed } = await submitWrite(keyspace, outgoing, [{ kind: "delete", key }]);
       if (changed[0] !== true) throw missing(key);
       return json('{"message":"key deleted successfully"}');
     },

@@ -7,12 +7,12 @@
 import { isUtf8 } from "node:buffer";
 import { notUtf8 } from "../../../core/json/text.ts";
 import { inPair, parsePairs, validateJson, plainPair, type JsonError, type Pair } from "../../../core/json/json.ts";
-import type { KvOperation } from "../../../core/interface/kv.ts";
+import type { Put } from "../../../core/interface/operation.ts";
 import { HttpError } from "../exchange/http-response.ts";
 import { base64Bytes, checkKey, checkValue, contentTypeOf, millisecondsOf, SECONDS_MAX } from "../exchange/value.ts";
 
 export interface ParsedWrite {
-  readonly operations: readonly KvOperation[];
+  readonly operations: readonly Put[];
   /** Whether the response uses the format for several pairs. */
   readonly isList: boolean;
   /** Names of the ignored properties. */
@@ -100,7 +100,7 @@ export function ignore(ignored: Set<string>, name: string): void {
 }
 
 /** Throws HttpError rather than storing something other than the client meant. */
-function operationOf(pair: Pair, options: PairOptions, ttlMs: number | undefined, ignored: Set<string>): KvOperation {
+function operationOf(pair: Pair, options: PairOptions, ttlMs: number | undefined, ignored: Set<string>): Put {
   if (options.contentType === undefined && options.encoding === undefined) return jsonOperation(pair, ttlMs);
   const { key } = pair;
   const value = JSON.parse(pair.valueText) as unknown;
@@ -111,10 +111,11 @@ function operationOf(pair: Pair, options: PairOptions, ttlMs: number | undefined
     const bytes = base64Bytes(value);
     if (bytes === undefined) throw new HttpError(400, '"encoding" is base64, and "value" is not: base64 has padding and no spaces');
     if (type === "") checkJson(bytes);
-    return { key, value: bytes, contentType: type ?? contentTypeOf(undefined), ttlMs };
+    return { kind: "put", key, value: bytes, contentType: type ?? contentTypeOf(undefined), ttlMs };
   }
   if (type === "" || options.contentType === undefined) return jsonOperation(pair, ttlMs);
-  if (type !== undefined && typeof value === "string") return { key, value: Buffer.from(value, "utf8"), contentType: type, ttlMs };
+  if (type !== undefined && typeof value === "string")
+    return { kind: "put", key, value: Buffer.from(value, "utf8"), contentType: type, ttlMs };
   ignore(ignored, "contentType");
   return jsonOperation(pair, ttlMs);
 }
@@ -126,8 +127,8 @@ function checkJson(bytes: Buffer): void {
   if (!checked.ok) throw new HttpError(400, `"value" is not valid JSON, which its "contentType" requires: ${checked.problem}`);
 }
 
-function jsonOperation({ key, valueText }: Pair, ttlMs: number | undefined): KvOperation {
-  return { key, value: Buffer.from(valueText, "utf8"), validated: true, ttlMs };
+function jsonOperation({ key, valueText }: Pair, ttlMs: number | undefined): Put {
+  return { kind: "put", key, value: Buffer.from(valueText, "utf8"), validated: true, ttlMs };
 }
 
 /** "" for JSON. Undefined for a missing or invalid media type. */

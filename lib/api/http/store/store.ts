@@ -7,7 +7,8 @@
 import type { IncomingMessage } from "node:http";
 import { ConcordError } from "../../../core/errors.ts";
 import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
-import type { KvOperation, KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
+import type { KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
+import type { Put } from "../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../core/interface/remote.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
 import { json, errorResponse, HttpError, type HttpResponse } from "../exchange/http-response.ts";
@@ -61,7 +62,7 @@ export function createStoreRoutes(
   const respondWithKey = (key: string): MaybePromise<HttpResponse> => andThen(keyspace.get(key), valueResponse);
 
   const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Pipelined): Promise<HttpResponse> => {
-    const operation = { key, value: undefined, token: query.get("token") };
+    const operation = { kind: "delete", key, token: query.get("token") } as const;
     const { changed, copies, tokens } = await submitWrite(keyspace, outgoing, [operation], writeOptions(query));
     if (changed[0] !== true) return NOT_FOUND;
     const more = ignoredField(NOTHING, query, DELETE_QUERY);
@@ -82,7 +83,7 @@ export function createStoreRoutes(
         const copies = await writePairs(keyspace, operations, options, outgoing);
         return json(`{"stored":${operations.length},"copies":${copies}${ignoredField(ignored, query, LIST_QUERY)}}`);
       }
-      const [operation] = operations as [KvOperation];
+      const [operation] = operations as [Put];
       const { copies, tokens } = await submitWrite(keyspace, outgoing, [withToken(operation, query.get("token"))], options);
       const more = ignoredField(ignored, query, PAIR_QUERY);
       return json(`{"key":${JSON.stringify(operation.key)},"stored":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
@@ -131,12 +132,12 @@ function valueResponse(value: KvValue | undefined): HttpResponse {
 }
 
 /** Lists each property, because objects built with a spread are slower to read and this runs for every write. */
-function withToken({ key, value, contentType = "", validated = false, ttlMs }: KvOperation, token: string | undefined): KvOperation {
-  return { key, value, contentType, validated, ttlMs, token };
+function withToken({ key, value, contentType = "", validated = false, ttlMs }: Put, token: string | undefined): Put {
+  return { kind: "put", key, value, contentType, validated, ttlMs, token };
 }
 
 /** Returns how many nodes hold all of them. */
-async function writePairs(keyspace: Keyspace, all: readonly KvOperation[], options: KvWriteOptions, outgoing: Pipelined): Promise<number> {
+async function writePairs(keyspace: Keyspace, all: readonly Put[], options: KvWriteOptions, outgoing: Pipelined): Promise<number> {
   let copies = Infinity;
   for (let from = 0; from < all.length; from += BATCH_PAIRS_MAX) {
     const some = all.slice(from, from + BATCH_PAIRS_MAX);
@@ -148,7 +149,7 @@ async function writePairs(keyspace: Keyspace, all: readonly KvOperation[], optio
 }
 
 /** A list is not atomic, so an error must tell the client which pair failed and how many were stored. */
-async function withPosition(written: Promise<KvReceipt>, some: readonly KvOperation[], before: number): Promise<KvReceipt> {
+async function withPosition(written: Promise<KvReceipt>, some: readonly Put[], before: number): Promise<KvReceipt> {
   try {
     return await written;
   } catch (error) {

@@ -7,7 +7,7 @@
 import * as v from "valibot";
 import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
-import type { KvOperation } from "../../../core/interface/kv.ts";
+import type { KeyOperation } from "../../../core/interface/operation.ts";
 import { json } from "../exchange/http-response.ts";
 import { submitWrite } from "../exchange/keys.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
@@ -90,12 +90,11 @@ export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
         throw apiErrorOf(error, (at) => `operations[${at}]`) ?? error;
       });
       const { tags, tokens } = receipt;
-      const results = operations.map(({ key, value, touch, increment }, i) => ({
+      const results = operations.map(({ kind, key }, i) => ({
         key,
         changed: receipt.changed[i],
         token: tokens[i],
-        etag:
-          receipt.changed[i] === true && (value !== undefined || touch === true || increment !== undefined) ? etagOf(tags[i]!) : undefined,
+        etag: receipt.changed[i] === true && kind !== "delete" ? etagOf(tags[i]!) : undefined,
       }));
       return json(JSON.stringify({ copies: receipt.copies, results }));
     },
@@ -103,7 +102,7 @@ export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
 }
 
 /** Throws ApiError. */
-function operationsIn(text: string): KvOperation[] {
+function operationsIn(text: string): KeyOperation[] {
   const checked = validateJson(text);
   if (!checked.ok)
     throw new ApiError("invalid", `the body is not JSON: ${checked.problem} (at character ${checked.at + 1})`, { field: "body" });
@@ -121,7 +120,7 @@ function operationsIn(text: string): KvOperation[] {
   return list.map((element, i) => operationOf(element, `operations[${i}]`));
 }
 
-function operationOf(text: string, at: string): KvOperation {
+function operationOf(text: string, at: string): KeyOperation {
   const parsed = parse(operation, JSON.parse(text), (path) => ({ field: path === "" ? at : `${at}.${path}` }));
   const { key } = parsed;
   try {
@@ -131,16 +130,16 @@ function operationOf(text: string, at: string): KvOperation {
   }
   const condition = conditionOf(parsed.ifMatch, parsed.ifNoneMatch);
   const ttlMs = "ttl" in parsed && parsed.ttl !== undefined ? parsed.ttl * 1000 : undefined;
-  if (parsed.op === "increment") return { key, value: undefined, increment: parsed.by, ttlMs, condition };
-  if (parsed.op === "touch") return { key, value: undefined, touch: true, ttlMs, condition };
-  if (parsed.op === "delete") return { key, value: undefined, token: parsed.token, condition };
+  if (parsed.op === "increment") return { kind: "increment", key, by: parsed.by, ttlMs, condition };
+  if (parsed.op === "touch") return { kind: "touch", key, ttlMs, condition };
+  if (parsed.op === "delete") return { kind: "delete", key, token: parsed.token, condition };
   const { contentType, encoding, token } = parsed;
   const valueText = membersOf(text)?.get("value");
   if (valueText === undefined) throw new ApiError("invalid", "the value is missing", { field: `${at}.value` });
   const type = contentType === undefined && encoding === undefined ? "" : contentTypeOf(contentType, `${at}.contentType`);
   const value = encoding === undefined && type === "" ? Buffer.from(valueText, "utf8") : bytesOf(parsed.value, encoding, at);
   checkUtf8(type, value);
-  return { key, value, contentType: type, token, ttlMs, condition };
+  return { kind: "put", key, value, contentType: type, token, ttlMs, condition };
 }
 
 /** Decodes a string as UTF-8 or base64. Throws ApiError. */

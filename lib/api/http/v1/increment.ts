@@ -39,7 +39,7 @@ export function createIncrement({ keyspace, bodies }: OperationDeps): Operation 
     async handle({ key, query, headers, incoming, outgoing }) {
       const by = byIn(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      const operation = { key, value: undefined, increment: by, ttlMs: query.ttl, condition };
+      const operation = { kind: "increment", key, by, ttlMs: query.ttl, condition } as const;
       const receipt = await submitWrite(keyspace, outgoing, [operation], { copies: query.w, withValues: true }).catch((error: unknown) => {
         throw withHint(apiErrorOf(error)) ?? error;
       });

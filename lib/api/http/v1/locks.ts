@@ -87,7 +87,7 @@ async function acquire(kv: Source, key: string, claim: Claim): Promise<number> {
   if (held !== undefined && !isMine) throw new ApiError("condition-failed", whyTaken(key, held.holder, current!));
   const condition = current === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [current.tag] } as const);
   const value = Buffer.from(JSON.stringify({ holder: claim.holder, fence: held?.fence }));
-  const [written] = (await kv.write([{ key, value, ttlMs: claim.ttl, condition }], { withValues: true })).values!;
+  const [written] = (await kv.write([{ kind: "put", key, value, ttlMs: claim.ttl, condition }], { withValues: true })).values!;
   const now = written && lockIn(written);
   if (now?.holder === claim.holder) return now.fence;
   throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} expired while it was written; use a longer ttl`);
@@ -102,7 +102,7 @@ function whyTaken(key: string, by: string | undefined, { expiresInMs }: KvValue)
 async function release(kv: Source, key: string, by: string): Promise<boolean> {
   const [current] = (await kv.read([key])).values;
   if (current === undefined || lockIn(current).holder !== by) return false;
-  await kv.write([{ key, value: undefined, condition: { kind: "matching", tags: [current.tag] } }]);
+  await kv.write([{ kind: "delete", key, condition: { kind: "matching", tags: [current.tag] } }]);
   return true;
 }
 

@@ -4,7 +4,7 @@ import * as v from "valibot";
 import type { Condition } from "../../../core/data/condition.ts";
 import { withoutBom } from "../../../core/json/text.ts";
 import type { CollectionWrite } from "../../../core/interface/collections.ts";
-import type { KvOperation } from "../../../core/interface/kv.ts";
+import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
 import { BODY_BYTES_MAX } from "../exchange/body.ts";
@@ -40,7 +40,7 @@ const onlyLost = schemas.flag(
 
 const DROP_LOST: CollectionWrite = { type: "hash", changes: [], dropsLost: true };
 
-function partsOf(changed: string | undefined, value: Uint8Array): Pick<KvOperation, "parts" | "changedParts"> | undefined {
+function partsOf(changed: string | undefined, value: Uint8Array): Pick<Put, "parts" | "changedParts"> | undefined {
   if (changed === undefined) return undefined;
   const parts = value.find((byte) => byte > 0x20) === 0x5b ? "union" : "fields";
   return { parts, changedParts: changed === "any" ? undefined : changed === "none" ? [] : changed.split(",").map(Number) };
@@ -71,7 +71,7 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
       const parts = partsOf(headers["concord-changed"], value);
-      return write(keyspace, { ...parts, key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
+      return write(keyspace, { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
     },
   });
 
@@ -85,8 +85,8 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     handle({ key, query, headers, incoming, outgoing }) {
       rejectBody(incoming);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      if (query.lost) return write(keyspace, { key, value: undefined, collection: DROP_LOST }, query.w, outgoing);
-      return write(keyspace, { key, value: undefined, token: query.token ?? headers["concord-token"], condition }, query.w, outgoing);
+      if (query.lost) return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query.w, outgoing);
+      return write(keyspace, { kind: "delete", key, token: query.token ?? headers["concord-token"], condition }, query.w, outgoing);
     },
   });
 
@@ -101,25 +101,23 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     handle({ key, query, headers, incoming, outgoing }) {
       rejectBody(incoming);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      return write(keyspace, { key, value: undefined, touch: true, ttlMs: query.ttl, condition }, query.w, outgoing);
+      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl, condition }, query.w, outgoing);
     },
   });
   return { write: put, remove, touch };
 }
 
-async function write(keyspace: Keyspace, operation: KvOperation, copies: number, outgoing: Pipelined): Promise<HttpResponse> {
-  const { key, condition } = operation;
+async function write(keyspace: Keyspace, operation: KeyOperation, copies: number, outgoing: Pipelined): Promise<HttpResponse> {
+  const { kind, key, condition } = operation;
   const receipt = await submitWrite(keyspace, outgoing, [operation], { copies }).catch(async (error: unknown) => {
     const apiError = apiErrorOf(error, () => fieldOf(condition));
     // An error that would occur without the condition takes precedence (RFC 9110, 13.2.1).
-    if (apiError?.kind === "condition-failed" && operation.value === undefined && (await keyspace.get(key)) === undefined)
-      throw missing(key);
+    if (apiError?.kind === "condition-failed" && kind !== "put" && (await keyspace.get(key)) === undefined) throw missing(key);
     throw apiError ?? error;
   });
-  if (receipt.changed[0] !== true) throw operation.collection === DROP_LOST ? nothingLost(key) : missing(key);
+  if (receipt.changed[0] !== true) throw kind === "members" ? nothingLost(key) : missing(key);
   const token = receipt.tokens[0]!;
-  const isDeletion = operation.value === undefined && operation.touch !== true;
-  const etag = isDeletion ? undefined : etagOf(receipt.tags[0]!);
+  const etag = kind === "put" || kind === "touch" ? etagOf(receipt.tags[0]!) : undefined;
   const headers = { "content-type": "application/json", "concord-token": token, ...(etag === undefined ? {} : { etag }) };
   return httpResponse(JSON.stringify({ key, copies: receipt.copies, token, etag }), headers);
 }

@@ -3,10 +3,11 @@ import { get, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
 import { callOf, createHono } from "../../../../lib/api/http/exchange/call.ts";
 import { Keyspace } from "../../../../lib/core/routing/keyspace.ts";
+import type { LocalKv } from "../../../../lib/core/interface/operation.ts";
 import { createFeed } from "../../../../lib/api/http/v1/feed.ts";
 import type { StreamLimits } from "../../../../lib/api/http/exchange/event-stream.ts";
 import { createWatch } from "../../../../lib/api/http/v1/watch.ts";
-import type { Kv, KvEvent, KvOperation } from "../../../../lib/core/interface/kv.ts";
+import type { KvEvent, KvOperation } from "../../../../lib/core/interface/kv.ts";
 import { readEvents, type StreamEvent } from "../../../../lib/client/sdk/watch.ts";
 import { send } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
@@ -116,7 +117,9 @@ test("watchers do not delay a shutdown", async (t) => {
 /** The watch route with custom limits, over a Kv whose events the test emits. */
 function createFixture(limits: Partial<StreamLimits>) {
   const listeners: ((event: KvEvent) => void)[] = [];
-  const kv = { watch: (_: string, listener: (event: KvEvent) => void) => (listeners.push(listener), () => undefined) } as unknown as Kv;
+  const kv = {
+    watch: (_: string, listener: (event: KvEvent) => void) => (listeners.push(listener), () => undefined),
+  } as unknown as LocalKv;
   const stopping = new AbortController();
   const all = { watchersMax: 2, queueBytesMax: 1_000, heartbeatMs: 10_000, ...limits };
   const route = createWatch({ keyspace: new Keyspace(kv), stopping: stopping.signal } as Parameters<typeof createWatch>[0], all);
@@ -184,7 +187,7 @@ test("the event log is bounded in count and bytes, and an evicted id gives a res
     { eventsMax: 1e6, bytesMax: 700 },
   ]) {
     let emit: (event: KvEvent) => void = () => undefined;
-    const kv = { watch: (_: string, listener: typeof emit) => ((emit = listener), () => undefined) } as unknown as Kv;
+    const kv = { watch: (_: string, listener: typeof emit) => ((emit = listener), () => undefined) } as unknown as LocalKv;
     const { log: feed } = createFeed(new Keyspace(kv), { ...limits, valueBytesMax: 100 });
     const ids = [feed.lastId];
     for (let i = 1; i <= 1_000; i++) {

@@ -9,7 +9,8 @@ import { membersInJson, textOfBytes } from "../../../../core/collections/member-
 import { collectionOf } from "../../../../core/collections/whole.ts";
 import type { Condition } from "../../../../core/data/condition.ts";
 import { MEMBER_CHANGES_MAX, type Collection, type CollectionType, type MemberChange } from "../../../../core/interface/collections.ts";
-import type { KvOperation, KvValue } from "../../../../core/interface/kv.ts";
+import type { KvValue } from "../../../../core/interface/kv.ts";
+import type { KeyOperation, Put } from "../../../../core/interface/operation.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { ConcordError } from "../../../../core/errors.ts";
 import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
@@ -23,7 +24,7 @@ export interface KeyPlan {
   /** `changed`: the key currently holds something else. */
   readonly found: "new" | "changed" | "equal";
   /** To be applied in order, and only if the first one succeeds. */
-  readonly operations: readonly KvOperation[];
+  readonly operations: readonly KeyOperation[];
   /** Why the line cannot be applied. */
   readonly refusal?: string;
 }
@@ -53,9 +54,9 @@ function planContinuation(key: string, wanted: WantedValue, current: Collection 
   const count = current?.type === type ? current.count : 0;
   const hasEarlierLines = count >= (type === "list" ? wanted.continues! : 1);
   // The condition keeps a key that has just expired or been deleted from returning with its last members.
-  const operations = inSlices(additionsIn(type, wanted)).map((changes): KvOperation => ({
+  const operations = inSlices(additionsIn(type, wanted)).map((changes): KeyOperation => ({
+    kind: "members",
     key,
-    value: undefined,
     collection: { type, changes },
     condition: { kind: "present" },
   }));
@@ -102,7 +103,7 @@ function textOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, byteLength).toString("utf8");
 }
 
-function operationsFor(target: Target, values: readonly WantedValue[]): readonly KvOperation[] {
+function operationsFor(target: Target, values: readonly WantedValue[]): readonly KeyOperation[] {
   const [shown, ...siblings] = values as readonly [WantedValue, ...WantedValue[]];
   const [first = shown, ...others] = siblings;
   const writes = writesOf(target, first);
@@ -111,15 +112,15 @@ function operationsFor(target: Target, values: readonly WantedValue[]): readonly
   return [...writes, ...[...others, shown].map((value) => ({ ...putOf(target.key, value, undefined), beside: true }))];
 }
 
-function writesOf({ key, policy, current, condition }: Target, wanted: WantedValue): KvOperation[] {
+function writesOf({ key, policy, current, condition }: Target, wanted: WantedValue): KeyOperation[] {
   if (wanted.collection !== undefined) return replaceCollection(key, wanted.collection, wanted, condition);
   return wanted.merge === "counter" ? setCounter(key, wanted, policy, condition) : [putOf(key, wanted, current, condition)];
 }
 
-function replaceCollection(key: string, type: CollectionType, wanted: WantedValue, condition: Condition | undefined): KvOperation[] {
+function replaceCollection(key: string, type: CollectionType, wanted: WantedValue, condition: Condition | undefined): KeyOperation[] {
   return inSlices(additionsIn(type, wanted)).map((changes, at) => {
     const collection = { type, changes, replaces: at === 0 };
-    return { key, value: undefined, collection, ...(at === 0 && { ttlMs: wanted.ttlMs, condition }) };
+    return { kind: "members", key, collection, ...(at === 0 && { ttlMs: wanted.ttlMs, condition }) };
   });
 }
 
@@ -142,10 +143,10 @@ function inSlices(items: readonly MemberChange[]): (readonly MemberChange[])[] {
   );
 }
 
-function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): KvOperation {
+function putOf(key: string, wanted: WantedValue, current: KvValue | undefined, condition?: Condition): Put {
   const { value, contentType, ttlMs, merge } = wanted;
   // Most operations have exactly this shape, which keeps property access fast.
-  const put = { key, value, contentType, ttlMs, validated: true, condition };
+  const put: Put = { kind: "put", key, value, contentType, ttlMs, validated: true, condition };
   if (merge === undefined || merge === "counter") return put;
   return { ...put, parts: merge, ...(merge === "fields" && { partTtlsMs: fieldTtlsOf(wanted, current) }) };
 }
@@ -162,11 +163,11 @@ function fieldTtlsOf({ value, fieldTtlsMs }: WantedValue, current: KvValue | und
  * A put resets a counter, and equal resets on two nodes count once, whereas two increments would add up. Adding 0 then makes the key a
  * counter.
  */
-function setCounter(key: string, wanted: WantedValue, policy: PolicyName, condition: Condition | undefined): KvOperation[] {
+function setCounter(key: string, wanted: WantedValue, policy: PolicyName, condition: Condition | undefined): KeyOperation[] {
   const number = decimalOf(textOf(wanted.value))!;
   const put = putOf(key, wanted, undefined, condition);
   if (!isCountable(number)) return [put];
-  const addZero = { key, value: undefined, increment: "0" };
+  const addZero: KeyOperation = { kind: "increment", key, by: "0" };
   if (policy !== "counter" || number.places === 0) return [put, addZero];
   // Under this policy a put must be a whole number, unless it is written beside the key's values.
   const whole = Buffer.from(String(Math.trunc(Number(textOfDecimal(number)))));

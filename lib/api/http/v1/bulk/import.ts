@@ -8,7 +8,7 @@ import { isUtf8 } from "node:buffer";
 import * as v from "valibot";
 import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
 import { checkCollectionWrite } from "../../../../core/interface/checks.ts";
-import type { KvOperation } from "../../../../core/interface/kv.ts";
+import type { KeyOperation } from "../../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX } from "../../../../core/data/reserved-keys.ts";
@@ -161,7 +161,7 @@ interface LineWrite {
   readonly line: number;
   readonly wanted: WantedKey;
   readonly found: "new" | "changed";
-  readonly operations: readonly KvOperation[];
+  readonly operations: readonly KeyOperation[];
 }
 
 /** Throws ConcordError if the node cannot accept writes now. */
@@ -208,11 +208,11 @@ function isContinuation({ values }: WantedKey): boolean {
 }
 
 /** Why the store would refuse one of the operations. */
-function problemWith(wanted: WantedKey, operations: readonly KvOperation[], policy: PolicyName, bytesMax: number): string | undefined {
-  const { value, contentType = "" } = operations[0]!;
-  const problem = value === undefined ? undefined : policyError(policy, { contentType, value });
+function problemWith(wanted: WantedKey, operations: readonly KeyOperation[], policy: PolicyName, bytesMax: number): string | undefined {
+  const first = operations[0]!;
+  const problem = first.kind === "put" ? policyError(policy, { contentType: first.contentType ?? "", value: first.value }) : undefined;
   if (problem !== undefined) return problem;
-  const collections = operations.flatMap(({ collection }) => collection ?? []);
+  const collections = operations.flatMap((operation) => (operation.kind === "members" ? operation.collection : []));
   const isStoredWhole = policy === "agreed" || Buffer.byteLength(wanted.key) > COLLECTION_KEY_BYTES_MAX;
   const needsMembers =
     isContinuation(wanted) || collections.length > 1 || collections.some(({ type }) => type === "list" || type === "zset");

@@ -57,7 +57,7 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
           const page = await nextPage();
           after = page.cursor;
           if (page.entries.length === 0) continue;
-          const deletes = page.entries.map(({ key }) => ({ key, value: undefined }));
+          const deletes = page.entries.map(({ key }) => ({ kind: "delete", key }) as const);
           const receipt = await (after === undefined
             ? submitWrite(keyspace, outgoing, deletes, options)
             : keyspace.write(deletes, options));
