@@ -224,11 +224,6 @@ test("an import restores deleted keys on all nodes", async (t) => {
   ]);
   await until(t, "they are gone everywhere", () => one.kv.status().keys === 0, nodes);
   t.like(await importLines(one, lines), { new: 2, refused: [] });
-  await until(
-    t,
-    "they are back everywhere",
-    () => other.kv.get("n")?.value.toString() === one.kv.get("n")?.value.toString() && other.kv.status().keys === 2,
-    nodes,
-  );
+  await until(t, "they are back everywhere", () => other.kv.hash() === one.kv.hash() && other.kv.status().keys === 2, nodes);
   t.is(await exported(other), lines);
 });
