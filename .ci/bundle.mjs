@@ -26,8 +26,8 @@ const TEST_SCRIPTS = [
   "lib/net/mqtt/packages.ts",
   "test/**/*-child.ts",
   "test/sim/mutants.ts",
-  "test/support/system-programs.ts",
   "test/torture/agree/plants.ts",
+  "test/torture/tools.ts",
 ];
 
 /** All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources. */
@@ -55,12 +55,13 @@ export async function bundleLuaWorker(outdir) {
   for (const name of ["LICENSE", "THIRD_PARTY_NOTICES.md"]) copyFileSync(join(engine, name), join(outdir, `redis_lua.${name}`));
 }
 
-/** Needs the bundle of the command, whose Lua worker also serves the nodes that run inside a test. */
-export function bundleTests(files) {
+/** Returns the imports of each module. Nodes that run inside a test use the Lua worker of the bundled command. */
+export async function bundleTests(files) {
   const define = { "import.meta.url": JSON.stringify(pathToFileURL(resolve("dist/cmd/main.js"))) };
   const options = { ...OPTIONS, define, chunkNames: "chunks/[name]-[hash]" };
-  return Promise.all([
-    build({ ...options, entryPoints: files, outbase: "test", outdir: "dist/test" }),
+  const [{ metafile }] = await Promise.all([
+    build({ ...options, entryPoints: files, metafile: true, outbase: "test", outdir: "dist/test" }),
     build({ ...options, entryPoints: TEST_SCRIPTS, outbase: ".", outdir: "dist/scripts" }),
   ]);
+  return metafile.inputs;
 }

@@ -3,7 +3,7 @@
  * `npm test -- PATH... [--FLAG...]` runs only the test files whose path starts with a PATH, and passes the flags to ava.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { readdirSync, rmSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { stripVTControlCharacters } from "node:util";
 import { bundleCommand, bundleTests } from "./bundle.mjs";
 
@@ -21,7 +21,7 @@ const files = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testF
 
 // A partial run leaves old bundles in place, because another run may be using them.
 if (paths.length === 0) for (const folder of ["cmd", "scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
-await Promise.all([bundleCommand(), bundleTests(files)]);
+const [, modules] = await Promise.all([bundleCommand(), bundleTests(files)]);
 const available = await skipUnavailableSuites();
 await Promise.all([runAva(available), paths.length === 0 && runOtherChecks()]);
 console.log(`\n${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`);
@@ -52,14 +52,30 @@ async function runOtherChecks() {
 
 /** Installs the system programs that tests need. Returns the test files that have all their programs. */
 async function skipUnavailableSuites() {
-  const { findUnavailableSuites } = await import("../dist/scripts/test/support/system-programs.js");
-  const unavailable = findUnavailableSuites().filter(({ file }) => files.includes(file));
+  const { needTool } = await import("../dist/scripts/test/torture/tools.js");
+  const needs = new Map(files.map((file) => [file, toolsOf(file)]));
   const isFailure = process.env.CI === "true";
-  for (const { file, reason } of unavailable) {
-    console.log(`${isFailure ? "✘ cannot run" : "- skipped"} ${file}: ${reason}`);
-    total[isFailure ? "failed" : "skipped"]++;
+  for (const tool of new Set([...needs.values()].flat())) {
+    try {
+      needTool(tool);
+    } catch (error) {
+      for (const [file, tools] of needs) {
+        if (!tools.includes(tool)) continue;
+        console.log(`${isFailure ? "✘ cannot run" : "- skipped"} ${file}: ${error.message}`);
+        total[isFailure ? "failed" : "skipped"]++;
+        needs.delete(file);
+      }
+    }
   }
-  return files.filter((file) => !unavailable.some((suite) => suite.file === file));
+  return [...needs.keys()];
+}
+
+/** The programs that a test file asks for with `needTool`, itself or in the fixtures that it imports. */
+function toolsOf(file) {
+  const reached = new Set([file]);
+  for (const module of reached) for (const { path } of modules[module].imports) if (path.startsWith("test/")) reached.add(path);
+  const texts = [...reached].map((path) => readFileSync(path, "utf8"));
+  return texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
 }
 
 /** Prints one line on success, and the whole output on failure. */
@@ -79,6 +95,7 @@ async function runAva(sources) {
   const sum = (pattern) => lines.reduce((count, line) => count + Number(pattern.exec(line)?.[1] ?? 0), 0);
   // After a failure ava does not print how many tests passed.
   total.passed += sum(/^ *(\d+) tests? passed *$/) || lines.filter((line) => /^ {2}[✔√] /u.test(line)).length;
+  total.skipped += sum(/^ *(\d+) tests? skipped *$/);
   if (code !== 0) total.failed += Math.max(1, sum(/^ *(\d+) (?:(?:tests?|hooks?) failed|uncaught exceptions?|unhandled rejections?) *$/));
   console.log(`${code === 0 ? "✔" : "✘"} tests (${seconds} s)`);
 }

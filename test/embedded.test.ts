@@ -7,12 +7,12 @@ import { join } from "node:path";
 import { getRequestListener } from "@hono/node-server";
 import test, { type ExecutionContext } from "ava";
 import { Hono } from "hono";
-import { createClient } from "../lib/client/sdk/client.ts";
-import { ClientError, connect } from "../lib/client/sdk/connect.ts";
+import { ClientError } from "../lib/client/sdk/connect.ts";
 import { ConcordError } from "../lib/core/errors.ts";
 import { createNode, type EmbeddedNode, type EmbedOptions } from "../lib/server/embedded.ts";
 import { send } from "./support/http.ts";
 import { freePorts, startTestNode, until } from "./support/nodes.ts";
+import { connect, createClient } from "./support/patience.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "./support/secrets.ts";
 
 const DRIVEN = {

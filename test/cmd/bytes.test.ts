@@ -4,12 +4,12 @@ import test, { type ExecutionContext } from "ava";
 import { execute } from "../../cmd/commands/console/commands.ts";
 import { remoteBackend, localBackend } from "../../cmd/commands/console/backends.ts";
 import { get, ls, put } from "../../cmd/commands/kv.ts";
-import { createClient } from "../../lib/client/sdk/client.ts";
 import { toFileBytes } from "../../cmd/cli/values.ts";
 import type { StoredValue } from "../../cmd/cli/values.ts";
 import type { RunningNode } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
 import { startTestNode } from "../support/nodes.ts";
+import { createClient } from "../support/patience.ts";
 import { runWithStreams, type RunOptions, type Written } from "./terminal.ts";
 
 const JSON_TYPE = "application/json";

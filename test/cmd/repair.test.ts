@@ -1,10 +1,11 @@
 /** `concord repair` against in-process nodes: its output, its errors, and that a dry run changes nothing. */
 import test, { type ExecutionContext } from "ava";
 import { renderComparison, repair, repairToEnd } from "../../cmd/commands/repair.ts";
-import { createClient, type Comparison, type NodeReport, type RepairReceipt } from "../../lib/client/sdk/client.ts";
+import type { Comparison, NodeReport, RepairReceipt } from "../../lib/client/sdk/client.ts";
 import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
 import { freePorts, until } from "../support/nodes.ts";
+import { createClient } from "../support/patience.ts";
 import { runCommand, type Run } from "./terminal.ts";
 
 interface Pair {

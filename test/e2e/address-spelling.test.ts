@@ -22,7 +22,6 @@ const peersOf = async (node: TestNode): Promise<string[]> =>
   (await node.client.status()).peers.map(({ name, status }) => `${name} ${status}`).sort();
 
 test("a node with several address spellings counts once; writes replicate immediately; a copied node gets a new identity", async (t) => {
-  t.timeout(240_000);
   const [a, b, c, d] = (await freePorts(4)) as [number, number, number, number];
   const home = await temporaryFolder(t);
   const named = (name: string, port: number, peers: readonly string[]) =>

@@ -9,13 +9,14 @@ import { createCluster, temporaryFolder, waitFor, type TestNode } from "./suppor
 const HOUR_S = 3_600;
 const SESSION_S = 1_800;
 const LOCK_S = 8;
+/** How far the cluster time of a node may be off, including the rounding of the header. */
+const ERROR_S = 5;
 
 test("TTLs stay correct when a node restarts with a clock that is off by an hour", async (t) => {
   const [clock, { nodes }] = [await setClock(t), await createCluster(t, { count: 2 })];
   const [first, second] = nodes as [TestNode, TestNode];
   await Promise.all([first.start({ wrap: clock.wrap }), second.start()]);
-  await put(first, "session", SESSION_S);
-  const startedMs = performance.now();
+  const session = await put(first, "session", SESSION_S);
   await waitFor("the session to arrive", async () => (await secondsLeft(second, "session")) !== undefined, { nodes });
   for (const { offsetS, isBoot, line } of [
     { offsetS: -HOUR_S, isBoot: false, line: /clock is 60 min behind the cluster time/ },
@@ -26,16 +27,12 @@ test("TTLs stay correct when a node restarts with a clock that is off by an hour
     if (isBoot) await simulateReboot(first);
     first.lines.length = 0;
     await first.start({ wrap: clock.wrap });
-    await put(second, "lock", LOCK_S);
-    const lockedMs = performance.now();
-    await waitFor("the lock to arrive", async () => (await secondsLeft(first, "lock")) !== undefined, { nodes });
-    for (const node of nodes) await waitFor("the lock to expire", async () => (await secondsLeft(node, "lock")) === undefined, { nodes });
-    const heldMs = performance.now() - lockedMs;
-    t.true(heldMs > (LOCK_S - 2) * 1_000 && heldMs < 3 * LOCK_S * 1_000, `the lock was held for ${heldMs} ms`);
-    const passedS = (performance.now() - startedMs) / 1_000;
+    const lock = await put(second, "lock", LOCK_S);
+    const fresh = await put(second, `session${offsetS}`, SESSION_S);
+    await waitFor("both keys to arrive", () => secondsLeft(first, fresh.key), { nodes });
     for (const node of nodes) {
-      const seconds = (await secondsLeft(node, "session")) ?? 0;
-      t.true(Math.abs(seconds + passedS - SESSION_S) < 5, `${node.name}: ${seconds} s of the session remain after ${passedS} s`);
+      for (const written of [session, fresh]) await checkSecondsLeft(t, node, written);
+      await waitFor("the lock to expire", async () => (await checkSecondsLeft(t, node, lock)) === undefined, { nodes });
     }
     t.true(
       first.lines.some((text) => line.test(text)),
@@ -64,9 +61,27 @@ async function simulateReboot(node: TestNode): Promise<void> {
   await writeFile(path, JSON.stringify(kept));
 }
 
-async function put(node: TestNode, key: string, seconds: number): Promise<void> {
+interface Written {
+  readonly key: string;
+  /** The key expires between these two readings of performance.now(). */
+  readonly earliestMs: number;
+  readonly latestMs: number;
+}
+
+async function put(node: TestNode, key: string, seconds: number): Promise<Written> {
+  const earliestMs = performance.now() + seconds * 1_000;
   const response = await fetch(`${node.url}/v1/kv/${key}?ttl=${seconds}`, { method: "PUT", body: "1" });
   if (!response.ok) throw new Error(await response.text());
+  return { key, earliestMs, latestMs: performance.now() + seconds * 1_000 };
+}
+
+/** The bounds are taken before and after each request, so they hold however slow the machine is. */
+async function checkSecondsLeft(t: ExecutionContext, node: TestNode, { key, earliestMs, latestMs }: Written): Promise<number | undefined> {
+  const most = Math.max(0, latestMs - performance.now()) / 1_000 + ERROR_S;
+  const seconds = await secondsLeft(node, key);
+  const least = (earliestMs - performance.now()) / 1_000 - ERROR_S;
+  t.true(least <= (seconds ?? 0) && (seconds ?? 0) <= most, `${node.name}: ${seconds} s of ${key} remain, not ${least} to ${most}`);
+  return seconds;
 }
 
 /** Returns undefined if the key does not exist. */

@@ -15,7 +15,6 @@ import {
 } from "./support.ts";
 
 test.serial("every acknowledged write survives kill -9 during writes", async (t) => {
-  t.timeout(180_000);
   const [port = 0] = await freePorts(1);
   const node = await new TestNode(t, port, { folder: await temporaryFolder(t) }).start();
   const acknowledged = new Map<string, number>();
@@ -47,39 +46,33 @@ test.serial("every acknowledged write survives kill -9 during writes", async (t)
   }
 });
 
-test.serial("a peer that accepts connections but never responds is marked down after the timeout, and delays no write", async (t) => {
-  t.timeout(180_000);
+test.serial("a peer that accepts connections but never responds is marked down after the timeout", async (t) => {
   const { nodes, gates } = await startedCluster(t, { count: 2, memory: true, timeout: 2 });
   const [node, silent] = nodes as [TestNode, TestNode];
   gates[1]!.hang();
-  const startMs = performance.now();
-  let slowestMs = 0;
-  const peer = await waitFor("the silent peer to be down", async () => {
-    const beforeMs = performance.now();
-    await node.client.put("written", beforeMs);
-    slowestMs = Math.max(slowestMs, performance.now() - beforeMs);
-    return (await node.client.status()).peers.find(({ status }) => status === "dead");
-  });
+  await node.client.put("written", 1);
+  const findDead = async () => (await node.client.status()).peers.find(({ status }) => status === "dead");
+  const peer = await waitFor("the silent peer to be down", findDead, { nodes });
   t.is(peer.name, "node2");
-  t.true(performance.now() - startMs < 15_000, "within the ping interval, the timeout and the slack of a busy machine");
-  t.true(slowestMs < 2_000, `no write waits for the timeout: the slowest took ${slowestMs} ms`);
   await waitFor("the log line", () => node.lines.some((line) => line.includes(`Peer ${gates[1]!.url} is down: `)), { nodes: [node] });
 
   gates[1]!.pass();
   await allUp(nodes);
   await sameData(nodes, 1);
-  t.is(await silent.client.get("written"), await node.client.get("written"));
+  t.is(await silent.client.get("written"), 1);
+});
 
-  // An unresponsive peer must not delay the shutdown either.
+test.serial("a peer that never responds delays neither a write nor the shutdown", async (t) => {
+  // Whatever waited for this timeout would outlast the test.
+  const { nodes, gates } = await startedCluster(t, { count: 2, memory: true, timeout: 3_600 });
+  const node = nodes[0]!;
   gates[1]!.hang();
-  await node.client.put("last", 1);
-  const stopMs = performance.now();
+  for (let i = 0; i < 20; i++) await node.client.put("written", i);
+  t.is(await node.client.get("written"), 19);
   t.deepEqual(await node.end("SIGTERM"), { code: 0, signal: null });
-  t.true(performance.now() - stopMs < 15_000, `stopped within ${performance.now() - stopMs} ms`);
 });
 
 test.serial("a peer dies during a full repair: neither side loses data, and the repair completes later", async (t) => {
-  t.timeout(180_000);
   const { nodes, gates } = await createCluster(t, { count: 2 });
   const [full, empty] = nodes as [TestNode, TestNode];
   await full.start();

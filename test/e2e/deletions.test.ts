@@ -3,7 +3,6 @@ import test from "ava";
 import { pairs, putAll, sameData, startedCluster, type TestNode } from "./support.ts";
 
 test.serial("a returning node learns that nearly all keys were deleted, although its peer has restarted since", async (t) => {
-  t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2 });
   const [one, two] = nodes as [TestNode, TestNode];
   await putAll(one, pairs("k", 1_500));

@@ -32,7 +32,6 @@ test("the connection limit reserves descriptors for files and peers; the warning
 });
 
 test("the node survives more clients than its open-file limit allows", async (t) => {
-  t.timeout(180_000);
   const [port = 0] = await freePorts(1);
   const node = new TestNode(t, port, { folder: await temporaryFolder(t) });
   await node.start({ wrap: ["sh", "-c", 'ulimit -n 400 && exec "$@"', "sh"] });

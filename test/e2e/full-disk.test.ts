@@ -3,10 +3,10 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { appendFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import test from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { freePorts, temporaryFolder, TestNode } from "./support.ts";
 
@@ -16,21 +16,12 @@ const SMALL_BYTES = 60_000;
 const LARGE_BYTES = 700_000;
 const PER_REQUEST = 10;
 
-/** Returns the `unshare` flags that let a process mount a private disk, or undefined if this machine does not allow it. */
-function namespaceFor(mount: string, folder: string): string | undefined {
-  return ["-m", "-rm"].find((flags) => spawnSync("unshare", [flags, "sh", "-c", mount, folder]).status === 0);
-}
-
-test.serial("a full disk returns 507 for writes, serves reads and deletions, and accepts large values after deletions", async (t) => {
-  t.timeout(170_000);
+testWithSmallDisk("a full disk returns 507 for writes, serves reads and deletions, and accepts large values after deletions", async (t) => {
   const folder = await temporaryFolder(t);
-  const mount = `mount -t tmpfs -o size=${16 * MIB} none "$0"`;
-  const namespace = namespaceFor(mount, folder);
-  if (namespace === undefined) return t.not(spawnSync("unshare", ["-rm", "true"]).status, 0);
   const [port = 0] = await freePorts(1);
   const node = new TestNode(t, port, { folder: join(folder, "data") });
   await mkdir(folder, { recursive: true });
-  await node.start({ wrap: ["unshare", namespace, "sh", "-c", `${mount} && exec "$@"`, folder] });
+  await node.start({ wrap: withSmallDisk(folder, 16 * MIB) });
   const batch = async (operations: object[]): Promise<number> =>
     (await fetch(`${node.url}/v1/batch`, { method: "POST", body: JSON.stringify({ operations }) })).status;
   const put = (key: string, bytes: number) => ({ op: "put", key, value: "x".repeat(bytes) });
@@ -61,14 +52,11 @@ test.serial("a full disk returns 507 for writes, serves reads and deletions, and
 });
 
 for (const fill of ["until 507", "a little"] as const)
-  test.serial(`a node that was filled ${fill} starts, reads and deletes after another file has taken all free space`, async (t) => {
-    t.timeout(170_000);
+  testWithSmallDisk(`a node that was filled ${fill} starts, reads and deletes after another file has taken all free space`, async (t) => {
     const folder = await temporaryFolder(t);
-    const mount = `mount -t tmpfs -o size=${24 * MIB} none "$0"`;
-    const namespace = namespaceFor(mount, folder);
-    if (namespace === undefined) return t.not(spawnSync("unshare", ["-rm", "true"]).status, 0);
     // This process keeps the disk mounted while the node restarts.
-    const holder = spawn("unshare", [namespace, "sh", "-c", `${mount} && echo && exec cat`, folder], { cwd: ROOT });
+    const [unshare, ...mount] = withSmallDisk(folder, 24 * MIB);
+    const holder = spawn(unshare, [...mount, "sh", "-c", "echo && exec cat"], { cwd: ROOT });
     t.teardown(() => void holder.kill());
     await once(holder.stdout, "data");
     const wrap = [
@@ -76,7 +64,7 @@ for (const fill of ["until 507", "a little"] as const)
       `--target=${holder.pid}`,
       "--mount",
       "--wd",
-      ...(namespace === "-rm" ? ["--user", "--preserve-credentials"] : []),
+      ...(unshareFlag() === "-rm" ? ["--user", "--preserve-credentials"] : []),
     ];
     const otherFile = `/proc/${holder.pid}/root${folder}/other`;
     const takeFreeSpace = () => t.throwsAsync(appendFile(otherFile, Buffer.alloc(24 * MIB)), { code: "ENOSPC" });
@@ -107,19 +95,16 @@ for (const fill of ["until 507", "a little"] as const)
     t.is((await node.end("SIGTERM")).code, 0);
   });
 
-test.serial("restore reports a full temporary folder, and explains how to choose another", async (t) => {
+testWithSmallDisk("restore reports a full temporary folder, and explains how to choose another", async (t) => {
   const folder = await temporaryFolder(t);
-  const mount = `mount -t tmpfs -o size=${MIB} none "$0"`;
-  const namespace = namespaceFor(mount, folder);
-  if (namespace === undefined) return t.not(spawnSync("unshare", ["-rm", "true"]).status, 0);
   const [port = 0] = await freePorts(1);
   const node = await new TestNode(t, port, {}).start();
   await node.client.store.put("a", "1");
   const file = join(await temporaryFolder(t), "a.backup");
   t.is((await runCommand(backup, [file, `--node=${node.url}`])).exitCode, 0);
   const restore = [process.execPath, ...MAIN, "restore", file, `--node=${node.url}`];
-  const wrapped = [namespace, "sh", "-c", `${mount} && TMPDIR="$0" exec "$@"`, folder, ...restore];
-  const { status, stderr } = spawnSync("unshare", wrapped, { cwd: ROOT, encoding: "utf8" });
+  const [unshare, ...mount] = withSmallDisk(folder, MIB);
+  const { status, stderr } = spawnSync(unshare, [...mount, "env", `TMPDIR=${folder}`, ...restore], { cwd: ROOT, encoding: "utf8" });
   t.is(status, 4);
   t.regex(stderr, /free some space, or name another folder with the variable TMPDIR/);
 });

@@ -105,7 +105,6 @@ async function expectUnharmed(t: ExecutionContext, setup: Setup, what: string, a
 const rejectionCount = async (setup: Setup, reason: string): Promise<number> => (await statusOf(setup)).refused.peers[reason] ?? 0;
 
 test.serial("a hostile peer: invalid frames are rejected and counted, bad responses are abandoned, data and memory are safe", async (t) => {
-  t.timeout(480_000);
   const setup = await createSetup(t);
   await sendFrames(t, setup);
   await sendBadResponses(t, setup);
@@ -258,7 +257,6 @@ function millionGaps(): Context {
 }
 
 test.serial("timestamps far in the future are counted, and do not advance the node's clock", async (t) => {
-  t.timeout(180_000);
   const setup = await createSetup(t, { isMeasured: false });
   const { node, peer } = setup;
   const future = { ms: Date.now() + 100 * 365 * 86_400_000, tick: 0 };

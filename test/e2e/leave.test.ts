@@ -29,7 +29,6 @@ const seesUp = async (node: TestNode) => (await node.status())?.peers.filter(({ 
 
 /** Both hold 9,000 keys. `change` is applied to `a` while `b` is stopped; `a` leaves as soon as `b` is back behind a slow link. */
 async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, change: (a: TestNode) => Promise<void>) {
-  t.timeout(180_000);
   const [folder, [portA = 0, portB = 0]] = await Promise.all([temporaryFolder(t), freePorts(2)]);
   const address = `http://127.0.0.1:${await openSlowLink(t, portA, bytesPerSecond)}`;
   const b = new TestNode(t, portB, { name: "b", folder: join(folder, "b"), peers: [address], timeout: TIMEOUT });
@@ -76,7 +75,6 @@ test.serial("a node waits for a peer that still holds 3,000 deleted keys", async
 });
 
 test.serial("of the last two live nodes that leave at the same moment, one stays and keeps the write", async (t) => {
-  t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 3, timeout: TIMEOUT });
   const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
   await c.end("SIGKILL");
@@ -91,7 +89,6 @@ test.serial("of the last two live nodes that leave at the same moment, one stays
 });
 
 test.serial("a node joins and leaves under writes and deletions, and exactly what was acknowledged remains", async (t) => {
-  t.timeout(180_000);
   const [a, b] = (await startedCluster(t, { count: 2, timeout: TIMEOUT })).nodes as [TestNode, TestNode];
   const c = new TestNode(t, (await freePorts(1))[0]!, { name: "c", folder: await temporaryFolder(t), timeout: TIMEOUT });
   const expected: Record<string, number> = {};
@@ -126,7 +123,6 @@ test.serial("a node joins and leaves under writes and deletions, and exactly wha
 
 for (const release of releases) {
   test.serial(`a node whose only peer runs release ${release} stays, and says to upgrade it`, async (t) => {
-    t.timeout(180_000);
     const [oldPort = 0, port = 0] = await freePorts(2);
     const old = new TestNode(t, oldPort, { program: await releasedProgram(t, release), timeout: TIMEOUT });
     const node = new TestNode(t, port, { peers: [old.url], timeout: TIMEOUT });

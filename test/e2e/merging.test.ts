@@ -1,6 +1,7 @@
 /** The result of concurrent writes depends only on what each writer had seen, with or without a partition. */
 import test from "ava";
-import { connect, type ClientError, type Connection } from "../../lib/client/sdk/connect.ts";
+import type { ClientError, Connection } from "../../lib/client/sdk/connect.ts";
+import { connect } from "../support/patience.ts";
 import { InProcessNode } from "./in-process-node.ts";
 import { allUp, createCluster, sameHash, waitFor } from "./support.ts";
 

@@ -1,7 +1,8 @@
 /** Concurrent resets, increments and TTL changes on two node processes, through Redis and HTTP. */
 import test from "ava";
 import { Redis } from "ioredis";
-import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
+import type { Connection } from "../../lib/client/sdk/connect.ts";
+import { connect } from "../support/patience.ts";
 import { sameHash, startedCluster, waitFor } from "./support.ts";
 
 async function startPair(t: Parameters<typeof startedCluster>[0]) {

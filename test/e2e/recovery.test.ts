@@ -7,7 +7,6 @@ import test from "ava";
 import { allDown, allUp, contentOf, createCluster, pairs, putAll, sameData, startedCluster, waitFor, type TestNode } from "./support.ts";
 
 test.serial("a restart within the ping interval loses nothing, even if the node restarts empty", async (t) => {
-  t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 30, timeout: 30 });
   const [kept, restarted] = nodes as [TestNode, TestNode];
   await putAll(kept, pairs("a", 50));
@@ -22,7 +21,6 @@ test.serial("a restart within the ping interval loses nothing, even if the node 
 });
 
 test.serial("a node whose data folder was deleted refills from the others, and keeps what is written to it meanwhile", async (t) => {
-  t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2 });
   const [other, emptied] = nodes as [TestNode, TestNode];
   await putAll(other, pairs("k", 300));
@@ -39,7 +37,6 @@ test.serial("a node whose data folder was deleted refills from the others, and k
 });
 
 test.serial("after a partition, both sides' writes and deletions are kept, and both show the same value for a conflict", async (t) => {
-  t.timeout(180_000);
   const cluster = await startedCluster(t, { count: 2 });
   const { nodes } = cluster;
   const [one, two] = nodes as [TestNode, TestNode];
@@ -69,7 +66,6 @@ test.serial("after a partition, both sides' writes and deletions are kept, and b
 });
 
 test.serial("three isolated nodes merge all their changes when they reconnect", async (t) => {
-  t.timeout(180_000);
   const cluster = await startedCluster(t, { count: 3 });
   const { nodes } = cluster;
   await putAll(nodes[0]!, pairs("shared", 9));
@@ -92,7 +88,6 @@ test.serial("three isolated nodes merge all their changes when they reconnect", 
 });
 
 test.serial("nodes may be started in any order, and written to before the others exist", async (t) => {
-  t.timeout(180_000);
   const { nodes } = await createCluster(t, { count: 3, memory: true });
   const [first, second, third] = nodes as [TestNode, TestNode, TestNode];
   await third.start();

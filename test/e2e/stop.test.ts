@@ -1,15 +1,22 @@
 /** How a node stops: cleanly with exit code 0 on request, and immediately with a clear last line after a disk failure. */
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { request } from "node:http";
 import { join } from "node:path";
 import test from "ava";
+import { listenForStop } from "../../cmd/cli/signals.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
-import { contentOf, freePorts, putAll, pairs, sleep, startedCluster, temporaryFolder, TestNode, waitFor } from "./support.ts";
+import { needTool } from "../torture/tools.ts";
+import { contentOf, freePorts, putAll, pairs, startedCluster, temporaryFolder, TestNode, waitFor } from "./support.ts";
+
+needTool("script");
+
+const isStored = (node: TestNode, key: string) => waitFor(`the write of ${key}`, () => node.client.get(key), { nodes: [node] });
+const isStopping = (node: TestNode) => waitFor("the stop to begin", async () => (await node.status()) === undefined, { nodes: [node] });
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   test.serial(`${signal}: acknowledged writes survive, new writes are rejected, exit code 0`, async (t) => {
-    t.timeout(180_000);
     const [port = 0] = await freePorts(1);
     const folder = await temporaryFolder(t);
     const node = await new TestNode(t, port, { folder }).start();
@@ -45,7 +52,6 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
 }
 
 test.serial("closing its terminal stops a node cleanly; a node without a terminal ignores SIGHUP", async (t) => {
-  t.timeout(180_000);
   const [port = 0, other = 0] = await freePorts(2);
   const background = await new TestNode(t, port, {}).start();
   process.kill(background.pid, "SIGHUP");
@@ -67,13 +73,12 @@ test.serial("closing its terminal stops a node cleanly; a node without a termina
 });
 
 test.serial("a stopping node finishes requests in progress, and returns 503 for a request whose body arrives later", async (t) => {
-  t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
   const [node, peer] = nodes as [TestNode, TestNode];
   // Pause the peer, so that the write waits for its second copy.
   process.kill(peer.pid, "SIGSTOP");
   const waiting = fetch(`${node.url}/store?w=2`, { method: "POST", body: '{"key":"waits","value":1}' });
-  const late = request(`${node.url}/store`, { method: "POST", headers: { "Content-Length": 24 } });
+  const late = request(`${node.url}/store`, { method: "POST", headers: { "Content-Length": 24, Expect: "100-continue" } });
   const lateResponse = new Promise<readonly unknown[]>((resolve, reject) => {
     late.on("error", reject).on("response", (response) => {
       response.resume();
@@ -81,9 +86,10 @@ test.serial("a stopping node finishes requests in progress, and returns 503 for 
     });
   });
   late.write('{"key":"late",');
-  await sleep(300);
+  await once(late, "continue");
+  await isStored(node, "waits");
   const ending = node.end("SIGTERM");
-  await sleep(300);
+  await isStopping(node);
   late.end('"value":1}');
   process.kill(peer.pid, "SIGCONT");
   const response = await waiting;
@@ -96,25 +102,28 @@ test.serial("a stopping node finishes requests in progress, and returns 503 for 
 });
 
 test.serial("a second signal, some time after the first, forces an immediate stop", async (t) => {
-  t.timeout(180_000);
   const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
   const [node, peer] = nodes as [TestNode, TestNode];
   process.kill(peer.pid, "SIGSTOP");
   const waiting = fetch(`${node.url}/store?w=2`, { method: "POST", body: '{"key":"waits","value":1}' }).catch(() => undefined);
-  await sleep(300);
-  const startMs = performance.now();
+  await isStored(node, "waits");
   const ending = node.end("SIGINT");
-  process.kill(node.pid, "SIGINT");
-  await sleep(1_000);
-  process.kill(node.pid, "SIGINT");
+  await isStopping(node);
+  const repeating = setInterval(() => void node.end("SIGINT"), 100);
+  t.teardown(() => clearInterval(repeating));
   t.deepEqual(await ending, { code: 130, signal: null });
-  t.true(performance.now() - startMs > 900, "two simultaneous signals count as one");
   t.is(node.lines.at(-1), "concord serve: forced to stop; acknowledged writes are safe");
   await waiting;
 });
 
+test.serial("two signals at once count as one", async (t) => {
+  const stop = listenForStop(() => t.fail("forced to stop"));
+  t.teardown(() => stop.dispose());
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.emit(signal);
+  t.is(await stop.requested, undefined);
+});
+
 test.serial("a client that stops reading, or never finishes its request, does not block the shutdown", async (t) => {
-  t.timeout(180_000);
   const [port = 0] = await freePorts(1);
   const node = await new TestNode(t, port, {}).start();
   await putAll(
@@ -122,18 +131,17 @@ test.serial("a client that stops reading, or never finishes its request, does no
     pairs("k", 500, () => "x".repeat(5_000)),
   );
   const listing = request(`${node.url}/store`, (response) => response.pause());
-  const half = request(`${node.url}/store`, { method: "POST", headers: { "Content-Length": 1_000 } });
+  const half = request(`${node.url}/store`, { method: "POST", headers: { "Content-Length": 1_000, Expect: "100-continue" } });
   for (const client of [listing, half]) client.on("error", () => undefined);
   listing.end();
   half.write('{"key":');
-  await sleep(200);
-  const startMs = performance.now();
+  await Promise.all([once(listing, "response"), once(half, "continue")]);
+  const cut = once(half, "error");
   t.deepEqual(await node.end("SIGTERM"), { code: 0, signal: null });
-  t.true(performance.now() - startMs < 9_000, `took ${performance.now() - startMs} ms`);
+  t.like(await cut, [{ code: "ECONNRESET" }], "the stop ends the request, and does not wait for its timeout and a 408");
 });
 
 test.serial("a failing disk: writes are rejected, acknowledged writes survive, the last line gives the reason, exit code 4", async (t) => {
-  t.timeout(180_000);
   const [port = 0] = await freePorts(1);
   const node = new TestNode(t, port, { folder: await temporaryFolder(t) });
   // A file size limit of 4 MiB simulates a full disk.
@@ -163,7 +171,6 @@ test.serial("a failing disk: writes are rejected, acknowledged writes survive, t
 });
 
 test.serial("a folder in use is reported in one line with exit code 4, and a port in use with exit code 2", async (t) => {
-  t.timeout(180_000);
   const [port = 0, other = 0] = await freePorts(2);
   const folder = await temporaryFolder(t);
   await new TestNode(t, port, { folder }).start();

@@ -8,14 +8,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { ExecutionContext } from "ava";
-import { createClient, type Client, type NodeStatus } from "../../lib/client/sdk/client.ts";
+import type { Client, NodeStatus } from "../../lib/client/sdk/client.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { createClient, PATIENCE_MS } from "../support/patience.ts";
 import { isFree } from "../support/ports.ts";
 import { openGate, type Gate } from "./gate.ts";
 
 const LINES_KEPT = 200;
-/** Only failing tests wait this long. On a busy machine a node may need half a minute to start. */
-const WAIT_MS = 60_000;
 /** Frequent polling would take CPU time from the nodes. */
 const POLL_INTERVAL_MS_MAX = 250;
 
@@ -213,7 +212,7 @@ export async function sameData(nodes: readonly TestNode[], keys: number): Promis
 }
 
 /** Resolves when all nodes report the same hash. */
-export async function sameHash(nodes: readonly TestNode[], withinMs = 60_000): Promise<void> {
+export async function sameHash(nodes: readonly TestNode[], withinMs = PATIENCE_MS): Promise<void> {
   const hashes = () => Promise.all(nodes.map((node) => node.client.hash().catch(() => undefined)));
   const agree = async (): Promise<boolean> => {
     const [first, ...others] = await hashes();
@@ -247,7 +246,7 @@ export async function putAll(node: TestNode, entries: readonly { readonly key: s
 export async function waitFor<T>(
   what: string,
   poll: () => Promise<T> | T,
-  { nodes = [], withinMs = WAIT_MS }: { readonly nodes?: readonly TestNode[]; readonly withinMs?: number } = {},
+  { nodes = [], withinMs = PATIENCE_MS }: { readonly nodes?: readonly TestNode[]; readonly withinMs?: number } = {},
 ): Promise<Exclude<T, false | undefined>> {
   const deadlineMs = performance.now() + withinMs;
   for (let pauseMs = 20; ; pauseMs = Math.min(1.2 * pauseMs, POLL_INTERVAL_MS_MAX)) {

@@ -5,10 +5,10 @@ import { get, type IncomingMessage } from "node:http";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { createClient } from "../../lib/client/sdk/client.ts";
 import { readEvents } from "../../lib/client/sdk/watch.ts";
 import { send } from "../support/http.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { createClient } from "../support/patience.ts";
 import { clusterKeyFile } from "../support/secrets.ts";
 import { freeRange, keepLines, plainEnvironment, temporaryFolder, waitFor, type Exit } from "./support.ts";
 
@@ -49,7 +49,6 @@ const isRunning = (pid: number): boolean => {
 };
 
 test.serial("up: the nodes see each other, a killed one is reported with how to start it again, Ctrl-C ends the rest", async (t) => {
-  t.timeout(180_000);
   const port = await freeRange(2);
   const data = await temporaryFolder(t);
   const up = run(t, ["up", "--nodes=2", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);
@@ -91,7 +90,6 @@ test.serial("up: the nodes see each other, a killed one is reported with how to 
 });
 
 test.serial("up: with a cluster key the nodes sign; when it is killed itself, its nodes end as well", async (t) => {
-  t.timeout(180_000);
   const port = await freeRange(2);
   const key = await clusterKeyFile(t);
   const up = run(t, ["up", "--nodes=2", `--port=${port}`, "--memory", `--cluster-key-file=${key}`]);
@@ -108,7 +106,6 @@ test.serial("up: with a cluster key the nodes sign; when it is killed itself, it
 });
 
 test.serial("up: a port in use is reported in one line, before any node starts", async (t) => {
-  t.timeout(90_000);
   const port = await freeRange(2);
   const server = createServer().listen(port + 1, "127.0.0.1");
   t.teardown(() => server.close());
@@ -120,7 +117,6 @@ test.serial("up: a port in use is reported in one line, before any node starts",
 });
 
 test.serial("up: the suggested commands work when they are pasted as one block", async (t) => {
-  t.timeout(240_000);
   const port = await freeRange(3);
   const up = run(t, ["up", `--port=${port}`, `--data=${await temporaryFolder(t)}`, "--pingfreq=60", "--timeout=90"]);
   await find(up, "the last line of the guide", /^Ctrl-C stops all of them\.$/);
@@ -178,7 +174,6 @@ async function follow(t: ExecutionContext, url: string) {
 }
 
 test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and reports events in order", async (t) => {
-  t.timeout(240_000);
   const port = await freeRange(3);
   const data = await temporaryFolder(t);
   const up = run(t, ["up", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);

@@ -21,7 +21,6 @@ const INCARNATION_BYTES = 16;
 test.serial(
   "an ordinary outage: a delta of 200 bytes and 16 for each incarnation, whatever changed; 10 keys take 2 kB with HTTP",
   async (t) => {
-    t.timeout(240_000);
     // Each start reads the whole store, so fill it only for the last outage.
     const wire = await Wire.create(t, KEYS / 4, { Node: InProcessNode });
     const few = await wire.outage(() => wire.write(100, 10));
@@ -61,7 +60,6 @@ function checkReceipt({ receipt, repair }: Counted, is: (actual: unknown, expect
 }
 
 test.serial("forgotten deletions are found by a sketch, and no entry is sent", async (t) => {
-  t.timeout(240_000);
   const wire = await Wire.create(t, FEW_KEYS, { Node: InProcessNode });
   let from = 0;
   for (const deleted of [48, 1_000]) {
@@ -77,7 +75,6 @@ test.serial("forgotten deletions are found by a sketch, and no entry is sent", a
 });
 
 test.serial("a node that lost its context receives only the entries that differ", async (t) => {
-  t.timeout(240_000);
   const wire = await Wire.create(t, FEW_KEYS, { again: FEW_KEYS / 2, Node: InProcessNode });
   for (const differences of [48, 1_000]) {
     const counted = await wire.outage(async () => {
@@ -93,7 +90,6 @@ for (const [nodes, away] of [
   [4, 2],
 ] as const) {
   test.serial(`${away} of ${nodes} nodes return at the same time: every entry is sent to each of them once`, async (t) => {
-    t.timeout(240_000);
     const { entries, needed } = await healTogether(t, { nodes, away, keys: 2_000, changed: 500, Node: InProcessNode });
     t.is(entries, needed);
   });

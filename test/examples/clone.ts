@@ -8,6 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { IS_COMPILED, ROOT } from "../support/launch.ts";
+import { PATIENCE_MS } from "../support/patience.ts";
 import { listenOn } from "../support/ports.ts";
 import { needTool } from "../torture/tools.ts";
 import { PORTS } from "./compare.ts";
@@ -18,8 +19,6 @@ const [PORT_MIN, PORT_MAX] = [3_000, 9_990];
 const BLOCKED_PORTS: readonly number[] = [3659, 4045, 4190, 5060, 5061, 6000, 6566, 6665, 6666, 6667, 6668, 6669, 6679, 6697];
 /** Also the ports that the pages name, so that a translated port is never mistaken for one of them. */
 const AVOIDED_PORTS: readonly number[] = [...BLOCKED_PORTS, 8000, 8006];
-const COMMAND_MS_MAX = 40_000;
-const STOP_MS_MAX = 10_000;
 
 export interface Terminal {
   /** All lines so far. */
@@ -102,10 +101,10 @@ async function runCommand(command: string, folder: string, env: NodeJS.ProcessEn
   const child = spawnShell(command, folder, env);
   const text = collect(child);
   const ended = new Promise<boolean>((resolve) => child.once("close", () => resolve(true)));
-  const inTime = await Promise.race([ended, pause(COMMAND_MS_MAX)]);
+  const inTime = await Promise.race([ended, pause(PATIENCE_MS)]);
   if (inTime === true) return linesOf(text());
   signalGroup(child, "SIGKILL");
-  throw new Error(`the command timed out after ${COMMAND_MS_MAX / 1000} s: ${command}\n${text()}`);
+  throw new Error(`the command timed out after ${PATIENCE_MS / 1000} s: ${command}\n${text()}`);
 }
 
 function openTerminal(child: ChildProcess): Terminal {
@@ -117,7 +116,7 @@ function openTerminal(child: ChildProcess): Terminal {
     },
     async interrupt() {
       signalGroup(child, "SIGINT");
-      if ((await Promise.race([ended, pause(STOP_MS_MAX)])) === true) return;
+      if ((await Promise.race([ended, pause(PATIENCE_MS)])) === true) return;
       signalGroup(child, "SIGKILL");
       await ended;
     },

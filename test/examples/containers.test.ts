@@ -5,9 +5,9 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
-import { createClient } from "../../lib/client/sdk/client.ts";
 import { freePorts, plainEnvironment, temporaryFolder, waitFor } from "../e2e/support.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { createClient } from "../support/patience.ts";
 import { readText } from "./test-lesson.ts";
 
 const [COMPOSE, IMAGE, PAGE] = ["compose.yaml", "Containerfile", "README.md"].map((name) => readText(`examples/containers/${name}`)) as [
@@ -41,7 +41,6 @@ test("one service builds the image that all use", (t) => {
 });
 
 test("the page's commands start a ring of three, and a fourth node takes its share", async (t) => {
-  t.timeout(300_000);
   const [home, ports] = [await temporaryFolder(t), await freePorts(4)];
   /** Commands run on the host or in n1. In both places, port 8001 leads to n1. */
   const shell = async (command: string, given = plainEnvironment()): Promise<string> => {

@@ -6,7 +6,11 @@ import { waitFor } from "../e2e/support.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { freePorts } from "../support/ports.ts";
 import { certificatesFor, secretFile } from "../support/secrets.ts";
+import { needTool } from "../torture/tools.ts";
 import { DONE, EXAMPLES, examplesIn, Scene } from "./manual.ts";
+
+needTool("mosquitto_pub");
+needTool("redis-server");
 
 /** The commands that no test runs, and why. */
 const NOT_RUN: Readonly<Record<string, string>> = {

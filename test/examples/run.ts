@@ -2,14 +2,13 @@
  * Runs a lesson's steps in order and checks each one. Replication is asynchronous, so a read-only block is polled for some seconds until
  * its output matches. A block that writes runs once.
  */
+import { PATIENCE_MS } from "../support/patience.ts";
 import { pause, type Clone, type Terminal } from "./clone.ts";
 import { Translation } from "./compare.ts";
 import type { Step } from "./lesson.ts";
 
-/** Nodes converge in under a second, but on a busy machine a single command may take several. */
-const READ_AGAIN_MS = 15_000;
-/** Allows several nodes to start and ping each other on a slow machine. */
-const PRINTED_WITHIN_MS = 40_000;
+/** An update of the lessons waits this long for each outdated block. */
+const READ_AGAIN_MS = process.env.UPDATE_LESSONS === "1" ? 15_000 : PATIENCE_MS;
 const POLL_EVERY_MS = 50;
 /** Polling backs off, because each command is a process that competes with the nodes for CPU. */
 const RUN_AGAIN_EVERY_MS_MAX = 1_000;
@@ -80,7 +79,7 @@ function onlyReads(command: string): boolean {
 
 /** Each expected line must match a different line of the terminal. */
 async function findLines(expected: readonly string[], window: Window, translation: Translation): Promise<string[] | undefined> {
-  const untilMs = performance.now() + PRINTED_WITHIN_MS;
+  const untilMs = performance.now() + PATIENCE_MS;
   for (;;) {
     const { lines } = window.terminal;
     const matched = new Set<number>();

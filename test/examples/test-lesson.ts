@@ -17,9 +17,6 @@ import { runSteps } from "./run.ts";
 const root = pathToFileURL(`${ROOT}/`);
 const isUpdate = process.env.UPDATE_LESSONS === "1";
 
-/** A lesson takes ten seconds on an idle machine. */
-const LESSON_MS_MAX = 120_000;
-
 export interface PageOptions {
   /** Tests only the section with this heading. */
   readonly section?: string;
@@ -44,7 +41,6 @@ async function runPage(t: ExecutionContext, path: string, { section, compiles = 
   t.deepEqual(metered, [], "these curl commands print a progress meter on a terminal: add -s");
   const repairs = steps.flatMap(({ expected }) => expected.filter((line) => /^last (repair|sent) +(?!none yet|nothing yet| )/.test(line)));
   t.deepEqual(repairs, [], "the direction of a repair is random, so these lines cannot be checked: remove them");
-  t.timeout(LESSON_MS_MAX);
   const outputs = new Map<Step, readonly string[]>();
   const clone = await cloneFor(t, { compiles });
   await runSteps(steps, {

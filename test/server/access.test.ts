@@ -4,11 +4,11 @@ import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
-import { createClient } from "../../lib/client/sdk/client.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
 import { freePorts, pause, startCluster, startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
+import { createClient } from "../support/patience.ts";
 import { clusterKeyFile, READ_TOKEN, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
@@ -90,7 +90,6 @@ test("a node with a key rejects a base-protocol node", async (t) => {
 });
 
 test("the key can be rotated while the nodes run", async (t) => {
-  t.timeout(90_000);
   const [old, young] = [createClusterKey(), createClusterKey()];
   const files = await Promise.all([secretFile(t, `${old}\n`), secretFile(t, `${old}\n`)]);
   const ports = await freePorts(2);
@@ -112,7 +111,6 @@ test("the key can be rotated while the nodes run", async (t) => {
 });
 
 test("tokens are reloaded at run time, and an invalid file is logged once and ignored", async (t) => {
-  t.timeout(60_000);
   const file = await tokenFile(t);
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: file });
   const statusFor = async (token: string) =>
@@ -131,7 +129,6 @@ test("tokens are reloaded at run time, and an invalid file is logged once and ig
 });
 
 test("revoking a token also closes its open streams and subscriptions", async (t) => {
-  t.timeout(60_000);
   const file = await tokenFile(t);
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: file });
   const watchAs = async (token: string) => {

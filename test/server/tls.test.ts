@@ -6,7 +6,6 @@ import { connect as connectPlain, type AddressInfo } from "node:net";
 import { connect, type TLSSocket } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { readTlsFiles } from "../../lib/net/auth/tls-files.ts";
-import { createClient } from "../../lib/client/sdk/client.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, Ping } from "../../lib/core/wire/message.ts";
@@ -14,6 +13,7 @@ import { createHttpTransport } from "../../lib/net/transport/http.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { send, sendRaw } from "../support/http.ts";
 import { freePorts, pause, startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
+import { createClient } from "../support/patience.ts";
 import { certificatesFor, clusterKeyFile, type Certificates } from "../support/secrets.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
@@ -197,7 +197,6 @@ test("with a key, a peer without a certificate gets an error that says so", asyn
 });
 
 test("renewed certificates are reloaded at run time, and invalid ones are ignored", async (t) => {
-  t.timeout(90_000);
   const good = await certificatesFor(t, ["localhost"], { days: 5 });
   const renewed = await certificatesFor(t, ["localhost"], { ca: good, days: 300 });
   const paths = good.paths("localhost");

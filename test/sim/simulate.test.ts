@@ -1,11 +1,16 @@
 /** Tests the simulator itself: runs are deterministic, seeds differ, and a sample of seeds passes all checks. */
 import test from "ava";
 import { runSeeds } from "../../lib/sim/campaign.ts";
-import { Coverage } from "../../lib/sim/coverage.ts";
+import { Coverage, type Covered } from "../../lib/sim/coverage.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { FAULT_NAMES, type PlannedNode } from "../../lib/sim/plan.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { ROUNDS_MAX, simulate } from "../../lib/sim/simulate.ts";
+
+/** The sample below may miss these. The 500 seeds of `npm test` must cover them too. */
+const RARE: readonly Covered[] = [
+  ...(["stale-sketch", "late-start", "spelled-peers", "restart-clock", "forgotten", "left", "moved"] as const),
+  ...(["leave-for-good", "leave-and-return", "leave-simultaneous", "leave-given-up", "sketch-failed"] as const)];
 
 test("the same seed gives the same run, to the last byte", async (t) => {
   for (const seed of [1, 7, 20]) {
@@ -31,12 +36,12 @@ test("different seeds give different plans", (t) => {
   t.is(plans.size, 50);
 });
 
-test("a sample of seeds passes all checks and covers most events", async (t) => {
+test("a sample of seeds passes all checks and covers all but the rare events", async (t) => {
   const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 25 });
   t.is(failed?.outcome.failure, undefined);
   t.is(seeds, 25);
   t.true(Math.max(...rounds.keys()) <= ROUNDS_MAX);
-  t.true(coverage.missing().length < 12, `never happened: ${coverage.missing().join(", ")}`);
+  t.deepEqual(coverage.missing().filter((name) => !RARE.includes(name)), []);
 });
 
 test("a node does not spin if a long step runs while a batch waits for returning clients", async (t) => {

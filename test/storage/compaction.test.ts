@@ -5,6 +5,7 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { put, text } from "../contract/storage-engine.ts";
+import { testOnLinux } from "../support/conditions.ts";
 import { scratch } from "./disk.ts";
 
 const never = new AbortController().signal;
@@ -31,7 +32,7 @@ async function openFilled(t: ExecutionContext) {
   return { folder, storage };
 }
 
-(process.platform === "linux" ? test.serial : test.serial.skip)("no database is open while the data file is renamed", async (t) => {
+testOnLinux("no database is open while the data file is renamed", async (t) => {
   const { folder, storage } = await openFilled(t);
   const isMapped = (): boolean => fs.readFileSync("/proc/self/maps", "utf8").includes(folder);
   const atRename: boolean[] = [];

@@ -1,5 +1,5 @@
 /** Helpers for disk tests: temporary folders, corruption, a small disk, and child processes. */
-import { spawn, spawnSync, type ChildProcess } from "node:child_process";
+import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -11,6 +11,7 @@ import type { ErrorCode } from "../../lib/core/errors.ts";
 import type { Storage } from "../../lib/core/ports.ts";
 import type { FullDiskReport } from "../contract/full-disk.ts";
 import type { StorageEngine } from "../contract/storage-engine.ts";
+import { withSmallDisk } from "../support/conditions.ts";
 import { scriptOf } from "../support/launch.ts";
 import { OPEN, type ChildLine, type DiskEngine } from "./child.ts";
 
@@ -48,6 +49,7 @@ export function folderEngine(name: string, engine: DiskEngine): StorageEngine {
         },
       };
     },
+    mountsDisk: true,
     fillDisk: (t) => fillSmallDisk(t, engine),
   };
 }
@@ -118,16 +120,7 @@ async function fillSmallDisk(
   engine: DiskEngine,
 ): Promise<{ readonly report: FullDiskReport; readonly code: ErrorCode }> {
   const folder = await scratch(t);
-  const mount = `mount -t tmpfs -o size=${SMALL_DISK_BYTES} none "$0"`;
-  const namespace = ["-rm", "-m"].find((flags) => spawnSync("unshare", [flags, "sh", "-c", mount, folder]).status === 0);
-  if (namespace === undefined) {
-    t.log("this machine lets nobody mount a small disk: a limit on file sizes stands in for it");
-    return { report: await fillUnderLimit(t, engine), code: "storage-failed" };
-  }
-  return {
-    report: await fillIn(t, engine, folder, ["unshare", namespace, "sh", "-c", `${mount} && exec "$@"`, folder]),
-    code: "disk-full",
-  };
+  return { report: await fillIn(t, engine, folder, withSmallDisk(folder, SMALL_DISK_BYTES)), code: "disk-full" };
 }
 
 /** Fills a file up to a size limit, which LMDB reports as an I/O error. */

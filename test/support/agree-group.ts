@@ -3,7 +3,10 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { AgreementView } from "../../lib/core/interface/status.ts";
 import { freePorts, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { needTool } from "../torture/tools.ts";
 import { isFree } from "./ports.ts";
+
+needTool("etcd");
 
 export class AgreeNode extends TestNode {
   /** The port of its etcd member. */

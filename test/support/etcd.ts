@@ -8,6 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { EtcdClient } from "../../lib/agree/client/client.ts";
 import { needTool } from "../torture/tools.ts";
+import { PATIENCE_MS } from "./patience.ts";
 import { freePorts } from "./ports.ts";
 
 export interface TestEtcd {
@@ -27,7 +28,6 @@ export interface TestEtcd {
 
 /** etcd requires a socket's name to look like host:port, and creates it in its working directory. */
 const SOCKET = "client:0";
-const START_TIMEOUT_MS = 60_000;
 
 /** `tlsUrl`: a further client URL, which needs the certificate flags. */
 export async function startEtcd(flags: readonly string[] = [], tlsUrl?: string): Promise<TestEtcd> {
@@ -40,7 +40,7 @@ export async function startEtcd(flags: readonly string[] = [], tlsUrl?: string):
     ...[`--listen-peer-urls=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`, `--initial-cluster=test=${peerUrl}`],
     ...[`--initial-cluster-token=${folder}`, ...flags],
   ];
-  const client = new EtcdClient({ endpoints: [url], timeoutMs: 30_000 });
+  const client = new EtcdClient({ endpoints: [url], timeoutMs: PATIENCE_MS });
   let child: ChildProcess;
   const killNow = (): void => void child.kill("SIGKILL");
   const isRunning = (): boolean => child.exitCode === null && child.signalCode === null;
@@ -51,7 +51,7 @@ export async function startEtcd(flags: readonly string[] = [], tlsUrl?: string):
     child = spawn("etcd", args, { cwd: folder, env: { PATH: process.env["PATH"] }, stdio: ["ignore", "ignore", "pipe"] });
     child.stderr!.on("data", (chunk: Buffer) => (output = (output + chunk.toString()).slice(-2_000)));
     process.once("exit", killNow);
-    const deadline = performance.now() + START_TIMEOUT_MS;
+    const deadline = performance.now() + PATIENCE_MS;
     while ((await client.status().catch(() => undefined))?.leader === undefined) {
       if (!isRunning() || performance.now() > deadline) throw new Error(`etcd did not start: ${output}`);
       await sleep(25);

@@ -43,14 +43,13 @@ function parsed(text: string): unknown {
 }
 
 /** Sends raw text, and collects the response until the server closes the connection. */
-export function sendRaw(url: string, text: string): Promise<{ readonly text: string; readonly tookMs: number }> {
+export function sendRaw(url: string, text: string): Promise<{ readonly text: string }> {
   const { hostname, port } = new URL(url);
-  const startedMs = performance.now();
   return new Promise((resolve, reject) => {
     const socket = connect(Number(port), hostname, () => void socket.write(text));
     let received = "";
     socket.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
     socket.on("error", reject);
-    socket.on("close", () => resolve({ text: received, tookMs: performance.now() - startedMs }));
+    socket.on("close", () => resolve({ text: received }));
   });
 }

@@ -2,6 +2,7 @@
 import type { ExecutionContext } from "ava";
 import type { Log } from "../../lib/core/ports.ts";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
+import { PATIENCE_MS } from "./patience.ts";
 import { freePorts } from "./ports.ts";
 
 export { freePorts };
@@ -28,8 +29,6 @@ export async function startTestNode(t: ExecutionContext, options: Partial<ServeO
   return { ...node, lines };
 }
 
-/** Only catches a hang: a busy machine is many times slower than an idle one. */
-const WAIT_MS = 60_000;
 
 /** Ticks the nodes until the condition holds. */
 export async function until(
@@ -38,10 +37,10 @@ export async function until(
   condition: () => unknown,
   nodes: readonly RunningNode[] = [],
 ): Promise<void> {
-  const endMs = performance.now() + WAIT_MS;
+  const endMs = performance.now() + PATIENCE_MS;
   // Back off, or the pings would starve each other on a busy machine.
   for (let waitMs = 20; !(await condition()); await pause((waitMs = Math.min(200, waitMs * 1.1)))) {
-    if (performance.now() > endMs) return t.fail(`timed out after ${WAIT_MS / 1_000} s waiting for: ${what}`);
+    if (performance.now() > endMs) return t.fail(`timed out after ${PATIENCE_MS / 1_000} s waiting for: ${what}`);
     for (const node of nodes) node.tick();
   }
 }

@@ -4,7 +4,10 @@ import { join } from "node:path";
 import test from "ava";
 import { waitFor } from "../e2e/support.ts";
 import { freePorts, isFree } from "../support/ports.ts";
+import { needTool } from "../torture/tools.ts";
 import { openShell } from "./shell.ts";
+
+needTool("etcd");
 
 test("four nodes, started one after another, are one store that outlives its first leader", async (t) => {
   const { start, curl, folder } = await openShell(t);

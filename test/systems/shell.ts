@@ -8,6 +8,9 @@ import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { keepLines, plainEnvironment, temporaryFolder, waitFor } from "../e2e/support.ts";
 import { LOADER, MAIN, ROOT } from "../support/launch.ts";
+import { needTool } from "../torture/tools.ts";
+
+needTool("curl");
 
 const PROGRAM = [process.execPath, ...LOADER, join(ROOT, MAIN.at(-1)!)].map((word) => `'${word}'`).join(" ");
 

@@ -12,15 +12,11 @@ export interface Bounded<F> {
   readonly report: string | undefined;
 }
 
-/** Only catches a hang: the longest suite takes under a minute on an idle machine. */
-const MS_MAX = 480_000;
-
 export async function runBounded<F extends { readonly broken: readonly unknown[] }>(
   t: ExecutionContext,
   run: Run<F>,
   count: number,
 ): Promise<Bounded<F>> {
-  t.timeout(MS_MAX);
   const lines: string[] = [];
   const figures = await run(1, count, (line) => lines.push(line), CALM);
   const report = lines.at(-1);

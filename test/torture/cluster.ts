@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { PATIENCE_MS } from "../support/patience.ts";
 import { readKey, type Shown } from "./clients.ts";
 import { openFaultyProxy, type FaultyProxy } from "./faulty-proxy.ts";
 
@@ -12,8 +13,6 @@ export interface TortureCluster {
   readonly urls: readonly string[];
 }
 
-/** An idle cluster converges within a few pings, but takes longer on a busy machine. */
-const AGREE_WITHIN_MS = 60_000;
 
 const READ_TRIES = 10;
 
@@ -55,7 +54,7 @@ export async function agreedContents({ nodes, urls }: TortureCluster, keys: read
       last = `their hashes are equal, but for ${differing} they return ${[first, ...others].map((contents) => contents?.get(differing ?? "")?.join(" and ")).join("; ")}`;
       return undefined;
     },
-    { nodes, withinMs: AGREE_WITHIN_MS },
+    { nodes, withinMs: PATIENCE_MS },
   );
   return agreed.catch((error: unknown) => Promise.reject(new Error(`${last}; ${(error as Error).message}`)));
 }

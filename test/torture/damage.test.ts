@@ -5,7 +5,6 @@ import { run } from "./damage.ts";
 const SEEDS = 40;
 
 test("a damaged data file is repaired from the peer, or rejected with recovery advice", async (t) => {
-  t.timeout(300_000);
   const lines: string[] = [];
   const figures = await run(1, SEEDS, (line) => lines.push(line));
   t.log(lines.at(-1));

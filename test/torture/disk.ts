@@ -9,6 +9,7 @@ import { spawnSync } from "node:child_process";
 import { cp, mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { PATIENCE_MS } from "../support/patience.ts";
 import { tryRequest } from "./clients.ts";
 import { LineChild } from "./child.ts";
 import { withTeardown } from "./cluster.ts";
@@ -96,7 +97,7 @@ async function playFailing(t: Teardown, fault: DiskFault, fixture: Fixture): Pro
 
 /** The node must exit by itself. */
 async function checkExit(node: TestNode, acknowledged: readonly string[], figures: DiskFigures): Promise<string | undefined> {
-  const exit = await Promise.race([node.exited, sleep(STOP_WITHIN_MS)]);
+  const exit = await Promise.race([node.exited, sleep(PATIENCE_MS)]);
   if (exit === undefined) return `the node is still running; its last line: ${node.lines.at(-1) ?? "none"}`;
   if (exit.code !== 4) return `exit code ${exit.code}, ${exit.signal}: ${node.lines.slice(-5).join(" / ")}`;
   if (!node.lastLines.some((line) => LAST_LINE.test(line))) return `its last line has no recovery advice: ${node.lastLines.join(" / ")}`;
@@ -117,8 +118,8 @@ async function playSlow(t: Teardown, fault: DiskFault, fixture: Fixture): Promis
       if (ok) acknowledged.push(`slow${i}`);
     });
     while (!isWritten) {
-      const ping = await tryRequest(`${node.url}/ping`, "GET", {}, undefined, TIMEOUT_MS);
-      const read = await tryRequest(`${node.url}/store/key?key=before`, "GET", {}, undefined, TIMEOUT_MS);
+      const ping = await tryRequest(`${node.url}/ping`, "GET", {}, undefined, PATIENCE_MS);
+      const read = await tryRequest(`${node.url}/store/key?key=before`, "GET", {}, undefined, PATIENCE_MS);
       if (ping?.status !== 200 || read?.status !== 200) return "a ping or a read was not answered";
       if (!isWritten) answered++;
     }
@@ -155,10 +156,10 @@ async function playFull(t: Teardown, fixture: Fixture, log: (line: string) => vo
  * On a full disk, reads and deletes must work, and deletes must free space for a large value. Removes the deleted keys from `acknowledged`.
  */
 async function checkFullDisk(node: TestNode, acknowledged: string[]): Promise<string | undefined> {
-  const isThere = await tryRequest(`${node.url}/store/key?key=${acknowledged[0]}`, "GET", {}, undefined, TIMEOUT_MS);
+  const isThere = await tryRequest(`${node.url}/store/key?key=${acknowledged[0]}`, "GET", {}, undefined, PATIENCE_MS);
   if (isThere?.status !== 200) return "a node whose disk is full does not answer a read";
   while (acknowledged.length > 3) {
-    const response = await tryRequest(`${node.url}/v1/kv/${acknowledged.pop()}`, "DELETE", {}, undefined, TIMEOUT_MS);
+    const response = await tryRequest(`${node.url}/v1/kv/${acknowledged.pop()}`, "DELETE", {}, undefined, PATIENCE_MS);
     if (response?.status !== 200) return `a node whose disk is full answers a deletion with ${response?.status}`;
   }
   const large = `k${LARGE_EVERY - 1}`;
@@ -167,9 +168,6 @@ async function checkFullDisk(node: TestNode, acknowledged: string[]): Promise<st
   return undefined;
 }
 
-const STOP_WITHIN_MS = 20_000;
-/** Long enough for a node under strace on a busy machine. */
-const TIMEOUT_MS = 20_000;
 
 /** `filled`: a folder to copy as the initial data. */
 async function prepare(t: Teardown, filled: string | undefined): Promise<{ readonly node: TestNode; readonly trace: string }> {
@@ -204,7 +202,7 @@ async function writeUntilItStops(node: TestNode, writes = WRITES): Promise<strin
 }
 
 async function write(node: TestNode, key: string): Promise<boolean> {
-  const response = await tryRequest(`${node.url}/store`, "POST", {}, JSON.stringify({ key, value: valueOf(key) }), TIMEOUT_MS);
+  const response = await tryRequest(`${node.url}/store`, "POST", {}, JSON.stringify({ key, value: valueOf(key) }), PATIENCE_MS);
   return response?.status === 200;
 }
 

@@ -5,6 +5,7 @@
 import { connect } from "node:net";
 import { freePorts, TestNode } from "../e2e/support.ts";
 import { scriptOf } from "../support/launch.ts";
+import { PATIENCE_MS } from "../support/patience.ts";
 import { tryRequest } from "./clients.ts";
 import { withTeardown } from "./cluster.ts";
 import { fuzzInput } from "./fuzz-inputs.ts";
@@ -27,7 +28,6 @@ const PROGRAM = scriptOf("test/torture/fuzz-child.ts");
 const LANES = 2;
 /** An incomplete request gets its response, if any, after the client half-closes the socket. */
 const TIMEOUT_MS = 400;
-const HASH_TIMEOUT_MS = 10_000;
 /** A legitimate response to any request: the node is overloaded, has too few copies, or is behind. */
 const UNAVAILABLE = "503";
 
@@ -107,7 +107,7 @@ function exchange(port: number, bytes: Buffer): Promise<string[]> {
 
 /** Writes are applied in order. Rewriting a constant value therefore waits for any write that is pending after its client disconnected. */
 async function hashOf(node: TestNode): Promise<string | undefined> {
-  await tryRequest(`${node.url}/v1/kv/barrier`, "PUT", {}, "0", HASH_TIMEOUT_MS);
-  const response = await tryRequest(`${node.url}/store/hash`, "GET", {}, undefined, HASH_TIMEOUT_MS);
+  await tryRequest(`${node.url}/v1/kv/barrier`, "PUT", {}, "0", PATIENCE_MS);
+  const response = await tryRequest(`${node.url}/store/hash`, "GET", {}, undefined, PATIENCE_MS);
   return response?.status === 200 ? (JSON.parse(response.text) as { readonly hash: string }).hash : undefined;
 }

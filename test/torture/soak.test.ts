@@ -4,7 +4,6 @@ import { CALM } from "./bounded.ts";
 import { runSoak } from "./soak.ts";
 
 test("overwrites, deletes and faults leak no resources", async (t) => {
-  t.timeout(180_000);
   const lines: string[] = [];
   const figures = await runSoak({
     from: 1,

@@ -1,15 +1,27 @@
 /**
- * External programs that tests need. A missing one is installed with apt-get when running as root. Otherwise the test fails with the name
- * of the package; it is never skipped.
+ * External programs that tests need. A missing one is installed with apt-get when running as root. `npm test` looks for `needTool` with a
+ * literal name in all modules of a test file, and skips the file if the program stays missing.
  */
 import { spawnSync } from "node:child_process";
 
-/** Each program has the same name as its Debian package, except etcd. */
-export type Tool = "strace" | "faketime" | "chromium" | "chromium-headless-shell" | "curl" | "redis-server" | "mosquitto" | "etcd";
+/** The Debian package of each program whose name differs from it. */
+const PACKAGES: Readonly<Record<string, string>> = {
+  browser: "chromium",
+  etcd: "etcd-server",
+  mosquitto_pub: "mosquitto-clients",
+  promtool: "prometheus",
+  ps: "procps",
+  script: "bsdutils",
+};
 
-/** Throws if the tool is missing and cannot be installed. */
-export function needTool(tool: Tool): void {
-  needPackage(tool === "etcd" ? "etcd-server" : tool, () => isInstalled(tool));
+/** The headless shell runs fastest. */
+const BROWSERS = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
+
+/** Returns the path of a program, or of any Chromium for "browser". Throws if it is missing and cannot be installed. */
+export function needTool(tool: string): string {
+  const find = () => (tool === "browser" ? (process.env["TEST_BROWSER"] ?? pathOf(...BROWSERS)) : pathOf(tool));
+  needPackage(PACKAGES[tool] ?? tool, () => find() !== undefined);
+  return find()!;
 }
 
 /** Like `needTool`, for any package. `isThere` checks whether it is installed. */
@@ -17,7 +29,7 @@ export function needPackage(name: string, isThere: () => boolean): void {
   if (isThere()) return;
   const advice = `this suite needs the Debian package ${name}: install it (apt-get install ${name}), then run it again`;
   if (process.getuid?.() !== 0) throw new Error(`${advice}; automatic installation requires root`);
-  if (!isInstalled("apt-get")) throw new Error(`${advice}; apt-get is not available`);
+  if (pathOf("apt-get") === undefined) throw new Error(`${advice}; apt-get is not available`);
   const install = (): { readonly ok: boolean; readonly output: string } => apt(["install", "-y", "--no-install-recommends", name]);
   let outcome = install();
   // Most container images have missing or outdated package lists.
@@ -25,8 +37,9 @@ export function needPackage(name: string, isThere: () => boolean): void {
   if (!outcome.ok || !isThere()) throw new Error(`${advice}; apt-get failed: ${outcome.output.trim().split("\n").at(-1)}`);
 }
 
-function isInstalled(program: string): boolean {
-  return spawnSync("sh", ["-c", `command -v ${program}`]).status === 0;
+function pathOf(...programs: readonly string[]): string | undefined {
+  const { status, stdout } = spawnSync("sh", ["-c", programs.map((name) => `command -v ${name}`).join(" || ")], { encoding: "utf8" });
+  return status === 0 ? stdout.trim() : undefined;
 }
 
 /** Suites run in parallel, so wait for the dpkg lock. */

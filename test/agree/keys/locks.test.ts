@@ -7,11 +7,11 @@ import { join } from "node:path";
 
 import test, { type ExecutionContext } from "ava";
 
-import { connect } from "../../../lib/client/sdk/connect.ts";
 import type { RunningNode } from "../../../lib/server/serve.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { MAIN } from "../../support/launch.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { eventually, startLossyProxy } from "./support.ts";
 
 let etcd: TestEtcd;

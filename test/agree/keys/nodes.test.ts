@@ -7,14 +7,13 @@ import test, { type ExecutionContext } from "ava";
 
 import { restoreInto } from "../../../cmd/commands/restore-into.ts";
 import { status } from "../../../cmd/commands/status.ts";
-import { connect } from "../../../lib/client/sdk/connect.ts";
-import { createClient } from "../../../lib/client/sdk/client.ts";
 import { inDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
 import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { freePorts, startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { connect, createClient } from "../../support/patience.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
 import { startLossyProxy } from "./support.ts";
 

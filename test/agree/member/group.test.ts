@@ -1,7 +1,7 @@
 /** One cluster of real nodes and real etcd members walks through its life. The slower situations are in test/torture/agree-members.ts. */
 import { createSecretKey } from "node:crypto";
-import { execFile } from "node:child_process";
-import { readFileSync, statSync } from "node:fs";
+import { execFile, execFileSync } from "node:child_process";
+import { statSync } from "node:fs";
 import { request } from "node:https";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -14,6 +14,7 @@ import { freePorts, plainEnvironment, waitFor } from "../../e2e/support.ts";
 import { AgreeGroup, type AgreeNode } from "../../support/agree-group.ts";
 import { MAIN } from "../../support/launch.ts";
 import { clusterKeyFile } from "../../support/secrets.ts";
+import { needTool } from "../../torture/tools.ts";
 
 test("when all members move at once, the move is named, and its remedy keeps the keys", async (t) => {
   const [group, ...nodes] = await AgreeGroup.start(t, 2);
@@ -97,8 +98,7 @@ async function checkClosed(t: ExecutionContext, node: AgreeNode, keyFile: string
   const strangers = [{}, await createMemberTls([other], "127.0.0.1"), await createMemberTls([], "127.0.0.1")];
   t.deepEqual(await Promise.all([own, rotating, ...strangers].map(get)), ["200", "200", "refused", "refused", "refused"]);
   t.notRegex(await fetch(`http://127.0.0.1:${node.etcdPort}/members`).then((response) => response.text(), String), /peerURLs/);
-  if (process.platform !== "linux") return;
-  const flags = readFileSync(`/proc/${(await node.view())!.pid}/cmdline`, "utf8").split("\0");
+  const flags = execFileSync(needTool("ps"), ["-ww", "-o", "args=", "-p", `${(await node.view())!.pid}`], { encoding: "utf8" }).split(/\s+/);
   t.true(flags.includes("--listen-client-urls=unix://client:0"));
 }
 

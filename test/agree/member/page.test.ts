@@ -4,7 +4,10 @@ import { renderStatus } from "../../../cmd/commands/status.ts";
 import type { NodeReport } from "../../../lib/client/sdk/client.ts";
 import { openPage } from "../../support/browser.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { needTool } from "../../torture/tools.ts";
 import { findVisualFaults } from "../../web/visual-faults.ts";
+
+needTool("etcd");
 
 test("the page and the status show members, leader and majority, and the remedy for its loss", async (t) => {
   const nodes = await startCluster(t, 2, { agree: { port: 0 } });

@@ -6,6 +6,9 @@ import { startWithRaftVariables } from "../../../cmd/cli/raft-variables.ts";
 import { startNode } from "../../../lib/server/serve.ts";
 import { temporaryFolder } from "../../e2e/support.ts";
 import { logInto } from "../../support/nodes.ts";
+import { needTool } from "../../torture/tools.ts";
+
+needTool("etcd");
 
 async function send(port: number, method: string, path: string, body?: object): Promise<string> {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, { method, ...(body && { body: JSON.stringify(body) }) });

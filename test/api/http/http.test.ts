@@ -5,6 +5,9 @@ import test from "ava";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { send, type TestResponse } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
+import { needTool } from "../../torture/tools.ts";
+
+needTool("curl");
 
 const run = promisify(execFile);
 const JSON_TYPE = { "content-type": "application/json" };

@@ -33,11 +33,13 @@ test("a compressed body is rejected", async (t) => {
   t.is(status, 415);
 });
 
-test("connections with unfinished headers or no data are closed within seconds", async (t) => {
+test("connections with unfinished headers or no data are closed by our limits, and not by the later ones of Node", async (t) => {
   const { url } = await startTestNode(t, { idleMs: 5_000 });
   const attacks = ["", "GET / HTTP/1.1\r\nhost: localhost\r\n", "GET /ping HT"];
-  for (const { text, tookMs } of await Promise.all(attacks.map((attack) => sendRaw(url, attack)))) {
-    t.true(tookMs < 9_000, `cut after ${tookMs} ms`);
+  // The node's timers run in this process too, so they fire first however slow the machine is. Node's own limit is a minute.
+  const tooLate = setTimeout(() => t.fail("a connection is still open"), 50_000);
+  t.teardown(() => clearTimeout(tooLate));
+  for (const { text } of await Promise.all(attacks.map((attack) => sendRaw(url, attack)))) {
     t.true(text === "" || text.startsWith("HTTP/1.1 408"));
   }
 });

@@ -2,8 +2,8 @@
 import test, { type ExecutionContext } from "ava";
 import { Keyv, type KeyvStoreAdapter } from "keyv";
 import { KeyvConcord } from "../../../lib/client/adapters/keyv.ts";
-import { connect } from "../../../lib/client/sdk/connect.ts";
 import { pause, startTestNode } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 
 async function start(t: ExecutionContext) {
   const node = await startTestNode(t);

@@ -2,8 +2,8 @@
 import test, { type ExecutionContext } from "ava";
 import { createStorage, restoreSnapshot, type Driver } from "unstorage";
 import { concordDriver } from "../../../lib/client/adapters/unstorage.ts";
-import { connect } from "../../../lib/client/sdk/connect.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 
 async function start(t: ExecutionContext) {
   const node = await startTestNode(t);

@@ -1,7 +1,8 @@
 /** Tests the client's methods against a real node, over real sockets. */
 import test from "ava";
-import { ClientError, connect } from "../../../lib/client/sdk/connect.ts";
+import { ClientError } from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { bodyOf, problem, startStub } from "./support.ts";
 
 test("JSON, text and bytes round-trip", async (t) => {

@@ -1,9 +1,10 @@
 import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
-import { createClient, type Client } from "../../../lib/client/sdk/client.ts";
+import type { Client } from "../../../lib/client/sdk/client.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import { startNode } from "../../../lib/server/serve.ts";
+import { createClient } from "../../support/patience.ts";
 
 async function clientOfNode(t: ExecutionContext): Promise<Client> {
   const node = await startNode({ port: 0, peers: [], log: { silent: true } });

@@ -1,8 +1,7 @@
 /** Listing, reading and resolving concurrent values. */
 import test from "ava";
-import { createClient } from "../../../lib/client/sdk/client.ts";
-import { connect } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { connect, createClient } from "../../support/patience.ts";
 
 test("conflicts can be listed, read and resolved, and later writes survive", async (t) => {
   const store = connect((await startTestNode(t, { name: "n1" })).url);

@@ -1,9 +1,10 @@
 /** Failover, timeouts and cancellation. Reads move to the next node; writes do so only if they certainly were not applied. */
 import type { RequestListener } from "node:http";
 import test from "ava";
-import { ClientError, connect } from "../../../lib/client/sdk/connect.ts";
+import { ClientError } from "../../../lib/client/sdk/connect.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, OTHER_CLOSED_URL, problem, startStub } from "./support.ts";
 
 /** Wraps a request handler and counts its requests. */

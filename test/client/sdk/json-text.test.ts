@@ -1,9 +1,9 @@
 /** Slicing JSON text, and passing values as text, must preserve every value exactly. */
 import test from "ava";
 import fc from "fast-check";
-import { connect } from "../../../lib/client/sdk/connect.ts";
 import { elementsIn, nameIn, slicesOf, valuesAsTexts } from "../../../lib/client/sdk/json-text.ts";
 import { startTestNode } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { holdsAsync, holds } from "../../support/property.ts";
 
 const json = fc.tuple(fc.jsonValue(), fc.constantFrom(undefined, 1)).map(([value, indent]) => JSON.stringify(value, undefined, indent));

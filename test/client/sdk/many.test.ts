@@ -1,7 +1,7 @@
 /** Thousands of concurrent calls use few requests and connections, and return the same results as separate calls. */
 import test, { type ExecutionContext } from "ava";
-import { connect } from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 
 /** A client that counts its total and concurrent requests. */
 async function start(t: ExecutionContext) {

@@ -1,7 +1,8 @@
 /** Mirrors on real nodes: loading, updating, failover and closing. */
 import test from "ava";
-import { ClientError, connect, type Mirror } from "../../../lib/client/sdk/connect.ts";
+import { ClientError, type Mirror } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { CLOSED_URL } from "./support.ts";
 
 function shown(mirror: Mirror<unknown>): Record<string, unknown> {

@@ -1,7 +1,8 @@
 /** Concurrent updates to parts of a value, on one node and on two. */
 import test from "ava";
-import { ClientError, connect, type Connection } from "../../../lib/client/sdk/connect.ts";
+import { ClientError, type Connection } from "../../../lib/client/sdk/connect.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 
 const JSON_HEADERS = { "content-type": "application/json" };
 

@@ -1,7 +1,8 @@
 /** Session guarantees: read-your-writes and monotonic reads, on any node. */
 import test, { type ExecutionContext } from "ava";
-import { ClientError, connect, type Session } from "../../../lib/client/sdk/connect.ts";
+import { ClientError, type Session } from "../../../lib/client/sdk/connect.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { bodyOf, problem, startStub } from "./support.ts";
 
 /** Starts two nodes that have exchanged pings. */

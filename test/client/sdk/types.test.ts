@@ -1,14 +1,7 @@
 /** Compile-time tests of the client's types. A failure shows up in the type-check step of `npm test`. */
 import test from "ava";
-import {
-  ClientError,
-  connect,
-  type Change,
-  type ClientErrorCode,
-  type Entry,
-  type Found,
-  type Session,
-} from "../../../lib/client/sdk/connect.ts";
+import { ClientError, type Change, type ClientErrorCode, type Entry, type Found, type Session } from "../../../lib/client/sdk/connect.ts";
+import { connect } from "../../support/patience.ts";
 
 /** True if both types are identical. */
 type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false;

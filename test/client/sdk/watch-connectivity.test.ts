@@ -1,9 +1,10 @@
 /** A watch detects that its node is cut off from its peers, and moves to a better connected one. */
 import test, { type ExecutionContext } from "ava";
-import { connect, type WatchState } from "../../../lib/client/sdk/connect.ts";
+import type { WatchState } from "../../../lib/client/sdk/connect.ts";
 import { watchConnectivity } from "../../../lib/client/sdk/watch.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, problem, startStub } from "./support.ts";
 
 type PeerStatus = "alive" | "dead" | "unknown";

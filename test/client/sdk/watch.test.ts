@@ -2,9 +2,10 @@
 import { getEventListeners } from "node:events";
 import type { ServerResponse } from "node:http";
 import test from "ava";
-import { ClientError, connect, type Change, type Watch } from "../../../lib/client/sdk/connect.ts";
+import { ClientError, type Change, type Watch } from "../../../lib/client/sdk/connect.ts";
 import { openStream, type NodeRequest, type Fetch } from "../../../lib/client/sdk/exchange.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, problem, startStub } from "./support.ts";
 
 interface Seen {

@@ -1,10 +1,10 @@
 /** Scrubs of running nodes: how a damaged record affects reads, writes, repairs and the scrub itself. */
 import test, { type ExecutionContext } from "ava";
-import { createClient } from "../../../lib/client/sdk/client.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import { entryAt, indexAt } from "../../../lib/core/data/layout.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { createClient } from "../../support/patience.ts";
 import { damage } from "../../support/stores.ts";
 
 interface Side {

@@ -37,7 +37,7 @@ function createRecorder(t: ExecutionContext, timeoutMs = 3_000): { readonly tran
 async function verdictOn(t: ExecutionContext, listener: RequestListener, message: Message = ping): Promise<string | undefined> {
   const { transport, reports } = createRecorder(t);
   transport.send(await listen(t, listener), message);
-  for (let i = 0; i < 400 && reports.length === 0; i++) await pause(10);
+  while (reports.length === 0) await pause(10);
   return reports[0];
 }
 

@@ -33,7 +33,7 @@ function createBench(t: ExecutionContext, timeoutMs = 2_000): Bench {
   });
   t.teardown(() => transport.close());
   const next = async (): Promise<Report> => {
-    for (let i = 0; i < 500 && reports.length <= read; i++) await pause(10);
+    while (reports.length <= read) await pause(10);
     return reports[read++] ?? ["unreachable", "", "no report within five seconds"];
   };
   return { transport, reports, next };

@@ -71,7 +71,7 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_
       cells: 0,
       continuesFrom: goesOnFrom,
     });
-    for (let i = 0; i < 500 && reports.length === before; i++) await pause(10);
+    while (reports.length === before) await pause(10);
     return reports[before] ?? "no report within five seconds";
   };
   return { store, transport, url, ask, counts };
@@ -182,7 +182,7 @@ test("a new repair request gets a new response and closes the old stream", async
   for (let i = 1; i <= 3; i++) {
     const answer = await bench.ask(new Context(), false);
     t.is(typeof answer === "string" ? answer : answer.entries[0]?.key, "k0");
-    for (let tries = 0; tries < 200 && closed < i - 1; tries++) await pause(10);
+    while (closed < i - 1) await pause(10);
     t.deepEqual([bench.counts.requests, closed], [i, i - 1]);
   }
 });
@@ -200,7 +200,7 @@ test("a stream is closed when its pages are not requested or do not arrive", asy
     200,
   );
   await bench.ask(new Context(), false);
-  for (let tries = 0; tries < 300 && closed < 1; tries++) await pause(10);
+  while (closed < 1) await pause(10);
   t.is(closed, 1, "the stream is closed when no page is requested");
   const first = await bench.ask(new Context(), false);
   t.not(typeof first, "string");
@@ -215,7 +215,7 @@ test("a slow first page does not make the peer unreachable, and a smaller reques
     outgoing.writeHead(200, PAGES_FOLLOW).flushHeaders();
   });
   const slow = bench.ask(new Context(), false);
-  for (let tries = 0; tries < 200 && bench.counts.requests < 1; tries++) await pause(10);
+  while (bench.counts.requests < 1) await pause(10);
   await pause(100);
   const answers = await Promise.all([slow, bench.ask(new Context(), false)]);
   for (const answer of answers) t.is(typeof answer === "string" ? answer : answer.exchange, 2);
@@ -229,7 +229,7 @@ test("the pages of a late response are not mistaken for those of the current one
     else respond();
   });
   const first = bench.ask(new Context(), false);
-  for (let tries = 0; tries < 200 && late === undefined; tries++) await pause(10);
+  while (late === undefined) await pause(10);
   const second = await bench.ask(new Context(), false);
   await first;
   late?.();

@@ -4,7 +4,6 @@ import { runCampaign } from "./campaign.ts";
 import { PROCESS_FAULTS } from "./faults.ts";
 
 test("agreed keys stay linearizable under kills and pauses, and the checker finds a planted bug", async (t) => {
-  t.timeout(480_000);
   const lines: string[] = [];
   const plan = { from: 1, count: 4, faults: PROCESS_FAULTS, plants: ["conditions are not sent"], faultMs: 1_000, thinkMs: 60 } as const;
   const { broken, found, replies } = await runCampaign(plan, (line) => lines.push(line));

@@ -37,7 +37,7 @@ const REPLIES_PER_PLANT = 500;
 const SITUATION_NAMES = ["a removed founder restarts alone", "three join at once, and nodes beyond seven are clients"];
 
 export async function run(from: number, count: number, log: Log): Promise<{ readonly kept: boolean }> {
-  for (const tool of ["etcd", "faketime", "strace"] as const) needTool(tool);
+  needTool("strace");
   if (!isInsideNamespace()) return restartInNamespace("agree", from, count);
   const plan = { from, count, faults: FAULTS, plants: Object.keys(PLANTS) as Plant[], faultMs: 5_000, thinkMs: 10 };
   const site = await Site.open(3);

@@ -13,6 +13,9 @@ import { createNode } from "../../../../lib/server/embedded.ts";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
+import { needTool } from "../../../torture/tools.ts";
+
+needTool("curl");
 
 const run = promisify(execFile);
 

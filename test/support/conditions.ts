@@ -1,0 +1,28 @@
+/** Tests that need something of the machine that cannot be installed. Without it they are skipped by name, and fail in CI. */
+import { spawnSync } from "node:child_process";
+import { tmpdir } from "node:os";
+import test, { type ExecutionContext } from "ava";
+
+type Declare = (title: string, run: (t: ExecutionContext) => Promise<void>) => void;
+
+function serialTestIf(isMet: () => boolean, need: string): Declare {
+  return (title, run) => {
+    if (isMet()) test.serial(title, run);
+    else if (process.env["CI"] === "true") test.serial(title, (t) => t.fail(`this test needs ${need}`));
+    else test.serial.skip(`${title} (needs ${need})`, run);
+  };
+}
+
+export const testOnLinux = serialTestIf(() => process.platform === "linux", "Linux");
+
+export const testWithSmallDisk = serialTestIf(() => unshareFlag() !== undefined, "permission to mount a tmpfs, with unshare");
+
+/** The flag of `unshare` that lets a process mount a disk that only it can see. */
+export function unshareFlag(): string | undefined {
+  return ["-m", "-rm"].find((flag) => spawnSync("unshare", [flag, "mount", "-t", "tmpfs", "none", tmpdir()]).status === 0);
+}
+
+/** A command that runs its arguments with a private disk of this size at `folder`. */
+export function withSmallDisk(folder: string, bytes: number): [string, ...string[]] {
+  return ["unshare", unshareFlag()!, "sh", "-c", `mount -t tmpfs -o size=${bytes} none "$0" && exec "$@"`, folder];
+}
