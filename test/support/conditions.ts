@@ -9,6 +9,7 @@ function serialTestIf(isMet: () => boolean, need: string): Declare {
   return (title, run) => {
     if (isMet()) test.serial(title, run);
     else if (process.env["CI"] === "true") test.serial(title, (t) => t.fail(`this test needs ${need}`));
+    // oxlint-disable-next-line no-restricted-properties
     else test.serial.skip(`${title} (needs ${need})`, run);
   };
 }

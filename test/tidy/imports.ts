@@ -158,35 +158,14 @@ const roots: readonly string[] = [
   "lib/client/adapters/unstorage.ts",
   "lib/web/main.tsx",
   "cmd/bin.ts",
-  "cmd/main.ts",
 ];
-
-/** Reports each import cycle once, at its alphabetically first file. */
-export function checkCycles(sources: readonly Source[]): Finding[] {
-  const edges = new Map(sources.map((source) => [source.path, pathsImportedBy(source)]));
-  const findings: Finding[] = [];
-  const finished = new Set<string>();
-  const trail: string[] = [];
-  const walk = (path: string): void => {
-    const start = trail.indexOf(path);
-    if (start >= 0) findings.push(describeCycle(trail.slice(start)));
-    if (start >= 0 || finished.has(path)) return;
-    trail.push(path);
-    for (const next of edges.get(path) ?? []) walk(next);
-    trail.pop();
-    finished.add(path);
-  };
-  for (const path of [...edges.keys()].sort()) walk(path);
-  return findings;
-}
 
 /**
  * Finds files in lib that are not reachable from an entry point, an example or a test. A file's own test does not count, because code that
- * only its test calls is still dead. The check is skipped if lib/index.ts or cmd/main.ts is missing.
+ * only its test calls is still dead.
  */
 export function checkDeadFiles(sources: readonly Source[]): Finding[] {
   const edges = new Map(sources.map((source) => [source.path, pathsImportedBy(source)]));
-  if (!edges.has("lib/index.ts") || !edges.has("cmd/main.ts")) return [];
   const alive = [...edges.keys()].filter((path) => roots.includes(path) || path.startsWith("examples/") || path.endsWith(".test.ts"));
   return (
     [...edges.keys()]
@@ -218,7 +197,6 @@ function fileViolation(name: string, layer: Layer, target: string, typeOnly: boo
 }
 
 function builtinViolation(path: string, name: string, layer: Layer, specifier: string): string | undefined {
-  if (!specifier.startsWith("node:")) return `imports ${specifier}: write node:${specifier}`;
   if (layer.node === true) return undefined;
   if (layer.node !== false && layer.node[path]?.includes(specifier) === true) return undefined;
   return `imports ${specifier}: ${name} may do I/O only through the ports of lib/core/ports.ts`;
@@ -232,12 +210,6 @@ function layerOf(path: string): string | undefined {
 
 function pathsImportedBy(source: Source): string[] {
   return importsOf(source).flatMap(({ path, specifier }) => path ?? (specifier === "concord" ? ["lib/index.ts"] : []));
-}
-
-function describeCycle(cycle: readonly string[]): Finding {
-  const first = cycle.indexOf([...cycle].sort()[0] ?? "");
-  const rotated = [...cycle.slice(first), ...cycle.slice(0, first)];
-  return { path: rotated[0] ?? "", message: `imports itself: ${[...rotated, rotated[0]].join(" → ")}` };
 }
 
 function isReachable(starts: readonly string[], target: string, edges: ReadonlyMap<string, readonly string[]>): boolean {

@@ -15,11 +15,6 @@ export function readText(path: string): string {
   return readFileSync(`${root}/${path}`, "utf8");
 }
 
-/** The names at the top level of the project. */
-export function readTopLevel(): string[] {
-  return readdirSync(root).sort();
-}
-
 export function listFiles(folder: string): string[] {
   if (!existsSync(`${root}/${folder}`)) return [];
   return readdirSync(`${root}/${folder}`, { withFileTypes: true })

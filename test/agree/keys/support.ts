@@ -26,11 +26,11 @@ export interface LossyProxy {
 }
 
 export async function startLossyProxy(t: ExecutionContext, target: string): Promise<LossyProxy> {
-  let next: { path: string; what: "request" | "answer"; skip: number } | undefined;
+  let next: { path: string; what: "request" | "answer"; passing: number } | undefined;
   let isCut = false;
   let denied: string | undefined;
   const server = createServer((request, response) => {
-    const what = next !== undefined && request.url!.startsWith(next.path) && next.skip-- === 0 ? next.what : undefined;
+    const what = next !== undefined && request.url!.startsWith(next.path) && next.passing-- === 0 ? next.what : undefined;
     if (what !== undefined) next = undefined;
     if (isCut || what === "request") return void response.destroy();
     if (denied !== undefined && request.url!.startsWith(denied))
@@ -47,7 +47,7 @@ export async function startLossyProxy(t: ExecutionContext, target: string): Prom
   t.teardown(() => server.close().closeAllConnections());
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    loseNext: (path, what, skip = 0) => void (next = { path, what, skip }),
+    loseNext: (path, what, skip = 0) => void (next = { path, what, passing: skip }),
     cut: () => ((isCut = true), server.closeAllConnections()),
     deny: (path) => void (denied = path),
     heal: () => void (isCut = false),
