@@ -46,6 +46,7 @@ async function runOtherChecks() {
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests (.oxlintrc.json).
   await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
   await step("planted bugs", ["dist/scripts/test/sim/mutants.js"]);
+  // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened.
   await step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]);
   await step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=40"]);
 }

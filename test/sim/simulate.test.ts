@@ -1,16 +1,11 @@
 /** Tests the simulator itself: runs are deterministic, seeds differ, and a sample of seeds passes all checks. */
 import test from "ava";
 import { runSeeds } from "../../lib/sim/campaign.ts";
-import { Coverage, type Covered } from "../../lib/sim/coverage.ts";
+import { Coverage } from "../../lib/sim/coverage.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { FAULT_NAMES, type PlannedNode } from "../../lib/sim/plan.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { ROUNDS_MAX, simulate } from "../../lib/sim/simulate.ts";
-
-/** The sample below may miss these. The 500 seeds of `npm test` must cover them too. */
-const RARE: readonly Covered[] = [
-  ...(["stale-sketch", "late-start", "spelled-peers", "restart-clock", "forgotten", "left", "moved"] as const),
-  ...(["leave-for-good", "leave-and-return", "leave-simultaneous", "leave-given-up", "sketch-failed"] as const)];
 
 test("the same seed gives the same run, to the last byte", async (t) => {
   for (const seed of [1, 7, 20]) {
@@ -36,12 +31,16 @@ test("different seeds give different plans", (t) => {
   t.is(plans.size, 50);
 });
 
-test("a sample of seeds passes all checks and covers all but the rare events", async (t) => {
-  const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 25 });
+// Which rare events a small sample reaches is luck. The 500 seeds of `npm test` fail unless they reach every event.
+test("a sample of seeds passes all checks, and a campaign adds up the coverage of its seeds", async (t) => {
+  const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 5 });
   t.is(failed?.outcome.failure, undefined);
-  t.is(seeds, 25);
+  t.is(seeds, 5);
   t.true(Math.max(...rounds.keys()) <= ROUNDS_MAX);
-  t.deepEqual(coverage.missing().filter((name) => !RARE.includes(name)), []);
+  const expected = new Coverage();
+  for (let seed = 500; seed < 505; seed++) expected.add((await simulate(generatePlan(seed))).coverage);
+  t.true(expected.of("put") > 0);
+  t.deepEqual(coverage.lines(), expected.lines());
 });
 
 test("a node does not spin if a long step runs while a batch waits for returning clients", async (t) => {
