@@ -183,4 +183,3 @@ test("sizes: named inner functions are counted separately, but callbacks are not
   const callback = ["function all() {", "  list.forEach(() => {", ...lines(68), "  });", "}"];
   t.deepEqual(messages(checkFunctionSize(plant("lib/a.ts", ...callback))), ["all has 72 lines; the limit is 70: extract functions"]);
 });
-

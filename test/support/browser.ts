@@ -16,7 +16,6 @@ const QUIET = [
   "--renderer-process-limit=1",
 ];
 
-
 export interface OpenedPage {
   readonly page: Page;
   /** Page errors and content security policy violations. */
@@ -41,7 +40,11 @@ export async function openPage(t: ExecutionContext, url: string): Promise<Opened
 export async function openBrowser(): Promise<BrowserContext> {
   // Chromium's sandbox does not work as root.
   const flags = process.getuid?.() === 0 ? ["--no-sandbox"] : [];
-  const started = await chromium.launch({ executablePath: needTool("browser"), args: [...QUIET, "--no-first-run", ...flags], timeout: PATIENCE_MS });
+  const started = await chromium.launch({
+    executablePath: needTool("browser"),
+    args: [...QUIET, "--no-first-run", ...flags],
+    timeout: PATIENCE_MS,
+  });
   return started.newContext({
     viewport: { width: 1280, height: 860 },
     reducedMotion: "reduce",

@@ -29,7 +29,6 @@ export async function startTestNode(t: ExecutionContext, options: Partial<ServeO
   return { ...node, lines };
 }
 
-
 /** Ticks the nodes until the condition holds. */
 export async function until(
   t: ExecutionContext,

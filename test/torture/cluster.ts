@@ -13,7 +13,6 @@ export interface TortureCluster {
   readonly urls: readonly string[];
 }
 
-
 const READ_TRIES = 10;
 
 export async function startTortureCluster(t: Teardown, wrap: (node: number) => readonly string[] = () => []): Promise<TortureCluster> {

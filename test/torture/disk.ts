@@ -168,7 +168,6 @@ async function checkFullDisk(node: TestNode, acknowledged: string[]): Promise<st
   return undefined;
 }
 
-
 /** `filled`: a folder to copy as the initial data. */
 async function prepare(t: Teardown, filled: string | undefined): Promise<{ readonly node: TestNode; readonly trace: string }> {
   const home = await temporaryFolder(t);

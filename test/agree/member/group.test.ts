@@ -98,7 +98,9 @@ async function checkClosed(t: ExecutionContext, node: AgreeNode, keyFile: string
   const strangers = [{}, await createMemberTls([other], "127.0.0.1"), await createMemberTls([], "127.0.0.1")];
   t.deepEqual(await Promise.all([own, rotating, ...strangers].map(get)), ["200", "200", "refused", "refused", "refused"]);
   t.notRegex(await fetch(`http://127.0.0.1:${node.etcdPort}/members`).then((response) => response.text(), String), /peerURLs/);
-  const flags = execFileSync(needTool("ps"), ["-ww", "-o", "args=", "-p", `${(await node.view())!.pid}`], { encoding: "utf8" }).split(/\s+/);
+  const flags = execFileSync(needTool("ps"), ["-ww", "-o", "args=", "-p", `${(await node.view())!.pid}`], { encoding: "utf8" }).split(
+    /\s+/,
+  );
   t.true(flags.includes("--listen-client-urls=unix://client:0"));
 }
 

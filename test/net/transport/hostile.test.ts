@@ -7,7 +7,8 @@ import { encodeFrame, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
-import { pause } from "../../support/nodes.ts";
+import { pause, until } from "../../support/nodes.ts";
+import { PATIENCE_MS } from "../../support/patience.ts";
 
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
 const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://localhost:1", instance: "aaaaaaaa", summary };
@@ -22,7 +23,7 @@ async function listen(t: ExecutionContext, listener: RequestListener): Promise<s
 }
 
 /** A transport that records its callbacks. */
-function createRecorder(t: ExecutionContext, timeoutMs = 3_000): { readonly transport: HttpTransport; readonly reports: string[] } {
+function createRecorder(t: ExecutionContext, timeoutMs = PATIENCE_MS): { readonly transport: HttpTransport; readonly reports: string[] } {
   const reports: string[] = [];
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
   transport.attach({
@@ -37,7 +38,7 @@ function createRecorder(t: ExecutionContext, timeoutMs = 3_000): { readonly tran
 async function verdictOn(t: ExecutionContext, listener: RequestListener, message: Message = ping): Promise<string | undefined> {
   const { transport, reports } = createRecorder(t);
   transport.send(await listen(t, listener), message);
-  while (reports.length === 0) await pause(10);
+  await until(t, "a report", () => reports.length > 0);
   return reports[0];
 }
 
@@ -144,6 +145,6 @@ test("a busy peer is not reported unreachable, but a stopping one is", async (t)
   t.deepEqual(reports, []);
   headers = {};
   transport.send(url, ping);
-  while (reports.length === 0) await pause(10);
+  await until(t, "a report", () => reports.length > 0);
   t.deepEqual(reports, ["it answered 503: the node is stopping"]);
 });

@@ -6,7 +6,8 @@ import { Context } from "../../../lib/core/data/context.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
-import { freePorts, pause } from "../../support/nodes.ts";
+import { freePorts, pause, until } from "../../support/nodes.ts";
+import { PATIENCE_MS } from "../../support/patience.ts";
 
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
 const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://localhost:1", instance: "aaaaaaaa", summary };
@@ -22,7 +23,7 @@ interface Bench {
   readonly next: () => Promise<Report>;
 }
 
-function createBench(t: ExecutionContext, timeoutMs = 2_000): Bench {
+function createBench(t: ExecutionContext, timeoutMs = PATIENCE_MS): Bench {
   const reports: Report[] = [];
   let read = 0;
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
@@ -33,8 +34,8 @@ function createBench(t: ExecutionContext, timeoutMs = 2_000): Bench {
   });
   t.teardown(() => transport.close());
   const next = async (): Promise<Report> => {
-    while (reports.length <= read) await pause(10);
-    return reports[read++] ?? ["unreachable", "", "no report within five seconds"];
+    await until(t, "a report", () => reports.length > read);
+    return reports[read++]!;
   };
   return { transport, reports, next };
 }

@@ -13,7 +13,8 @@ import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { pause } from "../../support/nodes.ts";
+import { pause, until } from "../../support/nodes.ts";
+import { PATIENCE_MS } from "../../support/patience.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { read } from "../../support/world.ts";
 
@@ -32,7 +33,7 @@ interface Bench {
 type Respond = (outgoing: ServerResponse, request: RepairRequest, first: RepairAnswer, incoming: IncomingMessage) => void;
 
 /** A peer that holds some keys and returns them in pages of four. `respond` controls how it sends them. */
-async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_000): Promise<Bench> {
+async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = PATIENCE_MS): Promise<Bench> {
   const { store } = await openTestStore("b");
   for (let n = 0; n < KEYS; n++) store.put(`k${n}`, json(`${n}`), START_MS);
   const counts = { requests: 0, connections: 0 };
@@ -71,8 +72,8 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = 2_
       cells: 0,
       continuesFrom: goesOnFrom,
     });
-    while (reports.length === before) await pause(10);
-    return reports[before] ?? "no report within five seconds";
+    await until(t, "a report", () => reports.length > before);
+    return reports[before]!;
   };
   return { store, transport, url, ask, counts };
 }
@@ -182,7 +183,7 @@ test("a new repair request gets a new response and closes the old stream", async
   for (let i = 1; i <= 3; i++) {
     const answer = await bench.ask(new Context(), false);
     t.is(typeof answer === "string" ? answer : answer.entries[0]?.key, "k0");
-    while (closed < i - 1) await pause(10);
+    await until(t, "the stream to close", () => closed >= i - 1);
     t.deepEqual([bench.counts.requests, closed], [i, i - 1]);
   }
 });
@@ -197,10 +198,10 @@ test("a stream is closed when its pages are not requested or do not arrive", asy
       outgoing.writeHead(200, PAGES_FOLLOW);
       outgoing.write(finished(framePartSteps(first)));
     },
-    200,
+    5_000,
   );
   await bench.ask(new Context(), false);
-  while (closed < 1) await pause(10);
+  await until(t, "the stream to close", () => closed > 0);
   t.is(closed, 1, "the stream is closed when no page is requested");
   const first = await bench.ask(new Context(), false);
   t.not(typeof first, "string");
@@ -215,7 +216,7 @@ test("a slow first page does not make the peer unreachable, and a smaller reques
     outgoing.writeHead(200, PAGES_FOLLOW).flushHeaders();
   });
   const slow = bench.ask(new Context(), false);
-  while (bench.counts.requests < 1) await pause(10);
+  await until(t, "the request", () => bench.counts.requests > 0);
   await pause(100);
   const answers = await Promise.all([slow, bench.ask(new Context(), false)]);
   for (const answer of answers) t.is(typeof answer === "string" ? answer : answer.exchange, 2);
@@ -229,7 +230,7 @@ test("the pages of a late response are not mistaken for those of the current one
     else respond();
   });
   const first = bench.ask(new Context(), false);
-  while (late === undefined) await pause(10);
+  await until(t, "the request", () => late);
   const second = await bench.ask(new Context(), false);
   await first;
   late?.();
