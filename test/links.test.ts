@@ -1,11 +1,11 @@
 /** Checks that all links and paths in the README pages exist, and that every page is linked. */
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, posix } from "node:path";
 import test from "ava";
 import { ROOT as root } from "./support/launch.ts";
-import { listFiles, readText, readTopLevel } from "./tidy/tree.ts";
+import { listFiles, readText } from "./tidy/tree.ts";
 
 const pages = ["README.md", ...["cmd", "lib", "test", "examples"].flatMap(listFiles).filter((path) => path.endsWith(".md"))];
 
@@ -84,7 +84,7 @@ function brokenLinks(page: string, text: string): string[] {
   return linksIn(text).filter((link) => {
     const { path, heading } = resolve(page, link);
     // A file that exists locally may not be part of the repository.
-    if (!existsSync(`${root}/${path}`) || !readTopLevel().includes(path.split("/")[0]!)) return true;
+    if (!existsSync(`${root}/${path}`) || !readdirSync(root).includes(path.split("/")[0]!)) return true;
     if (heading === undefined) return false;
     if (statSync(`${root}/${path}`).isDirectory()) return true;
     return !headingsOf(path === page ? text : readText(path)).includes(heading);
