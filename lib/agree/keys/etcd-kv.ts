@@ -1,6 +1,6 @@
-/** The `RemoteKv` of agreed keys. etcd is their only store, and every read is linearizable. */
+/** The `Source` of agreed keys. etcd is their only store, and every read is linearizable. */
 import type { KvCount, KvCountOptions, KvHolder, KvListing, KvValue, KvWhy } from "../../core/interface/kv.ts";
-import type { KeyWatcher, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
+import type { KeyWatcher, Source, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import type { RemoteReceipt, RemoteSnapshot, RemoteWriteOptions } from "../../core/interface/remote.ts";
 import type { KeyOperation } from "../../core/interface/operation.ts";
 import type { Clock } from "../../core/ports.ts";
@@ -27,7 +27,7 @@ export interface EtcdKvOptions extends LinkDeps {
   readonly majority?: (() => number) | undefined;
 }
 
-export class EtcdKv implements RemoteKv {
+export class EtcdKv implements Source {
   readonly kind = "agreed";
   readonly limits = LIMITS;
   readonly backend: Backend;

@@ -10,7 +10,7 @@ import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts
 import { ConcordError } from "../../core/errors.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { KeyOperation } from "../../core/interface/operation.ts";
-import type { KeyRouter, RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
+import type { KeyRouter, Source, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
@@ -53,7 +53,7 @@ export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: Ord
   };
 }
 
-function createRefusingSource(prefixes: Prefixes): RemoteKv {
+function createRefusingSource(prefixes: Prefixes): Source {
   const refuse = (): Promise<never> => Promise.reject(new ConcordError("unavailable", prefixes.whyIncomplete));
   return { kind: "agreed", read: refuse, write: refuse, list: refuse, count: refuse, conflicts: refuse, why: refuse, holders: refuse };
 }

@@ -57,7 +57,7 @@ export class EtcdMember implements Backend {
   }
 
   /** Whether the group may still count on this member. */
-  get hasSeat(): boolean {
+  get isInGroup(): boolean {
     return this.#runner.isRunning || this.#folder.hasData;
   }
 

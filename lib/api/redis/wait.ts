@@ -1,5 +1,5 @@
 /** WAIT and WAITAOF: count the other nodes that hold the writes of one connection. They use the acknowledgements of pushes. */
-import type { RemoteKv } from "../../core/interface/remote.ts";
+import type { Source } from "../../core/interface/remote.ts";
 import { andThen } from "../../core/routing/keyspace.ts";
 import { keysOf, NO_KEYS, parseInteger, runRouted, type Command, type Store } from "../commands/command.ts";
 import { CommandError } from "../commands/reply.ts";
@@ -44,7 +44,7 @@ export class WriteTracker {
   #hasWaited = true;
   #hasLocal = true;
   /** One written key for each source other than this node. */
-  readonly #remote = new Map<RemoteKv, Buffer>();
+  readonly #remote = new Map<Source, Buffer>();
 
   /** Call before the write. */
   note({ replication, keyspace }: Store, command: Command, args: readonly Buffer[]): void {

@@ -119,8 +119,6 @@ export interface Source<Operation = KeyOperation> {
   ): Promise<Uint8Array>;
 }
 
-export type RemoteKv = Source;
-
 export function isLinearizable(source: Source): boolean {
   return source.kind === "agreed";
 }

@@ -155,7 +155,7 @@ export interface CompactionView {
 
 /** The etcd group that holds the agreed keys, as this node sees it. */
 export interface AgreementView {
-  /** `client`: all seats are taken, so the node uses another node's member. `alone`: a lone node without etcd. */
+  /** `client`: the group has all the voters that it takes, so the node uses another node's member. `alone`: a lone node without etcd. */
   readonly mode: "member" | "client" | "external" | "alone";
   /** The group's id; for an external cluster, etcd's cluster id. Missing until it is known. */
   readonly group?: string | undefined;

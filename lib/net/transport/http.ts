@@ -48,7 +48,7 @@ export interface TransportListeners {
   sendToBasePeer(to: string, message: Message): void;
 }
 
-/** A plain HTTP request, relative to a peer's base URL. The caller interprets the response. */
+/** An ordinary HTTP request, relative to a peer's base URL. The caller interprets the response. */
 export interface PeerRequest {
   readonly method: "GET" | "POST";
   /** Begins with a slash. */

@@ -220,8 +220,8 @@ function createOutageLog(log: Log) {
 async function resign(member: EtcdMember, view: () => AgreementView): Promise<void> {
   const untilMs = performance.now() + RESIGN_MS;
   member.isLeaving = true;
-  while (member.hasSeat && performance.now() < untilMs) await pause(RESIGN_POLL_MS);
-  if (!member.hasSeat) return;
+  while (member.isInGroup && performance.now() < untilMs) await pause(RESIGN_POLL_MS);
+  if (!member.isInGroup) return;
   member.isLeaving = false;
   const { why, voters } = view();
   const reason = why ?? (voters <= 1 ? "it is the only member, and holds the agreed keys" : "the others would have no majority without it");

@@ -2,7 +2,7 @@
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { userKeyOf } from "../../core/data/reserved-keys.ts";
-import type { KeyRouter, KeyWatcher, RemoteKv } from "../../core/interface/remote.ts";
+import type { KeyRouter, KeyWatcher, Source } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { allPartitions, slotOf } from "../../core/partitions/slots.ts";
 import type { Servers } from "./servers.ts";
@@ -17,23 +17,23 @@ export class RingRouter implements KeyRouter {
   readonly #servers: Servers;
   readonly #watches = new Set<RingWatch>();
   /** By the number of partitions, which a node without data may still change, and by partition. */
-  readonly #byPartition: (RemoteKv | undefined)[][] = [];
+  readonly #byPartition: (Source | undefined)[][] = [];
   /** The sources of the last list. A pager recognises them, and keeps what they have sent. */
-  #listed = new Map<string, RemoteKv>();
+  #listed = new Map<string, Source>();
 
   constructor(stores: PartitionStores, servers: Servers) {
     this.#stores = stores;
     this.#servers = servers;
   }
 
-  route(key: string): RemoteKv | undefined {
+  route(key: string): Source | undefined {
     const partition = this.#stores.partitionOf(keyToBytes(key));
     if (this.#stores.isServing(partition)) return undefined;
     const total = this.#stores.partitions;
     return ((this.#byPartition[total] ??= [])[partition] ??= sourceOf(this.#servers, { partitions: [partition], total }));
   }
 
-  sources(prefix: string): readonly RemoteKv[] {
+  sources(prefix: string): readonly Source[] {
     const total = this.#stores.partitions;
     const away = this.#partitionsOf(prefix).filter((partition) => !this.#stores.isServing(partition));
     const earlier = this.#listed;

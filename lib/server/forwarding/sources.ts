@@ -1,15 +1,15 @@
-/** Some partitions of the ring as a `RemoteKv`. It finds their servers anew for each call, so it stays valid while they move. */
+/** Some partitions of the ring as a `Source`. It finds their servers anew for each call, so it stays valid while they move. */
 import { toKvOperation } from "../../core/interface/operation.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
-import type { RemoteKv, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
+import type { Source, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
 import type { ForwardedWriteOptions, Scope } from "./calls.ts";
 import type { Server, Servers } from "./servers.ts";
 import { mapListing, mapReceipt, mapSnapshot, mapWhy, receivedValue } from "./values.ts";
 
 /** Calls about keys need a scope of one partition. */
-export function sourceOf(servers: Servers, scope: Scope): RemoteKv {
+export function sourceOf(servers: Servers, scope: Scope): Source {
   const { total } = scope;
 
   const list = async (method: "list" | "conflicts", options: RemoteRangeOptions): Promise<RemoteListing> => {

@@ -1,4 +1,4 @@
-/** Turns results into plain data that can travel, and back. A node's own values compute most properties on demand. */
+/** Turns results into data that can travel, and back. A node's own values compute most properties on demand. */
 import { membersInJson } from "../../core/collections/member-json.ts";
 import { sourceOf, type Held } from "../../core/collections/source.ts";
 import { CollectionView } from "../../core/collections/view.ts";
@@ -87,7 +87,7 @@ export function mapSnapshot<A, B>(
 }
 
 export function mapReceipt<A, B>({ changed, tokens, tags, copies, collections, values }: Receipt<A>, convert: Convert<A, B>): Receipt<B> {
-  const results = collections?.map((result) => result && plainResult(result));
+  const results = collections?.map((result) => result && sentResult(result));
   return { changed, tokens, tags, copies, collections: results, values: values && mapValues(values, convert) };
 }
 
@@ -104,7 +104,7 @@ function mapValues<A, B>(values: readonly (A | undefined)[], convert: Convert<A,
   return values.map((value) => (value === undefined ? undefined : convert(value)));
 }
 
-function plainResult({ count, outcomes }: CollectionResult): CollectionResult {
-  const plain = ({ name, value, score, expiresAtMs, json }: Member): Member => ({ name, value, score, expiresAtMs, json });
-  return { count, outcomes: outcomes.map(({ before, after }) => ({ before: before && plain(before), after: after && plain(after) })) };
+function sentResult({ count, outcomes }: CollectionResult): CollectionResult {
+  const sent = ({ name, value, score, expiresAtMs, json }: Member): Member => ({ name, value, score, expiresAtMs, json });
+  return { count, outcomes: outcomes.map(({ before, after }) => ({ before: before && sent(before), after: after && sent(after) })) };
 }
