@@ -12,6 +12,12 @@ const WRITTEN_ORDER_MAX = 128;
 /** A random descent ends at a range of at most this many members. */
 const LEAF_MAX = 16;
 
+/** A descent reads about a hundred members. To draw more than this many, each descent also takes the members that follow. */
+const DESCENTS_MAX = 256;
+
+/** A larger collection is read whole only to draw at least half of it. */
+const READ_WHOLE_MAX = 65_536;
+
 export class CollectionView implements Collection {
   readonly type: CollectionType;
   readonly source: Source;
@@ -61,8 +67,13 @@ export class CollectionView implements Collection {
 
   random(count: number, mayRepeat: boolean, random: () => number): Member[] {
     if (this.count === 0) return [];
-    if (this.count <= Math.max(UNIFORM_MAX, LEAF_MAX * count)) return draw([...this.source.walk(ALL_BY_NAME)], count, mayRepeat, random);
-    const drawn = Array.from({ length: count }, () => this.#descend(random));
+    const wholeMax = Math.max(UNIFORM_MAX, 2 * count, Math.min(LEAF_MAX * count, READ_WHOLE_MAX));
+    if (this.count <= wholeMax) return draw([...this.source.walk(ALL_BY_NAME)], count, mayRepeat, random);
+    const drawn: Held[] = [];
+    for (const run = Math.ceil(count / DESCENTS_MAX); drawn.length < count;) {
+      const first = this.#descend(random);
+      drawn.push(...(run === 1 ? [first] : take(this.source.walk({ ...ALL_BY_NAME, from: first.id }), Math.min(run, count - drawn.length))));
+    }
     if (mayRepeat) return drawn;
     const distinct = new Map(drawn.map((member) => [member.id, member]));
     // Members that were drawn twice are replaced by the ones that follow a random member.

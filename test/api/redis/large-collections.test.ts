@@ -54,6 +54,8 @@ test.serial("a large sorted set is read in pages, and combinations of it are ref
   const reply = await paused(client.zrevrangebyscore("k", "+inf", "-inf", "WITHSCORES", "LIMIT", 2, -1));
   t.is(reply.join(), expected.flatMap((name) => scored(name).reverse()).join());
   t.deepEqual(await client.zrangebyscore("k", 5, 6), NAMES.slice(5, 7));
+  const drawn = await client.zrandmember("k", 20_000);
+  t.deepEqual([drawn.length, new Set(drawn).size], [20_000, 20_000]);
   t.is(await client.zintercard(2, "k", "k", "LIMIT", 3), 3);
   t.deepEqual(await client.multi().zadd("k", -1, "first").zrank("k", NAMES.at(-200)!).zcount("k", "-inf", "+inf").exec(), [
     [null, 1],
