@@ -84,6 +84,9 @@ const UNAUTHENTICATED_LIMITS: ReaderLimits = { argumentsMax: 10, bytesMax: 16 * 
 /** Pending replies per connection. */
 const SLOTS_MAX = 1_000;
 
+/** Pipelined writes are applied in one step. With this many arguments in them, the next one waits. */
+const PIPELINED_ARGUMENTS_MAX = 10_000;
+
 const LINGER_MS = 500;
 
 /** Finds out whether the machine of a waiting client has gone. */
@@ -128,6 +131,7 @@ export class Connection implements Session, Subscriber, Client {
   #isExclusive = false;
   /** The effect of the running commands. */
   #running: Effect = "read";
+  #runningArguments = 0;
   /** While a command waits: the bytes that have arrived behind it. */
   #bytesBehindWait: number | undefined;
   /** The database of the next command that MULTI queues, if a SELECT was queued before it. */
@@ -380,10 +384,12 @@ export class Connection implements Session, Subscriber, Client {
     // A write that goes to another node could be overtaken by the next one.
     const isOrdered = (effect === "write" || effect === "grouped") && routed?.isLocal(command!, stored) !== false;
     const mayPipeline = isOrdered && effect === this.#running && (effect === "write" ? !transactions.isReserving : groups.isOpen);
-    if (!mayPipeline && this.#slots.length > 0) return false;
+    if (this.#slots.length === 0) this.#runningArguments = 0;
+    else if (!mayPipeline || this.#runningArguments >= PIPELINED_ARGUMENTS_MAX) return false;
     // Pipelined writes only submit their work, and stay together for their commit.
     if (effect !== "write" && !mayPipeline && !this.#hasTurn()) return false;
     this.#running = effect;
+    this.#runningArguments += args.length;
     this.#isPoppingHere = effect === "blocking" && routed?.isLocal(command!, stored) !== false;
     try {
       const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, stored);

@@ -72,7 +72,9 @@ export class CollectionView implements Collection {
     const drawn: Held[] = [];
     for (const run = Math.ceil(count / DESCENTS_MAX); drawn.length < count;) {
       const first = this.#descend(random);
-      drawn.push(...(run === 1 ? [first] : take(this.source.walk({ ...ALL_BY_NAME, from: first.id }), Math.min(run, count - drawn.length))));
+      drawn.push(
+        ...(run === 1 ? [first] : take(this.source.walk({ ...ALL_BY_NAME, from: first.id }), Math.min(run, count - drawn.length))),
+      );
     }
     if (mayRepeat) return drawn;
     const distinct = new Map(drawn.map((member) => [member.id, member]));

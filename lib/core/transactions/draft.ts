@@ -5,7 +5,7 @@
 import { bytesOfChange } from "../collections/changes.ts";
 import { isMetBy, unmetText } from "../data/condition.ts";
 import { ConcordError } from "../errors.ts";
-import type { CollectionResult } from "../interface/collections.ts";
+import { MEMBER_CHANGES_MAX, type CollectionResult } from "../interface/collections.ts";
 import type { KvReceipt, KvValue, KvWriteOptions } from "../interface/kv.ts";
 import type { KeyOperation, Members, Touch } from "../interface/operation.ts";
 import { ElsewhereError } from "../routing/spread.ts";
@@ -36,6 +36,7 @@ export class Draft implements KeyAccess {
   readonly #snapshot: Snapshot | undefined;
   readonly #entries = new Map<string, Entry>();
   #changes = 0;
+  #memberChanges = 0;
   #bytes = 0;
 
   constructor(options: DraftOptions, snapshot?: Snapshot) {
@@ -119,6 +120,7 @@ export class Draft implements KeyAccess {
     if (this.options.storesWholeValues === true) this.#apply(asWholeValue(plan, operation, entry.current, nowMs), at);
     else if (result.count === 0) this.#apply({ kind: "delete", key }, at);
     else {
+      this.#countMemberChanges(collection.changes.length);
       this.#grow(collection.changes.reduce((sum, change) => sum + bytesOfChange(change), 0));
       const continued = plan.held === undefined ? undefined : entry.members;
       const members = continued ?? new DraftedCollection(plan, entry, nowMs);
@@ -153,6 +155,13 @@ export class Draft implements KeyAccess {
 
   #nextTag(): string {
     return `draft ${++this.#changes}`;
+  }
+
+  /** The commit applies the changes of all keys in one step. */
+  #countMemberChanges(count: number): void {
+    if (this.#memberChanges + count > MEMBER_CHANGES_MAX)
+      throw new ConcordError("too-large", `a transaction can change at most ${MEMBER_CHANGES_MAX} members; split it into several`);
+    this.#memberChanges += count;
   }
 
   #grow(bytes: number): void {

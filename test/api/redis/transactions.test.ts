@@ -174,18 +174,28 @@ test("a reservation ends at its time limit, and delayed writes keep their order"
   t.deepEqual([read(kv, "a"), read(kv, "b")], ["1", "2"]);
 });
 
+function connectionTo(store: Store, counts = { read: 0, write: 0, other: 0, refused: 0 }): Connection {
+  const gate = { isOpen: true, opened: Promise.resolve() };
+  const limits = { argumentsMax: 100_000, bytesMax: 1_000_000 };
+  const deps = { store, counts, gate, limits, access: undefined, about: { statistics: new Statistics() } as NodeInfo, log: logInto([]) };
+  return new Connection(1, new PassThrough() as unknown as Socket, { ...deps, memory: new ClientMemory(), afterInput: queueMicrotask });
+}
+
+test("neither a pipeline nor a transaction gives the node any number of members to write in one step", async (t) => {
+  const store = storeOf(await createTestNode("a"));
+  const sadd = (key: string, count: number): string => `SADD ${key} ${Array.from({ length: count }, (_, i) => i).join(" ")}`;
+  const counts = { read: 0, write: 0, other: 0, refused: 0 };
+  connectionTo(store, counts).receive(Buffer.from(`${sadd("pipelined", 4_000)}\r\n`.repeat(4)));
+  t.is(counts.write, 3);
+
+  const twoKeys = runAtomically(store, async (draft) => [await run(draft, sadd("a", 249_000)), await run(draft, sadd("b", 1_001))]);
+  await t.throwsAsync(twoKeys, { message: /a transaction can change at most 250000 members/ });
+});
+
 test("a pipelined write does not overtake one that a reservation delays", async (t) => {
   const node = await createTestNode("a");
   const store = storeOf(node);
-  const counts = { read: 0, write: 0, other: 0, refused: 0 };
-  const gate = { isOpen: true, opened: Promise.resolve() };
-  const limits = { argumentsMax: 10, bytesMax: 1_000 };
-  const deps = { store, counts, gate, limits, access: undefined, about: { statistics: new Statistics() } as NodeInfo, log: logInto([]) };
-  const connection = new Connection(1, new PassThrough() as unknown as Socket, {
-    ...deps,
-    memory: new ClientMemory(),
-    afterInput: queueMicrotask,
-  });
+  const connection = connectionTo(store);
   const written: string[] = [];
   node.kv.watch("", ({ key }) => written.push(key));
   let runs = 0;
