@@ -5,7 +5,7 @@ import { readText, testPage } from "./test-lesson.ts";
 
 testPage("examples/operate/README.md", { section: "Rehearsal" });
 
-test("the deployment and container files use only flags and metrics that exist", (t) => {
+test("the deployment and container files use only flags that exist", (t) => {
   const variables = flagNames(SERVE_ARGS).map((name) => `CONCORD_${name.toUpperCase().replaceAll("-", "_")}`);
   for (const file of ["operate/node.env", "operate/rehearsal.env", "containers/compose.yaml"]) {
     const set = [...readText(`examples/${file}`).matchAll(/^ *(CONCORD_\w+)[=:]/gm)].map(([, name]) => name);
@@ -15,13 +15,4 @@ test("the deployment and container files use only flags and metrics that exist",
       [],
     );
   }
-  const sources = ["observability/metrics", "agreed/metrics", "maintenance/maintenance", "ring/operations"];
-  const code = sources.map((name) => readText(`lib/server/${name}.ts`)).join("");
-  const metrics = new Set([...code.matchAll(/"(concord_\w+)"/g)].map(([, name]) => name));
-  const used = [...readText("examples/operate/concord-alerts.yml").matchAll(/concord_\w+/g)].map(([name]) => name);
-  t.true(used.length > 5);
-  t.deepEqual(
-    used.filter((name) => !metrics.has(name)),
-    [],
-  );
 });

@@ -1,0 +1,96 @@
+/** Prometheus evaluates the shipped alerts on what running nodes report, and on the same samples with one of them changed to a fault. */
+import { execFile } from "node:child_process";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import test from "ava";
+import { Agent, request } from "undici";
+import type { RunningNode } from "../../lib/server/serve.ts";
+import { temporaryFolder } from "../e2e/support.ts";
+import { startEtcd } from "../support/etcd.ts";
+import { ROOT } from "../support/launch.ts";
+import { startTestNode, until } from "../support/nodes.ts";
+import { startRing } from "../support/rings.ts";
+import { certificatesFor } from "../support/secrets.ts";
+import { needTool } from "../torture/tools.ts";
+import { readText } from "./test-lesson.ts";
+
+const RULES = "examples/operate/concord-alerts.yml";
+
+/** promtool's clock starts at 0. */
+const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>> = {
+  ConcordNodeDown: ["up", 0],
+  ConcordNodeTakesNoWrites: ["concord_ready", 0],
+  ConcordDiskNearlyFull: ["concord_disk_free_bytes", 1e9],
+  ConcordPartitionsUnavailable: ["concord_ring_partitions_unavailable", 1],
+  ConcordNoMajority: ["concord_agree_majority", 0],
+  ConcordPartitionsShort: ["concord_ring_partitions_short", 1],
+  ConcordNodesDiffer: ["concord_peer_lag_seconds", 700],
+  ConcordKeysLost: ["concord_lost_keys", 1],
+  ConcordNoBackup: ["concord_backup_failed", 1],
+  ConcordCertificateEnds: ["concord_certificate_expiry_timestamp_seconds", 20 * 86_400],
+  ConcordClockOff: ["concord_clock_offset_seconds", -90],
+};
+
+interface Sample {
+  readonly metric: string;
+  readonly labels: string;
+  readonly value: number;
+}
+
+/** The samples with the labels that Prometheus adds. */
+function samplesIn(text: string, instance: string): Sample[] {
+  return Array.from(`${text}\nup 1`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm), ([, metric, own, value]) => {
+    const labels = [`job="concord",instance="${instance}"`, own ?? []].flat().join();
+    return { metric: metric!, labels, value: Number(value) };
+  });
+}
+
+function withValue(samples: readonly Sample[], metric: string, value: number): Sample[] {
+  return samples.map((sample) => (sample.metric === metric ? { ...sample, value } : sample));
+}
+
+/** Holds each sample for longer than any alert waits. */
+function caseOf(name: string, samples: readonly Sample[], firing: readonly string[]) {
+  const expr = 'group by (alertname) (ALERTS{alertstate="firing"})';
+  return {
+    name,
+    interval: "4m",
+    input_series: samples.map(({ metric, labels, value }) => ({ series: `${metric}{${labels}}`, values: `${value.toFixed(3)}+0x20` })),
+    promql_expr_test: [{ expr, eval_time: "70m", exp_samples: firing.map((alert) => ({ labels: `{alertname="${alert}"}`, value: 1 })) }],
+  };
+}
+
+test("each alert is silent on healthy nodes, and fires alone on its fault", async (t) => {
+  needTool("promtool");
+  const [home, etcd] = [await temporaryFolder(t), await startEtcd()];
+  t.teardown(() => etcd.stop());
+  const tls = (await certificatesFor(t, ["localhost"])).paths("localhost");
+  const backups = { folder: join(home, "backups"), everyMs: 86_400_000, keep: 1 };
+  const secured = await startTestNode(t, { tls, backups, folder: join(home, "data") });
+  const bare = await startTestNode(t, {});
+  const [member] = await startRing(t, 2, () => ({ copies: 2, agree: { endpoints: [etcd.url] } }));
+  const scrape = async ({ url }: RunningNode): Promise<string> => {
+    const dispatcher = new Agent({ connect: { ca: readFileSync(tls.ca) } });
+    t.teardown(() => dispatcher.destroy());
+    return (await request(`${url}/metrics`, { dispatcher })).body.text();
+  };
+  const nodes = [secured, bare, member!];
+  await Promise.all(nodes.map(({ ready }) => ready));
+  await until(t, "all copies", async () => (await scrape(member!)).includes("\nconcord_ring_partitions_short 0\n"));
+  const texts = await Promise.all(nodes.map(scrape));
+  t.notRegex(texts[1]!, /^concord_(?:certificate_expiry_timestamp_seconds|disk_free_bytes) /m);
+  t.notRegex(texts[2]!, /^concord_agree_(?:quota_bytes|restarts_total) /m, "an external etcd has neither");
+
+  // The disk of this machine may really be nearly full.
+  const healthy = withValue(
+    texts.flatMap((text, i) => samplesIn(text, `n${i}`)),
+    "concord_disk_free_bytes",
+    1e10,
+  );
+  t.deepEqual(Object.keys(FAULTS), readText(RULES).match(/(?<=alert: )\w+/g));
+  const faults = Object.entries(FAULTS).map(([alert, [metric, value]]) => caseOf(alert, withValue(healthy, metric, value), [alert]));
+  const file = join(home, "cases.json");
+  writeFileSync(file, JSON.stringify({ rule_files: [join(ROOT, RULES)], tests: [caseOf("healthy", healthy, []), ...faults] }));
+  t.regex((await promisify(execFile)("promtool", ["test", "rules", file])).stdout, /SUCCESS/);
+});
