@@ -27,8 +27,7 @@ export interface Store {
   readonly values: Values;
   /** The keys of the whole cluster, for commands that name no key. `values` has only those that a routed command may use. */
   readonly keyspace: Keyspace;
-  /** Undefined if this node stores every key. */
-  readonly routed: CommandRouting | undefined;
+  readonly routed: CommandRouting;
   readonly absences: Absences;
   readonly replication: Replication | undefined;
   /** On the keys of `values`. */
@@ -96,8 +95,6 @@ export interface CommandRouting {
   /** Like `command.run`. A read of local keys returns without a promise. */
   run(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply>;
   runTogether(store: Store, together: Together): Promise<Reply>;
-  /** For WATCH on an absent key that another node of the ring stores: the holder's note (transactions/absences.ts). */
-  fetchNote(store: Store, key: string): Promise<string>;
 }
 
 export interface Queued {
@@ -147,7 +144,7 @@ export type Pages = (onPage: (page: Reply) => boolean) => Promise<void>;
 
 /** Runs a client's command, wherever its keys are stored. */
 export function runRouted(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
-  return store.routed === undefined ? command.run(store, args) : store.routed.run(store, command, args);
+  return store.routed.run(store, command, args);
 }
 
 export const MANY = Infinity;

@@ -22,7 +22,7 @@ import { createCursors } from "./cursors.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
 import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
-import { RoutedCommands, runForwarded } from "./routing/routed-commands.ts";
+import { createCommandRouting, runForwarded } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
 import { Absences } from "./transactions/absences.ts";
 import { isTurnOver, nextTurn } from "./turns.ts";
@@ -73,7 +73,7 @@ export function createCommandRunner({
   const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key) }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
   const store: Store = {
-    ...{ keyspace, replication, routed: keyspace.storesAll ? undefined : new RoutedCommands(keyspace.sources), absences: new Absences(kv) },
+    ...{ keyspace, replication, routed: createCommandRouting(keyspace), absences: new Absences(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },

@@ -1,12 +1,8 @@
 /** The `clusterpb.ClusterNode` service: a heartbeat, and the shared command table through unary or streaming calls. */
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
-import { runRouted, type Store } from "../commands/command.ts";
-import { COMMANDS } from "../commands/commands.ts";
-import { Pairs, CommandError, toCommandError, MultiReply, sizeOfReply, Status, type Reply } from "../commands/reply.ts";
+import { Pairs, CommandError, MultiReply, sizeOfReply, Status, type Reply } from "../commands/reply.ts";
 import type { CommandRunner } from "../commands/runner.ts";
-import { runAtomically } from "../commands/transactions/atomic.ts";
 import { isTurnOver, nextTurn } from "../commands/turns.ts";
-import { keyOf } from "../commands/values.ts";
 import type { GrpcDeps } from "./deps.ts";
 import type { ClusterNode, CommandRequest } from "./generated/clusterpb_pb.ts";
 import { CALLER, type Caller } from "./caller.ts";
@@ -71,32 +67,16 @@ type Args = readonly (string | Uint8Array)[];
 function runCommand(commands: CommandRunner, command: string, args: Args): Promise<Reply> {
   const name = command.toUpperCase();
   const [key, field, value, seconds] = args;
-  if (name === "HDEL" && args.length === 1) return deleteHash(commands.store, Buffer.from(key!));
+  if (name === "HDEL" && args.length === 1) return commands.run("EVAL", [DELETE_HASH, "1", key!]);
   if (name !== "HSET" || args.length !== 4) return commands.run(command, args);
   const expiry = /^0+$/.test(Buffer.from(seconds!).toString("latin1")) ? [] : ["EX", seconds!];
   return commands.run("HSETEX", [key!, ...expiry, "FIELDS", "1", field!, value!]);
 }
 
-/** The same as a script, which can be sent to where the key is stored. */
+/** Returns the number of fields, as HDEL does. HLEN rejects a key of another type. */
 const DELETE_HASH = Buffer.from(
   "local n = redis.pcall('HLEN', KEYS[1]) if type(n) == 'number' then redis.call('DEL', KEYS[1]) end return n",
 );
-const ONE = Buffer.from("1");
-
-/** Returns the number of fields, as HDEL does. HLEN rejects a key of another type. */
-async function deleteHash(store: Store, key: Buffer): Promise<Reply> {
-  const body = async (draft: Store): Promise<Reply> => {
-    const count = await COMMANDS.get("HLEN")!.run(draft, [key]);
-    await COMMANDS.get("DEL")!.run(draft, [key]);
-    return count;
-  };
-  try {
-    if (!store.keyspace.isLocal(keyOf(key))) return await runRouted(store, COMMANDS.get("EVAL")!, [DELETE_HASH, ONE, key]);
-    return await runAtomically(store, body, [key]);
-  } catch (error) {
-    throw toCommandError(error) ?? error;
-  }
-}
 
 function toResult(reply: Reply): CommandResult {
   if (reply === null) return {};

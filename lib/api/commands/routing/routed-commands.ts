@@ -5,13 +5,13 @@
 import { ConcordError } from "../../../core/errors.ts";
 import type { Source } from "../../../core/interface/remote.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError, followMoves, gather, isElsewhere, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
 import {
   checkArity,
   isScript,
   keysOf,
-  ONE_KEY,
   type Command,
   type CommandRouting,
   type Queued,
@@ -22,6 +22,7 @@ import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, OK, sizeOfReply, toCommandError, unlessError, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
 import { keyOf } from "../values.ts";
+import { WATCH_AT_HOLDER } from "../transactions/transaction.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, decodeForwardedReply, encodeForwarded, encodeForwardedReply } from "./forwarded.ts";
 import { RemoteTransactions } from "./remote-transactions.ts";
@@ -31,20 +32,20 @@ type Args = readonly Buffer[];
 /** Commands that are split if their keys have several sources. */
 const SPLIT: ReadonlySet<string> = new Set(["MGET", "MSET", "DEL", "UNLINK", "EXISTS", "TOUCH"]);
 
-/** Only nodes send this form. */
-const WATCH_AT_HOLDER: Command = {
-  name: "WATCH",
-  usage: "key",
-  count: [1, 1],
-  effect: "read",
-  keys: ONE_KEY,
-  about: "Returns a note that stays valid until the key changes",
-  run: ({ absences }, [key]) => absences.note(keyOf(key!)),
-};
-
 const BETWEEN_NODES = new Map([WAIT_AT_HOLDER, WATCH_AT_HOLDER].map((command) => [command.name, command]));
 
-export class RoutedCommands implements CommandRouting {
+/** A node that stores every key need not look at a command's keys. */
+const ALL_LOCAL: CommandRouting = {
+  isLocal: () => true,
+  run: (store, command, args) => command.run(store, args),
+  runTogether,
+};
+
+export function createCommandRouting({ storesAll, sources }: Keyspace): CommandRouting {
+  return storesAll ? ALL_LOCAL : new RoutedCommands(sources);
+}
+
+class RoutedCommands implements CommandRouting {
   readonly #sources: Sources;
   readonly #remote: RemoteTransactions;
 
@@ -77,10 +78,6 @@ export class RoutedCommands implements CommandRouting {
       const isWrite = together.queue.some(({ command }) => (COMMANDS.get(command.name)?.effect ?? "read") !== "read");
       return this.#remote.runTogether(source, store, together, keys, isWrite ? "alone" : "none");
     });
-  }
-
-  async fetchNote(store: Store, key: string): Promise<string> {
-    return (await this.run(store, WATCH_AT_HOLDER, [Buffer.from(key)])) as string;
   }
 
   #runAt(source: Source, store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {

@@ -1,18 +1,28 @@
 /**
- * MULTI, EXEC and WATCH for one connection. The queued commands run as one serializable transaction on this node (atomic.ts); other nodes may briefly
+ * MULTI, EXEC and WATCH for one connection. The queued commands run as one serializable transaction where their keys are stored; other nodes may briefly
  * show a part of it.
  */
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { spread, throwIfFailed } from "../../../core/routing/spread.ts";
-import { keysOf, type Command, type Queued, type Store } from "../command.ts";
+import { keysOf, ONE_KEY, type Command, type Queued, type Store } from "../command.ts";
 import { NULL_ARRAY, OK, CommandError, Status, type Reply } from "../reply.ts";
-import { runTogether } from "./together.ts";
 import { keyOf } from "../values.ts";
 import { WatchedKeys } from "./watched-keys.ts";
 
 const QUEUED = new Status("QUEUED");
 
 const QUEUED_MAX = 10_000;
+
+/** Only nodes send this form. */
+export const WATCH_AT_HOLDER: Command = {
+  name: "WATCH",
+  usage: "key",
+  count: [1, 1],
+  effect: "read",
+  keys: ONE_KEY,
+  about: "Returns a note that stays valid until the key changes",
+  run: ({ absences }, [key]) => absences.note(keyOf(key!)),
+};
 
 export class Transaction {
   readonly #store: Store;
@@ -70,11 +80,12 @@ export class Transaction {
   /** Has the sources of the keys that are stored elsewhere look out for their creation. */
   async #noteAbsence(keys: readonly string[], watched: WatchedKeys): Promise<void> {
     const { keyspace, routed } = this.#store;
+    const fetchNote = async (key: string) => (await routed.run(this.#store, WATCH_AT_HOLDER, [Buffer.from(key)])) as string;
     const items = keys.map((key) => ({ key }));
     const parts = await spread(keyspace.sources, items, { isLoose: true }, async (source, some) => {
       if (source.noteAbsence !== undefined) watched.remoteChecks.push(await source.noteAbsence(some.map(({ key }) => key)));
       else if (source.runCommands !== undefined)
-        await Promise.all(some.map(async ({ key }) => watched.notes.set(key, await routed!.fetchNote(this.#store, key))));
+        await Promise.all(some.map(async ({ key }) => watched.notes.set(key, await fetchNote(key))));
     });
     throwIfFailed(parts, "read");
   }
@@ -95,7 +106,7 @@ export class Transaction {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
       for (const wasCreated of watched.remoteChecks) if (await wasCreated()) return NULL_ARRAY;
       const together = { queue, watched: watched.tags, notes: watched.notes, wasCreated: () => watched.wasCreated };
-      return await (this.#store.routed?.runTogether(this.#store, together) ?? runTogether(this.#store, together));
+      return await this.#store.routed.runTogether(this.#store, together);
     } finally {
       watched.clear();
     }
