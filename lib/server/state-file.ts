@@ -1,6 +1,6 @@
 /** Small state files in the data folder. They help the next start but are optional, so they are not synced. */
-import { renameSync, writeFileSync } from "node:fs";
 import type { Log } from "../core/ports.ts";
+import { replaceFile } from "../storage/atomic-file.ts";
 
 /**
  * Replaces the file atomically. A failure is only logged at debug level, because the storage engine already reports disk errors. `what`
@@ -8,8 +8,7 @@ import type { Log } from "../core/ports.ts";
  */
 export function writeStateFile(path: string, text: string, what: string, log: Log): void {
   try {
-    writeFileSync(`${path}.new`, text, { mode: 0o600 });
-    renameSync(`${path}.new`, path);
+    replaceFile(path, text);
   } catch (error) {
     log.write("debug", `could not save ${what} in ${path}: ${(error as Error).message}`);
   }

@@ -1,19 +1,34 @@
 /**
- * Writes a file atomically.
+ * Writes a file atomically: the data goes to a temporary file, which is then renamed.
  *
- * The data goes to a hidden temporary file, which is renamed when it is durable. The temporary name ends with the writer's process id, so
- * the next writer can remove what a killed process left behind.
+ * A new, large file has a hidden temporary name that ends with the writer's process id, so the next writer can remove what a killed process
+ * left behind. A small file that is replaced always has the same temporary name.
  */
-import { open, readdir, rename, rm, stat } from "node:fs/promises";
+import { renameSync, writeFileSync } from "node:fs";
+import { open, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
-import { syncFolder } from "./fsync.ts";
+import { syncFile, syncFolder } from "./fsync.ts";
 
-/** A backup contains all data of the node. */
+/** These files hold data or secrets. */
 const FILE_MODE = 0o600;
 
 /** A larger sync would delay other writers on the same disk. */
 const SYNC_EVERY_BYTES = 8 * 1024 * 1024;
+
+/** Does not wait for the disk, unless `flush` is set. Throws the error of the file system. */
+export function replaceFile(path: string, text: string, { mode = FILE_MODE, flush = false } = {}): void {
+  writeFileSync(`${path}.new`, text, { mode, flush });
+  renameSync(`${path}.new`, path);
+}
+
+/** Resolves when the new content survives a power loss. Rejects with the error of the file system. */
+export async function replaceFileDurably(path: string, text: string, draft = `${path}.new`): Promise<void> {
+  await writeFile(draft, text, { mode: FILE_MODE });
+  await syncFile(draft);
+  await rename(draft, path);
+  await syncFolder(dirname(path));
+}
 
 /** Resolves with the file size. Rejects with a ConcordError for the file, or with the error of `parts`, and then leaves nothing behind. */
 export async function writeWholeFile(path: string, parts: AsyncIterable<Uint8Array>): Promise<number> {

@@ -1,15 +1,14 @@
 /** The node's permanent id, stored in its data folder. Version 0.1.0 ignores the file, and its folders get one when they are opened. */
-import { open, readFile, rename } from "node:fs/promises";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { incarnationIn, newIncarnation } from "../core/data/dot.ts";
 import type { Random } from "../core/ports.ts";
+import { replaceFileDurably } from "./atomic-file.ts";
 import { storageError } from "./failure.ts";
-import { syncFolder } from "./fsync.ts";
 
 export const NODE_ID_FILE = "concord-node-id";
 
 const DRAFT = ".concord-node-id";
-const FILE_MODE = 0o600;
 
 /** Returns eight bytes as a string. A missing or invalid file is replaced with a new id, which peers learn quickly. */
 export async function readNodeId(folder: string, random: Random): Promise<string> {
@@ -24,15 +23,7 @@ export async function readNodeId(folder: string, random: Random): Promise<string
 /** Rejects with ConcordError. */
 export async function writeNodeId(folder: string, id: string): Promise<void> {
   try {
-    const file = await open(join(folder, DRAFT), "w", FILE_MODE);
-    try {
-      await file.writeFile(`${Buffer.from(id, "latin1").toString("hex")}\n`);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(join(folder, DRAFT), join(folder, NODE_ID_FILE));
-    await syncFolder(folder);
+    await replaceFileDurably(join(folder, NODE_ID_FILE), `${Buffer.from(id, "latin1").toString("hex")}\n`, join(folder, DRAFT));
   } catch (error) {
     throw storageError(folder, error);
   }

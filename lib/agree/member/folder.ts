@@ -1,10 +1,11 @@
 /** The folder `agree` in a node's data folder: etcd's data, the member's certificate, the client socket, and what the node remembers. */
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
-import { syncFile, syncFolder } from "../../storage/fsync.ts";
+import { replaceFile, replaceFileDurably } from "../../storage/atomic-file.ts";
+import { syncFolder } from "../../storage/fsync.ts";
 import type { MemberTls } from "./certificates.ts";
 import { fieldsOf, isGroup, isGroupMember, isListOf, isName, isUrl, type Group, type GroupMember } from "./report.ts";
 
@@ -76,23 +77,14 @@ export class MemberFolder {
     const state = { ...this.#state, ...change };
     const text = JSON.stringify(state);
     if (text === JSON.stringify(this.#state)) return;
-    const path = join(this.path, STATE_FILE);
-    writeFileSync(`${path}.new`, `${text}\n`, { mode: 0o600 });
-    await syncFile(`${path}.new`);
-    renameSync(`${path}.new`, path);
-    await syncFolder(this.path);
+    await replaceFileDurably(join(this.path, STATE_FILE), `${text}\n`);
     await syncFolder(dirname(this.path));
     this.#state = state;
   }
 
   writeTls({ cert, key, ca }: MemberTls): void {
-    for (const [path, text] of [
-      [this.tlsFiles.own, cert + key],
-      [this.tlsFiles.ca, ca],
-    ] as const) {
-      writeFileSync(`${path}.new`, text, { mode: 0o600 });
-      renameSync(`${path}.new`, path);
-    }
+    replaceFile(this.tlsFiles.own, cert + key);
+    replaceFile(this.tlsFiles.ca, ca);
   }
 
   /** Keeps the latest discarded data for a person to inspect. Returns where, if there was any. */

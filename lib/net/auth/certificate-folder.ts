@@ -4,8 +4,9 @@
  * An existing CA is reused, so repeating the call renews the certificates, and calling it with a new host adds a node. Each file is
  * replaced atomically, so a running node never reads a partial file.
  */
-import { existsSync, mkdirSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { replaceFile } from "../../storage/atomic-file.ts";
 import { createCa, createCertificate, validFor, type CertificateTexts } from "./certificates.ts";
 import { invalid, readTextFile } from "./secret-file.ts";
 
@@ -71,12 +72,6 @@ function readCa(ca: string, caKey: string): CertificateTexts {
 }
 
 function writePair(cert: string, key: string, texts: CertificateTexts): void {
-  write(key, texts.key, 0o600);
-  write(cert, texts.cert, 0o644);
-}
-
-function write(path: string, text: string, mode: number): void {
-  const temporary = `${path}.new`;
-  writeFileSync(temporary, text, { mode, flush: true });
-  renameSync(temporary, path);
+  replaceFile(key, texts.key, { flush: true });
+  replaceFile(cert, texts.cert, { mode: 0o644, flush: true });
 }

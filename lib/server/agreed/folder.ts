@@ -1,16 +1,16 @@
 /** What the data folder holds about agreed keys: the list of prefixes, and the keys of a restored backup until they are loaded. */
 import { createReadStream, existsSync } from "node:fs";
-import { readFile, rename, rm, writeFile } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { prefixesIn, writesIn } from "../../agree/keys/backup.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Put } from "../../core/interface/operation.ts";
 import type { Clock, StorageChange } from "../../core/ports.ts";
-import { fileError } from "../../storage/atomic-file.ts";
+import { fileError, replaceFileDurably } from "../../storage/atomic-file.ts";
 import { piecesIn } from "../../storage/backup/backup-format.ts";
 import { RESTORED_AGREED_FILE } from "../../storage/backup/restore.ts";
 import { EXTENDED_FORMAT, markFormat, PREFIXES_FILE } from "../../storage/folder.ts";
-import { syncFile, syncFolder } from "../../storage/fsync.ts";
+import { syncFolder } from "../../storage/fsync.ts";
 
 export interface AgreedFolder {
   /** The prefixes whose keys this node has left to etcd. */
@@ -42,10 +42,7 @@ export async function savePrefixes(folder: string, prefixes: readonly string[]):
   const path = join(folder, PREFIXES_FILE);
   try {
     await markFormat(folder, EXTENDED_FORMAT);
-    await writeFile(`${path}.new`, `${JSON.stringify({ prefixes })}\n`, { mode: 0o600 });
-    await syncFile(`${path}.new`);
-    await rename(`${path}.new`, path);
-    await syncFolder(folder);
+    await replaceFileDurably(path, `${JSON.stringify({ prefixes })}\n`);
   } catch (error) {
     throw new ConcordError("unavailable", `the agreed prefixes cannot be stored: ${fileError(path, error).message}`);
   }

@@ -2,8 +2,9 @@
  * Persists the received versions (received-versions.ts) in an append-only file. Each change is one line, and the last line of a key wins.
  * The file is compacted when most of its lines are obsolete. A line that a crash has truncated is skipped.
  */
-import { appendFileSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { replaceFile } from "../../../storage/atomic-file.ts";
 import { ReceivedVersions, type ReceivedVersion } from "./received-versions.ts";
 
 export const RECEIVED_FILE = "concord-mqtt-heard";
@@ -39,8 +40,7 @@ export function openReceivedVersions(folder: string | undefined, onProblem: (pro
 
 function rewrite(path: string, received: ReceivedVersions): number {
   const text = [...received.all()].map(([key, versions]) => lineOf(key, versions)).join("");
-  writeFileSync(`${path}.new`, text, { mode: FILE_MODE });
-  renameSync(`${path}.new`, path);
+  replaceFile(path, text);
   return received.size;
 }
 
