@@ -1,18 +1,16 @@
 /** Embedded nodes: mounted in a program's server, used without a server, and clustered with standalone nodes. */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { getRequestListener } from "@hono/node-server";
 import test, { type ExecutionContext } from "ava";
 import { Hono } from "hono";
 import { ClientError } from "../lib/client/sdk/connect.ts";
 import { ConcordError } from "../lib/core/errors.ts";
 import { createNode, type EmbeddedNode, type EmbedOptions } from "../lib/server/embedded.ts";
+import { temporaryFolder } from "./e2e/support.ts";
 import { send } from "./support/http.ts";
 import { freePorts, startTestNode, until } from "./support/nodes.ts";
 import { connect, createClient } from "./support/patience.ts";
+import { serveDuring } from "./support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "./support/secrets.ts";
 
 const DRIVEN = {
@@ -96,12 +94,7 @@ async function serveParsed(
       setImmediate(mount);
     });
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await serveDuring(t, server)}`;
 }
 
 test("a node mounted in Express works behind a JSON parser", async (t) => {
@@ -191,8 +184,7 @@ test("without a server, the Kv and a client that uses node.fetch both work", asy
 });
 
 test("data in a folder survives a restart, and the folder is locked while in use", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "concord-"));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = await temporaryFolder(t);
   const first = await embed(t, { folder });
   await first.kv.write([{ key: "k", value: Buffer.from("1") }]);
   await t.throwsAsync(embed(t, { folder }), { instanceOf: ConcordError, code: "locked" });

@@ -1,11 +1,11 @@
 /** Checks the installed size, and that require() works where it cannot load ES modules, as in Jest. */
 import { execFile } from "node:child_process";
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
+import { temporaryFolder } from "./e2e/support.ts";
 
 interface Manifest {
   readonly exports: Readonly<Record<string, { readonly require?: { readonly types: string; readonly default: string } }>>;
@@ -16,8 +16,7 @@ const run = promisify(execFile);
 const manifest = JSON.parse(readFileSync("package.json", "utf8")) as Manifest;
 
 test("the client and the adapters load with require() and have types", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "concord-"));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = await temporaryFolder(t);
   const built = join(folder, "dist/commonjs");
   await run(process.execPath, ["node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.commonjs.json", "--outDir", built]);
   writeFileSync(join(built, "package.json"), '{"type":"commonjs"}');

@@ -1,33 +1,25 @@
 /** `concord backup`, `restore` and `compact` against in-process nodes and against a fake server. */
-import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
+import { readdir, readFile, writeFile } from "node:fs/promises";
 import { createServer, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { PieceWriter } from "../../lib/storage/backup/backup-format.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
+import { serveDuring } from "../support/ports.ts";
 import { runCommand } from "./terminal.ts";
-
-async function makeFolder(t: ExecutionContext): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), "concord-cmd-"));
-  t.teardown(() => rm(folder, { recursive: true, force: true }));
-  return folder;
-}
 
 /** Starts a server that responds with `respond`. Returns its --node flag. */
 async function startFakeNode(t: ExecutionContext, respond: (outgoing: ServerResponse) => void): Promise<string> {
   const server = createServer((_, outgoing) => respond(outgoing));
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
-  return `--node=http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `--node=http://127.0.0.1:${await serveDuring(t, server)}`;
 }
 
 test("a backup can be restored into a new folder with a new identity, and into a running node", async (t) => {
-  const home = await makeFolder(t);
+  const home = await temporaryFolder(t);
   const [file, data] = [join(home, "file"), join(home, "restored")];
   const node = await startTestNode(t, { name: "n1", folder: join(home, "n1"), merge: [{ prefix: "n/", policy: "counter" }] });
   const value = (text: string) => Buffer.from(text);
@@ -65,7 +57,7 @@ test("a backup can be restored into a new folder with a new identity, and into a
 });
 
 test("an incomplete backup leaves no file and reports the reason", async (t) => {
-  const home = await makeFolder(t);
+  const home = await temporaryFolder(t);
   const file = join(home, "file");
   const begin = new PieceWriter().about({ node: "n1", begun: "2026-01-02T00:00:00.000Z", format: 2 });
   const cases: [respond: (outgoing: ServerResponse) => void, failure: RegExp][] = [

@@ -1,9 +1,8 @@
 /** `concord export` and `concord import` against nodes in this process. */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { connect, createServer, type AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
+import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import test, { type ExecutionContext } from "ava";
@@ -12,9 +11,11 @@ import { importCommand } from "../../cmd/commands/files/import.ts";
 import { ls } from "../../cmd/commands/kv.ts";
 import type { PolicyRule } from "../../lib/core/policy/names.ts";
 import { MEMBER_CHANGES_MAX } from "../../lib/core/interface/collections.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { send } from "../support/http.ts";
 import { entryAt } from "../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { serveDuring } from "../support/ports.ts";
 import { damage } from "../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { runWithStreams, type RunOptions, type Written } from "./terminal.ts";
@@ -38,8 +39,7 @@ function runAt(urls: string): Run {
 
 async function start(t: ExecutionContext, merge: readonly PolicyRule[] = []): Promise<Fixture> {
   const node = await startTestNode(t, { merge });
-  const folder = mkdtempSync(join(tmpdir(), "concord-files-"));
-  t.teardown(() => rmSync(folder, { recursive: true }));
+  const folder = await temporaryFolder(t);
   const held = (): Record<string, string> =>
     Object.fromEntries(node.kv.list({ limit: 1_000 }).entries.map(({ key, value }) => [key, Buffer.from(value.value).toString()]));
   return { node, run: runAt(node.url), folder, held };
@@ -262,9 +262,7 @@ async function breakingProxy(
     });
     for (const socket of [caller, node]) socket.on("error", () => undefined).on("close", () => void (caller.destroy(), node.destroy()));
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, broken: () => broken };
+  return { url: `http://127.0.0.1:${await serveDuring(t, server)}`, broken: () => broken };
 }
 
 test("an export resumes after a broken connection, even after a key that a URL cannot hold", async (t) => {

@@ -1,7 +1,6 @@
 /** From a file to the store: whatever the format, size, encoding and chunks, the store ends up with exactly the data that was written to the file. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import test from "ava";
@@ -9,6 +8,7 @@ import fc from "fast-check";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { NativeWriter } from "../../lib/client/formats/native-format.ts";
 import { inChunks } from "../client/formats/read.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { holdsAsync } from "../support/property.ts";
 import { runWithStreams } from "./terminal.ts";
@@ -73,8 +73,7 @@ const scenario = fc.record({
 for (const [name, { flags = [], stored = json, write }] of Object.entries(WRITERS)) {
   test.serial(`${name}: the store holds exactly what the file holds`, async (t) => {
     const node = await startTestNode(t, {});
-    const folder = mkdtempSync(join(tmpdir(), "concord-import-"));
-    t.teardown(() => rmSync(folder, { recursive: true }));
+    const folder = await temporaryFolder(t);
     const file = join(folder, "input");
     const property = fc.asyncProperty(scenario, async ({ values, boundary, offset, fillerKeys, eol, packing, pipeChunks }) => {
       const filler = (length: number): Entries =>

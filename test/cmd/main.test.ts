@@ -1,10 +1,10 @@
 /** Runs the executable as a process and checks its output streams and exit codes. */
 import { spawn } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
 import { startNode } from "../../lib/server/serve.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 
 const concord = [process.execPath, ...MAIN].join(" ");
@@ -45,14 +45,20 @@ test("a misspelt variable prints a warning, but another command's variable does 
 
 test("a command loads no other command, and the list of commands loads none", async (t) => {
   const loaded = async (argv: string): Promise<string[]> => {
-    // V8's coverage files list every script that ran.
-    const folder = mkdtempSync(join(tmpdir(), "concord-loaded-"));
-    t.teardown(() => rmSync(folder, { recursive: true }));
+    // V8's coverage files list every script that ran, and the sources of each bundled one.
+    const folder = await temporaryFolder(t);
     await shell(`${concord} ${argv}`, { NODE_V8_COVERAGE: folder, CONCORD_PINGFREQ: "3" });
     const coverage = readdirSync(folder).map((file) => readFileSync(join(folder, file), "utf8"));
-    return [...new Set(Array.from(coverage.join().matchAll(/"url":"[^"]*\/cmd\/commands\/([\w/-]+)/g), ([, name]) => name!))];
+    return [...new Set(Array.from(coverage.join().matchAll(/"file:[^"]*\/cmd\/commands\/([\w/-]+)\.ts"/g), ([, name]) => name!))];
   };
   t.deepEqual(await Promise.all([loaded("keygen --help"), loaded("--help")]), [["keygen"], []]);
+});
+
+test("the stack trace of an internal error names the source files", async (t) => {
+  const fault = join(await temporaryFolder(t), "fault.cjs");
+  writeFileSync(fault, 'process.stdout.write = (text, done) => { if (text !== "") throw new Error("planted"); done(); };');
+  const { stderr } = await shell(`${concord} keygen --help`, { NODE_OPTIONS: `--require=${fault}` });
+  t.regex(stderr, /internal error: .*Error: planted\n.*\/cmd\/cli\/command\.ts:\d+/s);
 });
 
 test("without a command, help goes to standard error and the exit code is 2", async (t) => {
@@ -139,8 +145,7 @@ test("a missing key is exit code 1, a missing node 3, each in one line", async (
 test("JSON without a newline, binary data and an empty file survive a round trip with < and >", async (t) => {
   const node = await startNode({ port: 0, peers: [], log: { silent: true } });
   t.teardown(() => node.stop());
-  const folder = mkdtempSync(join(tmpdir(), "concord-files-"));
-  t.teardown(() => rmSync(folder, { recursive: true }));
+  const folder = await temporaryFolder(t);
   const files = { json: Buffer.from('{ "a": 1 }'), bytes: Buffer.from([0xff, 0, 0x0a]), empty: Buffer.alloc(0) };
   for (const [name, bytes] of Object.entries(files)) {
     writeFileSync(join(folder, name), bytes);

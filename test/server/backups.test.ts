@@ -1,23 +1,17 @@
 /** Scheduled backups and automatic compaction, driven by a fake clock. */
-import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import test, { type ExecutionContext } from "ava";
+import test from "ava";
 import type { Now } from "../../lib/core/ports.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { backupNames, createBackups } from "../../lib/server/maintenance/backups.ts";
 import { createCompactions } from "../../lib/server/maintenance/compactions.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { withCopies } from "../../lib/storage/backup/online-copy.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 
 const HOUR_MS = 3_600_000;
 const MIB = 2 ** 20;
-
-async function makeFolder(t: ExecutionContext): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), "concord-backups-"));
-  t.teardown(() => rm(folder, { recursive: true, force: true }));
-  return folder;
-}
 
 /** A fake clock that starts at midnight, and a log. */
 function createFixture() {
@@ -40,7 +34,7 @@ async function until(condition: () => boolean): Promise<void> {
 }
 
 test("a node makes a backup when one is due, also after a restart, and keeps the newest", async (t) => {
-  const folder = join(await makeFolder(t), "backups");
+  const folder = join(await temporaryFolder(t), "backups");
   const { common, lines, pass } = createFixture();
   const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n:1", heal: async () => undefined };
   const start = () => createBackups({ ...options, plan: { folder, everyMs: 24 * HOUR_MS, keep: 2 } });
@@ -70,7 +64,7 @@ test("a node makes a backup when one is due, also after a restart, and keeps the
 });
 
 test("a failed backup is reported, deletes no older backup, and is retried", async (t) => {
-  const home = await makeFolder(t);
+  const home = await temporaryFolder(t);
   const folder = join(home, "backups");
   const { common, lines, pass } = createFixture();
   const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n1", heal: async () => undefined };

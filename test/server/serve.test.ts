@@ -1,5 +1,4 @@
 /** Complete nodes over real sockets: their log, their data after faults, startup and shutdown. */
-import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -7,6 +6,7 @@ import test, { type ExecutionContext } from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { startNode } from "../../lib/server/serve.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { send } from "../support/http.ts";
 import { freePorts, pause, startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { clusterKeyFile } from "../support/secrets.ts";
@@ -108,8 +108,7 @@ test("a request that arrives during startup is answered", async (t) => {
 });
 
 test("stopping releases the port and the folder, and a restart finds the data", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "concord-serve-"));
-  t.teardown(() => rmSync(folder, { recursive: true }));
+  const folder = await temporaryFolder(t);
   const first = await startTestNode(t, { folder });
   await put(first, "k", { deep: [1, 2] });
   const error = await t.throwsAsync(startTestNode(t, { folder }), { instanceOf: ConcordError });

@@ -13,7 +13,7 @@ import { restoreBackup } from "../../lib/storage/backup/restore.ts";
 import { withCopies, type CopiedStorage } from "../../lib/storage/backup/online-copy.ts";
 import { writeWholeFile } from "../../lib/storage/atomic-file.ts";
 import { put, remove, rowsOf, text } from "../contract/storage-engine.ts";
-import { scratch } from "./disk.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 
 const never = new AbortController().signal;
 
@@ -61,7 +61,7 @@ async function whileWriting<T>(writer: Writer, work: Promise<T>): Promise<T> {
 }
 
 async function filled(t: ExecutionContext, engine: "memory" | "disk", seed: string) {
-  const storage = engine === "memory" ? createMemoryStorage() : await openDiskStorage({ folder: join(await scratch(t), "data") });
+  const storage = engine === "memory" ? createMemoryStorage() : await openDiskStorage({ folder: join(await temporaryFolder(t), "data") });
   t.teardown(() => storage.close());
   const copied = withCopies(storage);
   const writer = new Writer(copied, seed);
@@ -76,7 +76,7 @@ function backup(storage: CopiedStorage) {
 for (const engine of ["memory", "disk"] as const) {
   test(`a backup of ${engine} under writes is a consistent snapshot with every earlier acknowledged write`, async (t) => {
     const { copied, writer } = await filled(t, engine, engine);
-    const folder = await scratch(t);
+    const folder = await temporaryFolder(t);
     for (const round of [1, 2]) {
       const [before, file, data] = [writer.acknowledged, join(folder, `${round}.backup`), join(folder, `${round}`)];
       const bytes = await whileWriting(writer, writeWholeFile(file, backup(copied)));
@@ -93,7 +93,7 @@ for (const engine of ["memory", "disk"] as const) {
 }
 
 test("compaction under writes shrinks the data file and keeps its contents", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const large = await openDiskStorage({ folder });
   await large.write(Array.from({ length: 200 }, (_, i) => put(`large ${i}`, "x".repeat(20_000))));
   await large.write(Array.from({ length: 200 }, (_, i) => remove(`large ${i}`)));
@@ -195,7 +195,7 @@ test("an online copy finishes although large batches are always in flight", asyn
 });
 
 test("writeWholeFile is atomic and never overwrites a file", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   const path = join(folder, "file");
   const parts = async function* (error?: Error) {
     yield Buffer.from("one ");
@@ -217,7 +217,7 @@ test("writeWholeFile is atomic and never overwrites a file", async (t) => {
 });
 
 test("a restore needs an empty folder, and leaves it unchanged on failure", async (t) => {
-  const home = await scratch(t);
+  const home = await temporaryFolder(t);
   const { copied } = await filled(t, "memory", "restore");
   const [file, cut, folder] = ["whole", "cut", "data"].map((name) => join(home, name)) as [string, string, string];
   await writeWholeFile(file, backup(copied));

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { put, text } from "../contract/storage-engine.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { testOnLinux } from "../support/conditions.ts";
-import { scratch } from "./disk.ts";
 
 const never = new AbortController().signal;
 
@@ -25,7 +25,7 @@ function beforeRename(t: ExecutionContext, before: () => void): void {
 }
 
 async function openFilled(t: ExecutionContext) {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const storage = await openLmdbStorage({ folder });
   t.teardown(() => storage.close());
   await storage.write([put("key", "value")]);

@@ -9,9 +9,10 @@ import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { put, rowsOf, text } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { hexOf } from "../support/bytes.ts";
 import { burstBatch, countedBatch } from "./child.ts";
-import { fillUnderLimit, folderEngine, scratch, startChild } from "./disk.ts";
+import { fillUnderLimit, folderEngine, startChild } from "./disk.ts";
 
 testStorage(folderEngine("data folder", "disk"));
 
@@ -46,7 +47,7 @@ async function killAfter(t: ExecutionContext, folder: string, batches: number, w
 // The first case is killed before any checkpoint, the others after one or during a compaction.
 for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "compact"], [333, "compact"]] as const) {
   test(`data folder: killed after ${batches} batches (${what ?? "count"}), all acknowledged batches are present and none is partial`, async (t) => {
-    const folder = join(await scratch(t), "data");
+    const folder = join(await temporaryFolder(t), "data");
     const acknowledged = await killAfter(t, folder, batches, what);
     const storage = await openDiskStorage({ folder });
     t.teardown(() => storage.close());
@@ -63,7 +64,7 @@ for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "com
 }
 
 test("data folder: a kill during a burst leaves format 3 and loses nothing; reopening returns to format 2", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const acknowledged = await killAfter(t, folder, 200, "burst");
   const formatOf = async (): Promise<unknown> => ({
     format: (JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")) as { format: number }).format,
@@ -82,7 +83,7 @@ test("data folder: a kill during a burst leaves format 3 and loses nothing; reop
 });
 
 test("data folder: format 1 opens and is upgraded, so that older programs reject it", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const old = await openLmdbStorage({ folder });
   await old.write([put("a", "old")]);
   await old.close();
@@ -99,7 +100,7 @@ test("data folder: format 1 opens and is upgraded, so that older programs reject
 });
 
 test("data folder: a damaged or missing WAL is reported with recovery advice that works", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   await killAfter(t, folder, 3, "three");
   const path = join(folder, WAL_FILE);
   const journal = await readFile(path);
@@ -122,7 +123,7 @@ test("data folder: a damaged or missing WAL is reported with recovery advice tha
 });
 
 test("data folder: its name may contain a dot", async (t) => {
-  const folder = join(await scratch(t), "n1.example.org");
+  const folder = join(await temporaryFolder(t), "n1.example.org");
   for (const last of [undefined, "1"]) {
     const storage = await openDiskStorage({ folder });
     t.is(storage.get("k") && Buffer.from(storage.get("k")!).toString(), last);

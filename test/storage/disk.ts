@@ -1,8 +1,6 @@
 /** Helpers for disk tests: temporary folders, corruption, a small disk, and child processes. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { ExecutionContext } from "ava";
@@ -11,6 +9,7 @@ import type { ErrorCode } from "../../lib/core/errors.ts";
 import type { Storage } from "../../lib/core/ports.ts";
 import type { FullDiskReport } from "../contract/full-disk.ts";
 import type { StorageEngine } from "../contract/storage-engine.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { withSmallDisk } from "../support/conditions.ts";
 import { scriptOf } from "../support/launch.ts";
 import { OPEN, type ChildLine, type DiskEngine } from "./child.ts";
@@ -19,20 +18,13 @@ const CHILD = [process.execPath, ...scriptOf("test/storage/engine-child.ts")];
 /** Fits about 200 batches of `fill`. */
 const SMALL_DISK_BYTES = 4 * 1024 * 1024;
 
-/** A temporary folder that is removed when the test ends. */
-export async function scratch(t: ExecutionContext): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), "concord-storage-"));
-  t.teardown(() => rm(folder, { recursive: true, force: true }));
-  return folder;
-}
-
 /** A folder-based engine for the contract tests. */
 export function folderEngine(name: string, engine: DiskEngine): StorageEngine {
   return {
     name,
     modelRuns: 25,
     async open(t) {
-      const folder = join(await scratch(t), "data");
+      const folder = join(await temporaryFolder(t), "data");
       let storage = await OPEN[engine]({ folder });
       t.teardown(() => storage.close());
       const reopen = async (): Promise<Storage> => {
@@ -119,7 +111,7 @@ async function fillSmallDisk(
   t: ExecutionContext,
   engine: DiskEngine,
 ): Promise<{ readonly report: FullDiskReport; readonly code: ErrorCode }> {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   return { report: await fillIn(t, engine, folder, withSmallDisk(folder, SMALL_DISK_BYTES)), code: "disk-full" };
 }
 
@@ -127,7 +119,7 @@ async function fillSmallDisk(
 export async function fillUnderLimit(t: ExecutionContext, engine: DiskEngine): Promise<FullDiskReport> {
   // The unit is 512 or 1,024 bytes, depending on the shell.
   const limit = `ulimit -f ${SMALL_DISK_BYTES / 1024} && exec "$@"`;
-  return fillIn(t, engine, await scratch(t), ["sh", "-c", limit, "sh"]);
+  return fillIn(t, engine, await temporaryFolder(t), ["sh", "-c", limit, "sh"]);
 }
 
 async function fillIn(t: ExecutionContext, engine: DiskEngine, folder: string, wrapper: readonly string[]): Promise<FullDiskReport> {

@@ -6,7 +6,8 @@ import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE, openFolder } from "../../lib/storage/folder.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
-import { scratch, startChild } from "./disk.ts";
+import { temporaryFolder } from "../e2e/support.ts";
+import { startChild } from "./disk.ts";
 
 async function refused(t: ExecutionContext, folder: string, code: ErrorCode, message: RegExp): Promise<void> {
   const error = await t.throwsAsync(openDiskStorage({ folder }), { instanceOf: ConcordError, code, message });
@@ -20,7 +21,7 @@ async function fillOnce(folder: string): Promise<void> {
 }
 
 test("folder: created with its parents, private to the user, and marked", async (t) => {
-  const folder = join(await scratch(t), "one", "two");
+  const folder = join(await temporaryFolder(t), "one", "two");
   await fillOnce(folder);
   t.deepEqual((await readdir(folder)).sort(), [MARKER_FILE, WAL_FILE, "data.mdb", "lock.mdb"]);
   t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { name: "concord storage", format: 2 });
@@ -30,7 +31,7 @@ test("folder: created with its parents, private to the user, and marked", async 
 
 test("folder: concurrent creations share their parents", async (t) => {
   for (let round = 0; round < 20; round++) {
-    const above = join(await scratch(t), "one", "two");
+    const above = join(await temporaryFolder(t), "one", "two");
     const opened = await Promise.all(["a", "b", "c"].map((name) => openFolder(join(above, name))));
     for (const folder of opened) folder.release();
     t.is((await readdir(above)).length, 3);
@@ -38,7 +39,7 @@ test("folder: concurrent creations share their parents", async (t) => {
 });
 
 test("folder: an empty one is accepted, even with lost+found", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   await mkdir(join(folder, "lost+found"));
   await writeFile(join(folder, ".gitkeep"), "");
   await fillOnce(folder);
@@ -46,7 +47,7 @@ test("folder: an empty one is accepted, even with lost+found", async (t) => {
 });
 
 test("folder: an interrupted creation resumes", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   await writeFile(join(folder, `.${MARKER_FILE}`), "");
   await writeFile(join(folder, "data.mdb"), "");
   await fillOnce(folder);
@@ -68,7 +69,7 @@ test("folder: a path that cannot be created or written is reported with the caus
 });
 
 test("folder: a foreign folder is rejected and left unchanged", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   await writeFile(join(folder, "data.mdb"), "theirs");
   await refused(t, folder, "foreign", /holds data\.mdb and is not a Concord data folder .*: name an empty folder/);
   t.deepEqual(await readdir(folder), ["data.mdb"]);
@@ -80,7 +81,7 @@ test("folder: a foreign folder is rejected and left unchanged", async (t) => {
 });
 
 test("folder: a newer format is rejected with both format numbers", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 5 }));
   await refused(t, folder, "newer-format", /newer Concord \(storage format 5; this one reads 4 at most\): use that version/);
 });
@@ -94,7 +95,7 @@ for (const marker of [
   JSON.stringify({ name: "concord storage", format: 0 }),
 ]) {
   test(`folder: a marker that says ${marker === "" ? "nothing" : marker} is damaged`, async (t) => {
-    const folder = join(await scratch(t), "data");
+    const folder = join(await temporaryFolder(t), "data");
     await fillOnce(folder);
     await writeFile(join(folder, MARKER_FILE), marker);
     await refused(t, folder, "damaged", /concord-format\.json .*: move the folder away; then restore a backup/);
@@ -102,7 +103,7 @@ for (const marker of [
 }
 
 test("folder: one storage at a time in one process, by whatever path", async (t) => {
-  const parent = await scratch(t);
+  const parent = await temporaryFolder(t);
   const folder = join(parent, "data");
   const storage = await openDiskStorage({ folder });
   await symlink(folder, join(parent, "link"));
@@ -113,7 +114,7 @@ test("folder: one storage at a time in one process, by whatever path", async (t)
 });
 
 test("folder: a failed opening releases it", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   await fillOnce(folder);
   const marker = await readFile(join(folder, MARKER_FILE));
   await writeFile(join(folder, MARKER_FILE), "");
@@ -124,7 +125,7 @@ test("folder: a failed opening releases it", async (t) => {
 });
 
 test("folder: locked by another process, whose id is reported, until that process is killed", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const holder = startChild(t, "hold", folder);
   t.deepEqual(await holder.next(), { open: true });
   for (let attempt = 0; attempt < 3; attempt++) {
@@ -136,7 +137,7 @@ test("folder: locked by another process, whose id is reported, until that proces
 });
 
 test("folder: stays locked during writes, and is released on close", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const storage = await openDiskStorage({ folder });
   let writing = true;
   const writes = (async () => {
@@ -155,7 +156,7 @@ test("folder: stays locked during writes, and is released on close", async (t) =
 
 test("folder: at most one of several concurrent processes opens it", async (t) => {
   for (const fresh of [true, false]) {
-    const folder = join(await scratch(t), "data");
+    const folder = join(await temporaryFolder(t), "data");
     if (!fresh) await fillOnce(folder);
     const children = Array.from({ length: 3 }, () => startChild(t, "hold", folder));
     const lines = await Promise.all(children.map((child) => child.next()));
@@ -168,7 +169,7 @@ test("folder: at most one of several concurrent processes opens it", async (t) =
 });
 
 test("an unreadable data file is recreated only if the folder has no marker yet", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   await (await openDiskStorage({ folder })).close();
   await rename(join(folder, MARKER_FILE), join(folder, `.${MARKER_FILE}`));
   for (const content of [Buffer.alloc(8_192), Buffer.alloc(4_096, 7), Buffer.from("half a page")]) {

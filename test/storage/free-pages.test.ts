@@ -5,12 +5,12 @@ import test from "ava";
 import { Prng } from "../../lib/sim/prng.ts";
 import { readFreePages } from "../../lib/storage/lmdb/free-pages.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
-import { scratch } from "./disk.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 
 for (const seed of [1, 2, 3]) {
   test(`a value reuses free pages without growing the file: seed ${seed}`, async (t) => {
     const prng = new Prng(`free ${seed}`);
-    const folder = join(await scratch(t), "data");
+    const folder = join(await temporaryFolder(t), "data");
     const path = join(folder, "data.mdb");
     const storage = await openLmdbStorage({ folder });
     const keys = Array.from({ length: 400 }, (_, i) => `key${i}`);

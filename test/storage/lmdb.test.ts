@@ -4,7 +4,8 @@ import { join } from "node:path";
 import test from "ava";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { testStorage } from "../contract/storage.ts";
-import { fillUnderLimit, folderEngine, scratch } from "./disk.ts";
+import { temporaryFolder } from "../e2e/support.ts";
+import { fillUnderLimit, folderEngine } from "./disk.ts";
 
 testStorage(folderEngine("lmdb", "lmdb"));
 
@@ -16,7 +17,7 @@ test("lmdb: a short write fails the storage and keeps acknowledged writes", asyn
 });
 
 test("lmdb: snapshots, cursors and large values do not pile up while writes go on", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const storage = await openLmdbStorage({ folder });
   t.teardown(() => storage.close());
   const large = Buffer.alloc(50_000, 1);

@@ -3,11 +3,11 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { NODE_ID_FILE, readNodeId, writeNodeId } from "../../lib/storage/node-id.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { createRandom } from "../support/deterministic.ts";
-import { scratch } from "./disk.ts";
 
 test("a folder keeps its node id until a new one is written", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   const [first, second] = [createRandom(1), createRandom(2)];
   const id = await readNodeId(folder, first);
   t.is(id.length, 8);
@@ -22,5 +22,5 @@ test("a folder keeps its node id until a new one is written", async (t) => {
 });
 
 test("an unwritable folder is reported", async (t) => {
-  await t.throwsAsync(writeNodeId(join(await scratch(t), "missing"), "another-"), { name: "ConcordError" });
+  await t.throwsAsync(writeNodeId(join(await temporaryFolder(t), "missing"), "another-"), { name: "ConcordError" });
 });

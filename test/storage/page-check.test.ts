@@ -5,7 +5,8 @@ import test from "ava";
 import { Prng } from "../../lib/sim/prng.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { checkPages } from "../../lib/storage/lmdb/page-check.ts";
-import { scratch, startChild } from "./disk.ts";
+import { temporaryFolder } from "../e2e/support.ts";
+import { startChild } from "./disk.ts";
 
 const FOREVER_MS = 1e9;
 const PAGE_BYTES = 4_096;
@@ -13,7 +14,7 @@ const PAGE_BYTES = 4_096;
 for (const seed of [1, 2, 3, 4]) {
   test(`page check: accepts a file after random writes, seed ${seed}`, async (t) => {
     const prng = new Prng(`pages ${seed}`);
-    const folder = join(await scratch(t), "data");
+    const folder = join(await temporaryFolder(t), "data");
     const keys = Array.from({ length: 3_000 }, (_, i) => `${"k".repeat(prng.below(seed === 3 ? 900 : 20))}${i}`);
     for (let round = 0; round < 4; round++) {
       const storage = await openLmdbStorage({ folder });
@@ -31,7 +32,7 @@ for (const seed of [1, 2, 3, 4]) {
 }
 
 test("page check: accepts the file of a killed process", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   for (let kill = 1; kill <= 4; kill++) {
     const child = startChild(t, "count", folder, "lmdb");
     for (let lines = 0; lines < 10 * kill; lines++) await child.next();
@@ -41,7 +42,7 @@ test("page check: accepts the file of a killed process", async (t) => {
 });
 
 test("page check: detects invalid sizes, offsets, page numbers and key order", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const path = join(folder, "data.mdb");
   const storage = await openLmdbStorage({ folder });
   for (let batch = 0; batch < 20; batch++) {
@@ -83,7 +84,7 @@ test("page check: detects invalid sizes, offsets, page numbers and key order", a
 });
 
 test("page check: reports nothing when time runs out", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   const storage = await openLmdbStorage({ folder });
   for (let batch = 0; batch < 20; batch++) {
     await storage.write(Array.from({ length: 500 }, (_, row) => ({ key: `${batch} ${row}`, value: Buffer.alloc(900, batch) })));

@@ -12,12 +12,12 @@ import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { put as row } from "../contract/storage-engine.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { createPartitions, keysUpTo, persist, put, reopen } from "../support/partitions.ts";
 import { rowsOf } from "../support/stores.ts";
-import { scratch } from "./disk.ts";
 
 test("the WAL replays a drop, and a new copy of the same partition", async (t) => {
-  const [folder, crashed] = [await scratch(t), await scratch(t)];
+  const [folder, crashed] = [await temporaryFolder(t), await temporaryFolder(t)];
   const first = await openDiskStorage({ folder });
   const filled = await createPartitions(first, 2);
   for (const key of keysUpTo(100)) put(filled, key);
@@ -73,7 +73,7 @@ test("index rows of a partition that come and go between checkpoints never reach
 });
 
 test("a partitioned folder keeps format 4 when its WAL is truncated", async (t) => {
-  const folder = await scratch(t);
+  const folder = await temporaryFolder(t);
   const storage = await openDiskStorage({ folder });
   await markFormat(folder, EXTENDED_FORMAT);
   await storage.close();

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 import { hexOf } from "../support/bytes.ts";
-import { scratch } from "./disk.ts";
 
 const PAGE_BYTES = 4_096;
 const WAY_OUT =
@@ -30,7 +30,7 @@ const damages: Readonly<Record<string, (file: Buffer) => Buffer | undefined>> = 
 
 for (const [what, damage] of Object.entries(damages)) {
   test(`probe: a data file that ${what}`, async (t) => {
-    const folder = join(await scratch(t), "data");
+    const folder = join(await temporaryFolder(t), "data");
     const path = join(folder, "data.mdb");
     const storage = await openLmdbStorage({ folder });
     for (let batch = 0; batch < 20; batch++) {
@@ -47,7 +47,7 @@ for (const [what, damage] of Object.entries(damages)) {
 }
 
 test("probe: a healthy file is opened, however it was filled", async (t) => {
-  const folder = join(await scratch(t), "data");
+  const folder = join(await temporaryFolder(t), "data");
   for (let round = 0; round < 5; round++) {
     const storage = await openLmdbStorage({ folder });
     for (let batch = 0; batch < 10; batch++) {

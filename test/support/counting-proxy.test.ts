@@ -1,18 +1,16 @@
 /** Tests of the counting proxy. */
 import { once } from "node:events";
-import { connect, createServer, type AddressInfo, type Socket } from "node:net";
+import { connect, createServer, type Socket } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { startCountingProxy } from "./counting-proxy.ts";
+import { serveDuring } from "./ports.ts";
 
 /** Echoes each chunk twice. */
 async function startDoubler(t: ExecutionContext): Promise<string> {
   const server = createServer((socket) =>
     socket.on("data", (chunk) => socket.write(Buffer.concat([chunk, chunk]))).on("error", () => socket.destroy()),
   );
-  server.listen(0, "127.0.0.1");
-  await once(server, "listening");
-  t.teardown(() => server.close());
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await serveDuring(t, server)}`;
 }
 
 async function roundTrip(socket: Socket, text: string): Promise<string> {

@@ -2,7 +2,7 @@
 import type { Message } from "../../lib/core/wire/message.ts";
 import { parsePolicyRule, Policies, type PolicyRule } from "../../lib/core/policy/names.ts";
 import type { Output, ReplicaEvent } from "../../lib/core/interface/output.ts";
-import type { Storage, StorageChange } from "../../lib/core/ports.ts";
+import type { Now, Storage, StorageChange } from "../../lib/core/ports.ts";
 import { REPLICA_DEFAULTS } from "../../lib/cluster/config.ts";
 import { createKv, type NodeKv } from "../../lib/cluster/node/kv.ts";
 import { Node, type NodeDeps } from "../../lib/cluster/node/node.ts";
@@ -10,7 +10,7 @@ import { Replica, type ReplicaOptions } from "../../lib/cluster/replica/replica.
 import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { createMemoryNetwork, type MemoryNetwork } from "../../lib/net/transport/memory.ts";
 import { at, createClock, createRandom, type ManualClock } from "./deterministic.ts";
-import { openTestStore } from "./stores.ts";
+import { openTestStore, type TestStore } from "./stores.ts";
 
 export interface HeldStorage extends Storage {
   /** All submitted batches, in order. */
@@ -73,13 +73,12 @@ export function flushMicrotasks(): Promise<void> {
 export type TestReplicaOptions = Partial<ReplicaOptions>;
 
 export async function createTestReplica(name: string, options: TestReplicaOptions = {}): Promise<Replica> {
-  const { store } = await openTestStore(name);
-  return new Replica(
-    store,
-    { ...REPLICA_DEFAULTS, jitterMs: 0, pushEveryMs: 0, peers: [], name, address: name, ...options },
-    createRandom(seedOf(name)),
-    at(0),
-  );
+  return replicaOn(await openTestStore(name), name, options, at(0));
+}
+
+function replicaOn({ store }: TestStore, name: string, options: TestReplicaOptions, now: Now): Replica {
+  const settings = { ...REPLICA_DEFAULTS, jitterMs: 0, pushEveryMs: 0, peers: [], name, address: name, ...options };
+  return new Replica(store, settings, createRandom(seedOf(name)), now);
 }
 
 /** Nodes need different seeds, or they would generate the same id. */
@@ -111,13 +110,8 @@ export interface TestNodeOptions extends TestReplicaOptions {
 
 export async function createTestNode(name: string, options: TestNodeOptions = {}): Promise<TestNode> {
   const { storage = createMemoryStorage(), clock = createClock(), network, onWatcherError, timing = {}, merge = [], ...rest } = options;
-  const { store } = await openTestStore(name, { storage: storage as MemoryStorage, policies: policiesOf(merge) });
-  const replica = new Replica(
-    store,
-    { ...REPLICA_DEFAULTS, jitterMs: 0, pushEveryMs: 0, peers: [], name, address: name, ...rest },
-    createRandom(seedOf(name)),
-    clock.now(),
-  );
+  const opened = await openTestStore(name, { storage: storage as MemoryStorage, policies: policiesOf(merge) });
+  const replica = replicaOn(opened, name, rest, clock.now());
   const [sent, events, changed, failures]: [TestNode["sent"], ReplicaEvent[], string[], Error[]] = [[], [], [], []];
   const carrier = network?.transport(name);
   const transport = {

@@ -3,7 +3,6 @@
  * hashes, like an attacker who has the program and the key. The test controls what it sends.
  */
 import { createServer, request, type IncomingMessage, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
 import type { ExecutionContext } from "ava";
 import { encodeSiblings } from "../../lib/core/data/codec.ts";
 import { Context } from "../../lib/core/data/context.ts";
@@ -13,6 +12,7 @@ import type { Sibling } from "../../lib/core/data/entry.ts";
 import { decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest, Summary, WireEntry } from "../../lib/core/wire/message.ts";
 import { wholeContext, type RelativeContext } from "../../lib/core/data/relative-context.ts";
+import { serveDuring } from "./ports.ts";
 
 /** Handles a repair request: returns a message or raw bytes, or writes to the response itself. */
 export type RepairHandler = (request: RepairRequest, outgoing: ServerResponse) => Message | Buffer | undefined;
@@ -53,10 +53,7 @@ export class HostilePeer {
 
   static async start(t: ExecutionContext): Promise<HostilePeer> {
     const server = createServer((incoming, outgoing) => void peer.#respond(incoming, outgoing));
-    await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-    t.teardown(() => server.close());
-    t.teardown(() => server.closeAllConnections());
-    const peer = new HostilePeer(`http://localhost:${(server.address() as AddressInfo).port}`);
+    const peer = new HostilePeer(`http://localhost:${await serveDuring(t, server)}`);
     return peer;
   }
 

@@ -2,7 +2,9 @@
  * Ports for in-process nodes. Nodes keep pinging a stopped peer, so if another test reused its port, the two clusters would merge. Each
  * test process therefore cycles through its own block of ports.
  */
-import { createServer, type Server } from "node:net";
+import { once } from "node:events";
+import { createServer, type AddressInfo, type Server } from "node:net";
+import type { ExecutionContext } from "ava";
 
 /** Below the ports of the benchmarks, of test/e2e/support.ts, and the ephemeral range. */
 const FIRST_PORT = 10_000;
@@ -22,6 +24,13 @@ export async function freePorts(count: number): Promise<number[]> {
     if (await isFree(port)) ports.push(port);
   }
   return ports;
+}
+
+/** Starts a server on a free port of loopback until the test ends. Resolves with the port. */
+export async function serveDuring(t: Pick<ExecutionContext, "teardown">, server: Server & { closeAllConnections?(): void }): Promise<number> {
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.teardown(() => server.close().closeAllConnections?.());
+  return (server.address() as AddressInfo).port;
 }
 
 export async function isFree(port: number): Promise<boolean> {

@@ -1,19 +1,18 @@
 /** Keys, tokens and certificates for tests, in temporary folders. */
-import { copyFile, mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { copyFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fillCertificateFolder, OWN_NAMES } from "../../lib/net/auth/certificate-folder.ts";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import type { TlsPaths } from "../../lib/net/auth/tls-files.ts";
 import type { Teardown } from "../e2e/support.ts";
+import { temporaryFolder } from "../e2e/support.ts";
 
 export const READ_TOKEN = "a-token-that-may-read";
 export const WRITE_TOKEN = "a-token-that-may-write";
 export const TOKEN_LINES = `ro ${READ_TOKEN}\nrw ${WRITE_TOKEN}\n`;
 
 export async function secretFolder(t: Teardown): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), "concord-secrets-"));
-  t.teardown(() => rm(folder, { recursive: true, force: true }));
+  const folder = await temporaryFolder(t);
   return folder;
 }
 

@@ -1,13 +1,11 @@
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 
 import test, { type ExecutionContext } from "ava";
 
 import type { RunningNode } from "../../../lib/server/serve.ts";
+import { temporaryFolder } from "../../e2e/support.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { MAIN } from "../../support/launch.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
@@ -119,8 +117,7 @@ test.serial("a lock outlasts a restart of etcd and the loss of its node", async 
 });
 
 test.serial("a lone node grants any name, and its fencing numbers grow across a restart", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "concord-lock-"));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = await temporaryFolder(t);
   const fences: number[] = [];
   for (let starts = 0; starts < 2; starts++) {
     const node = await startTestNode(t, { folder });

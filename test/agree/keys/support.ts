@@ -1,13 +1,13 @@
 /** Helpers for the tests of agreed keys and locks. */
-import { once } from "node:events";
 import { createServer, request as send } from "node:http";
-import type { AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import type { ExecutionContext } from "ava";
+import { PATIENCE_MS } from "../../support/patience.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 export async function eventually(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + 60_000;
+  const deadline = performance.now() + PATIENCE_MS;
   while (!(await isTrue())) {
     if (performance.now() > deadline) throw new Error(`never became true: ${isTrue.toString()}`);
     await sleep(20);
@@ -43,10 +43,9 @@ export async function startLossyProxy(t: ExecutionContext, target: string): Prom
     response.on("close", () => response.writableEnded || forwarded.destroy());
     request.pipe(forwarded);
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  t.teardown(() => server.close().closeAllConnections());
+  const port = await serveDuring(t, server);
   return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    url: `http://127.0.0.1:${port}`,
     loseNext: (path, what, skip = 0) => void (next = { path, what, passing: skip }),
     cut: () => ((isCut = true), server.closeAllConnections()),
     deny: (path) => void (denied = path),

@@ -4,6 +4,7 @@ import { ROOT } from "../../support/launch.ts";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync, type Options } from "@grpc/proto-loader";
 import type { Teardown } from "../../e2e/support.ts";
+import { PATIENCE_MS } from "../../support/patience.ts";
 
 const FOLDER = join(ROOT, "lib/grpc/proto/");
 const OPTIONS: Options = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true };
@@ -37,7 +38,7 @@ export function grpcClient(
   return {
     call: (method, request, metadata = {}) =>
       new Promise((resolve, reject) =>
-        client[method](request, metadataOf(metadata), { deadline: Date.now() + 60_000 }, (error: Error | null, answer: unknown) =>
+        client[method](request, metadataOf(metadata), { deadline: Date.now() + PATIENCE_MS }, (error: Error | null, answer: unknown) =>
           error === null ? resolve(answer) : reject(error),
         ),
       ),

@@ -1,12 +1,12 @@
 /** Origin and Host checks and CORS, with the headers that browsers send. */
 import test from "ava";
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { getRequestListener } from "@hono/node-server";
 import { Hono } from "hono";
 import { createNode } from "../../../lib/server/embedded.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
+import { serveDuring } from "../../support/ports.ts";
 import { clusterKeyFile, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 
 const PAIR = '{"key":"k","value":1}';
@@ -136,10 +136,9 @@ test("an embedded node has the same checks, except for the program's own request
   const app = new Hono();
   app.route("/kv", node.app);
   const server = createServer((incoming, outgoing) => void getRequestListener(app.fetch)(incoming, outgoing));
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => void server.close());
+  const port = await serveDuring(t, server);
   await node.ready;
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const url = `http://127.0.0.1:${port}`;
   const status = async (origin: string) => (await send(url, "POST", "/kv/store", { body: PAIR, headers: { origin } })).status;
   t.deepEqual([await status(APP), await status("https://evil.example"), await status(url)], [200, 403, 200]);
   t.is((await send(url, "GET", "/kv/store", { headers: { host: "evil.example" } })).status, 403);

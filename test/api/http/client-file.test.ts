@@ -1,11 +1,11 @@
 /** The files that a node serves to browsers: the client library, its types, and the page. */
 import { createHash } from "node:crypto";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import ts from "typescript";
 import type * as client from "../../../lib/client/sdk/connect.ts";
+import { temporaryFolder } from "../../e2e/support.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
 test("/client.js is a working module and can be revalidated with its ETag", async (t) => {
@@ -48,8 +48,7 @@ await typed.patch("user", { town: "London" });
 test("/client.d.ts compiles on its own", async (t) => {
   const node = await startTestNode(t);
   const answer = await fetch(`${node.url}/client.d.ts`);
-  const folder = await mkdtemp(join(tmpdir(), "concord-client-"));
-  t.teardown(() => rm(folder, { recursive: true }));
+  const folder = await temporaryFolder(t);
   await writeFile(join(folder, "client.d.ts"), await answer.text());
   await writeFile(join(folder, "page.ts"), PROGRAM);
   const { ESNext } = ts.ModuleKind;

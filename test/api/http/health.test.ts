@@ -1,12 +1,12 @@
 /** /livez, /readyz and /metrics of a node that starts, runs, rejects requests, fails and stops. */
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send } from "../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 test("while the data is being opened, the node is alive but not ready, and reports why", async (t) => {
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0 });
@@ -20,10 +20,7 @@ test("while the data is being opened, the node is alive but not ready, and repor
 
 async function silentPeer(t: ExecutionContext): Promise<string> {
   const silent = createServer(() => undefined);
-  await new Promise<void>((resolve) => silent.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => silent.closeAllConnections());
-  t.teardown(() => silent.close());
-  return `http://localhost:${(silent.address() as AddressInfo).port}`;
+  return `http://localhost:${await serveDuring(t, silent)}`;
 }
 
 test("a node is ready once it has reached its peers or timed out waiting for them", async (t) => {

@@ -1,8 +1,8 @@
 /** The idle timeout of the client's own `fetch`. */
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { createHttp } from "../../../lib/client/sdk/http.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 const IDLE_TIMEOUT_MS = 300;
 
@@ -17,9 +17,7 @@ async function startServer(t: ExecutionContext): Promise<string> {
     };
     write();
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => void (server.closeAllConnections(), server.close()));
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await serveDuring(t, server)}`;
 }
 
 async function sizeOf(t: ExecutionContext, url: string): Promise<number> {

@@ -1,16 +1,11 @@
 /** Stub servers, and ports on which nothing listens. */
 import { createServer, type IncomingMessage, type RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
 import type { ExecutionContext } from "ava";
+import { serveDuring } from "../../support/ports.ts";
 
 export async function startStub(t: ExecutionContext, listener: RequestListener): Promise<string> {
   const server = createServer(listener);
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await serveDuring(t, server)}`;
 }
 
 /** Below the range that tests allocate from, and not on fetch's list of blocked ports. */

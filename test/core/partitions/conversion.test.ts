@@ -8,7 +8,7 @@ import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { openData } from "../../../lib/server/ring/open-data.ts";
 import type { DiskStorage } from "../../../lib/storage/disk.ts";
-import { scratch } from "../../storage/disk.ts";
+import { temporaryFolder } from "../../e2e/support.ts";
 import { logInto } from "../../support/nodes.ts";
 import { keysUpTo, storeOptions } from "../../support/partitions.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -106,7 +106,7 @@ test("a conversion that would not fit on the disk does not begin", async (t) => 
   STEPS.put(store, "key");
   await persist();
   const disk = { usage: () => ({ bytes: 2 ** 60, freeBytes: 0 }) } as DiskStorage;
-  const opening = openData({ storage, disk, log: logInto([]), storeOptions: storeOptions() }, { ...RING, folder: await scratch(t) });
+  const opening = openData({ storage, disk, log: logInto([]), storeOptions: storeOptions() }, { ...RING, folder: await temporaryFolder(t) });
   await t.throwsAsync(opening, { message: /needs \d+ MiB, and its disk has \d+ MiB free: .*the data is unchanged/ });
   t.false(hasPartitionRows(storage));
 });

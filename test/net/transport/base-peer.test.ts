@@ -1,10 +1,10 @@
 /** Concord nodes next to an independent implementation of the base protocol. */
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import test from "ava";
 import { startForeignNode } from "../../support/foreign-node.ts";
 import { send } from "../../support/http.ts";
 import { freePorts, pause, startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 const put = (node: TestNode, key: string, value: unknown, query = "") =>
   send(node.url, "POST", `/store${query}`, { body: JSON.stringify({ key, value }) });
@@ -32,9 +32,7 @@ test("a web server that is not a store is reported and receives no data", async 
       .writeHead(incoming.method === "GET" ? 200 : 405, { "content-type": "text/html" })
       .end("\n<!doctype html><title>My app</title>");
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
-  const url = `http://localhost:${(server.address() as AddressInfo).port}`;
+  const url = `http://localhost:${await serveDuring(t, server)}`;
   const node = await startTestNode(t, { peers: [url] });
   const line = `Peer ${url} is down: the server at this address is not a Concord node; it answers GET /ping with a page`;
   await until(t, "the reason is logged", () => node.lines.includes(line), [node]);

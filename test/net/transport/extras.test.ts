@@ -1,10 +1,10 @@
 /** Extras (lib/core/wire/extras.ts) are sent to nodes that can read them, and never to older nodes. */
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { EXTRAS_VERSION, type Message, type Ping } from "../../../lib/core/wire/message.ts";
 import { createHttpTransport } from "../../../lib/net/transport/http.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
 const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://localhost:1", instance: "aaaaaaaa", summary };
@@ -26,10 +26,7 @@ async function startPeer(t: ExecutionContext) {
       outgoing.end(encodeFrame(pong));
     });
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
-  t.teardown(() => server.closeAllConnections());
-  peer.url = `http://localhost:${(server.address() as AddressInfo).port}`;
+  peer.url = `http://localhost:${await serveDuring(t, server)}`;
   return peer;
 }
 

@@ -1,6 +1,6 @@
 /** The transport against a malicious server: redirects, compression, endless responses and replies of the wrong kind. */
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from "node:http";
-import { createServer as createTcpServer, type AddressInfo, type Socket } from "node:net";
+import { createServer as createTcpServer, type Socket } from "node:net";
 import { brotliCompressSync, constants, gzipSync } from "node:zlib";
 import test, { type ExecutionContext } from "ava";
 import { encodeFrame, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
@@ -9,6 +9,7 @@ import { Context } from "../../../lib/core/data/context.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { pause, until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
 const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://localhost:1", instance: "aaaaaaaa", summary };
@@ -16,10 +17,7 @@ const pong: Ping = { ...ping, kind: "pong", name: "b" };
 
 async function listen(t: ExecutionContext, listener: RequestListener): Promise<string> {
   const server = createServer(listener);
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
-  t.teardown(() => server.closeAllConnections());
-  return `http://localhost:${(server.address() as AddressInfo).port}`;
+  return `http://localhost:${await serveDuring(t, server)}`;
 }
 
 /** A transport that records its callbacks. */
@@ -115,10 +113,9 @@ test("endless headers abort the request", async (t) => {
     socket.on("drain", pump);
     pump();
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
+  const port = await serveDuring(t, server);
   const { transport } = createRecorder(t);
-  const url = `http://localhost:${(server.address() as AddressInfo).port}`;
+  const url = `http://localhost:${port}`;
   await t.throwsAsync(transport.request(url, { method: "GET", path: "/ping" }), { code: "peer-failed" });
 });
 

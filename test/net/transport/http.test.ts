@@ -1,6 +1,5 @@
 /** The transport against peers that refuse connections, disconnect, stall or send garbage. */
 import { createServer, type RequestListener, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
@@ -8,6 +7,7 @@ import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { freePorts, pause, until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
 const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://localhost:1", instance: "aaaaaaaa", summary };
@@ -42,10 +42,7 @@ function createBench(t: ExecutionContext, timeoutMs = PATIENCE_MS): Bench {
 
 async function startPeer(t: ExecutionContext, listener: RequestListener): Promise<{ readonly url: string; readonly server: Server }> {
   const server = createServer(listener);
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
-  t.teardown(() => server.closeAllConnections());
-  return { url: `http://localhost:${(server.address() as AddressInfo).port}`, server };
+  return { url: `http://localhost:${await serveDuring(t, server)}`, server };
 }
 
 test("a message is sent as a frame, and the reply is attributed to the same address", async (t) => {

@@ -2,7 +2,6 @@
  * Multi-page responses over real sockets. Pages are delivered one at a time, and after any failure the next page is requested separately.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { pagesOf } from "../../../lib/api/http/peer/pages.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -15,6 +14,7 @@ import { createHttpTransport, type HttpTransport } from "../../../lib/net/transp
 import { START_MS } from "../../support/deterministic.ts";
 import { pause, until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
+import { serveDuring } from "../../support/ports.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { read } from "../../support/world.ts";
 
@@ -47,10 +47,7 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = PA
     });
   });
   server.on("connection", () => void counts.connections++);
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => server.close());
-  t.teardown(() => server.closeAllConnections());
-  const url = `http://localhost:${(server.address() as AddressInfo).port}`;
+  const url = `http://localhost:${await serveDuring(t, server)}`;
   const transport = createHttpTransport({ address: "http://localhost:1", timeoutMs });
   t.teardown(() => transport.close());
   const reports: (RepairAnswer | string)[] = [];

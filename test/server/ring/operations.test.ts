@@ -4,7 +4,6 @@
  */
 import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import test from "ava";
 import { renderRing } from "../../../cmd/commands/ring.ts";
@@ -15,6 +14,7 @@ import { temporaryFolder } from "../../e2e/support.ts";
 import { send } from "../../support/http.ts";
 import { freePorts, startTestNode, until } from "../../support/nodes.ts";
 import { keysUpTo } from "../../support/partitions.ts";
+import { serveDuring } from "../../support/ports.ts";
 import { hashAt, RING, ringReport, settled, startRing, writeAtHolders } from "../../support/rings.ts";
 
 const KEYS = keysUpTo(100);
@@ -127,11 +127,10 @@ test.serial("a partitioned node refuses the base protocol, and unpartitioned nod
     requests.push(url!);
     response.writeHead(url === "/ping" ? 200 : 404).end("{}");
   });
-  await new Promise<void>((resolve) => base.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => base.close().closeAllConnections());
+  const port = await serveDuring(t, base);
   const [node] = await startRing(t, 1);
   const whole = await startTestNode(t);
-  const peers = [`http://127.0.0.1:${(base.address() as AddressInfo).port}`, whole.address];
+  const peers = [`http://127.0.0.1:${port}`, whole.address];
   const mixed = await startTestNode(t, { ...RING, peers });
   const isRefused = async () => /base protocol/.test((await statusOf(mixed)).peers[0].why ?? "");
   await until(t, "the base peer to be refused", isRefused, [mixed]);
