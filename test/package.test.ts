@@ -58,8 +58,8 @@ test("every package that is installed with this one accepts its oldest version o
   );
 });
 
-/** An installation may take 50 MB, of which the package's own files take 3. */
-const LIBRARIES_MB_MAX = 47;
+/** An installation may take 50 MB, of which the package's own files take 9. */
+const LIBRARIES_MB_MAX = 41;
 
 test("the installed dependencies fit the size limit", (t) => {
   const folders = Object.entries(locked).flatMap(([path, { dev, devOptional, peer }]) =>

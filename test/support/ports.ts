@@ -27,7 +27,10 @@ export async function freePorts(count: number): Promise<number[]> {
 }
 
 /** Starts a server on a free port of loopback until the test ends. Resolves with the port. */
-export async function serveDuring(t: Pick<ExecutionContext, "teardown">, server: Server & { closeAllConnections?(): void }): Promise<number> {
+export async function serveDuring(
+  t: Pick<ExecutionContext, "teardown">,
+  server: Server & { closeAllConnections?(): void },
+): Promise<number> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.teardown(() => server.close().closeAllConnections?.());
   return (server.address() as AddressInfo).port;

@@ -106,7 +106,10 @@ test("a conversion that would not fit on the disk does not begin", async (t) => 
   STEPS.put(store, "key");
   await persist();
   const disk = { usage: () => ({ bytes: 2 ** 60, freeBytes: 0 }) } as DiskStorage;
-  const opening = openData({ storage, disk, log: logInto([]), storeOptions: storeOptions() }, { ...RING, folder: await temporaryFolder(t) });
+  const opening = openData(
+    { storage, disk, log: logInto([]), storeOptions: storeOptions() },
+    { ...RING, folder: await temporaryFolder(t) },
+  );
   await t.throwsAsync(opening, { message: /needs \d+ MiB, and its disk has \d+ MiB free: .*the data is unchanged/ });
   t.false(hasPartitionRows(storage));
 });
