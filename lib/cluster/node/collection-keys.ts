@@ -1,6 +1,6 @@
 /** The rows that lists and counts read: clients' keys, with one row for each collection and none for its members. */
-import { LISTED } from "../../core/collections/rows.ts";
-import { ENTRY, keyToBytes, prefixEnd } from "../../core/data/layout.ts";
+import { LISTED, MIXED } from "../../core/collections/rows.ts";
+import { ENTRY, keyToBytes, prefixEnd, SEVERAL } from "../../core/data/layout.ts";
 import { OTHER_DATABASES, RESERVED } from "../../core/data/reserved-keys.ts";
 import { MergedReader, type RangeReader } from "../../core/partitions/merged-reader.ts";
 import type { StorageKey, StoragePage } from "../../core/ports.ts";
@@ -21,27 +21,33 @@ export function clientKeys(storage: RangeReader, prefix: string | undefined, has
   return prefix?.startsWith(OTHER_DATABASES) === true ? keys : withoutReserved(keys);
 }
 
+/** A key with several types also appears among the keys with several values, where it may then occur twice. */
 function withCollections(storage: RangeReader): RangeReader {
-  const inward = (key: StorageKey): StorageKey => (key.startsWith(ENTRY) ? LISTED + key.slice(ENTRY.length) : prefixEnd(LISTED));
-  const outward = (key: StorageKey): StorageKey => ENTRY + key.slice(LISTED.length);
+  return new MergedReader([storage, renamed(storage, LISTED, ENTRY), renamed(storage, MIXED, SEVERAL)]);
+}
+
+/** Shows the derived rows of one kind under another row letter. */
+function renamed(storage: RangeReader, kind: StorageKey, letter: StorageKey): RangeReader {
+  const inward = (key: StorageKey): StorageKey => (key.startsWith(letter) ? kind + key.slice(letter.length) : prefixEnd(kind));
+  const outward = (key: StorageKey): StorageKey => letter + key.slice(kind.length);
   const page = (read: RangeReader["range"]): RangeReader["range"] => {
     return (from, to, limit) => {
-      const { rows, more } = from.startsWith(ENTRY) ? read(inward(from), inward(to), limit) : NO_ROWS;
+      const { rows, more } = from.startsWith(letter) ? read(inward(from), inward(to), limit) : NO_ROWS;
       return { rows: rows.map(({ key }) => ({ key: outward(key), value: NO_VALUES })), more };
     };
   };
-  const listed: RangeReader = {
+  return {
     get: () => undefined,
     range: page((...range) => storage.range(...range)),
     ...(storage.rangeBack && { rangeBack: page((...range) => storage.rangeBack!(...range)) }),
     ...(storage.count && {
       count(from, to, limit) {
+        if (!from.startsWith(letter)) return { count: 0, next: undefined };
         const { count, next } = storage.count!(inward(from), inward(to), limit);
         return { count, next: next && outward(next) };
       },
     }),
   };
-  return new MergedReader([storage, listed]);
 }
 
 function withoutReserved(storage: RangeReader): RangeReader {

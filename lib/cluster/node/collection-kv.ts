@@ -1,5 +1,6 @@
 /** The part of a node's Kv that knows about collections: what a key with member entries shows, and what a write to one needs. */
-import { deadlineIn, deadlineKey } from "../../core/collections/entries.ts";
+import { deadlineIn } from "../../core/collections/deadline.ts";
+import { deadlineKey } from "../../core/collections/entries.ts";
 import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
 import { KeyState } from "../../core/collections/state.ts";
 import type { Dot } from "../../core/data/dot.ts";
@@ -19,7 +20,7 @@ import type { RowReader } from "../../core/collections/stored-members.ts";
 import type { Changed } from "../../core/store/change.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
 import { ringOf } from "../ring/ring.ts";
-import { CollectionValue, tokenKeyOf } from "./collection-value.ts";
+import { besideCollections, CollectionValue, tokenKeyOf } from "./collection-value.ts";
 import type { OperatorRepairs } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
 import { tokenOf } from "./kv-view.ts";
@@ -60,9 +61,9 @@ export class KvCollections {
     return new KeyState(reading, key, own, decodeSummary(row));
   }
 
-  /** What a key shows, given what its own values show. A plain value wins, so reading one costs no further lookup. Throws `damaged`. */
+  /** What a key shows, given what its own values show. A string value wins. Throws `damaged`. */
   readonly show = (key: EntryKey, own: Siblings, shown: KvValue | undefined): KvValue | undefined => {
-    if (this.#isPlain(key, shown)) return shown;
+    if (this.#isString(key, shown)) return this.#withHidden(key, own, [shown!])[0];
     const store = this.#stores.storeOf(key);
     if (this.hasLostMembers(key)) throw lostMembersError(key);
     if (!store.collections.isUsed) return shown;
@@ -71,19 +72,40 @@ export class KvCollections {
     return state === undefined ? shown : state.source && new CollectionValue(state, store, nowMs);
   };
 
+  /** False if the store has no key with several types. Reading a string value then costs no further lookup. */
+  mayHide(key: EntryKey): boolean {
+    return this.#stores.storeOf(key).collections.mixed > 0;
+  }
+
+  /** `visible`: the key's string values, or its visible collection. Adds the collections that they hide. */
+  siblingsOf(key: EntryKey, own: Siblings, visible: readonly KvValue[]): KvValue[] {
+    return rejectIfDamaged(this.#node, () => this.#withHidden(key, own, visible));
+  }
+
+  #withHidden(key: EntryKey, own: Siblings, visible: readonly KvValue[]): KvValue[] {
+    const nowMs = this.#clock.now().wallMs;
+    const state = this.mayHide(key) && !this.hasLostMembers(key) ? this.stateOf(key, own, nowMs) : undefined;
+    if (state === undefined || state.hidden.length === 0) return [...visible];
+    const store = this.#stores.storeOf(key);
+    return [
+      ...visible.map((value) => (state.isString ? besideCollections(value, state, store) : value)),
+      ...state.hidden.map((source) => new CollectionValue(state, store, nowMs, source)),
+    ];
+  }
+
   hasLostMembers(key: EntryKey): boolean {
     return this.#stores.storeOf(key).quarantine.isUsed && hasLostMembers(this.#stores.readerOf(key), key);
   }
 
   /** Like `show` for lists, which leave out a key that has lost a member or its own value. */
   readonly showIfIntact = (key: EntryKey, own: Siblings, shown: KvValue | undefined): KvValue | undefined => {
-    if (this.#isPlain(key, shown)) return shown;
+    if (this.#isString(key, shown)) return this.show(key, own, shown);
     const { quarantine } = this.#stores.storeOf(key);
     const isLost = quarantine.isUsed && own.length === 0 && valueAt(this.#stores.readerOf(key), markAt(key)) !== undefined;
     return isLost || this.hasLostMembers(key) ? undefined : this.show(key, own, shown);
   };
 
-  #isPlain(key: EntryKey, shown: KvValue | undefined): boolean {
+  #isString(key: EntryKey, shown: KvValue | undefined): boolean {
     return shown !== undefined && (shown.contentType !== "" || wholeTypeOf(shown, this.#policyOf(key)) === undefined);
   }
 

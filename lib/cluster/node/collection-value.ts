@@ -1,6 +1,7 @@
 /** A collection as the value of its key. Nothing but the key's summary is read until a caller asks for members or for the JSON. */
 import { memberKey } from "../../core/collections/entries.ts";
 import { collectionJson, textOfBytes } from "../../core/collections/member-json.ts";
+import { seenDots } from "../../core/collections/seen.ts";
 import type { Held } from "../../core/collections/source.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import { CollectionView } from "../../core/collections/view.ts";
@@ -28,9 +29,24 @@ export function tokenKeyOf(key: EntryKey): EntryKey {
   return membersPrefix(key);
 }
 
+/** A string value that hides collections. They count as its siblings, and its token covers them. */
+export function besideCollections(value: KvValue, state: KeyState, store: Store): KvValue {
+  const { contentType, tag, dot, rule, expiresAtMs, expiresInMs, writer, writtenMs, writtenTick = 0 } = value;
+  return {
+    ...{ contentType, tag, dot, rule, expiresAtMs, expiresInMs, writer, writtenMs, writtenTick },
+    value: value.value,
+    siblings: value.siblings + state.hidden.length,
+    token: tokenOfState(state, store),
+  };
+}
+
+function tokenOfState(state: KeyState, { options, context }: Store): string {
+  return collectionToken(options.digestKey, state.key, seenDots(state, context));
+}
+
 export class CollectionValue implements KvValue {
   readonly contentType = "";
-  readonly siblings = 1;
+  readonly siblings: number;
   readonly rule: PolicyName;
   readonly collection: CollectionView;
   readonly approximateBytes: number;
@@ -42,9 +58,10 @@ export class CollectionValue implements KvValue {
   #json: Buffer | undefined;
   #latest: Sibling | undefined;
 
-  /** The state must have a source and a summary. */
-  constructor(state: KeyState, store: Store, nowMs: number) {
-    this.collection = new CollectionView(state.source!);
+  /** The state must have a summary. `source`: the visible collection, or a hidden one. */
+  constructor(state: KeyState, store: Store, nowMs: number, source = state.source!) {
+    this.collection = new CollectionView(source);
+    this.siblings = 1 + state.hidden.length;
     this.rule = RULES[this.collection.type];
     this.approximateBytes = state.own.reduce((sum, { value }) => sum + value.length, state.summary!.bytes + 6 * this.collection.count);
     this.expiresAtMs = state.ttl.expiresAtMs;
@@ -59,7 +76,7 @@ export class CollectionValue implements KvValue {
   }
 
   get token(): string {
-    return collectionToken(this.#store.options.digestKey, this.#state.key, this.#state.seenDots(this.#store.context));
+    return tokenOfState(this.#state, this.#store);
   }
 
   get tag(): string {
@@ -96,7 +113,8 @@ export class CollectionValue implements KvValue {
 
   get #latestWrite(): Sibling | undefined {
     if (this.#latest !== undefined) return this.#latest;
-    const { key, own } = this.#state;
+    const { key, base } = this.#state;
+    const own = base?.type === this.collection.type ? this.#state.own : [];
     const examined: Held[] = [];
     for (const member of this.collection.members({ by: "name", reverse: true })) if (examined.push(member) >= EXAMINED_MAX) break;
     const entries = examined.flatMap(({ id }) => this.#store.read(memberKey(key, this.collection.type, id)));

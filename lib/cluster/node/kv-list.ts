@@ -4,7 +4,7 @@
  * A page is limited in keys and in bytes, but the size of a value is unknown until it is read. A page is therefore read in steps, each
  * sized from the values read so far. 10,000 small values take one or two steps, and large values never exhaust memory.
  */
-import { decodeSiblings } from "../../core/data/codec.ts";
+import { decodeSiblings, siblingsIn } from "../../core/data/codec.ts";
 import type { KvCount, KvCountOptions, KvListing, KvRangeOptions, KvValue, KvListOptions } from "../../core/interface/kv.ts";
 import {
   prefixEnd,
@@ -178,7 +178,7 @@ function read(storage: RangeReader, { from, to }: KeyRange, limit: number, { rev
 }
 
 /**
- * Lists the keys that hold concurrent values. The store keeps an index row for each, so other keys are not scanned. A key is omitted if its
+ * Lists the keys that hold concurrent values or several types. The store keeps an index row for each, so other keys are not scanned. A key is omitted if its
  * values are equal, or if only one of them has not expired.
  */
 export function listConflicts(
@@ -197,8 +197,9 @@ export function listConflicts(
   for (let i = 0; i < rows.length; i++) {
     const key = rows[i]!.key.slice(SEVERAL.length);
     const record = readerOf(key).get(entryAt(key));
-    const value = record === undefined ? undefined : show(showOptions, key, decodeSiblings(record));
-    if (value !== undefined && value.siblings > 1) entries.push({ key: keyFromBytes(key), value });
+    const value = show(showOptions, key, siblingsIn(record));
+    const isRepeated = rows[i]!.key === rows[i - 1]?.key;
+    if (value !== undefined && value.siblings > 1 && !isRepeated) entries.push({ key: keyFromBytes(key), value });
     bytesLeft -= record?.length ?? 0;
     const isLast = !more && i === rows.length - 1;
     if ((bytesLeft <= 0 || i === rows.length - 1) && !isLast) return { entries, cursor: keyFromBytes(key) };

@@ -180,7 +180,7 @@ export class WrittenValues {
 /** The key's value, including changes that are not durable yet. */
 function pendingValue(store: Store, key: EntryKey, nowMs: number): KvValue | undefined {
   const state = store.collections.has(key) ? pendingState(store, key, nowMs) : undefined;
-  if (state?.isPlain === false) return state.source && new CollectionValue(state, store, nowMs);
+  if (state?.isString === false) return state.source && new CollectionValue(state, store, nowMs);
   return show({ digestKey: store.options.digestKey, policies: store.policies, nowMs }, key, store.read(key));
 }
 

@@ -56,7 +56,7 @@ export interface WhyAbout {
 
 export function explain({ showing, key, siblings, store }: WhyAbout): KvWhy {
   const shown = show(showing, key, siblings);
-  const removedMembers = [...store.recentRemovals.under(membersPrefix(key)).values()].flat().filter(isOfMember);
+  const removedMembers = store.recentRemovals.under(membersPrefix(key)).filter(isOfMember);
   const gone = [...removedMembers.sort((a, b) => (a.written?.stamp.ms ?? 0) - (b.written?.stamp.ms ?? 0)), ...store.recentRemovals.of(key)];
   const members = shown?.collection === undefined ? undefined : memberWrites({ showing, key, siblings, store }, shown.collection, gone);
   const writes = [...siblings]

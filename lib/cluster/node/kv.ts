@@ -98,7 +98,7 @@ export function createKv(deps: KvDeps): NodeKv {
   const collections = new KvCollections(node, stores, clock);
   const translator = new Translator({ digestKey, policies, collections, valueBytesMax, keepsValuesWhole });
   const withMembers: ShowOptions["withMembers"] = (key, own, shown) =>
-    shown !== undefined && shown.rule === "latest" && policies.rules.length === 0
+    shown !== undefined && shown.rule === "latest" && policies.rules.length === 0 && !collections.mayHide(key)
       ? shown
       : rejectIfDamaged(node, () => collections.show(key, own, shown));
   const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs, withMembers });
@@ -146,7 +146,8 @@ export function createKv(deps: KvDeps): NodeKv {
       const bytes = checkKey(key);
       const own = read(bytes);
       const shown = show(showing(), bytes, own);
-      return shown === undefined ? [] : shown.collection === undefined ? showEach(showing(), bytes, own) : [shown];
+      if (shown === undefined) return [];
+      return collections.siblingsOf(bytes, own, shown.collection === undefined ? showEach(showing(), bytes, own) : [shown]);
     },
 
     async refresh(key, { copies, token }) {

@@ -58,11 +58,11 @@ export class CollectionSweep {
       const key = row.slice(SCORE_BYTES);
       run(key, (writer) => {
         const state = pendingState(store, key, now.wallMs);
-        if (!state.hasExpired && state.expiredUntilMs === undefined) return store.collections.dropRow(DUE + row);
+        if (!state.hasExpired && !state.hasPartlyExpired) return store.collections.dropRow(DUE + row);
         if (state.base !== undefined) writer.removeOwnValue();
-        if (state.expiredUntilMs === undefined) writer.clear();
-        else writer.removeExpired(state.expiredUntilMs);
-        if (!state.isPlain) swept.changes.push({ key, before: state.own, after: store.read(key), isExpiry: true });
+        if (state.hasExpired) writer.clear();
+        else writer.removeExpired();
+        if (!state.isString) swept.changes.push({ key, before: state.own, after: store.read(key), isExpiry: true });
       });
     }
     const leftovers = (this.#leftovers ??= { keys: keysIn(LEFTOVER), sinceMs: now.monotonicMs });

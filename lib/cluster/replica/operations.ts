@@ -17,7 +17,7 @@ import { mergesByParts, dotsSeenIn } from "../../core/policy/stored.ts";
 import { checkIncarnationCapacity, hasIncarnationCapacity, SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
 import { allSeenDots, heldDots, isRepeat, hasMoreThanHeld, seenList } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
-import { CollectionOperation, concernsCollection } from "./collection-operations.ts";
+import { concernsCollection, planOnCollection } from "./collection-operations.ts";
 import type { Applied, Operation } from "./input.ts";
 import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
@@ -111,7 +111,7 @@ function tryFastPath(store: Store, { key, write, condition, touch }: Operation, 
 /** Returns undefined for an operation on an ordinary key. Throws ConcordError. */
 function planCollection(store: Store, operation: Operation, at: number, nowMs: number): (() => Applied | undefined) | undefined {
   if (!concernsCollection(store, operation)) return undefined;
-  return new CollectionOperation(store, operation, nowMs, (own) => applyToEntry(store, own, nowMs, undefined)).plan(at);
+  return planOnCollection(store, operation, at, nowMs, (own) => applyToEntry(store, own, nowMs, undefined));
 }
 
 /** Applies an operation that `checkOperations` has accepted. A collection is planned again, because earlier operations may have changed it. */

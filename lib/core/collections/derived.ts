@@ -10,7 +10,8 @@ import type { Overlay } from "../rows/overlay.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Arrival } from "../store/arrival.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
-import { additionsIn, deadlineIn, memberIn, placeOf, type Place } from "./entries.ts";
+import { deadlineIn } from "./deadline.ts";
+import { additionsIn, memberIn, placeOf, type Place } from "./entries.ts";
 import { endsWith, scoreChars } from "./ids.ts";
 import {
   CLEARING,
@@ -23,10 +24,11 @@ import {
   encodeSummary,
   LEFTOVER,
   LISTED,
-  memberCount,
+  MIXED,
   orderPrefix,
   SUMMARY,
   TOTALS,
+  typeCount,
   type Clearing,
   type Summary,
 } from "./rows.ts";
@@ -37,7 +39,7 @@ export const PRESENT = Uint8Array.of(1);
 const PAGE_ROWS = 512;
 
 export class DerivedRows {
-  /** False if the store has had no member entry since it was opened. Plain keys then need no lookup. */
+  /** False if the store has had no member entry since it was opened. String values then need no lookup. */
   isUsed = false;
   /** The rows do not describe the entries, and must be rebuilt. */
   isStale = false;
@@ -47,6 +49,8 @@ export class DerivedRows {
   values = 0;
   /** The number of `kl` rows. */
   listed = 0;
+  /** The number of `kv` rows. */
+  mixed = 0;
   /** A deletion in steps may be under way. */
   mayBeClearing = false;
   /** Keys whose deletion in steps a client's write is waiting for. That write runs the steps. */
@@ -80,9 +84,10 @@ export class DerivedRows {
     this.isStale = reader.fixedChars(16) !== dotRoot;
     this.entries = reader.varint(Number.MAX_SAFE_INTEGER);
     this.listed = reader.varint(Number.MAX_SAFE_INTEGER);
-    // Early builds did not record this number.
+    if (reader.left > 0) this.values = reader.varint(Number.MAX_SAFE_INTEGER);
+    // A version that records fewer numbers also keeps fewer rows.
     if (reader.left === 0) this.isStale = true;
-    else this.values = reader.varint(Number.MAX_SAFE_INTEGER);
+    else this.mixed = reader.varint(Number.MAX_SAFE_INTEGER);
   }
 
   /** What to add to the number of entries to get the number of keys that clients see. */
@@ -98,6 +103,7 @@ export class DerivedRows {
     writer.varint(this.entries);
     writer.varint(this.listed);
     writer.varint(this.values);
+    writer.varint(this.mixed);
     this.overlay.set(TOTALS, this.entries === 0 ? undefined : writer.view());
   }
 
@@ -204,9 +210,11 @@ export class DerivedRows {
   /** The rows, apart from the summary itself, that follow from a summary. */
   flagsOf(key: EntryKey, summary: Summary): StorageKey[] {
     const hasOwnEntry = valueAt(this.overlay, entryAt(key)) !== undefined;
-    const flag = hasOwnEntry || summary.writers.size === 0 ? [] : [(memberCount(summary) > 0 ? LISTED : LEFTOVER) + key];
+    const types = typeCount(summary);
+    const flags = hasOwnEntry || summary.writers.size === 0 ? [] : [(types > 0 ? LISTED : LEFTOVER) + key];
+    if (types + Number(hasOwnEntry) > 1) flags.push(MIXED + key);
     const due = this.#dueRow(key, summary);
-    return due === undefined ? flag : [...flag, due];
+    return due === undefined ? flags : [...flags, due];
   }
 
   #dueRow(key: EntryKey, { deadline }: Summary): StorageKey | undefined {
@@ -218,22 +226,23 @@ export class DerivedRows {
     const bytes = valueAt(this.overlay, SUMMARY + key);
     const isDamaged = bytes === "damaged";
     const summary = isDamaged ? this.summarise(key) : bytes === undefined ? emptySummary() : decodeSummary(bytes);
-    const [hadMembers, oldDue] = [memberCount(summary) > 0, this.#dueRow(key, summary)];
+    const [oldTypes, oldDue] = [typeCount(summary), this.#dueRow(key, summary)];
     if (!isDamaged) change(summary);
     this.overlay.set(SUMMARY + key, encodeSummary(summary));
     const due = this.#dueRow(key, summary);
     if (oldDue !== undefined && oldDue !== due) this.overlay.set(oldDue, undefined);
     if (due !== undefined && (oldDue !== due || isDamaged)) this.overlay.set(due, PRESENT);
-    if (isDamaged || !hadMembers || memberCount(summary) === 0) this.#setFlags(key, summary);
+    if (isDamaged || oldTypes === 0 || oldTypes !== typeCount(summary)) this.#setFlags(key, summary);
   }
 
   #setFlags(key: EntryKey, summary: Summary): void {
     const flags = this.flagsOf(key, summary);
-    for (const kind of [LISTED, LEFTOVER]) {
+    for (const kind of [LISTED, LEFTOVER, MIXED]) {
       const isWanted = flags.includes(kind + key);
       if (isWanted === (valueAt(this.overlay, kind + key) !== undefined)) continue;
       this.overlay.set(kind + key, isWanted ? PRESENT : undefined);
       if (kind === LISTED) this.listed = Math.max(0, this.listed + (isWanted ? 1 : -1));
+      if (kind === MIXED) this.mixed = Math.max(0, this.mixed + (isWanted ? 1 : -1));
     }
   }
 }

@@ -1,55 +1,145 @@
 /** Turns a whole JSON value that a client writes into the changes that make a collection equal to it. */
-import type { Dot } from "../data/dot.ts";
-import type { MemberChange } from "../interface/collections.ts";
+import { ConcordError } from "../errors.ts";
+import type { CollectionType, MemberChange } from "../interface/collections.ts";
 import type { Expiries } from "../policy/policy.ts";
 import { canonicalPart } from "../policy/slices.ts";
+import { idsBetween } from "./ids.ts";
 import { textOfBytes, valueJson } from "./member-json.ts";
+import type { SinceRead } from "./seen.ts";
 import { ALL_BY_NAME, type Held, type Source } from "./source.ts";
-import { isCovered } from "./state.ts";
 
 export interface Wanted {
   readonly members: readonly Held[];
-  /** What the client had read, as a version vector. By default it has seen all members. */
-  readonly seen: readonly Dot[] | undefined;
+  /** Undefined if the client has seen all members. */
+  readonly since: SinceRead | undefined;
   /** The positions of the members to write, if the client has named them. */
   readonly changed?: readonly number[] | undefined;
   /** Expiry times by field name; 0 means never. These fields are written even if their value is unchanged. */
   readonly expiries?: Expiries | undefined;
-  /** Whether the client had read the member with this value, and another write has removed or replaced it since. */
-  wasOvertaken(member: Held): boolean;
 }
 
-/** Members that the client sends back unchanged are not written, and members that it has not seen are not removed. */
+/**
+ * For a hash, a set or a sorted set. Members that the client sends back unchanged are not written, and members that it has not seen are
+ * not removed.
+ */
 export function differenceTo(current: Source, wanted: Wanted, nowMs: number): MemberChange[] {
-  const { seen, changed, expiries } = wanted;
-  const wasSeen = ({ origin }: Held): boolean => seen === undefined || (origin?.dots.every((dot) => isCovered(seen, dot)) ?? true);
-  if (current.type === "list") return listDifference([...current.walk(ALL_BY_NAME)], wanted.members, wasSeen);
   const members = new Map(wanted.members.map((member) => [member.id, member]));
   const changes: MemberChange[] = [];
-  for (const old of current.walk(ALL_BY_NAME)) if (!members.has(old.id) && wasSeen(old)) changes.push({ kind: "remove", name: old.name });
-  for (const member of changed?.flatMap((at) => wanted.members[at] ?? []) ?? members.values()) {
-    const { name, score, json } = member;
-    const old = current.get(member.id);
-    const expiresAtMs = expiries?.get(textOfBytes(name));
-    const isUnchanged = old !== undefined && wasSeen(old) ? isSame(current, old, member) : wanted.wasOvertaken(member);
-    if (changed === undefined && expiresAtMs === undefined && isUnchanged) continue;
-    changes.push({ kind: "set", name, score, json, ttlMs: (expiresAtMs ?? 0) === 0 ? undefined : Math.max(1, expiresAtMs! - nowMs) });
+  for (const old of current.walk(ALL_BY_NAME))
+    if (!members.has(old.id) && wasSeen(old, wanted.since)) changes.push({ kind: "remove", name: old.name });
+  const written = wanted.changed?.flatMap((at) => wanted.members[at] ?? []) ?? changedAmong([...members.values()], current, wanted);
+  for (const { name, score, json } of written) {
+    const expiresAtMs = wanted.expiries?.get(textOfBytes(name)) ?? 0;
+    changes.push({ kind: "set", name, score, json, ttlMs: expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) });
   }
   return changes;
 }
 
-export function isSame({ type }: Pick<Source, "type">, a: Held, b: Held): boolean {
+function wasSeen({ origin }: Held, since: SinceRead | undefined): boolean {
+  return since === undefined || origin === undefined || origin.dots.every((dot) => since.hasSeen(dot));
+}
+
+/** The members that differ from what the client has read. One that this node does not remember counts as new. */
+function changedAmong(members: readonly Held[], current: Source, { since, expiries }: Wanted): Held[] {
+  const { type } = current;
+  let removed: Map<string, Held | undefined> | undefined;
+  const asRead = (member: Held): Held | undefined => {
+    const held = current.get(member.id);
+    if (since === undefined || (held !== undefined && wasSeen(held, since))) return held;
+    removed ??= since.removed(type);
+    if (!removed.has(member.id)) return since.replacedInBase(type, member.id);
+    return type === "set" ? member : removed.get(member.id);
+  };
+  return members.filter((member) => {
+    const old = asRead(member);
+    return old === undefined || !isSame(type, old, member) || expiries?.has(textOfBytes(member.name)) === true;
+  });
+}
+
+function isSame(type: CollectionType, a: Held, b: Held): boolean {
   const [first, second] = [valueJson(type, a), valueJson(type, b)];
   return first === second || canonicalPart(first) === canonicalPart(second);
 }
 
-/** Keeps the elements that start the wanted list in order, and pushes the rest. That covers removals anywhere and appending. */
-function listDifference(current: readonly Held[], wanted: readonly Held[], wasSeen: (member: Held) => boolean): MemberChange[] {
-  const changes: MemberChange[] = [];
-  let kept = 0;
-  for (const old of current.filter(wasSeen)) {
-    if (kept < wanted.length && isSame({ type: "list" }, old, wanted[kept]!)) kept++;
-    else changes.push({ kind: "remove", name: old.name });
+/**
+ * The edit that turns the list which the client has read into the wanted one. New elements get ids that follow from their neighbours, so
+ * repeating the edit changes nothing. Throws `condition-failed` if a new element might be one that was removed after the read.
+ */
+export function listDifference(current: Source, wanted: readonly Held[], since: SinceRead): MemberChange[] {
+  const present = [...current.walk(ALL_BY_NAME)].filter(({ origin }) => origin!.dots.some((dot) => since.hasSeen(dot)));
+  const removed = since.removed("list");
+  for (const { id } of present) removed.delete(id);
+  const gone = [...removed.values()].filter((element) => element !== undefined);
+  const matches = matchInOrder([...present, ...gone].sort(byId), wanted);
+  const kept = new Set(matches);
+  const shortLived = since.shortLived();
+  const additions = without(
+    additionsAround(matches, wanted),
+    gone.filter((element) => !kept.has(element)),
+  ).filter(({ id }) => !shortLived.has(id) && !isUnseen(current.get(id), since));
+  if (additions.length > 0 && (!since.isComplete || gone.length < removed.size))
+    throw new ConcordError("condition-failed", "the list has lost elements since this token was issued; read it again and use the new token");
+  return [
+    ...present.filter((element) => !kept.has(element)).map(({ name }): MemberChange => ({ kind: "remove", name })),
+    ...additions.map(({ id, value, json }): MemberChange => ({ kind: "set", name: Buffer.from(id, "latin1"), value, json })),
+  ];
+}
+
+function isUnseen(element: Held | undefined, since: SinceRead): boolean {
+  return element?.origin!.dots.every((dot) => !since.hasSeen(dot)) === true;
+}
+
+function byId(a: Held, b: Held): number {
+  return a.id < b.id ? -1 : 1;
+}
+
+function contentOf(element: Held): string {
+  return canonicalPart(valueJson("list", element));
+}
+
+/** For each wanted element, the equal one that it keeps, if any. Both ends are matched first, and the rest greedily. */
+function matchInOrder(read: readonly Held[], wanted: readonly Held[]): (Held | undefined)[] {
+  const [from, to] = [read.map(contentOf), wanted.map(contentOf)];
+  const shorter = Math.min(from.length, to.length);
+  let [head, tail] = [0, 0];
+  while (head < shorter && from[head] === to[head]) head++;
+  while (head + tail < shorter && from.at(-1 - tail) === to.at(-1 - tail)) tail++;
+  /** The indexes of each content, the first one last. */
+  const places = new Map<string, number[]>(from.map((content) => [content, []]));
+  for (let at = from.length - tail - 1; at >= head; at--) places.get(from[at]!)!.push(at);
+  let next = head;
+  const middle = to.slice(head, to.length - tail).map((content) => {
+    const indexes = places.get(content) ?? [];
+    while (indexes.length > 0 && indexes.at(-1)! < next) indexes.pop();
+    if (indexes.length === 0) return undefined;
+    next = indexes.pop()! + 1;
+    return read[next - 1];
+  });
+  return [...read.slice(0, head), ...middle, ...read.slice(read.length - tail)];
+}
+
+/** The wanted elements without a match, with ids between their matched neighbours. */
+function additionsAround(matches: readonly (Held | undefined)[], wanted: readonly Held[]): Held[] {
+  const additions: Held[] = [];
+  for (let start = 0, end = 0; end <= wanted.length; end++) {
+    if (end < wanted.length && matches[end] === undefined) continue;
+    const run = wanted.slice(start, end);
+    const values = run.map(({ value }) => value);
+    const ids = run.length === 0 ? [] : idsBetween(matches[start - 1]?.id, matches[end]?.id, values);
+    for (const [at, id] of ids.entries()) additions.push({ ...run[at]!, id });
+    start = end + 1;
   }
-  return [...changes, ...wanted.slice(kept).map(({ value, json }): MemberChange => ({ kind: "push", end: "right", value, json }))];
+  return additions;
+}
+
+/** Leaves out one equal element for each of `gone`: the client has only moved it. */
+function without(additions: readonly Held[], gone: readonly Held[]): Held[] {
+  const counts = new Map<string, number>();
+  for (const content of gone.map(contentOf)) counts.set(content, (counts.get(content) ?? 0) + 1);
+  return additions.filter((element) => {
+    const content = contentOf(element);
+    const left = counts.get(content) ?? 0;
+    counts.set(content, left - 1);
+    return left <= 0;
+  });
 }

@@ -1,5 +1,5 @@
 /**
- * The replicated entries of a collection (lib/core/data/reserved-keys.ts): one for each member, and one for the key's deadline.
+ * The replicated entries of a collection (lib/core/data/reserved-keys.ts): one for each member, and one for the key's deadline (deadline.ts).
  *
  * A member's entry holds an ordinary value, so concurrent writes, increments and TTLs follow the rules of any key. If the id is a hash, the
  * value is wrapped together with the full name. A removal mark hides a member of the whole value that an older version stored.
@@ -10,7 +10,6 @@ import { dotsOf, isExpired, type Sibling, type Siblings } from "../data/entry.ts
 import { keyFromBytes, keyToBytes, type EntryKey } from "../data/layout.ts";
 import { membersPrefix, ownerOf } from "../data/reserved-keys.ts";
 import type { Stamp } from "../data/time.ts";
-import type { Ttl } from "../data/ttl-version.ts";
 import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.ts";
 import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { CONTENT_TYPE_PREFIX } from "../policy/names.ts";
@@ -76,13 +75,17 @@ export function memberIn(type: CollectionType, id: string, siblings: Siblings, n
   return { id, name, value, score: 0, expiresAtMs: shown.latest.expiresAtMs, json, origin };
 }
 
-/** What to store for a step that leaves a member. `held`: the entry's siblings. `dot` and `stamp` name the new write. */
+/** What to store for a step that leaves a member. `held`: the siblings that it builds on. `dot` and `stamp` name the new write. */
 export function contentAfter(type: CollectionType, step: Step, held: Siblings, dot: Dot, stamp: Stamp): Stored {
   const after = step.after!;
   const isNamed = isHashed(type, step.id);
-  const live = step.before === undefined ? [] : additionsIn(held).filter((sibling) => !isExpired(sibling, stamp.ms));
+  const live = additionsIn(held).filter((sibling) => !isExpired(sibling, stamp.ms));
   const content = numberAfter(type, step, isNamed ? live.map(unwrap) : live, dot, stamp) ?? plainContent(type, after);
   return isNamed ? wrap(after.name, content) : content;
+}
+
+export function holdsCounter(siblings: Siblings): boolean {
+  return siblings.some((sibling) => unwrap(sibling).contentType === COUNTER_TYPE);
 }
 
 function plainContent(type: CollectionType, { value, score, json }: Held): Stored {
@@ -129,26 +132,4 @@ function unwrap(sibling: Sibling): Named {
   const reader = new ByteReader(sibling.value);
   const name = reader.bytes(reader.left);
   return { ...sibling, name, contentType: reader.text(reader.left), value: reader.raw(reader.left) };
-}
-
-/** The key's TTL, and the node that wrote it. */
-export interface Deadline extends Ttl {
-  readonly writer: string;
-  /** The deadline applies to writes with timestamps up to this one: those before it, and those that its writers had seen. */
-  readonly coversUntilMs: number;
-}
-
-/** The entry itself never expires: the members must go first. */
-export function deadlineContent({ version, expiresAtMs }: Ttl): Stored {
-  return { contentType: BYTES_TYPE, value: Buffer.from(`${version} ${expiresAtMs}`) };
-}
-
-/** The highest version wins, and within it the latest time, as for any key (lib/core/data/ttl-version.ts). */
-export function deadlineIn(siblings: Siblings): Deadline | undefined {
-  const deadlines = siblings.map((sibling): Deadline => {
-    const [, version = "0", atMs = "0"] = /^(\d{1,15}) (\d{1,15})$/.exec(textOf(sibling)) ?? [];
-    const coversUntilMs = Math.max(Number(atMs) - 1, sibling.stamp.ms);
-    return { version: Number(version), expiresAtMs: Number(atMs), writer: sibling.writer, coversUntilMs };
-  });
-  return deadlines.sort((a, b) => b.version - a.version || b.expiresAtMs - a.expiresAtMs || b.coversUntilMs - a.coversUntilMs)[0];
 }

@@ -18,6 +18,7 @@ import {
   emptySummary,
   encodeSummary,
   LISTED,
+  MIXED,
   ORDER,
   orderPrefix,
   SUMMARY,
@@ -31,7 +32,7 @@ const SLICE_ROWS = 4_096;
 export function* rebuildDerived(derived: DerivedRows): Generator<void> {
   derived.isStale = true;
   derived.overlay.set(TOTALS, undefined);
-  derived.entries = derived.values = derived.listed = 0;
+  derived.entries = derived.values = derived.listed = derived.mixed = 0;
   for (const pass of [addMissingRows, removeSurplusRows]) {
     for (const slices = pass(derived); slices.next().done !== true; yield) derived.touch();
   }
@@ -67,6 +68,7 @@ function writeSummary(derived: DerivedRows, key: EntryKey, summary: Summary): vo
   for (const flag of derived.flagsOf(key, summary)) {
     ensure(derived, flag, PRESENT);
     if (flag.startsWith(LISTED)) derived.listed++;
+    if (flag.startsWith(MIXED)) derived.mixed++;
   }
 }
 

@@ -4,6 +4,7 @@
  *   kh <key>                       the summary: counts by type, the sum of the members' dots, the deadline
  *   ko <member's prefix> <order>   a sorted set's members by score; a hash's expiring fields by time
  *   kl <key>                       the key has members and no entry of its own, so lists and counts must add it
+ *   kv <key>                       the key has entries of several types, which may be a conflict
  *   kt <time> <key>                when this node removes the expired collection
  *   kz <key>                       no member is left, but a deadline or a removal mark is
  *   km                             totals, and the digest of the store that the rows describe
@@ -19,13 +20,15 @@ import type { EntryKey } from "../data/layout.ts";
 import { MEMBERS } from "../data/reserved-keys.ts";
 import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.ts";
 import type { StorageKey } from "../ports.ts";
-import { memberKey, type Deadline } from "./entries.ts";
+import type { Deadline } from "./deadline.ts";
+import { memberKey } from "./entries.ts";
 import { NO_ENDS, type Ends } from "./ids.ts";
 
 export const COLLECTION_ROWS = "k";
 export const SUMMARY = "kh";
 export const ORDER = "ko";
 export const LISTED = "kl";
+export const MIXED = "kv";
 export const DUE = "kt";
 export const LEFTOVER = "kz";
 export const TOTALS = "km";
@@ -67,8 +70,8 @@ export function emptySummary(): Summary {
   };
 }
 
-export function memberCount({ counts }: Summary): number {
-  return counts.hash + counts.set + counts.zset + counts.list;
+export function typeCount({ counts }: Summary): number {
+  return Math.sign(counts.hash) + Math.sign(counts.set) + Math.sign(counts.zset) + Math.sign(counts.list);
 }
 
 /** The number of live values, including removal marks and the deadline. */
@@ -103,6 +106,7 @@ export function encodeSummary(summary: Summary): Uint8Array | undefined {
     writer.varint(deadline.expiresAtMs);
     writer.varint(deadline.coversUntilMs);
     writer.text(deadline.writer);
+    writer.uint8(Number(deadline.isSplit));
   }
   return writer.copy();
 }
@@ -117,9 +121,14 @@ export function decodeSummary(row: Uint8Array): Summary {
   const writers: Summary["writers"] = new Map();
   for (let left = number(); left > 0; left--) writers.set(reader.knownChars(8), { live: number(), highest: number() });
   const isClearing = reader.uint8() === 1;
-  const deadline =
-    reader.left === 0 ? undefined : { version: number(), expiresAtMs: number(), coversUntilMs: number(), writer: reader.text(reader.left) };
+  const deadline = reader.left === 0 ? undefined : readDeadline(reader);
   return { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing };
+}
+
+function readDeadline(reader: ByteReader): Deadline {
+  const number = (): number => reader.varint(Number.MAX_SAFE_INTEGER);
+  const [version, expiresAtMs, coversUntilMs] = [number(), number(), number()];
+  return { version, expiresAtMs, coversUntilMs, writer: reader.text(reader.left), isSplit: reader.left > 0 && reader.uint8() === 1 };
 }
 
 /** The prefix of the order rows of one collection. A sort key follows (ids.ts). */

@@ -4,19 +4,19 @@
  * Concurrent writes can leave several types in one key. One wins: the key's own value, then hash, set, sorted set and list in this order.
  */
 import { dotsShown, tagOf } from "../data/condition.ts";
-import type { Context } from "../data/context.ts";
+import { siblingsIn } from "../data/codec.ts";
 import type { DigestKey } from "../data/digest.ts";
-import type { Dot } from "../data/dot.ts";
-import { isExpired, type Siblings } from "../data/entry.ts";
-import type { EntryKey } from "../data/layout.ts";
+import { isExpired, type Sibling, type Siblings } from "../data/entry.ts";
+import { entryAt, type EntryKey } from "../data/layout.ts";
 import { ttlFrom, winningTtl, type Ttl } from "../data/ttl-version.ts";
 import { COLLECTION_TYPES } from "../interface/collections.ts";
 import type { Policies } from "../policy/names.ts";
 import { show } from "../policy/policy.ts";
-import { dotsSeenIn } from "../policy/stored.ts";
 import { baseOf, JoinedSource } from "./base.ts";
+import { coverageOf } from "./deadline.ts";
+import { deadlineKey } from "./entries.ts";
 import type { Summary } from "./rows.ts";
-import type { Source } from "./source.ts";
+import { ALL_BY_NAME, type Source } from "./source.ts";
 import { StoredMembers, type RowReader } from "./stored-members.ts";
 import { wholeTypeOf } from "./whole.ts";
 
@@ -27,27 +27,27 @@ export interface Reading {
   readonly nowMs: number;
 }
 
+/** Beside a generation without a deadline, the key shows a TTL if the deadline covers one of this many first members. */
+const EXAMINED_MAX = 128;
+
 export class KeyState {
   readonly key: EntryKey;
   /** The key's own values. */
   readonly own: Siblings;
   readonly summary: Summary | undefined;
-  /** The key shows a value of its own that is no collection. */
-  readonly isPlain: boolean;
+  /** The key shows a string value: one of its own that is no collection. */
+  readonly isString: boolean;
   /** The members of the key's own value, if that is a hash or a set. */
   readonly base: Source | undefined;
-  readonly ttl: Ttl;
-  /**
-   * Set if the deadline has passed, but a node that did not know of it may have written members afterwards. Those form a new collection
-   * without a TTL, and only writes with timestamps up to this one have expired.
-   */
-  readonly expiredUntilMs: number | undefined;
+  /** The deadline has passed, but members that it does not cover may remain. Those form a collection without a TTL. */
+  readonly hasPartlyExpired: boolean;
   readonly #reading: Reading;
   readonly #live: Siblings;
   #tag: string | undefined;
-  #source: Source | undefined | "unknown" = "unknown";
+  #ttl: Ttl | undefined;
+  #sources: Source[] | undefined;
 
-  /** `policy` can make a plain object or array count as a base. */
+  /** `policy` can make a JSON object or array count as a base. */
   constructor(reading: Reading, key: EntryKey, own: Siblings, summary: Summary | undefined, policy = reading.policies.of(key)) {
     const { nowMs } = reading;
     this.key = key;
@@ -57,72 +57,85 @@ export class KeyState {
     this.#live = own.filter((sibling) => !isExpired(sibling, nowMs));
     const shown = show(policy, own, nowMs);
     const baseType = shown && wholeTypeOf(shown, policy);
-    this.isPlain = shown !== undefined && baseType === undefined;
+    this.isString = shown !== undefined && baseType === undefined;
     this.base = baseType && baseOf(baseType, own, nowMs);
     const { deadline, latestMs = 0 } = summary ?? {};
-    const hasPassed = deadline !== undefined && deadline.expiresAtMs !== 0 && deadline.expiresAtMs <= nowMs;
-    this.expiredUntilMs = hasPassed && shown === undefined && latestMs > deadline.coversUntilMs ? deadline.coversUntilMs : undefined;
-    this.ttl = this.expiredUntilMs === undefined ? (deadline ?? winningTtl(this.#live)) : ttlFrom(deadline!.version, 0);
+    const mayBeOutlived = deadline !== undefined && this.base === undefined && (deadline.isSplit || latestMs > deadline.coversUntilMs);
+    this.hasPartlyExpired = mayBeOutlived && hasPassed(deadline, nowMs);
   }
 
   /** The visible collection, which is never empty. */
   get source(): Source | undefined {
-    if (this.#source === "unknown") this.#source = this.isPlain || this.hasExpired ? undefined : this.#visibleSource();
-    return this.#source;
+    return this.isString ? undefined : this.#collections[0];
+  }
+
+  /** The collections that a string value or a collection of another type hides. */
+  get hidden(): readonly Source[] {
+    return this.isString ? this.#collections : this.#collections.slice(1);
   }
 
   get exists(): boolean {
-    return this.isPlain || this.source !== undefined || (this.base !== undefined && this.summary === undefined);
+    return this.isString || this.source !== undefined || (this.base !== undefined && this.summary === undefined);
   }
 
+  /** The TTL of the key's collection. */
+  get ttl(): Ttl {
+    return (this.#ttl ??= this.#findTtl());
+  }
+
+  /** Whether all members have expired. */
   get hasExpired(): boolean {
-    return this.ttl.expiresAtMs !== 0 && this.ttl.expiresAtMs <= this.#reading.nowMs;
+    const { deadline } = this.summary ?? {};
+    return deadline !== undefined && !this.hasPartlyExpired && hasPassed(deadline, this.#reading.nowMs);
   }
 
   /** Changes with each write, and when a field expires. */
   get tag(): string {
     const { digestKey, nowMs } = this.#reading;
-    const members = this.summary && !this.isPlain ? `${this.summary.sum} ${this.#stored("hash").expired}` : "";
-    return (this.#tag ??= tagOf(
-      digestKey,
-      this.key + members + (this.expiredUntilMs === undefined ? "" : " expired"),
-      dotsShown(this.#live, nowMs),
-    ));
+    const members = this.summary && !this.isString ? `${this.summary.sum} ${this.#stored("hash").expired}` : "";
+    const expiry = this.hasPartlyExpired && !this.isString ? " expired" : "";
+    return (this.#tag ??= tagOf(digestKey, this.key + members + expiry, dotsShown(this.#live, nowMs)));
   }
 
-  /**
-   * A version vector that covers the key's writes: the last dot of each writer. It stops at a gap in the context, because a member in the
-   * gap has not been seen.
-   */
-  seenDots(context: Context): Dot[] {
-    const highest = new Map<Dot["incarnation"], number>();
-    for (const [incarnation, writer] of this.summary?.writers ?? []) highest.set(incarnation, writer.highest);
-    for (const { incarnation, counter } of dotsSeenIn(this.own)) highest.set(incarnation, Math.max(counter, highest.get(incarnation) ?? 0));
-    const seen: Dot[] = [];
-    for (const [incarnation, counter] of highest) {
-      const ranges = context.rangesOf(incarnation);
-      if (ranges[0] === 1) seen.push({ incarnation, counter: Math.min(counter, ranges[1]!) });
+  #findTtl(): Ttl {
+    const { deadline } = this.summary ?? {};
+    if (deadline === undefined || deadline.version === 0) return winningTtl(this.#live);
+    const isSpared = this.hasPartlyExpired || (deadline.isSplit && this.base === undefined && !this.#showsExpiringMember());
+    return isSpared ? ttlFrom(deadline.version, 0) : deadline;
+  }
+
+  #showsExpiringMember(): boolean {
+    if (this.source === undefined) return false;
+    const covers = this.#coverage();
+    let examined = 0;
+    for (const [, siblings] of this.#stored(this.source.type).entries(ALL_BY_NAME)) {
+      if (siblings.some(covers)) return true;
+      if (++examined >= EXAMINED_MAX) break;
     }
-    return seen;
+    return false;
   }
 
-  #visibleSource(): Source | undefined {
+  /** The collections that have members, in the order in which they win. */
+  get #collections(): Source[] {
+    if (this.#sources !== undefined) return this.#sources;
     const { base, summary } = this;
+    if (this.hasExpired) return [];
     const joined = base && summary ? new JoinedSource(base, this.#stored(base.type), () => this.tag) : base;
-    if (joined !== undefined && joined.count > 0) return joined;
-    for (const type of COLLECTION_TYPES) {
-      const stored = summary !== undefined && summary.counts[type] > 0 && type !== base?.type ? this.#stored(type) : undefined;
-      if (stored !== undefined && stored.count > 0) return stored;
-    }
-    return undefined;
+    const others = COLLECTION_TYPES.filter((type) => summary !== undefined && summary.counts[type] > 0 && type !== base?.type);
+    const sources = [...(joined === undefined ? [] : [joined]), ...others.map((type) => this.#stored(type))];
+    return (this.#sources = sources.filter(({ count }) => count > 0));
   }
 
   #stored(type: Source["type"]): StoredMembers {
-    return new StoredMembers(this.#reading.reader, this.key, type, this.summary!, this.#reading.nowMs, this.expiredUntilMs);
+    const { reader, nowMs } = this.#reading;
+    return new StoredMembers(reader, this.key, type, this.summary!, nowMs, this.hasPartlyExpired ? this.#coverage() : undefined);
+  }
+
+  #coverage(): (value: Sibling) => boolean {
+    return coverageOf(siblingsIn(this.#reading.reader.get(entryAt(deadlineKey(this.key)))));
   }
 }
 
-/** Whether a version vector covers the dot. */
-export function isCovered(vector: readonly Dot[], { incarnation, counter }: Dot): boolean {
-  return vector.some((last) => last.incarnation === incarnation && last.counter >= counter);
+function hasPassed({ expiresAtMs }: Ttl, nowMs: number): boolean {
+  return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }

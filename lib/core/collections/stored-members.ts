@@ -1,7 +1,7 @@
 /** Reads the members of one type from a key's entries, in pages that grow as the caller keeps reading. */
 import { siblingsIn } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
-import type { Siblings } from "../data/entry.ts";
+import type { Sibling, Siblings } from "../data/entry.ts";
 import { ENTRY, keyFromBytes, keyToBytes, prefixEnd, type EntryKey } from "../data/layout.ts";
 import { ConcordError } from "../errors.ts";
 import type { CollectionType } from "../interface/collections.ts";
@@ -27,13 +27,13 @@ export class StoredMembers implements Source {
   readonly #nowMs: number;
   readonly #prefix: StorageKey;
   readonly #cleared: Context | undefined;
-  readonly #afterMs: number | undefined;
+  readonly #hasExpired: ((value: Sibling) => boolean) | undefined;
   #expired: number | undefined;
   #laterCount: number | undefined;
 
-  /** With `afterMs`, only writes with a later timestamp count. */
-  constructor(reader: RowReader, key: EntryKey, type: CollectionType, summary: Summary, nowMs: number, afterMs?: number) {
-    this.#afterMs = afterMs;
+  /** `hasExpired`: set if a deadline has passed that may not cover all values. */
+  constructor(reader: RowReader, key: EntryKey, type: CollectionType, summary: Summary, nowMs: number, hasExpired?: (value: Sibling) => boolean) {
+    this.#hasExpired = hasExpired;
     this.type = type;
     this.ends = summary.ends;
     this.#reader = reader;
@@ -46,7 +46,7 @@ export class StoredMembers implements Source {
   }
 
   get count(): number {
-    if (this.#afterMs !== undefined) return (this.#laterCount ??= [...this.walk(ALL_BY_NAME)].length);
+    if (this.#hasExpired !== undefined) return (this.#laterCount ??= [...this.walk(ALL_BY_NAME)].length);
     return this.#summary.counts[this.type] - this.expired;
   }
 
@@ -70,8 +70,8 @@ export class StoredMembers implements Source {
   }
 
   memberOf(id: string, siblings: Siblings): Held | undefined {
-    const afterMs = this.#afterMs;
-    return memberIn(this.type, id, afterMs === undefined ? siblings : siblings.filter(({ stamp }) => stamp.ms > afterMs), this.#nowMs);
+    const hasExpired = this.#hasExpired;
+    return memberIn(this.type, id, hasExpired === undefined ? siblings : siblings.filter((value) => !hasExpired(value)), this.#nowMs);
   }
 
   *walk(span: Span): Iterable<Held> {
@@ -94,7 +94,7 @@ export class StoredMembers implements Source {
 
   /** Only in a sorted set is every row a member. */
   countIn(span: Span): number | undefined {
-    if (this.type !== "zset" || (this.#cleared ?? this.#afterMs) !== undefined) return undefined;
+    if (this.type !== "zset" || (this.#cleared ?? this.#hasExpired) !== undefined) return undefined;
     const { from, to } = this.#rangeOf(span);
     let total = 0;
     for (let at: StorageKey | undefined = from; at !== undefined && at < to;) {

@@ -18,7 +18,7 @@ const [OPEN_OBJECT, OPEN_ARRAY] = [0x7b, 0x5b];
 export type WholeType = "hash" | "set";
 
 /**
- * The collection that a key holds; undefined if it holds a plain value or nothing. `policy` is the key's configured merge policy. A whole
+ * The collection that a key holds; undefined if it holds a string value or nothing. `policy` is the key's configured merge policy. A whole
  * value can be an empty collection.
  */
 export function collectionOf(value: KvValue | undefined, policy: PolicyName): Collection | undefined {

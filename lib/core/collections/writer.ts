@@ -1,12 +1,12 @@
 /** Writes a collection's entries. Each change is an ordinary write or deletion of one entry, and replicates like any other. */
 import { siblingsIn } from "../data/codec.ts";
 import type { Dot } from "../data/dot.ts";
-import { dotsOf, isExpired, type Sibling, type Siblings } from "../data/entry.ts";
+import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
 import { ENTRY, entryAt, MARK, type EntryKey } from "../data/layout.ts";
 import { membersPrefix } from "../data/reserved-keys.ts";
 import type { Stamp } from "../data/time.ts";
 import type { Ttl } from "../data/ttl-version.ts";
-import type { CollectionType } from "../interface/collections.ts";
+import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.ts";
 import type { PolicyName } from "../policy/names.ts";
 import { asMergeable } from "../policy/policy.ts";
 import { policyOf } from "../policy/stored.ts";
@@ -14,7 +14,8 @@ import type { Change, LocalWrite } from "../store/change.ts";
 import type { Store } from "../store/store.ts";
 import { byOriginal } from "../store/touches.ts";
 import type { Step } from "./changes.ts";
-import { additionsIn, contentAfter, deadlineContent, deadlineKey, memberKey, REMOVAL_MARK } from "./entries.ts";
+import { coverageOf, CREATION, deadlineContent, deadlineIn, endedIn } from "./deadline.ts";
+import { additionsIn, contentAfter, deadlineKey, holdsCounter, memberKey, REMOVAL_MARK } from "./entries.ts";
 import { valueCount } from "./rows.ts";
 import type { Source } from "./source.ts";
 import { KeyState } from "./state.ts";
@@ -48,8 +49,8 @@ export class CollectionWriter {
     this.#nowMs = nowMs;
   }
 
-  /** `base`: the members of the key's own value, which only a removal mark can remove. */
-  apply(type: CollectionType, step: Step, base: Source | undefined): void {
+  /** `base`: the members of the key's own value, which only a removal mark can remove. `former`: see `countersAmong`. */
+  apply(type: CollectionType, step: Step, base: Source | undefined, former = NO_SIBLINGS): void {
     const { change, id, before, after } = step;
     const key = memberKey(this.#key, type, id);
     const isInBase = base?.get(id) !== undefined;
@@ -66,7 +67,7 @@ export class CollectionWriter {
     if (isMarking) this.#put(key, { ...REMOVAL_MARK, expiresAtMs: 0, observed: [] });
     if (change.kind === "expire" && additions.length > 0) return this.#touch(key, additions, expiresAtMs);
     const isTtlKept = before !== undefined && (change.kind === "increment" || (change.kind === "set" && change.ttlMs === "keep"));
-    const content = (dot: Dot, stamp: Stamp) => contentAfter(type, step, held, dot, stamp);
+    const content = (dot: Dot, stamp: Stamp) => contentAfter(type, step, before === undefined ? former : held, dot, stamp);
     const keptExpiryMs = isTtlKept ? expiresAtMs : undefined;
     const observed = needsMark ? dotsOf(additions) : undefined;
     // No object spread on this path: one that adds properties costs several microseconds.
@@ -82,11 +83,35 @@ export class CollectionWriter {
     this.#record(this.#store.put(key, write, this.#nowMs, isMarking ? undefined : held));
   }
 
-  setDeadline(ttl: Ttl): void {
-    this.#put(deadlineKey(this.#key), { ...deadlineContent(ttl), expiresAtMs: 0 });
+  /**
+   * The counters that these steps overwrite when they replace the collection, by id. The new number must build on its counter: otherwise a
+   * concurrent write of that counter would add the old increments to it.
+   */
+  countersAmong(type: CollectionType, steps: readonly Step[]): Map<string, Siblings> {
+    const counters = new Map<string, Siblings>();
+    for (const { change, id } of type === "hash" || type === "zset" ? steps : []) {
+      const held = this.#store.read(memberKey(this.#key, type, id));
+      if (change.kind === "set" && holdsCounter(held)) counters.set(id, held);
+    }
+    return counters;
   }
 
-  /** Makes the key's plain object or array a base. The copy yields to a concurrent deletion, as any touch does. */
+  setDeadline(ttl: Ttl): void {
+    const key = deadlineKey(this.#key);
+    const writers = this.#store.collections.summaryOf(this.#key)?.writers ?? [];
+    const seen = Array.from(writers, ([incarnation, { highest }]) => ({ incarnation, counter: highest }));
+    this.#put(key, { ...deadlineContent(ttl, this.#store.read(key), seen), expiresAtMs: 0 });
+  }
+
+  /** Call this before the first members of a new collection (deadline.ts). */
+  startGeneration(): void {
+    const key = deadlineKey(this.#key);
+    const { expiresAtMs = 0 } = deadlineIn(this.#store.read(key)) ?? {};
+    // While an expired collection is removed in steps, peers need its deadline to hide the rest.
+    if (expiresAtMs === 0 || expiresAtMs > this.#nowMs) this.#put(key, { ...CREATION, expiresAtMs: 0 });
+  }
+
+  /** Makes the key's JSON object or array a base. The copy yields to a concurrent deletion, as any touch does. */
   adoptOwnValue(policy: PolicyName, ttl: Ttl): void {
     for (const touches of byOriginal(this.#store.read(this.#key))) {
       const content = asMergeable(policy, touches[0]!);
@@ -116,10 +141,34 @@ export class CollectionWriter {
     } else this.removeSeen(() => true);
   }
 
-  /** Removes the deadline and what has expired with it, if later writes have outlived it (`KeyState.expiredUntilMs`). */
-  removeExpired(untilMs: number): void {
-    this.removeSeen(({ stamp }) => stamp.ms <= untilMs);
-    this.#remove(deadlineKey(this.#key));
+  /** Removes the deadline and what has expired with it (`KeyState.hasPartlyExpired`), in one step. */
+  removeExpired(): void {
+    const key = deadlineKey(this.#key);
+    const held = this.#store.read(key);
+    for (const type of COLLECTION_TYPES) this.#removeType(type, coverageOf(held));
+    this.#remove(key, endedIn(held));
+  }
+
+  /** Removes the values that `isSeen` accepts from the members of all other types, in one step. */
+  removeOtherTypes(kept: CollectionType, isSeen: (value: Sibling) => boolean): void {
+    const counts = this.#store.collections.summaryOf(this.#key)?.counts;
+    for (const type of COLLECTION_TYPES) if (type !== kept && counts !== undefined && counts[type] > 0) this.#removeType(type, isSeen);
+  }
+
+  #removeType(type: CollectionType, isSeen: (value: Sibling) => boolean): void {
+    for (const [key, siblings] of this.#store.collections.entriesUnder(memberKey(this.#key, type, "")))
+      this.#remove(key, dotsOf(siblings.filter(isSeen)));
+  }
+
+  /** Deletes the members that the disk has lost. Returns false if there are none. */
+  removeLost(): boolean {
+    const { quarantine } = this.#store;
+    const keys = quarantine.lostMembers(this.#key);
+    for (const key of keys) {
+      this.#remove(key);
+      quarantine.giveUp(key);
+    }
+    return keys.length > 0;
   }
 
   /** Removes the values that `isSeen` accepts from all entries, in one step. */

@@ -66,6 +66,11 @@ export function includesDot(dots: readonly Dot[], dot: Dot): boolean {
   return false;
 }
 
+/** Whether a version vector covers the dot. */
+export function isCovered(vector: readonly Dot[], { incarnation, counter }: Dot): boolean {
+  return vector.some((last) => last.incarnation === incarnation && last.counter >= counter);
+}
+
 /** The display format: `00c0ffee00c0ffee:7`. */
 export function formatDot(dot: Dot): string {
   return `${formatIncarnation(dot.incarnation)}:${dot.counter}`;

@@ -93,14 +93,9 @@ export class RecentRemovals {
     return [...this.#removals].filter(isWanted).map((item) => this.#unpack(item));
   }
 
-  /** The removals of the keys with this prefix, by key and oldest first. Scans the whole list. */
-  under(prefix: EntryKey): Map<EntryKey, Removal[]> {
-    const found = new Map<EntryKey, Removal[]>();
-    for (const item of this.#removals) {
-      const key = this.#keyOf(item);
-      if (key.startsWith(prefix)) (found.get(key) ?? found.set(key, []).get(key)!).push(this.#unpack(item));
-    }
-    return found;
+  /** The removals of the keys with this prefix, oldest first. Scans the whole list. */
+  under(prefix: EntryKey): Removal[] {
+    return [...this.#removals].filter((item) => this.#keyOf(item).startsWith(prefix)).map((item) => this.#unpack(item));
   }
 
   /** All keys in the list. */

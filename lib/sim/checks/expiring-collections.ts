@@ -3,7 +3,8 @@
  * count what it shows, and show every member that no deadline covers.
  */
 import type { NodeKv } from "../../cluster/node/kv.ts";
-import { additionsIn, deadlineIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
+import { deadlineIn } from "../../core/collections/deadline.ts";
+import { additionsIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
 import type { Siblings } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { membersPrefix, ownerOf } from "../../core/data/reserved-keys.ts";

@@ -1,11 +1,14 @@
 /** Redis commands on collections that cross each other on two nodes. */
+import assert from "node:assert/strict";
 import test from "ava";
+import fc from "fast-check";
 import { copyOf } from "../../../lib/core/collections/changes.ts";
 import { idBetween, isListId, suffixOf, wholeListId } from "../../../lib/core/collections/ids.ts";
 import { emptySource } from "../../../lib/core/collections/source.ts";
 import { CollectionView } from "../../../lib/core/collections/view.ts";
 import { CommandNodes } from "../../support/command-nodes.ts";
 import { createRandom } from "../../support/deterministic.ts";
+import { holdsAsync } from "../../support/property.ts";
 
 /** A number lets that many milliseconds pass. */
 type Lines = readonly (string | number)[];
@@ -36,6 +39,23 @@ const CASES: Record<string, readonly [before: Lines, atA: Lines, atB: Lines, jso
     ["LPUSH k a"],
     ["a", "b", "c", "d"],
   ],
+  "a deadline spares a set that was created after a deletion": [["SADD k old"], ["DEL k", "SADD k new"], ["EXPIRE k 5", 8_000], ["new"]],
+  "a new set does not show the TTL of the deleted one": [["SADD k old"], ["DEL k", "SADD k new"], ["EXPIRE k 5"], ["new"]],
+  "a deadline takes its author's later member, and spares the new set": [
+    ["SADD k old"],
+    ["DEL k", "SADD k new"],
+    ["SADD k late", "EXPIRE k 5", 8_000],
+    ["new"],
+  ],
+  "a new set keeps its own later deadline": [
+    ["SADD k old"],
+    ["DEL k", "SADD k new", "EXPIRE k 100"],
+    ["EXPIRE k 5", "PERSIST k", "EXPIRE k 5"],
+    ["new"],
+    100,
+  ],
+  "a deadline spares a counter that was started after a deletion": [["INCRBY k 7"], ["DEL k", "INCR k"], ["EXPIRE k 5", 8_000], 1],
+  "the TTL of a hidden list spares the hash": [[], ["HSET k f v"], ["RPUSH k a", "EXPIRE k 5", 8_000], { f: "v" }],
   "an expiry covers what was added before its time": [[SESSION], ["EXPIRE k 5"], ["HSET k seen now", 8_000], undefined, -2],
 };
 
@@ -108,4 +128,111 @@ test("a gap in a list takes 1,500 insertions in any order", (t) => {
 test("a collection that is too large to rename is refused with advice for its type", (t) => {
   const huge = new CollectionView({ ...emptySource("set"), count: 500_000 });
   t.throws(() => copyOf(huge, 0), { code: "too-large", message: /read it in pages with SSCAN, and write each page to the new key/ });
+});
+
+for (const [shown, expire] of [
+  ["SET k v", "PEXPIRE k 500"],
+  ["INCR k", "PEXPIRE k 500"],
+  ["HSET k f v", "PEXPIRE k 500"],
+  ["HSET k f v", "HPEXPIRE k 500 FIELDS 1 f"],
+] as const)
+  test(`a list behind ${shown} is a conflict, and does not appear after ${expire}`, async (t) => {
+    const nodes = await cross([], [shown], ["RPUSH k a b"]);
+    const conflicts = () => nodes.nodes.flatMap(({ kv }) => kv.conflicts({ limit: 9 }).entries.map(({ key, value }) => [key, value.siblings]));
+    t.deepEqual(conflicts().join(" "), "k,2 k,2");
+    t.is(nodes.nodes[0]!.kv.siblings("k")[1]?.collection?.type, "list");
+    await nodes.run(0, expire);
+    await nodes.converge();
+    await nodes.wait(1_000);
+    t.deepEqual([...nodes.texts(), ...conflicts()], [undefined, undefined]);
+  });
+
+test("a write with the token of a conflict of types resolves it, and the chosen value keeps its type", async (t) => {
+  for (const shown of ["SET k v", "HSET k f v"])
+    for (const chosen of [0, 1]) {
+      const nodes = await cross([], [shown], ["RPUSH k a b"]);
+      const { kv } = nodes.nodes[0]!;
+      const { value, contentType, collection } = kv.siblings("k")[chosen]!;
+      await kv.write([{ key: "k", value, contentType, token: kv.get("k")!.token }]);
+      await nodes.converge();
+      t.deepEqual([nodes.value(1)?.siblings, nodes.value(1)?.collection?.type], [1, collection?.type]);
+      t.is(nodes.texts()[1], Buffer.from(value).toString());
+    }
+});
+
+const LONG = "x".repeat(100);
+
+/** The client reads the key after `before`, and writes the JSON with that token at each `PUT`. */
+const PUTS: Record<string, readonly [before: string[], json: unknown, after: string[], result: unknown]> = {
+  "a repeated PUT adds its element once": [["RPUSH k a b c"], ["x", "a", "b", "c"], ["PUT", "PUT"], ["x", "a", "b", "c"]],
+  "a repeated PUT moves and inserts once": [["RPUSH k a b c"], ["c", "y", "a", "y"], ["PUT", "PUT"], ["c", "y", "a", "y"]],
+  "a repeated PUT replaces a long element once": [[`RPUSH k ${LONG} b`], ["b", "c"], ["PUT", "PUT"], ["b", "c"]],
+  "a repeated PUT does not bring back its popped element": [["RPUSH k a"], ["x", "a"], ["PUT", "LPOP k", "PUT"], ["a"]],
+  "a PUT does not bring back a popped element": [["RPUSH k a b c"], ["a", "b", "c", "d"], ["LPOP k", "PUT"], ["b", "c", "d"]],
+  "a PUT does not move a popped element": [["RPUSH k a b"], ["b", "a"], ["LPOP k", "PUT"], ["b"]],
+  "a PUT does not bring back an emptied list": [["RPUSH k a"], ["a", "b"], ["LPOP k", "PUT"], ["b"]],
+  "a PUT leaves an element that was changed since": [["RPUSH k a b"], ["a", "b", "c"], ["LSET k 0 z", "PUT"], ["z", "b", "c"]],
+  "a PUT adds an element that was popped before the read": [["RPUSH k a b", "LPOP k"], ["a", "b"], ["PUT"], ["a", "b"]],
+  "a PUT adds a member that was removed before the read": [["SADD k a b", "SREM k a"], ["b", "a"], ["PUT"], ["b", "a"]],
+  "a PUT does not bring back a deleted hash": [["HSET k a 1"], { a: 1, b: 2 }, ["DEL k", "PUT"], { b: 2 }],
+};
+
+async function putAfter(before: readonly string[], json: unknown, after: readonly string[]): Promise<CommandNodes> {
+  const nodes = await CommandNodes.create(1);
+  for (const line of before) await nodes.run(0, line);
+  const put = { key: "k", value: Buffer.from(JSON.stringify(json)), token: nodes.value(0)!.token };
+  for (const line of after) await (line === "PUT" ? nodes.nodes[0]!.kv.write([put]) : nodes.run(0, line));
+  return nodes;
+}
+
+for (const [title, [before, json, after, result]] of Object.entries(PUTS))
+  test(title, async (t) => {
+    const nodes = await putAfter(before, json, after);
+    t.is(nodes.texts()[0], JSON.stringify(result));
+    t.not(nodes.value(0)!.collection, undefined);
+  });
+
+test("a PUT is refused if it might bring back an element that the node no longer remembers", async (t) => {
+  const put = putAfter([`RPUSH k ${LONG} b`], [LONG, "b", "c"], ["LPOP k", "PUT"]);
+  await t.throwsAsync(put, { code: "condition-failed", message: /read it again/ });
+});
+
+test("any PUT of a list with a fresh token gives that list, also when it is repeated", async (t) => {
+  const anyList = fc.array(fc.constantFrom("a", "b", "c"), { minLength: 1, maxLength: 8 });
+  const property = fc.asyncProperty(anyList, fc.array(anyList, { maxLength: 4 }), async (first, later) => {
+    const nodes = await CommandNodes.create(1);
+    await nodes.run(0, `RPUSH k ${first.join(" ")}`);
+    for (const list of later) {
+      const put = { key: "k", value: Buffer.from(JSON.stringify(list)), token: nodes.value(0)!.token };
+      for (let times = 0; times < 2; times++) {
+        await nodes.nodes[0]!.kv.write([put]);
+        assert.equal(nodes.texts()[0], JSON.stringify(list));
+      }
+    }
+  });
+  await holdsAsync(t, property, { numRuns: 60 });
+});
+
+test("a PUT without a TTL outranks a concurrent deadline", async (t) => {
+  const nodes = await cross(["HSET k a 1"], [], []);
+  await nodes.nodes[0]!.kv.write([{ key: "k", value: Buffer.from('{"a":1,"b":2}') }]);
+  await nodes.run(1, "EXPIRE k 5");
+  await nodes.converge();
+  await nodes.wait(8_000);
+  t.deepEqual(nodes.texts(), ['{"a":1,"b":2}', '{"a":1,"b":2}']);
+});
+
+test("an edit of a set or a hash is refused for another type, and names it", async (t) => {
+  for (const [line, json, parts, message] of [
+    ["RPUSH k a a", '["a","a","y"]', "union", /holds a list/],
+    ["ZADD k 1 a", '{"a":1,"y":2}', "fields", /holds a sorted set/],
+  ] as const) {
+    const nodes = await cross([line], [], []);
+    const [before] = nodes.texts();
+    for (const changedParts of [[1], undefined]) {
+      const edit = { key: "k", value: Buffer.from(json), parts, changedParts, token: nodes.value(0)!.token };
+      await t.throwsAsync(nodes.nodes[0]!.kv.write([edit]), { code: "invalid", message });
+    }
+    t.is(nodes.texts()[0], before);
+  }
 });

@@ -132,7 +132,8 @@ test("a deletion of 17,000 members is at once, survives a crash, and spares conc
   t.deepEqual(jsonAt(again), ["m9"]);
   again.node.tick();
   await flushMicrotasks();
-  t.is(rowKeys(again, "e").length, 1);
+  // The new member, and the start of its generation.
+  t.is(rowKeys(again, "e").length, 2);
   await heal();
   t.deepEqual(nodes.map(jsonAt), [["other"], ["other"]]);
 });

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { Double } from "../../../lib/api/commands/reply.ts";
+import { deadlineKey } from "../../../lib/core/collections/entries.ts";
 import { memberJson } from "../../../lib/core/collections/member-json.ts";
 import { show, stored } from "../../../lib/core/policy/policy.ts";
 import { increment, textOf, type Stored } from "../../../lib/core/policy/stored.ts";
@@ -103,6 +104,8 @@ for (const [type, storing, change] of TYPES) {
     const property = fc.asyncProperty(schedules, async (steps) => {
       const nodes = await CommandNodes.create(NODES, storing);
       let changes = 0;
+      // A deadline spares a collection that another node has created (test/core/collections/schedules.test.ts).
+      if (storing === "members") await nodes.run(0, change(++changes)).then(() => nodes.converge());
       const history = await play(nodes, steps, async (at, { kind, amount }) => {
         const reply = await nodes.run(at, kind === "change" ? change(++changes) : kind === "expire" ? `EXPIRE k ${amount}00` : "PERSIST k");
         return kind !== "change" && reply === 1;
@@ -194,7 +197,7 @@ for (const [type, storing, change] of TYPES) {
         assert.deepEqual(membersAt(nodes), expected);
         assert.equal(nodes.value(0)?.expiresAtMs ?? 0, 0);
       }
-      assert.equal(nodes.memberKeys(0).length, late.length);
+      assert.equal(nodes.memberKeys(0).filter((key) => key !== deadlineKey("k")).length, late.length);
     });
     await holdsAsync(t, property, { numRuns: RUNS / 4 });
   });

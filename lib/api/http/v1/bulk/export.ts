@@ -114,18 +114,20 @@ function linesOf(page: KvListing, reader: KeyReader): Part[] {
   return lines.flatMap(({ line }) => line);
 }
 
-function hasSiblingLines({ siblings, rule }: KvValue): boolean {
-  return siblings > 1 && !isMerge(rule);
+function hasSiblingLines({ siblings, rule, collection }: KvValue): boolean {
+  return siblings > 1 && collection === undefined && !isMerge(rule);
 }
 
 function lineOf(reader: KeyReader, key: string, value: KvValue): string | Part[] {
   const name = `{"key":${JSON.stringify(key)},`;
   if (isLargeCollection(value)) return [`${name}"value":`, value.collection!, `${metadataOf(value)}}\n`];
   if (!hasSiblingLines(value)) return `${name}${membersOf(value)}}\n`;
-  const values = reader.siblings(key);
+  // A line has no place for a collection that a string value hides.
+  const values = reader.siblings(key).filter(({ collection }) => collection === undefined);
   // Some policies show a sibling other than the latest.
   const shown = values.find((one) => one.contentType === value.contentType && Buffer.compare(one.value, value.value) === 0) ?? value;
   const others = values.filter((one) => one !== shown).map((one) => `{${membersOf(one, SIBLING_DEPTH_MAX)}}`);
+  if (others.length === 0) return `${name}${membersOf(shown)}}\n`;
   return `${name}${membersOf(shown)},"siblings":[${others.join(",")}]}\n`;
 }
 

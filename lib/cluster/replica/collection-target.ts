@@ -1,0 +1,181 @@
+/** The key that one operation works on (collection-operations.ts): its state before, the writes so far, and the receipt. */
+import { rememberCount } from "../../core/collections/base.ts";
+import { checkChangeCount, planChanges, wrongType, type Plan } from "../../core/collections/changes.ts";
+import { suffixOf } from "../../core/collections/ids.ts";
+import { valueCount } from "../../core/collections/rows.ts";
+import { seenDots } from "../../core/collections/seen.ts";
+import { emptySource, type Source } from "../../core/collections/source.ts";
+import type { KeyState } from "../../core/collections/state.ts";
+import { wholeWritesOf } from "../../core/collections/whole-writes.ts";
+import { CollectionWriter, pendingState } from "../../core/collections/writer.ts";
+import { isCovered, type Dot } from "../../core/data/dot.ts";
+import { dotsOf } from "../../core/data/entry.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
+import { COLLECTION_KEY_BYTES_MAX } from "../../core/data/reserved-keys.ts";
+import { ttlFrom, type Ttl } from "../../core/data/ttl-version.ts";
+import type { CollectionResult, CollectionType, CollectionWrite } from "../../core/interface/collections.ts";
+import type { PolicyName } from "../../core/policy/names.ts";
+import { checkWrite } from "../../core/store/local-write.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { Applied, CollectionDots, Operation } from "./input.ts";
+
+/** Applies an operation to the key's own entry. */
+export type ApplyOwn = (operation: Operation) => Applied | undefined;
+
+/** A validated change of members. */
+export interface MemberPlan {
+  readonly result: CollectionResult;
+  /** Undefined if there is nothing to write. */
+  readonly write: (() => void) | undefined;
+}
+
+const NO_TTL: Ttl = { version: 0, expiresAtMs: 0 };
+
+export class CollectionTarget {
+  readonly store: Store;
+  readonly key: EntryKey;
+  readonly operation: Operation;
+  readonly nowMs: number;
+  readonly writer: CollectionWriter;
+  /** What the client had read; undefined if its write applies to everything that the key holds. */
+  readonly seen: readonly Dot[] | undefined;
+  /** Before the operation. */
+  state: KeyState;
+  readonly #applyOwn: ApplyOwn;
+  /** The policy under which the key's JSON object or array becomes a base. */
+  #adopts: PolicyName | undefined;
+
+  constructor(store: Store, operation: Operation, nowMs: number, applyOwn: ApplyOwn) {
+    this.store = store;
+    this.key = operation.key;
+    this.operation = operation;
+    this.nowMs = nowMs;
+    this.writer = new CollectionWriter(store, operation.key, nowMs);
+    this.seen = operation.collection?.seen ?? operation.observed ?? operation.write?.observed;
+    this.state = pendingState(store, operation.key, nowMs);
+    this.#applyOwn = applyOwn;
+  }
+
+  /** A collection's token names members, which the key's own entry must not record as seen. */
+  get observedOwn(): readonly Dot[] | undefined {
+    if (this.operation.collection?.seen === undefined) return this.seen;
+    return dotsOf(this.state.own).filter((dot) => this.hasSeen(dot));
+  }
+
+  hasSeen(dot: Dot): boolean {
+    return this.seen === undefined || isCovered(this.seen, dot);
+  }
+
+  /** Why the key cannot have member entries of this type; undefined if it can. */
+  whyWhole(type: CollectionType): string | undefined {
+    const { peers } = this.operation.collection ?? {};
+    if (this.state.summary !== undefined) return undefined;
+    if (this.key.length > COLLECTION_KEY_BYTES_MAX) return `its name has over ${COLLECTION_KEY_BYTES_MAX} bytes`;
+    if (this.store.policies.of(this.key) === "agreed") return "it is under an agreed prefix";
+    if (peers === "older") return "a member of the cluster last ran version 0.2.0 or older; upgrade it, or forget it";
+    // A list cannot be stored whole, and is not refused because of a peer whose version was never learnt.
+    const mayWait = type === "hash" || type === "set";
+    return peers === "unknown" && mayWait ? "a member of the cluster has not answered yet" : undefined;
+  }
+
+  /** Treats the key's string value as a collection, if it is JSON of the shape that this policy merges. */
+  adopt(policy: PolicyName): void {
+    const state = pendingState(this.store, this.key, this.nowMs, policy);
+    if (state.base === undefined) return;
+    this.state = state;
+    this.#adopts = policy;
+  }
+
+  /** Writes, touches or deletes the key's own entry. */
+  writeOwn(operation: Omit<Operation, "key">): Applied | undefined {
+    const applied = this.#applyOwn({ key: this.key, ...operation });
+    if (applied !== undefined) this.writer.entries.push({ key: applied.key, gone: applied.gone });
+    return applied;
+  }
+
+  setTtl({ version }: Ttl, expiresAtMs: number): void {
+    this.writer.setDeadline(ttlFrom(Math.max(version, 1), expiresAtMs));
+    if (this.state.base !== undefined) this.writeOwn({ write: undefined, touch: { expiresAtMs } });
+  }
+
+  /** Plans to remove the member entries that the client has seen. */
+  planRemoval(): () => void {
+    const { summary } = this.state;
+    if (summary === undefined || this.seen?.length === 0) return () => undefined;
+    const hasSeenAll = [...summary.writers].every(([incarnation, { highest }]) => this.hasSeen({ incarnation, counter: highest }));
+    if (hasSeenAll) return () => this.writer.clear();
+    checkChangeCount(valueCount(summary));
+    return () => this.writer.removeSeen(({ dot }) => this.hasSeen(dot));
+  }
+
+  /** `expiresAtMs`: undefined keeps the key's TTL. */
+  planMembers(write: CollectionWrite, expiresAtMs: number | undefined): MemberPlan {
+    const { type, replaces = false } = write;
+    const { source, isString, ttl } = this.state;
+    if (!replaces && (isString || (source !== undefined && source.type !== type))) throw wrongType();
+    const current = replaces ? undefined : source;
+    const suffix = (): string => suffixOf(this.store.options.random.uint32());
+    const plan = planChanges(current ?? emptySource(type), write, { nowMs: this.nowMs, suffix });
+    const result = { count: plan.result.count, outcomes: plan.steps };
+    const changesMembers = replaces || plan.steps.some(({ before, after }) => before !== undefined || after !== undefined);
+    const changesTtl = current !== undefined && expiresAtMs !== undefined && expiresAtMs !== ttl.expiresAtMs;
+    if (!changesMembers && !changesTtl) return { result, write: undefined };
+    const whyWhole = this.whyWhole(type);
+    if (whyWhole !== undefined) return { result, write: this.#planWhole(plan, whyWhole, current, expiresAtMs) };
+    return { result, write: () => (current === undefined ? this.#create(plan, expiresAtMs) : this.#change(plan, expiresAtMs)) };
+  }
+
+  #create({ steps, result }: Plan, expiresAtMs = 0): void {
+    const { writer, state, store } = this;
+    const isReplacing = state.source?.type === result.type && !store.quarantine.isUsed;
+    const counters = isReplacing ? writer.countersAmong(result.type, steps) : undefined;
+    writer.removeOwnValue();
+    writer.clear();
+    if (result.count === 0) return;
+    writer.startGeneration();
+    for (const step of steps) writer.apply(result.type, step, undefined, counters?.get(step.id));
+    if (expiresAtMs !== 0) this.setTtl(NO_TTL, expiresAtMs);
+  }
+
+  #change({ steps, result }: Plan, expiresAtMs: number | undefined): void {
+    const { writer, state } = this;
+    const { ttl } = state;
+    const base = state.base?.type === result.type ? state.base : undefined;
+    if (base === undefined || result.count === 0) writer.removeOwnValue();
+    if (result.count === 0) return writer.clear();
+    if (base !== undefined && this.#adopts !== undefined) writer.adoptOwnValue(this.#adopts, ttl);
+    // A hidden collection would appear when the last field has expired.
+    if (steps.some(({ after }) => after !== undefined && after.expiresAtMs !== 0)) writer.removeOtherTypes(result.type, () => true);
+    for (const step of steps) writer.apply(result.type, step, base);
+    if (expiresAtMs !== undefined && expiresAtMs !== ttl.expiresAtMs) this.setTtl(ttl, expiresAtMs);
+    // An addition copies the deadline, so that it still expires if it outlives a concurrent deletion.
+    else if (ttl.expiresAtMs !== 0 && steps.some(({ after }) => after !== undefined)) writer.setDeadline(ttl);
+  }
+
+  #planWhole(plan: Plan, why: string, current: Source | undefined, expiresAtMs: number | undefined): () => void {
+    const { ttl, exists, base } = this.state;
+    const keptExpiryMs = expiresAtMs === undefined && current !== undefined ? ttl.expiresAtMs : undefined;
+    const { whole, increments, isIncrementOnly } = wholeWritesOf(plan, why, { expiresAtMs, keptExpiryMs });
+    checkWrite(this.store.planWrite(this.key, whole, this.nowMs));
+    const replacesValue = current === undefined && exists;
+    return () => {
+      if (replacesValue && base?.type !== plan.result.type) this.writer.removeOwnValue();
+      if (!isIncrementOnly || replacesValue) this.writeOwn({ write: whole });
+      for (const write of increments) this.writeOwn({ write });
+    };
+  }
+
+  /** What the operation has changed. `isSilent`: clients see no change. */
+  applied(result?: CollectionResult, isSilent = false): Applied {
+    const { store, key, writer } = this;
+    const state = pendingState(store, key, this.nowMs);
+    if (result !== undefined && state.base !== undefined && state.summary !== undefined && !isSilent)
+      rememberCount(state.tag, result.count);
+    // As for a string value, writing what the key already holds is reported as a change.
+    const isChanged = !isSilent || this.operation.write !== undefined;
+    // A removal leaves no member with its dot. The token must still cover it, so that another node catches up before it answers.
+    const written = writer.entries.length === 0 ? undefined : { incarnation: store.incarnation!, counter: store.counter };
+    const dots: CollectionDots = Object.assign(seenDots(state, store.context, written), { state, result, isChanged });
+    return { key, before: this.state.own, after: state.own, gone: [], dots, entries: writer.entries, isSilent };
+  }
+}

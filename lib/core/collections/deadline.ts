@@ -1,0 +1,122 @@
+/**
+ * The entry that holds a collection's TTL. Its value is `<version> <time>`, and the highest version wins, as for any key
+ * (lib/core/data/ttl-version.ts). The entry itself never expires: the members must go first.
+ *
+ * A deadline must not remove a collection that its author had not seen, such as one that another node has created after a deletion. So each
+ * creation starts a generation, by writing version 0 without a deadline. An EXPIRE that has seen the creation replaces that value, and
+ * names the generation and the writes that it has seen in its media type. If the value is still there beside a deadline, the entry is
+ * split: that generation's members are spared.
+ */
+import { NAME_BYTES_MAX } from "../data/codec.ts";
+import { formatDot, incarnationIn, isCovered, type Dot } from "../data/dot.ts";
+import type { Sibling, Siblings } from "../data/entry.ts";
+import { compareStamps, type Stamp } from "../data/time.ts";
+import type { Ttl } from "../data/ttl-version.ts";
+import { textOf, type Stored } from "../policy/stored.ts";
+
+/** The key's TTL, and the node that wrote it. */
+export interface Deadline extends Ttl {
+  readonly writer: string;
+  /** The deadline applies to writes with timestamps up to this one: those before it, and those that its writers had seen. */
+  readonly coversUntilMs: number;
+  /** Another generation has no deadline. */
+  readonly isSplit: boolean;
+}
+
+/** One value of the entry. */
+interface Term extends Omit<Deadline, "isSplit"> {
+  readonly dot: Dot;
+  /** `<ms>.<tick>.<start of the incarnation>` of the creation; undefined if the writer has not named it. */
+  readonly generation: string | undefined;
+  /** A version vector of the members that the writer had seen. It may be incomplete. */
+  readonly seen: readonly Dot[];
+}
+
+const MEDIA_TYPE = "text/plain";
+
+/** The generation of a collection whose creation this node has not seen. */
+const UNKNOWN_GENERATION = "0.0";
+
+export const CREATION: Stored = { contentType: MEDIA_TYPE, value: Buffer.from("0 0") };
+
+/** `held`: the values that the new one replaces. `seen`: the latest writers come last, and are kept if not all fit. */
+export function deadlineContent({ version, expiresAtMs }: Ttl, held: Siblings, seen: readonly Dot[]): Stored {
+  let contentType = `${MEDIA_TYPE}; generation="${winnersIn(held)[0]?.generation ?? UNKNOWN_GENERATION}"`;
+  for (const dot of seen.toReversed()) {
+    const longer = `${contentType}; seen="${formatDot(dot)}"`;
+    if (longer.length <= NAME_BYTES_MAX) contentType = longer;
+  }
+  return { contentType, value: Buffer.from(`${version} ${expiresAtMs}`) };
+}
+
+export function deadlineIn(siblings: Siblings): Deadline | undefined {
+  const winners = winnersIn(siblings);
+  if (winners.length === 0) return undefined;
+  const { version, expiresAtMs, writer, coversUntilMs } = winners[0]!;
+  return { version, expiresAtMs, writer, coversUntilMs, isSplit: expiresAtMs !== 0 && winners.some(isLasting) };
+}
+
+/** Returns whether the entry's deadline applies to a value of a member, or of the entry itself. */
+export function coverageOf(siblings: Siblings): (value: Pick<Sibling, "dot" | "stamp">) => boolean {
+  const winners = winnersIn(siblings);
+  const lasting = winners.filter(isLasting).map((term) => ({ ...term, since: creationOf(term) }));
+  const seen = siblings.map(termOf).flatMap((term) => (isLasting(term) ? [] : [term.dot, ...term.seen]));
+  const coversUntilMs = winners[0]?.coversUntilMs ?? -1;
+  return ({ dot, stamp }) => {
+    if (lasting.some((term) => isCovered(term.seen, dot))) return false;
+    if (isCovered(seen, dot)) return true;
+    // A member of a generation is never older than its creation.
+    return stamp.ms <= coversUntilMs && lasting.every(({ since }) => compareStamps(stamp, since) < 0);
+  };
+}
+
+/** The values to remove when the deadline has passed: all but those of the generations that last. */
+export function endedIn(siblings: Siblings): Dot[] {
+  const lasting = new Set(winnersIn(siblings).flatMap((term) => (isLasting(term) ? [term.dot] : [])));
+  return siblings.map(({ dot }) => dot).filter((dot) => !lasting.has(dot));
+}
+
+/** The winning value of each generation, the latest deadline first. */
+function winnersIn(siblings: Siblings): Term[] {
+  const terms = siblings.map(termOf).sort((a, b) => b.version - a.version || byDeadline(a, b));
+  // A value without a generation may belong to any, so it competes with all but the creations.
+  const isOneGeneration = terms.some(({ generation }) => generation === undefined);
+  const winners = new Map<string | undefined, Term>();
+  for (const term of terms) {
+    const generation = isOneGeneration && term.version > 0 ? undefined : term.generation;
+    if (!winners.has(generation)) winners.set(generation, term);
+  }
+  return [...winners.values()].sort((a, b) => b.expiresAtMs - a.expiresAtMs || b.version - a.version || byDeadline(a, b));
+}
+
+function byDeadline(a: Term, b: Term): number {
+  return b.expiresAtMs - a.expiresAtMs || b.coversUntilMs - a.coversUntilMs;
+}
+
+function isLasting({ expiresAtMs }: Term): boolean {
+  return expiresAtMs === 0;
+}
+
+function creationOf({ generation = UNKNOWN_GENERATION }: Term): Stamp {
+  const [ms, tick] = generation.split(".");
+  return { ms: Number(ms), tick: Number(tick) };
+}
+
+function termOf(sibling: Sibling): Term {
+  const { dot, stamp, writer, contentType } = sibling;
+  const [, version = "0", atMs = "0"] = /^(\d{1,15}) (\d{1,15})$/.exec(textOf(sibling)) ?? [];
+  const named = /; generation="(\d+\.\d+[^"]*)"/.exec(contentType)?.[1];
+  const seen = Array.from(contentType.matchAll(/; seen="([0-9a-f]{16}):(\d+)"/g), ([, incarnation, counter]) => ({
+    incarnation: incarnationIn(incarnation!),
+    counter: Number(counter),
+  }));
+  return {
+    version: Number(version),
+    expiresAtMs: Number(atMs),
+    coversUntilMs: Math.max(Number(atMs) - 1, stamp.ms),
+    generation: version === "0" ? `${stamp.ms}.${stamp.tick}.${formatDot(dot).slice(0, 8)}` : named,
+    writer,
+    dot,
+    seen,
+  };
+}

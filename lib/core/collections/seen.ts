@@ -1,0 +1,136 @@
+/**
+ * What a client has seen of a collection, according to its token.
+ *
+ * The token is a version vector: the last dot of each writer. A second dot of the same writer gives the number of its values that the key
+ * held, which tells removals after the read from earlier ones. That number is never above the first dot's counter, so the token is a valid
+ * version vector as a whole.
+ */
+import type { Context } from "../data/context.ts";
+import { isCovered, type Dot, type Incarnation } from "../data/dot.ts";
+import { dotsOf } from "../data/entry.ts";
+import { membersPrefix } from "../data/reserved-keys.ts";
+import type { CollectionType } from "../interface/collections.ts";
+import { dotsSeenIn } from "../policy/stored.ts";
+import type { Removal } from "../store/removals.ts";
+import type { Store } from "../store/store.ts";
+import { unlessCleared } from "./derived.ts";
+import { memberIn, memberKey, placeOf } from "./entries.ts";
+import type { Held } from "./source.ts";
+import type { KeyState } from "./state.ts";
+
+/**
+ * The dots for a token. The vector stops at a gap in the context, because a member in the gap has not been seen. `written`: the client's
+ * own last write, which may have left no value.
+ */
+export function seenDots({ summary, own }: KeyState, context: Context, written?: Dot): Dot[] {
+  const last = new Map<Incarnation, number>();
+  for (const [incarnation, { highest }] of summary?.writers ?? []) last.set(incarnation, highest);
+  for (const { incarnation, counter } of dotsSeenIn(own)) last.set(incarnation, Math.max(counter, last.get(incarnation) ?? 0));
+  const vector = written === undefined ? [] : [written];
+  for (const [incarnation, counter] of last) {
+    const [first, end] = context.rangesOf(incarnation);
+    if (first === 1 && incarnation !== written?.incarnation) vector.push({ incarnation, counter: Math.min(counter, end!) });
+  }
+  const counts = [...(summary?.writers ?? [])]
+    .filter(([incarnation, { highest }]) => isCovered(vector, { incarnation, counter: highest }))
+    .map(([incarnation, { live }]) => ({ incarnation, counter: live }));
+  return [...vector, ...counts];
+}
+
+interface History {
+  readonly all: readonly Removal[];
+  /** The values that the client has read. */
+  readonly ofRead: readonly Removal[];
+  /** Values of writers for which the token has no number. They may have been removed before the read. */
+  readonly undated: readonly Removal[];
+  readonly isComplete: boolean;
+}
+
+/** What has become of a collection since a client's read, as far as this node's list of recent removals tells. */
+export class SinceRead {
+  readonly #store: Store;
+  readonly #state: KeyState;
+  readonly #seen: readonly Dot[];
+  #history: History | undefined;
+
+  constructor(store: Store, state: KeyState, seen: readonly Dot[]) {
+    this.#store = store;
+    this.#state = state;
+    this.#seen = seen;
+  }
+
+  hasSeen(dot: Dot): boolean {
+    return isCovered(this.#seen, dot);
+  }
+
+  /** The type that the client has read, if its members have been removed since. */
+  get removedType(): CollectionType | undefined {
+    const parts = this.#found.ofRead.map(({ key }) => placeOf(key).part);
+    return parts.find((part) => part !== "deadline" && part !== "unknown");
+  }
+
+  /** Whether `removed` lists all members that the client has read and that are gone. */
+  get isComplete(): boolean {
+    return this.#found.isComplete;
+  }
+
+  /** The members that the client has read, and that were removed or replaced since, by id. Undefined for a value that was too large. */
+  removed(type: CollectionType): Map<string, Held | undefined> {
+    const members = new Map<string, Held | undefined>();
+    const { ofRead, undated } = this.#found;
+    // An element that was popped before the read must not be taken for an equal new one.
+    for (const { key, dot, written } of type === "list" ? ofRead : [...undated, ...ofRead]) {
+      const { part, id } = placeOf(key);
+      const value = written?.value;
+      if (part === type) members.set(id, value && memberIn(type, id, [{ ...written, value, dot, expiresAtMs: 0, digest: "" }], 0));
+    }
+    return members;
+  }
+
+  /** The base's member with this id, if an entry that the client has not seen hides it. */
+  replacedInBase(type: CollectionType, id: string): Held | undefined {
+    const member = this.#state.base?.get(id);
+    const entry = member && this.#store.read(memberKey(this.#state.key, type, id));
+    return entry?.some(({ dot }) => !this.hasSeen(dot)) === true ? member : undefined;
+  }
+
+  /** The ids of members that were both added and removed after the read. Only the writers that the token names give that order. */
+  shortLived(): Set<string> {
+    const isLater = (dot: Dot): boolean => !this.hasSeen(dot) && this.#seen.some(({ incarnation }) => incarnation === dot.incarnation);
+    return new Set(this.#found.all.filter(({ dot }) => isLater(dot)).map(({ key }) => placeOf(key).id));
+  }
+
+  /** Of each writer's values that the token covers, as many as are missing now were removed last. */
+  get #found(): History {
+    if (this.#history !== undefined) return this.#history;
+    const all = this.#store.recentRemovals.under(membersPrefix(this.#state.key));
+    const missing = this.#missingByWriter();
+    const unnoticed = all.filter(({ dot, by }) => this.hasSeen(dot) && !by.every((write) => this.hasSeen(write)));
+    const undated = unnoticed.filter(({ dot }) => !missing.has(dot.incarnation));
+    const ofRead = unnoticed.toReversed().filter(({ dot }) => {
+      const left = missing.get(dot.incarnation) ?? 0;
+      if (left <= 0) return false;
+      missing.set(dot.incarnation, left - 1);
+      return true;
+    });
+    return (this.#history = { all, ofRead, undated, isComplete: [...missing.values()].every((left) => left <= 0) });
+  }
+
+  /** How many of the values that the client has read are gone. */
+  #missingByWriter(): Map<Incarnation, number> {
+    const { collections } = this.#store;
+    const { key } = this.#state;
+    const missing = new Map<Incarnation, number>();
+    const writers = new Set<Incarnation>();
+    for (const { incarnation, counter } of this.#seen) {
+      if (writers.has(incarnation)) missing.set(incarnation, counter);
+      writers.add(incarnation);
+    }
+    const cleared = collections.clearingOf(key)?.seen;
+    for (const [, siblings] of collections.entriesUnder(membersPrefix(key))) {
+      for (const dot of dotsOf(unlessCleared(siblings, cleared)))
+        if (this.hasSeen(dot) && missing.has(dot.incarnation)) missing.set(dot.incarnation, missing.get(dot.incarnation)! - 1);
+    }
+    return missing;
+  }
+}
