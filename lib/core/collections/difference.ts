@@ -78,7 +78,10 @@ export function listDifference(current: Source, wanted: readonly Held[], since: 
     gone.filter((element) => !kept.has(element)),
   ).filter(({ id }) => !shortLived.has(id) && !isUnseen(current.get(id), since));
   if (additions.length > 0 && (!since.isComplete || gone.length < removed.size))
-    throw new ConcordError("condition-failed", "the list has lost elements since this token was issued; read it again and use the new token");
+    throw new ConcordError(
+      "condition-failed",
+      "the list has lost elements since this token was issued; read it again and use the new token",
+    );
   return [
     ...present.filter((element) => !kept.has(element)).map(({ name }): MemberChange => ({ kind: "remove", name })),
     ...additions.map(({ id, value, json }): MemberChange => ({ kind: "set", name: Buffer.from(id, "latin1"), value, json })),

@@ -32,7 +32,14 @@ export class StoredMembers implements Source {
   #laterCount: number | undefined;
 
   /** `hasExpired`: set if a deadline has passed that may not cover all values. */
-  constructor(reader: RowReader, key: EntryKey, type: CollectionType, summary: Summary, nowMs: number, hasExpired?: (value: Sibling) => boolean) {
+  constructor(
+    reader: RowReader,
+    key: EntryKey,
+    type: CollectionType,
+    summary: Summary,
+    nowMs: number,
+    hasExpired?: (value: Sibling) => boolean,
+  ) {
     this.#hasExpired = hasExpired;
     this.type = type;
     this.ends = summary.ends;

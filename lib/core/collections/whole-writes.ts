@@ -28,7 +28,9 @@ export function wholeWritesOf({ steps, result }: Plan, why: string, { expiresAtM
   const written = steps.filter(({ id }) => writtenIds.has(id));
   const counted = steps.filter(({ id }) => !writtenIds.has(id));
   const beforeCounting = new Map(counted.toReversed().map(({ id, before }) => [id, before]));
-  const members = inWrittenOrder(result).flatMap((member) => (beforeCounting.has(member.id) ? (beforeCounting.get(member.id) ?? []) : member));
+  const members = inWrittenOrder(result).flatMap((member) =>
+    beforeCounting.has(member.id) ? (beforeCounting.get(member.id) ?? []) : member,
+  );
   const expiries = changedExpiries(written);
   // Naming a field makes it a new write even if its value is the same, so that it wins over earlier concurrent ones.
   for (const { id, name } of result.type === "hash" ? written.flatMap(rewrittenUnchanged) : [])

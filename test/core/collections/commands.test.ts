@@ -138,7 +138,8 @@ for (const [shown, expire] of [
 ] as const)
   test(`a list behind ${shown} is a conflict, and does not appear after ${expire}`, async (t) => {
     const nodes = await cross([], [shown], ["RPUSH k a b"]);
-    const conflicts = () => nodes.nodes.flatMap(({ kv }) => kv.conflicts({ limit: 9 }).entries.map(({ key, value }) => [key, value.siblings]));
+    const conflicts = () =>
+      nodes.nodes.flatMap(({ kv }) => kv.conflicts({ limit: 9 }).entries.map(({ key, value }) => [key, value.siblings]));
     t.deepEqual(conflicts().join(" "), "k,2 k,2");
     t.is(nodes.nodes[0]!.kv.siblings("k")[1]?.collection?.type, "list");
     await nodes.run(0, expire);

@@ -4,6 +4,7 @@ import test from "ava";
 import fc from "fast-check";
 import { flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
+import { LAWS } from "./schedule-laws.ts";
 import { add, change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
 
 type Act = (node: TestNode) => Promise<unknown>;
@@ -202,3 +203,5 @@ test("a whole value of an older version stays as the base, and its deletion is n
   await heal();
   t.deepEqual(nodes.map(jsonAt), [{ seen: "now" }, { seen: "now" }]);
 });
+
+for (const { title, property, numRuns } of LAWS) test(title, (t) => holdsAsync(t, property, { numRuns }));

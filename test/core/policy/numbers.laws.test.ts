@@ -104,7 +104,7 @@ for (const [type, storing, change] of TYPES) {
     const property = fc.asyncProperty(schedules, async (steps) => {
       const nodes = await CommandNodes.create(NODES, storing);
       let changes = 0;
-      // A deadline spares a collection that another node has created (test/core/collections/schedules.test.ts).
+      // A deadline spares a collection that another node has created (test/core/collections/schedule-laws.ts).
       if (storing === "members") await nodes.run(0, change(++changes)).then(() => nodes.converge());
       const history = await play(nodes, steps, async (at, { kind, amount }) => {
         const reply = await nodes.run(at, kind === "change" ? change(++changes) : kind === "expire" ? `EXPIRE k ${amount}00` : "PERSIST k");

@@ -1,19 +1,19 @@
-/** Three laws that hold for every kind of data, under random schedules of commands and replication on three nodes. */
+/** Three laws that hold for every kind of data, under random schedules of commands and replication on three nodes. Planted bugs use them too. */
 import assert from "node:assert/strict";
-import test from "ava";
 import fc from "fast-check";
 import { CommandNodes } from "../../support/command-nodes.ts";
-import { holdsAsync } from "../../support/property.ts";
 
 const NODES = 3;
-const RUNS = 40;
 const anyNode = fc.nat(NODES - 1);
 
 /** `from`: the node receives that node's state. */
 type Step<Action> = { readonly at: number; readonly action: Action } | { readonly at: number; readonly from: number };
 
 function anySchedule<Action>(action: fc.Arbitrary<Action>): fc.Arbitrary<Step<Action>[]> {
-  const step = fc.oneof({ weight: 3, arbitrary: fc.record({ at: anyNode, action }) }, { weight: 2, arbitrary: fc.record({ at: anyNode, from: anyNode }) });
+  const step = fc.oneof(
+    { weight: 3, arbitrary: fc.record({ at: anyNode, action }) },
+    { weight: 2, arbitrary: fc.record({ at: anyNode, from: anyNode }) },
+  );
   return fc.array(step, { maxLength: 14, size: "max" });
 }
 
@@ -58,25 +58,23 @@ const WHOLE_WRITES: Record<string, (nodes: CommandNodes, at: number) => Promise<
   },
 };
 
-for (const [name, kind] of Object.entries<Kind>(KINDS))
-  test(`${name}: writing the same whole value again, on any node, gives that value once`, async (t) => {
-    const before = anySchedule(fc.integer({ min: 1, max: 3 }));
-    const writes = anySchedule(fc.constantFrom(...Object.keys(WHOLE_WRITES)));
-    const property = fc.asyncProperty(before, writes, async (changes, steps) => {
-      const nodes = await CommandNodes.create(NODES);
-      for (const at of nodes.nodes.keys()) for (const mark of [2, 1, 2]) await nodes.run(at, kind.write("v", mark));
-      for (const step of changes) await ("from" in step ? nodes.send(step.from, step.at) : nodes.run(step.at, kind.write("k", step.action)));
-      // An increment that a write has not seen is added to it.
-      if (name.startsWith("count")) await nodes.converge();
-      const onEachNode = [...nodes.nodes.keys()].map((at) => ({ at, action: "PUT" }));
-      for (const step of [...onEachNode, ...steps])
-        await ("from" in step ? nodes.send(step.from, step.at) : WHOLE_WRITES[step.action]!(nodes, step.at));
-      await nodes.converge();
-      const wanted = contentOf(Buffer.from(nodes.nodes[0]!.kv.get("v")!.value).toString(), name);
-      for (const text of nodes.texts()) assert.deepEqual(contentOf(text!, name), wanted);
-    });
-    await holdsAsync(t, property, { numRuns: RUNS / 4 });
+function wholeValueOnce(name: string, kind: Kind): Law["property"] {
+  const before = anySchedule(fc.integer({ min: 1, max: 3 }));
+  const writes = anySchedule(fc.constantFrom(...Object.keys(WHOLE_WRITES)));
+  return fc.asyncProperty(before, writes, async (changes, steps) => {
+    const nodes = await CommandNodes.create(NODES);
+    for (const at of nodes.nodes.keys()) for (const mark of [2, 1, 2]) await nodes.run(at, kind.write("v", mark));
+    for (const step of changes) await ("from" in step ? nodes.send(step.from, step.at) : nodes.run(step.at, kind.write("k", step.action)));
+    // An increment that a write has not seen is added to it.
+    if (name.startsWith("count")) await nodes.converge();
+    const onEachNode = [...nodes.nodes.keys()].map((at) => ({ at, action: "PUT" }));
+    for (const step of [...onEachNode, ...steps])
+      await ("from" in step ? nodes.send(step.from, step.at) : WHOLE_WRITES[step.action]!(nodes, step.at));
+    await nodes.converge();
+    const wanted = contentOf(Buffer.from(nodes.nodes[0]!.kv.get("v")!.value).toString(), name);
+    for (const text of nodes.texts()) assert.deepEqual(contentOf(text!, name), wanted);
   });
+}
 
 function contentOf(json: string, kind: string): unknown {
   const value: unknown = kind === "text" ? json : JSON.parse(json);
@@ -139,8 +137,8 @@ function isEnd({ action }: Done): boolean {
   return action === "delete" || action === "expire";
 }
 
-test("a key that has expired or was deleted shows nothing of any type that its author had seen", async (t) => {
-  const property = fc.asyncProperty(anyHistory, fc.boolean(), async (steps, meetsFirst) => {
+function nothingSeenRemains(): Law["property"] {
+  return fc.asyncProperty(anyHistory, fc.boolean(), async (steps, meetsFirst) => {
     const { history, marks } = await playAndExpire(steps, meetsFirst);
     const ended = history.filter(isEnd).flatMap(({ seen }) => [...seen].map(({ mark }) => mark));
     assert.deepEqual(
@@ -148,16 +146,16 @@ test("a key that has expired or was deleted shows nothing of any type that its a
       [],
     );
   });
-  await holdsAsync(t, property, { numRuns: 3 * RUNS });
-});
+}
 
-test("a deadline never removes a value or a collection that its author had not seen", async (t) => {
-  const property = fc.asyncProperty(anyHistory, fc.boolean(), async (steps, meetsFirst) => {
+function nothingUnseenExpires(): Law["property"] {
+  return fc.asyncProperty(anyHistory, fc.boolean(), async (steps, meetsFirst) => {
     const { history, marks } = await playAndExpire(steps, meetsFirst);
     const creationsOf = (write: Done): Done[] =>
       write.isCreation || write.action === "text" ? [write] : [...write.seen].filter((done) => done.isCreation);
     // A write that has seen a deadline may have copied it, and a string value replaces all that its writer has seen.
-    const mayRemove = (done: Done): boolean => isEnd(done) || done.action === "text" || [...done.seen].some(({ action }) => action === "expire");
+    const mayRemove = (done: Done): boolean =>
+      isEnd(done) || done.action === "text" || [...done.seen].some(({ action }) => action === "expire");
     const isUntouched = (write: Done): boolean =>
       creationsOf(write).every((creation) => history.every((done) => !mayRemove(done) || !done.seen.has(creation)));
     const lasting = history.filter((done) => !isEnd(done) && isUntouched(done)).map(({ mark }) => mark);
@@ -166,5 +164,28 @@ test("a deadline never removes a value or a collection that its author had not s
       [],
     );
   });
-  await holdsAsync(t, property, { numRuns: 3 * RUNS });
-});
+}
+
+export interface Law {
+  readonly title: string;
+  readonly property: fc.IAsyncProperty<unknown>;
+  readonly numRuns: number;
+}
+
+export const LAWS: readonly Law[] = [
+  ...Object.entries<Kind>(KINDS).map(([name, kind]) => ({
+    title: `${name}: writing the same whole value again, on any node, gives that value once`,
+    property: wholeValueOnce(name, kind),
+    numRuns: 10,
+  })),
+  {
+    title: "a key that has expired or was deleted shows nothing of any type that its author had seen",
+    property: nothingSeenRemains(),
+    numRuns: 120,
+  },
+  {
+    title: "a deadline never removes a value or a collection that its author had not seen",
+    property: nothingUnseenExpires(),
+    numRuns: 120,
+  },
+];
