@@ -9,7 +9,7 @@ import {
   type Collection,
   type CollectionType,
   type CollectionWrite,
-  type Member,
+  type CollectionMember,
   type MemberChange,
 } from "../interface/collections.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
@@ -117,7 +117,7 @@ function memberAfter(type: CollectionType, id: string, before: Held | undefined,
   return { id, name, value, score: 0, expiresAtMs: type !== "hash" ? 0 : ttlMs === "keep" ? keptMs : expiryOf(ttlMs, nowMs), json };
 }
 
-function sumOf(before: Member | undefined, by: number | string): string {
+function sumOf(before: CollectionMember | undefined, by: number | string): string {
   const number = before === undefined ? ZERO : decimalOf(before.value.toString("latin1"));
   const isWhole = typeof by === "number";
   const field = before === undefined ? "" : `the property ${before.name.toString("utf8")}`;
@@ -146,7 +146,7 @@ export function bufferOf(bytes: Uint8Array): Buffer {
 }
 
 /** The change that adds this member to another collection of its type. */
-export function additionOf(type: CollectionType, { name, value, score, json, expiresAtMs }: Member, nowMs: number): MemberChange {
+export function additionOf(type: CollectionType, { name, value, score, json, expiresAtMs }: CollectionMember, nowMs: number): MemberChange {
   if (type === "list") return { kind: "push", end: "right", value, json };
   return { kind: "set", name, value, score, json, ttlMs: expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) };
 }

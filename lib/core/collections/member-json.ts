@@ -4,7 +4,7 @@
  * Bytes become a number if they spell a small integer, and a string otherwise. Bytes that are not UTF-8 become a string of BINARY_MARK and
  * their base64, and so does text that starts with the mark. Any other JSON that a client writes is kept as it is.
  */
-import type { CollectionType, Member } from "../interface/collections.ts";
+import type { CollectionType, CollectionMember } from "../interface/collections.ts";
 import { canonicalPart, elementsOf, propertiesOf } from "../policy/slices.ts";
 import { idOf } from "./ids.ts";
 import { NO_BYTES, type Held } from "./source.ts";
@@ -46,17 +46,17 @@ export function isObjectType(type: CollectionType): boolean {
 }
 
 /** The member's value, score or element. */
-export function valueJson(type: CollectionType, { name, value, score, json }: Member): string {
+export function valueJson(type: CollectionType, { name, value, score, json }: CollectionMember): string {
   if (type === "zset") return Number.isFinite(score) ? String(score) : score > 0 ? '"inf"' : '"-inf"';
   return json ?? jsonOfBytes(type === "set" ? name : value);
 }
 
 /** The text between two commas. */
-export function memberJson(type: CollectionType, member: Member): string {
+export function memberJson(type: CollectionType, member: CollectionMember): string {
   return isObjectType(type) ? `${JSON.stringify(textOfBytes(member.name))}:${valueJson(type, member)}` : valueJson(type, member);
 }
 
-export function collectionJson(type: CollectionType, members: Iterable<Member>): string {
+export function collectionJson(type: CollectionType, members: Iterable<CollectionMember>): string {
   const parts = Array.from(members, (member) => memberJson(type, member)).join(",");
   return isObjectType(type) ? `{${parts}}` : `[${parts}]`;
 }

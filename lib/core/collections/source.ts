@@ -5,10 +5,10 @@
 import { firstAtOrAfter } from "../data/bytes.ts";
 import type { Dot } from "../data/dot.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
-import type { CollectionType, Member } from "../interface/collections.ts";
+import type { CollectionType, CollectionMember } from "../interface/collections.ts";
 import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./ids.ts";
 
-export interface Held extends Member {
+export interface Held extends CollectionMember {
   readonly id: string;
   /** The writes that added the member, the time of the latest, and its place in a whole value. Unknown for members that are not stored here. */
   readonly origin?: { readonly dots: readonly Dot[]; readonly stamp: Stamp; readonly position?: number } | undefined;

@@ -1,5 +1,5 @@
 /** The reads of a collection (lib/core/interface/collections.ts), over any source of members. */
-import type { Collection, CollectionType, Member, MemberRange } from "../interface/collections.ts";
+import type { Collection, CollectionType, CollectionMember, MemberRange } from "../interface/collections.ts";
 import { afterScore, END, idOf, scoreChars } from "./ids.ts";
 import { ALL_BY_NAME, inWrittenOrder, sortKey, type Held, type Source, type Span } from "./source.ts";
 
@@ -44,7 +44,7 @@ export class CollectionView implements Collection {
     return this.#count(this.#spanOf(range));
   }
 
-  slice(start: number, stop: number, reverse = false): Member[] {
+  slice(start: number, stop: number, reverse = false): CollectionMember[] {
     const { count } = this;
     const first = Math.max(0, start < 0 ? count + start : start);
     const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
@@ -65,7 +65,7 @@ export class CollectionView implements Collection {
     return after < UNIFORM_MAX ? this.count - 1 - after : this.#count({ ...all, to: key });
   }
 
-  random(count: number, mayRepeat: boolean, random: () => number): Member[] {
+  random(count: number, mayRepeat: boolean, random: () => number): CollectionMember[] {
     if (this.count === 0) return [];
     const wholeMax = Math.max(UNIFORM_MAX, 2 * count, Math.min(LEAF_MAX * count, READ_WHOLE_MAX));
     if (this.count <= wholeMax) return draw([...this.source.walk(ALL_BY_NAME)], count, mayRepeat, random);

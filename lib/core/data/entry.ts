@@ -34,7 +34,7 @@ export interface Sibling {
   readonly touched?: Touched | undefined;
   /** Set if the version of its TTL does not follow from the other fields (ttl-version.ts). */
   readonly ttlVersion?: number | undefined;
-  /** Set, with `ttlVersion`, on a plain value whose write left the key's TTL alone. A concurrent change of the TTL applies to it. */
+  /** Set, with `ttlVersion`, on a string value whose write left the key's TTL alone. A concurrent change of the TTL applies to it. */
   readonly isTtlKept?: true | undefined;
 }
 

@@ -11,7 +11,7 @@ export const COLLECTION_TYPES = ["hash", "set", "zset", "list"] as const;
 
 export type CollectionType = (typeof COLLECTION_TYPES)[number];
 
-export interface Member {
+export interface CollectionMember {
   /** A field name or an element. In a list: the element's position, which is opaque and sorts in list order. */
   readonly name: Buffer;
   /** The value of a field or of a list element; otherwise empty. */
@@ -39,23 +39,23 @@ export type MemberRange = (
 export interface Collection {
   readonly type: CollectionType;
   readonly count: number;
-  get(name: Uint8Array): Member | undefined;
+  get(name: Uint8Array): CollectionMember | undefined;
   /**
    * Reads as many members as the caller takes. The default is all of them: a sorted set by score, a hash or set of up to 128 members in
    * the order of writing, and the others by name.
    */
-  members(range?: MemberRange): Iterable<Member>;
+  members(range?: MemberRange): Iterable<CollectionMember>;
   /** Takes time in proportion to the result. */
   countIn(range: MemberRange): number;
   /**
    * The members at the indexes `start` to `stop` of the default order, both inclusive. Negative indexes count from the end, as in LRANGE.
    * With `reverse`, index 0 is the last member. Reads from the nearer end.
    */
-  slice(start: number, stop: number, reverse?: boolean): Member[];
+  slice(start: number, stop: number, reverse?: boolean): CollectionMember[];
   /** The member's index in the default order. */
   rank(name: Uint8Array): number | undefined;
   /** Up to `count` distinct members, or exactly `count` if they may repeat. `random` is like Math.random. */
-  random(count: number, mayRepeat: boolean, random: () => number): Member[];
+  random(count: number, mayRepeat: boolean, random: () => number): CollectionMember[];
 }
 
 export type MemberChange =
@@ -98,7 +98,7 @@ export interface CollectionResult {
   /** The number of members afterwards. */
   readonly count: number;
   /** For each change: its member before and after. */
-  readonly outcomes: readonly { readonly before: Member | undefined; readonly after: Member | undefined }[];
+  readonly outcomes: readonly { readonly before: CollectionMember | undefined; readonly after: CollectionMember | undefined }[];
 }
 
 export type CollectionErrorReason =

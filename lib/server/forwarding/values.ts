@@ -3,7 +3,7 @@ import { membersInJson } from "../../core/collections/member-json.ts";
 import { sourceOf, type Held } from "../../core/collections/source.ts";
 import { CollectionView } from "../../core/collections/view.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { Collection, CollectionResult, Member } from "../../core/interface/collections.ts";
+import type { Collection, CollectionResult, CollectionMember } from "../../core/interface/collections.ts";
 import type { KvEvent, KvListing, KvValue, KvWhy, KvWhyWrite } from "../../core/interface/kv.ts";
 import type { RemoteReceipt, RemoteSnapshot } from "../../core/interface/remote.ts";
 
@@ -105,6 +105,12 @@ function mapValues<A, B>(values: readonly (A | undefined)[], convert: Convert<A,
 }
 
 function sentResult({ count, outcomes }: CollectionResult): CollectionResult {
-  const sent = ({ name, value, score, expiresAtMs, json }: Member): Member => ({ name, value, score, expiresAtMs, json });
+  const sent = ({ name, value, score, expiresAtMs, json }: CollectionMember): CollectionMember => ({
+    name,
+    value,
+    score,
+    expiresAtMs,
+    json,
+  });
   return { count, outcomes: outcomes.map(({ before, after }) => ({ before: before && sent(before), after: after && sent(after) })) };
 }

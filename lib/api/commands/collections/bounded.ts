@@ -3,7 +3,7 @@
  */
 import { ALL_BY_NAME, byTimeOfWriting, type Held, type Source, type Span } from "../../../core/collections/source.ts";
 import { CollectionView, sourceIn } from "../../../core/collections/view.ts";
-import type { Collection, Member, MemberRange } from "../../../core/interface/collections.ts";
+import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { createPacer } from "../turns.ts";
 
@@ -20,12 +20,12 @@ export class BoundedCollection extends CollectionView {
   }
 
   /** Like `members()`, but refuses a collection with too many before it reads any. */
-  all(): Iterable<Member> {
+  all(): Iterable<CollectionMember> {
     this.budget.expect(this.count);
     return this.members();
   }
 
-  override slice(start: number, stop: number, reverse = false): Member[] {
+  override slice(start: number, stop: number, reverse = false): CollectionMember[] {
     const { offset, count } = ranksOf(this, start, stop);
     if (count > 0) this.budget.expect(Math.min(offset + count, this.count - offset));
     return super.slice(start, stop, reverse);
@@ -78,13 +78,13 @@ export function expectAll(collections: readonly BoundedCollection[]): void {
   collections[0]!.budget.expect(collections.reduce((sum, { count }) => sum + count, 0));
 }
 
-export function bytesOfMember({ name, value }: Member): number {
+export function bytesOfMember({ name, value }: CollectionMember): number {
   return name.length + value.length;
 }
 
 /** The `count` members that follow the first `offset`. */
 export interface Walk {
-  readonly members: Iterable<Member>;
+  readonly members: Iterable<CollectionMember>;
   readonly offset: number;
   readonly count: number;
 }
@@ -92,7 +92,10 @@ export interface Walk {
 /**
  * Calls `onMember` until it returns false. A long walk pauses, and so is no snapshot: only a transaction notices a change in between.
  */
-export async function visit({ members, offset, count }: Walk, onMember: (member: Member, index: number) => unknown): Promise<void> {
+export async function visit(
+  { members, offset, count }: Walk,
+  onMember: (member: CollectionMember, index: number) => unknown,
+): Promise<void> {
   if (count <= 0) return;
   const pace = createPacer();
   let index = 0;
@@ -106,7 +109,7 @@ export async function visit({ members, offset, count }: Walk, onMember: (member:
 
 /** Some members of a collection, which can be read in both ways. */
 export interface Selection {
-  read(collection: BoundedCollection): Member[];
+  read(collection: BoundedCollection): CollectionMember[];
   walk(collection: Collection): Walk;
 }
 

@@ -1,5 +1,5 @@
 /** Unions, intersections and differences of sorted sets. An input may be a set, whose elements have the score 1. */
-import type { Member } from "../../../core/interface/collections.ts";
+import type { CollectionMember } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type Store } from "../command.ts";
 import { CommandError } from "../reply.ts";
@@ -114,7 +114,7 @@ function inputsAt(store: Store, keys: Args, weights: readonly number[]): Input[]
   });
 }
 
-function weighted({ collection, weight }: Input, { score }: Member): number {
+function weighted({ collection, weight }: Input, { score }: CollectionMember): number {
   return weight * (collection.type === "set" ? 1 : score) || 0;
 }
 

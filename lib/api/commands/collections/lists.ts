@@ -1,6 +1,6 @@
 /** List commands, apart from the pops (pops.ts). Elements that are pushed on different nodes all stay, in the order of their times. */
 import { checkChangeCount } from "../../../core/collections/changes.ts";
-import type { Member, MemberChange } from "../../../core/interface/collections.ts";
+import type { CollectionMember, MemberChange } from "../../../core/interface/collections.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { MANY, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
@@ -58,13 +58,13 @@ function pushCommands(name: string, end: End): Command[] {
 /** An element this near to an end is read without a promise. */
 const NEAR_END = 4;
 
-function elementAt(list: BoundedCollection, arg: Buffer): Member | undefined | Promise<Member | undefined> {
+function elementAt(list: BoundedCollection, arg: Buffer): CollectionMember | undefined | Promise<CollectionMember | undefined> {
   const given = parseIndex(arg);
   const index = given < 0 ? list.count + given : given;
   if (index < 0 || index >= list.count) return undefined;
   const distance = Math.min(index, list.count - 1 - index);
   if (distance < NEAR_END) return list.slice(index, index)[0];
-  let found: Member | undefined;
+  let found: CollectionMember | undefined;
   return visit(byRank(distance, distance, distance < index).walk(list.unbounded), (element) => (found = element)).then(() => found);
 }
 

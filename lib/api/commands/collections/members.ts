@@ -7,7 +7,7 @@
  */
 import { emptySource } from "../../../core/collections/source.ts";
 import { CollectionView } from "../../../core/collections/view.ts";
-import type { CollectionResult, CollectionType, Member, MemberChange } from "../../../core/interface/collections.ts";
+import type { CollectionResult, CollectionType, CollectionMember, MemberChange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Pages, type Store } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
@@ -57,7 +57,7 @@ export async function replaceMembers(
   return changes.length;
 }
 
-export function removalsOf(members: Iterable<Pick<Member, "name">>): MemberChange[] {
+export function removalsOf(members: Iterable<Pick<CollectionMember, "name">>): MemberChange[] {
   return Array.from(members, ({ name }) => ({ kind: "remove", name }));
 }
 
@@ -71,7 +71,7 @@ export function readCommand(type: CollectionType, head: Head, read: Read<Reply>)
 
 export interface Listing {
   readonly selection: Selection;
-  readonly replyOf: (members: readonly Member[]) => Reply;
+  readonly replyOf: (members: readonly CollectionMember[]) => Reply;
 }
 
 /** A command that returns many members, and so may need pages. `parse` gets the arguments after the key. */
@@ -89,7 +89,7 @@ const PAGE_BYTES_MAX = 1024 * 1024;
 
 function pagesOf(store: Store, type: CollectionType, key: Buffer, { selection, replyOf }: Listing): Pages {
   return async (onPage) => {
-    const page: Member[] = [];
+    const page: CollectionMember[] = [];
     let bytes = 0;
     await visit(selection.walk(readCollection(store, type, key).unbounded), (member) => {
       bytes += bytesOfMember(member);
@@ -174,7 +174,7 @@ export function parseLimit([option, max, ...others]: Args): number {
 }
 
 /** HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. With the `option`, each name is paired with `valueOf`. */
-export function randomCommand(type: CollectionType, name: string, option?: string, valueOf?: (member: Member) => Reply): Command {
+export function randomCommand(type: CollectionType, name: string, option?: string, valueOf?: (member: CollectionMember) => Reply): Command {
   const usage = option === undefined ? "key [count]" : `key [count [${option}]]`;
   return readCommand(type, [name, usage, [1, option === undefined ? 2 : 3], "Returns random members"], (collection, [count, word]) => {
     if (word !== undefined && optionName(word) !== option) throw syntaxError(`${name} takes ${option}`);
@@ -193,7 +193,7 @@ export function randomCommand(type: CollectionType, name: string, option?: strin
 /** A collection up to this size is returned in one page, as in Redis, and needs no cursor. */
 const SMALL_MEMBERS_MAX = 128;
 
-export function scanCommand(type: CollectionType, name: string, wordsOf: (member: Member) => readonly Reply[]): Command {
+export function scanCommand(type: CollectionType, name: string, wordsOf: (member: CollectionMember) => readonly Reply[]): Command {
   const head: Head = [name, "key cursor [MATCH pattern] [COUNT count]", [2, 6], "Returns a page of members and the next cursor"];
   return readCommand(type, head, (collection, [cursor, ...options], { cursors }) => {
     let glob: Glob | undefined;
@@ -216,8 +216,11 @@ export function scanCommand(type: CollectionType, name: string, wordsOf: (member
   });
 }
 
-function firstPage(all: Iterable<Member>, limit: number): { readonly members: readonly Member[]; readonly isLast: boolean } {
-  const members: Member[] = [];
+function firstPage(
+  all: Iterable<CollectionMember>,
+  limit: number,
+): { readonly members: readonly CollectionMember[]; readonly isLast: boolean } {
+  const members: CollectionMember[] = [];
   let bytes = 0;
   for (const member of all) {
     bytes += bytesOfMember(member);

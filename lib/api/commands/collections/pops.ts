@@ -2,7 +2,7 @@
  * Pops from lists and sorted sets, with and without blocking. A pop is a transaction, so on one node each element goes to one client. Two
  * nodes may pop the same element before either has received the other's removal.
  */
-import type { Member } from "../../../core/interface/collections.ts";
+import type { CollectionMember } from "../../../core/interface/collections.ts";
 import {
   MANY,
   NO_KEYS,
@@ -63,7 +63,13 @@ function parseTimeout(arg: Buffer): number {
 }
 
 /** Removes up to `count` members from one end. */
-function popFrom(type: Type, keys: Args, end: End, count: number, replyOf: (members: readonly Member[], key: Buffer) => Reply): Pop {
+function popFrom(
+  type: Type,
+  keys: Args,
+  end: End,
+  count: number,
+  replyOf: (members: readonly CollectionMember[], key: Buffer) => Reply,
+): Pop {
   const take = async (draft: Store, key: Buffer): Promise<Taken> => {
     const members = count === 0 ? [] : readCollection(draft, type, key).slice(0, count - 1, end === "right");
     if (members.length > 0) await writeMembers(draft, type, key, removalsOf(members));
@@ -74,12 +80,12 @@ function popFrom(type: Type, keys: Args, end: End, count: number, replyOf: (memb
   return { type, keys, take };
 }
 
-function wordsOf(type: Type, member: Member): readonly Reply[] {
+function wordsOf(type: Type, member: CollectionMember): readonly Reply[] {
   return type === "list" ? [member.value] : [member.name, scoreOf(member)];
 }
 
 function endCommands(type: Type, name: string, end: End, what: string): Command[] {
-  const replyOf = (members: readonly Member[], hasCount: boolean): Reply => {
+  const replyOf = (members: readonly CollectionMember[], hasCount: boolean): Reply => {
     if (type === "zset") return hasCount ? replyWith(members, true) : wordsOf(type, members[0]!);
     return hasCount ? members.map(({ value }) => value) : members[0]!.value;
   };

@@ -1,5 +1,5 @@
 /** Sorted-set commands for single members. Of concurrent ZADDs of a member the latest wins, and concurrent increments add up. */
-import type { Collection, Member, MemberChange } from "../../../core/interface/collections.ts";
+import type { Collection, CollectionMember, MemberChange } from "../../../core/interface/collections.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type Store } from "../command.ts";
 import { CommandError, Double, NULL_ARRAY, Pairs, type Reply } from "../reply.ts";
 import {
@@ -45,7 +45,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   scanCommand("zset", "ZSCAN", ({ name, score }) => [name, new Double(score).text]),
 ];
 
-export type Scored = Pick<Member, "name" | "score">;
+export type Scored = Pick<CollectionMember, "name" | "score">;
 
 export function scoreOf(member: Scored | undefined): Reply {
   return member === undefined ? null : new Double(member.score);
