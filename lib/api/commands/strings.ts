@@ -201,10 +201,11 @@ function isOrdered(value: KvValue | undefined): boolean {
 }
 
 /** A hash or a set reads as its JSON text, as over HTTP. */
-function read(value: KvValue | undefined, budget = new ReplyBudget()): Uint8Array | null {
+function read(value: KvValue | undefined, budget?: ReplyBudget): Uint8Array | null {
   if (isOrdered(value)) throw wrongType();
   if (value === undefined) return null;
-  budget.spendOnValue(value);
+  // One string value is always within the budget.
+  if (budget !== undefined || value.collection !== undefined) (budget ?? new ReplyBudget()).spendOnValue(value);
   return bytesOf(value);
 }
 

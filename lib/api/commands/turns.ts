@@ -14,9 +14,9 @@ let turnStartedMs: number | undefined;
 let isScheduled = false;
 
 /** Whether commands have had their share of this iteration of the event loop. */
-export function isTurnOver(): boolean {
-  if (turnStartedMs !== undefined) return performance.now() - turnStartedMs > TURN_MS;
-  turnStartedMs = performance.now();
+export function isTurnOver(nowMs = performance.now()): boolean {
+  if (turnStartedMs !== undefined) return nowMs - turnStartedMs > TURN_MS;
+  turnStartedMs = nowMs;
   schedule();
   return false;
 }

@@ -132,6 +132,8 @@ export class Connection implements Session, Subscriber, Client {
   /** The effect of the running commands. */
   #running: Effect = "read";
   #runningArguments = 0;
+  /** When the latest command began. Turns and statistics share one reading of the clock. */
+  #begunMs = 0;
   /** While a command waits: the bytes that have arrived behind it. */
   #bytesBehindWait: number | undefined;
   /** The database of the next command that MULTI queues, if a SELECT was queued before it. */
@@ -340,7 +342,7 @@ export class Connection implements Session, Subscriber, Client {
 
   /** Queues for the next turn if this one is over. */
   #hasTurn(): boolean {
-    if (!isTurnOver()) return true;
+    if (!isTurnOver(this.#begunMs)) return true;
     this.#isWaitingForTurn = true;
     void nextTurn().then(() => {
       this.#isWaitingForTurn = false;
@@ -362,6 +364,7 @@ export class Connection implements Session, Subscriber, Client {
 
   /** Returns false if the command must wait for the running ones, or for a turn. */
   #begin([word, ...args]: readonly Buffer[]): boolean {
+    this.#begunMs = performance.now();
     const name = word!.toString("latin1").toUpperCase();
     const command = COMMANDS.get(name);
     if (!this.transaction.isOpen) this.#queuedDatabase = undefined;
@@ -459,7 +462,7 @@ export class Connection implements Session, Subscriber, Client {
   /** Runs a command and records it in the statistics. Without `args` it is kept out of the slow log. */
   #measure(name: string, args: readonly Buffer[] | undefined, run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
     const { statistics } = this.#deps.about;
-    const startedMs = performance.now();
+    const startedMs = this.#begunMs;
     try {
       const reply = run();
       if (!(reply instanceof Promise)) statistics.record(name, startedMs, this, args);
