@@ -6,7 +6,7 @@ import type { LeaveResult, ReplicaEvent } from "../core/interface/output.ts";
 import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
-import type { Member, Replica } from "../cluster/replica/replica.ts";
+import type { ClusterMember, Replica } from "../cluster/replica/replica.ts";
 import { joinNode } from "./join.ts";
 import type { Links } from "./links.ts";
 
@@ -67,7 +67,12 @@ export interface Members {
   readonly left: Promise<void>;
 }
 
-const STATES: Readonly<Record<Member["status"], MemberRow["state"]>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
+const STATES: Readonly<Record<ClusterMember["status"], MemberRow["state"]>> = {
+  alive: "up",
+  suspect: "slow",
+  dead: "down",
+  unknown: "unknown",
+};
 
 /** How long a request waits for the result before it reports "still leaving". */
 const RESPONSE_WAIT_MS = 3_000;
@@ -94,7 +99,7 @@ export function createMembers(deps: MembersDeps): Members {
   /** Members whose leave this node has forwarded and not yet reported as done: their ids, by the name that the caller used. */
   const forwarded = new Map<string, string>();
 
-  const rowOf = (member: Member): MemberRow => ({
+  const rowOf = (member: ClusterMember): MemberRow => ({
     id: formatIncarnation(member.id),
     name: member.name,
     addresses: member.routes,

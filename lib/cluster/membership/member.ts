@@ -1,7 +1,7 @@
 /** One peer as this node sees it: its addresses, its liveness and its last summary. */
 import type { Summary } from "../../core/wire/message.ts";
 
-export class Member {
+export class ClusterMember {
   /** The address at which the peer was first known. It is the peer's unique key on this node. */
   readonly address: string;
   /** True if the peer was configured, false if it was discovered. */

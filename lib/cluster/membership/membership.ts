@@ -17,7 +17,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { MEMBERS_MAX } from "../../core/wire/member-gossip.ts";
-import { Member } from "./member.ts";
+import { ClusterMember } from "./member.ts";
 
 /** How a node identifies itself in its pings. */
 export interface NodeIds {
@@ -28,17 +28,17 @@ export interface NodeIds {
 
 export interface Membership {
   /** All peers, in the order in which they became known. */
-  members(): readonly Member[];
+  members(): readonly ClusterMember[];
   /** The peer at this address. */
-  find(address: string): Member | undefined;
+  find(address: string): ClusterMember | undefined;
   /** The peer with these ids, at any address. */
-  findNode(ids: NodeIds): Member | undefined;
+  findNode(ids: NodeIds): ClusterMember | undefined;
   /** Adds a discovered node. Returns undefined if it is already known or the list is full. */
-  learn(address: string, wallMs: number): Member | undefined;
+  learn(address: string, wallMs: number): ClusterMember | undefined;
   /** Adds an address to a peer, unless the address is already in use. */
-  addRoute(member: Member, address: string): void;
+  addRoute(member: ClusterMember, address: string): void;
   /** Removes a peer, even a configured one. */
-  remove(member: Member): void;
+  remove(member: ClusterMember): void;
   /** Records which node has replied at a peer's address. */
   identify(address: string, ids: NodeIds, wallMs: number): Identified;
   /** Call about once a second. Returns messages for the peers, if the implementation needs any. */
@@ -50,9 +50,9 @@ export type CreateMembership = (options: MembershipOptions, wallMs: number) => M
 
 export interface Identified {
   /** The peer that answered. Undefined if the address leads to this node itself. */
-  readonly member: Member | undefined;
+  readonly member: ClusterMember | undefined;
   /** A removed entry that turned out to be a duplicate of another peer or of this node. */
-  readonly gone: Member | undefined;
+  readonly gone: ClusterMember | undefined;
 }
 
 export interface MembershipOptions {
@@ -77,32 +77,32 @@ export const FORGET_AFTER_MS = 600_000;
 export function createStaticMembership(options: MembershipOptions, wallMs: number): Membership {
   const { self, instance: ownInstance, timeoutMs } = options;
   const listed = new Set(options.peers.filter((address) => address !== self));
-  const members = new Set<Member>();
+  const members = new Set<ClusterMember>();
   /** A cached array of `members`, because every write iterates over it. Undefined after a change. */
-  let list: readonly Member[] | undefined;
-  const byAddress = new Map<string, Member>();
+  let list: readonly ClusterMember[] | undefined;
+  const byAddress = new Map<string, ClusterMember>();
   /** Addresses that lead to this node itself. */
   const ownAddresses = new Set(["", self]);
 
-  const add = (address: string, nowWallMs: number): Member => {
-    const member = new Member(address, listed.has(address), timeoutMs, nowWallMs);
+  const add = (address: string, nowWallMs: number): ClusterMember => {
+    const member = new ClusterMember(address, listed.has(address), timeoutMs, nowWallMs);
     members.add(member);
     list = undefined;
     byAddress.set(address, member);
     return member;
   };
 
-  const remove = (member: Member): void => {
+  const remove = (member: ClusterMember): void => {
     members.delete(member);
     list = undefined;
     for (const address of member.routes) if (byAddress.get(address) === member) byAddress.delete(address);
   };
 
   /**
-   * Removes an address from a peer. If it is the address that identifies the peer (`Member.address`), the peer is removed and returned, and
+   * Removes an address from a peer. If it is the address that identifies the peer (`ClusterMember.address`), the peer is removed and returned, and
    * its other addresses become separate peers.
    */
-  const removeRoute = (address: string, member: Member, nowWallMs: number): Member | undefined => {
+  const removeRoute = (address: string, member: ClusterMember, nowWallMs: number): ClusterMember | undefined => {
     if (address !== member.address) {
       byAddress.delete(address);
       member.dropRoute(address);
@@ -114,7 +114,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
   };
 
   /** Merges two entries of the same node. Keeps the configured entry, or else the one that is up. */
-  const mergeMembers = (pinged: Member, address: string, known: Member, nowWallMs: number): Identified => {
+  const mergeMembers = (pinged: ClusterMember, address: string, known: ClusterMember, nowWallMs: number): Identified => {
     const isWorthKeeping = (route: string): boolean => known.isUp || listed.has(route);
     if (known.listed || (known.isUp && !listed.has(address))) {
       const gone = removeRoute(address, pinged, nowWallMs);
@@ -140,7 +140,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
     members: () => (list ??= [...members]),
     find: (address) => byAddress.get(address),
     findNode({ id, instance }) {
-      let same: Member | undefined;
+      let same: ClusterMember | undefined;
       for (const member of members) {
         if (instance !== "" && member.instance === instance) return member;
         if (id !== "" && member.id === id) same ??= member;
@@ -167,7 +167,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
         ownAddresses.add(address);
         return { member: undefined, gone: removeRoute(address, pinged, nowWallMs) };
       }
-      const isSameId = (member: Member): boolean => id !== "" && member.id === id;
+      const isSameId = (member: ClusterMember): boolean => id !== "" && member.id === id;
       const known = [...members].find(
         (member) => member !== pinged && (member.instance === instance || (isSameId(member) && !member.isUp)),
       );
@@ -198,6 +198,6 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
   };
 }
 
-function isAnyOtherUp(members: Iterable<Member>, except: Member): boolean {
+function isAnyOtherUp(members: Iterable<ClusterMember>, except: ClusterMember): boolean {
   return [...members].some((member) => member !== except && member.isUp);
 }

@@ -11,7 +11,7 @@ import { NEWEST_MESSAGE, sameSummary, type Ping, type Summary } from "../../core
 import type { Output } from "../../core/interface/output.ts";
 import { HALF_A_TICK_MS, isDueAtTick } from "../../core/data/ticks.ts";
 import type { Now } from "../../core/ports.ts";
-import type { Member } from "./member.ts";
+import type { ClusterMember } from "./member.ts";
 import type { Membership, NodeIds } from "./membership.ts";
 
 /** How this node identifies itself in pings. */
@@ -52,13 +52,13 @@ export interface GossipView {
   /** Undefined until some node has reported on the member. */
   isUp(id: string, now: Now): boolean | undefined;
   /** True if other nodes have seen the member more recently than this node. */
-  isSeenElsewhere(member: Member): boolean;
+  isSeenElsewhere(member: ClusterMember): boolean;
 }
 
 /** The result of handling a ping or a pong. */
 export interface PingResult {
   readonly outputs: Output[];
-  readonly pullFrom: Member | undefined;
+  readonly pullFrom: ClusterMember | undefined;
   /** True if the peer has just come up, so a difference cannot be a write in flight. */
   readonly isFirst?: boolean;
 }
@@ -109,19 +109,19 @@ export class Pinger {
   }
 
   /** Pings these members immediately, to spread a change before the next round. */
-  pingThese(members: readonly Member[], summary: Summary, now: Now): Output[] {
+  pingThese(members: readonly ClusterMember[], summary: Summary, now: Now): Output[] {
     return members.filter(({ isUp }) => isUp).map((member) => this.#ping(member, summary, now));
   }
 
   /** Resends the outstanding ping, in case it or its pong was lost. A reply to any of the copies counts. */
-  #repeatPing({ ping, isUp }: Member, summary: () => Summary, { monotonicMs }: Now): Output[] {
+  #repeatPing({ ping, isUp }: ClusterMember, summary: () => Summary, { monotonicMs }: Now): Output[] {
     const repeatMs = Math.max(LOST_AFTER_MS, this.#options.timeoutMs / REPEATS - HALF_A_TICK_MS);
     if (ping === undefined || !isUp || monotonicMs - (ping.repeatedMs ?? ping.sentMs) < repeatMs) return [];
     ping.repeatedMs = monotonicMs;
     return [{ type: "send", to: ping.to, message: this.#message("ping", ping.exchange, summary()) }];
   }
 
-  #isDue(member: Member, { monotonicMs }: Now): boolean {
+  #isDue(member: ClusterMember, { monotonicMs }: Now): boolean {
     const { pingEveryMs, timeoutMs } = this.#options;
     const waitsMs = member.ping === undefined ? 0 : monotonicMs - member.ping.sentMs;
     if (member.needsAnotherPing && waitsMs >= LOST_AFTER_MS) return true;
@@ -161,7 +161,7 @@ export class Pinger {
     return this.#markRefused(pinged, why, now);
   }
 
-  #markRefused(pinged: Member, why: string, now: Now): Output[] {
+  #markRefused(pinged: ClusterMember, why: string, now: Now): Output[] {
     Object.assign(pinged, { ping: undefined, needsAnotherPing: false, whyDown: why });
     pinged.detector.onRefused();
     if (pinged.isUp) return this.#updateStatus(pinged, why, now);
@@ -186,7 +186,7 @@ export class Pinger {
   /**
    * An incoming ping does not prove that this node can reach the sender. Only a pong does, so ping every address that the sender may have.
    */
-  #pingBack(ping: Ping, known: Member | undefined, mine: Summary, now: Now): Output[] {
+  #pingBack(ping: Ping, known: ClusterMember | undefined, mine: Summary, now: Now): Output[] {
     const atAddress = this.#membership.find(ping.address);
     if (atAddress !== undefined) atAddress.lastSeenMs = now.monotonicMs;
     const outputs: Output[] = [];
@@ -206,11 +206,11 @@ export class Pinger {
    * Many nodes advertise localhost, so a ping from that address may come from any member that advertises it. Skip the members that have
    * just identified themselves. Otherwise a ring of such nodes would trigger each other's pings forever.
    */
-  #hasJustAnswered({ isUp, ping, lastPingMs }: Member, { monotonicMs }: Now): boolean {
+  #hasJustAnswered({ isUp, ping, lastPingMs }: ClusterMember, { monotonicMs }: Now): boolean {
     return isUp && ping === undefined && monotonicMs - lastPingMs < LOST_AFTER_MS;
   }
 
-  #pingNow(member: Member, address: string, mine: Summary, now: Now): Output[] {
+  #pingNow(member: ClusterMember, address: string, mine: Summary, now: Now): Output[] {
     if (member.ping === undefined || now.monotonicMs - member.ping.sentMs >= LOST_AFTER_MS) return [this.#ping(member, mine, now, address)];
     member.needsAnotherPing = true;
     return [];
@@ -317,7 +317,7 @@ export class Pinger {
     return [...outputs, ...this.#learnUnknownNodes(mine, now)];
   }
 
-  #recordPong(member: Member, sentMs: number, now: Now): void {
+  #recordPong(member: ClusterMember, sentMs: number, now: Now): void {
     member.roundTripMs = now.monotonicMs - sentMs;
     member.ping = undefined;
     member.needsAnotherPing = false;
@@ -326,7 +326,7 @@ export class Pinger {
     member.onReached();
   }
 
-  #ping(member: Member, summary: Summary, now: Now, to = member.route): Output {
+  #ping(member: ClusterMember, summary: Summary, now: Now, to = member.route): Output {
     const exchange = this.#nextExchange();
     member.ping = { exchange, sentMs: now.monotonicMs, to };
     member.needsAnotherPing = false;
@@ -354,7 +354,7 @@ export class Pinger {
   }
 
   /** Returns true if this node should repair from the peer. */
-  #compare(member: Member, ping: Ping, mine: Summary, outputs: Output[], now: Now): boolean {
+  #compare(member: ClusterMember, ping: Ping, mine: Summary, outputs: Output[], now: Now): boolean {
     if (!this.isCompared(ping)) return false;
     const wasInSync = member.isInSync;
     member.summary = ping.summary;
@@ -370,7 +370,7 @@ export class Pinger {
     return member.differed >= DIFFERENCES_BEFORE_REPAIR;
   }
 
-  #updateStatus(member: Member, why: string, now: Now): Output[] {
+  #updateStatus(member: ClusterMember, why: string, now: Now): Output[] {
     const wasUp = member.isUp;
     const status = member.detector.status(now.monotonicMs);
     if (status === member.status) return [];

@@ -6,11 +6,11 @@
  */
 import { MESSAGES, PUBLICATIONS_MAX, type Publication, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
-import type { Member } from "../replica/replica.ts";
+import type { ClusterMember } from "../replica/replica.ts";
 
 export interface BroadcastDeps {
   readonly transport: Transport;
-  readonly members: () => readonly Pick<Member, "address" | "route" | "isUp" | "reads">[];
+  readonly members: () => readonly Pick<ClusterMember, "address" | "route" | "isUp" | "reads">[];
   readonly later: (run: () => void, afterMs: number) => { cancel(): void };
   /** Publications from other nodes. The bytes are views into the message, valid only during the call. */
   readonly onPublished: (publications: readonly Publication[]) => void;

@@ -37,7 +37,7 @@ import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, typ
 import type { Node } from "./node.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import { memberSumOf } from "../replica/reads.ts";
-import type { Member, Operation } from "../replica/replica.ts";
+import type { ClusterMember, Operation } from "../replica/replica.ts";
 import { ringOf } from "../ring/ring.ts";
 
 export interface KvDeps {
@@ -299,7 +299,7 @@ export function createKv(deps: KvDeps): NodeKv {
 }
 
 /** The members that should have the key: on a partitioned node, those with an assignment to its partition or a copy of it. */
-function membersWith({ replica }: Node, key: EntryKey): readonly Member[] {
+function membersWith({ replica }: Node, key: EntryKey): readonly ClusterMember[] {
   const ring = ringOf(replica);
   const copies = ring?.partition(ring.stores.partitionOf(key))?.copies;
   return replica.membership.members().filter((member) => copies?.some(({ id }) => id === member.id) !== false);
@@ -335,7 +335,7 @@ function hasExpired(before: Siblings, siblings: Siblings, nowMs: number): boolea
   return siblings.length > 0 || before.every((sibling) => isExpired(sibling, nowMs));
 }
 
-function viewMember(member: Member, monotonicMs: number, connects: MemberView["connects"]): MemberView {
+function viewMember(member: ClusterMember, monotonicMs: number, connects: MemberView["connects"]): MemberView {
   const { currentAddress: address, name, status, listed, sinceMs, roundTripMs } = member;
   const moved = address === member.address ? {} : { formerAddress: member.address };
   const why = status === "dead" ? member.whyDown : undefined;

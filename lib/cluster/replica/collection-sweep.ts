@@ -12,7 +12,7 @@ import { prefixEnd, type EntryKey } from "../../core/data/layout.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Changed } from "../../core/store/change.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 
 /** While clients keep writing, summaries never match. A peer that has been alive for this long has then delivered its older writes. */
 const DELIVERY_MS = 15_000;
@@ -20,7 +20,7 @@ const DELIVERY_MS = 15_000;
 /** How long a peer that is down can keep expired collections on the disk. */
 const ABSENCE_MS_MAX = 3_600_000;
 
-type Peer = Pick<Member, "status" | "sinceMs" | "agreedMs">;
+type Peer = Pick<ClusterMember, "status" | "sinceMs" | "agreedMs">;
 
 export interface SweptCollections {
   readonly entries: ChangedEntry[];

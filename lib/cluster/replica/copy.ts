@@ -5,7 +5,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { RemovalLimits } from "../../core/store/guards.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { CopyMessage, Push } from "../../core/wire/message.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Comparer } from "../repair/comparer.ts";
 import { Freeze } from "../repair/handoff.ts";
@@ -37,7 +37,7 @@ export interface CopyDeps {
 /** The other nodes that hold the partition. */
 export interface CopyPeers extends PushPeers, ReadPeers {
   /** The peers from which lost writes can be fetched again. */
-  sources(): readonly Member[];
+  sources(): readonly ClusterMember[];
   /** Writes reach only some peers directly, so each receiver forwards what was new to it. */
   readonly isSparse: boolean;
 }

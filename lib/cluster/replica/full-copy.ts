@@ -4,7 +4,7 @@ import type { Output, RepairProgress, StalledRepair } from "../../core/interface
 import type { Now, StorageReader } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Ping, Summary } from "../../core/wire/message.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import { Copy, type CopyPeers } from "./copy.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { rejectClient } from "./operations.ts";
@@ -117,7 +117,7 @@ export class FullCopy implements Placement {
     return message.kind === "bundle" || message.kind === "bundle-answer" ? [] : this.copy.onMessage(message, from, now);
   }
 
-  onPing(ping: Ping, member: Member, now: Now): Output[] {
+  onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
     const why = ping.extras?.ring === undefined ? undefined : "it runs with --copies and this node does not";
     return [...this.#node.members.noteLayout(member, ping, why), ...this.#leave.onPing(ping, member, now)];
   }
@@ -139,7 +139,7 @@ export class FullCopy implements Placement {
   }
 
   /** A peer that was down probably lacks more than this node, so the jitter gives it time to start its repair first. */
-  onDiffers(member: Member, summary: Summary, isFirst: boolean, now: Now): void {
+  onDiffers(member: ClusterMember, summary: Summary, isFirst: boolean, now: Now): void {
     this.copy.puller.schedule(member.address, isFirst && !member.wasMet, now, summary);
   }
 

@@ -8,7 +8,7 @@
 import type { LeaveResult, Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Ping } from "../../core/wire/message.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Freeze } from "../repair/handoff.ts";
 import type { Puller } from "../repair/puller.ts";
@@ -30,7 +30,7 @@ export interface LeaveDeps {
 export class Leave {
   readonly #deps: LeaveDeps;
   /** The members that can issue receipts, each with its own mark while it is leaving. Versions up to 0.2.0 cannot. */
-  readonly #marks = new WeakMap<Member, string | undefined>();
+  readonly #marks = new WeakMap<ClusterMember, string | undefined>();
   #deadlineMs = 0;
 
   constructor(deps: LeaveDeps) {
@@ -64,7 +64,7 @@ export class Leave {
     return obstacle === undefined ? this.#deps.peers.pingIdle(this.#deps.members.members(), now) : this.#stay(obstacle);
   }
 
-  onPing({ extras }: Ping, member: Member, now: Now): Output[] {
+  onPing({ extras }: Ping, member: ClusterMember, now: Now): Output[] {
     const { freeze, peers, puller } = this.#deps;
     // A first ping has no extras, whichever version sends it (net/transport/frame-request.ts).
     if (extras === undefined) return [];

@@ -12,7 +12,7 @@ import type { Message, Ping } from "../../core/wire/message.ts";
 import type { SavedMember, Remembered, ClusterGossip, GossipMember, MemberGossip } from "../../core/wire/member-gossip.ts";
 import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
 import { LivenessGossip } from "../membership/liveness-gossip.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Membership, NodeIds } from "../membership/membership.ts";
 import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
 import type { GossipView, PingerOptions, Self, DiscoveredNode } from "../membership/pinger.ts";
@@ -84,7 +84,7 @@ export class MemberExchange implements GossipView {
   /** Cached for the member list with this hash. */
   #neighbours: { readonly hash: string; readonly are: Neighbours | undefined } | undefined;
   readonly #refusals: RefusedNodes;
-  readonly #otherLayouts = new WeakMap<Member, string | undefined>();
+  readonly #otherLayouts = new WeakMap<ClusterMember, string | undefined>();
   readonly #joins: boolean;
   /** When the node reports that it is alone. Undefined once a peer has answered. */
   #aloneAtMs: number | undefined;
@@ -158,7 +158,7 @@ export class MemberExchange implements GossipView {
   }
 
   /** `why`: how the member's layout differs; undefined if it does not. A first ping has no extras, so it shows nothing. */
-  noteLayout(member: Member, { kind, extras }: Ping, why: string | undefined): Output[] {
+  noteLayout(member: ClusterMember, { kind, extras }: Ping, why: string | undefined): Output[] {
     if ((kind === "ping" && extras === undefined) || this.#otherLayouts.get(member) === why) return [];
     this.#otherLayouts.set(member, why);
     if (why === undefined) return [];
@@ -251,12 +251,12 @@ export class MemberExchange implements GossipView {
     return this.#liveness.isUp(id, this.#silentMsMax, monotonicMs);
   }
 
-  isSeenElsewhere({ id, lastSeenMs }: Member): boolean {
+  isSeenElsewhere({ id, lastSeenMs }: ClusterMember): boolean {
     return this.#liveness.lastSeenMs(id) > lastSeenMs;
   }
 
   /** The peers that receive pushes from this node. They forward the writes to the remaining members. */
-  members(): readonly Member[] {
+  members(): readonly ClusterMember[] {
     const all = this.#deps.membership.members();
     const neighbours = this.#currentNeighbours;
     return neighbours === undefined ? all : all.filter(({ id }) => neighbours.all.has(id) || !this.#isCurrentMember(id));
@@ -271,7 +271,7 @@ export class MemberExchange implements GossipView {
    * Returns the peers whose last report differs from this node's member list or cluster id. They get an extra ping on the next tick, so
    * that membership changes spread quickly. Each difference triggers only one ping, in case the two sides never agree.
    */
-  takeBehind(): Member[] {
+  takeBehind(): ClusterMember[] {
     const [ownIds, missed] = [this.cluster.ids.join(""), this.#missed];
     return this.#deps.membership.members().filter(({ id, isUp, ping }) => {
       if (!this.isPinged(id)) return false;
@@ -291,13 +291,13 @@ export class MemberExchange implements GossipView {
    * The member is up. Until the cluster has an id, only the member list records which nodes belong together, so it is saved immediately
    * instead of on the next tick. Configured peers are known after a crash anyway.
    */
-  onUp({ listed }: Member): Output[] {
+  onUp({ listed }: ClusterMember): Output[] {
     this.#aloneAtMs = undefined;
     return listed || this.#identity.hasId ? [] : this.#announceIfChanged();
   }
 
   /** The member has stopped responding to this node. */
-  onDown({ id }: Member, why: string, { monotonicMs }: Now): void {
+  onDown({ id }: ClusterMember, why: string, { monotonicMs }: Now): void {
     if (id !== "" && this.isPinged(id)) this.#liveness.suspect(id, why === "connection refused", monotonicMs);
   }
 
@@ -360,7 +360,7 @@ export class MemberExchange implements GossipView {
     return this.#memberList.ids.filter((id) => this.#liveness.isSuspected(id)).join("");
   }
 
-  #clusterInfoFor(address: string, peer: Member | undefined, { id, instance }: NodeIds): ClusterGossip {
+  #clusterInfoFor(address: string, peer: ClusterMember | undefined, { id, instance }: NodeIds): ClusterGossip {
     const { membership } = this.#deps;
     const { name, saved } = this.#identity;
     return {
@@ -403,11 +403,11 @@ export class MemberExchange implements GossipView {
     return this.#memberList.find(id)?.belongs === "here";
   }
 
-  #memberOf({ instance, extras }: Ping): Member | undefined {
+  #memberOf({ instance, extras }: Ping): ClusterMember | undefined {
     return this.#deps.membership.findNode({ id: extras?.id ?? "", instance });
   }
 
-  #knowsAddress(address: string, peer: Member | undefined): boolean {
+  #knowsAddress(address: string, peer: ClusterMember | undefined): boolean {
     if (peer?.wasMet === true || peer?.isUp === true) return true;
     return this.#memberList.saved.some(({ belongs, addresses }) => belongs === "here" && addresses.includes(address));
   }

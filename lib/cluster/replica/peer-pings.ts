@@ -8,7 +8,7 @@
 import { sameSummary, type Message, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Pinger, type PingResult, type PingerOptions, type DiscoveredNode } from "../membership/pinger.ts";
 import type { Identity } from "./identity.ts";
@@ -20,7 +20,7 @@ import { NodeReports } from "./node-reports.ts";
 export interface DataListener {
   summary(): Summary;
   /** The member's summary has differed for long enough. `isFirst`: it has just come up. */
-  onDiffers(member: Member, summary: Summary, isFirst: boolean, now: Now): void;
+  onDiffers(member: ClusterMember, summary: Summary, isFirst: boolean, now: Now): void;
   /** Starts a repair if one is due. */
   startRepair(now: Now): Output[];
   onInSync(peer: string): void;
@@ -86,7 +86,7 @@ export class PeerPings {
   }
 
   /** Pings these members now, except those with an unanswered ping: a new one would void the answer that is on its way. */
-  pingIdle(members: readonly Member[], now: Now): Output[] {
+  pingIdle(members: readonly ClusterMember[], now: Now): Output[] {
     const idle = members.filter(({ ping }) => ping === undefined);
     return this.#pinger.pingThese(idle, this.#summary(), now);
   }

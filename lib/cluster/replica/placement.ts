@@ -9,7 +9,7 @@ import type { Output, RepairProgress, StalledRepair } from "../../core/interface
 import type { ScrubView } from "../../core/interface/status.ts";
 import type { Now, StorageBatch, StorageReader } from "../../core/ports.ts";
 import type { Message, Ping, Summary } from "../../core/wire/message.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Copy, CopyDeps } from "./copy.ts";
 import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
@@ -83,7 +83,7 @@ export interface Placement extends DataListener {
   onInput(input: DataInput, now: Now): Output[];
   onMessage(message: DataMessage, from: string, now: Now): Output[];
   /** Called after the ping or pong has been handled, if its sender is a member that is up. */
-  onPing(ping: Ping, member: Member, now: Now): Output[];
+  onPing(ping: Ping, member: ClusterMember, now: Now): Output[];
   onTick(now: Now): Output[];
   /** Adds this placement's fields to outgoing pings and pongs. */
   withExtras(outputs: Output[]): Output[];

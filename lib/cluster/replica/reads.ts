@@ -17,7 +17,7 @@ import type { Output, Held } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { heldDots } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { rejectClient } from "./operations.ts";
@@ -34,7 +34,7 @@ export interface ReadsOptions {
 
 export interface ReadPeers {
   /** The peers that are up and can answer reads. */
-  readable(): readonly Member[];
+  readable(): readonly ClusterMember[];
   /** The largest possible quorum, including this node. */
   nodeCount(): number;
   /** A clause for error messages that ends with that number. */

@@ -33,7 +33,7 @@ export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, 
   readonly createMembership?: CreateMembership;
 }
 
-export type { Member } from "../membership/member.ts";
+export type { ClusterMember } from "../membership/member.ts";
 export type { Input, Operation } from "./input.ts";
 
 export class Replica {

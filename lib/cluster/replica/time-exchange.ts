@@ -6,7 +6,7 @@ import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { withPingExtras } from "./ping-extras.ts";
 
@@ -61,7 +61,7 @@ export class TimeExchange {
   }
 
   /** How far a peer's clock is ahead of the cluster time. Undefined if the peer does not report it. */
-  clockAheadMs({ id, instance }: Member): number | undefined {
+  clockAheadMs({ id, instance }: ClusterMember): number | undefined {
     return this.#time?.peerClockAheadMs(id === "" ? instance : id);
   }
 

@@ -1,7 +1,7 @@
 /** Pings the members when this node's report has changed, so that a move does not wait for the next round of pings at each step. */
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
 import type { Alarm } from "./alarm.ts";
 
@@ -13,7 +13,7 @@ export class Announcer {
   readonly #node: PlacementDeps;
   readonly #alarm: Alarm;
   /** The members that have been sent the current report. */
-  #informed = new WeakSet<Member>();
+  #informed = new WeakSet<ClusterMember>();
   #nextMs = -Infinity;
 
   constructor(node: PlacementDeps, alarm: Alarm) {
@@ -22,7 +22,7 @@ export class Announcer {
   }
 
   /** The report has changed. With a member, only that member needs a new one. */
-  renew(member?: Member): void {
+  renew(member?: ClusterMember): void {
     if (member === undefined) this.#informed = new WeakSet();
     else this.#informed.delete(member);
   }

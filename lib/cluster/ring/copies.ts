@@ -6,18 +6,18 @@ import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Summary } from "../../core/wire/message.ts";
 import type { CopyReport } from "../../core/wire/ring-report.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { PushPeer } from "../repair/pusher.ts";
 import { Copy, type CopyDeps, type CopyPeers } from "../replica/copy.ts";
 
 /** A member that receives the pushes of one partition. */
 export class PushTarget implements PushPeer {
-  readonly member: Member;
+  readonly member: ClusterMember;
   readonly address: string;
   /** When its copy last had the same fingerprint as this node's. */
   agreedMs: number | undefined;
 
-  constructor(member: Member) {
+  constructor(member: ClusterMember) {
     this.member = member;
     this.address = member.address;
   }
@@ -36,18 +36,18 @@ class PartitionPeers implements CopyPeers {
   readonly isSparse = false;
   open: readonly PushTarget[] = [];
   /** The peers whose copies are ready. */
-  ready: readonly Member[] = [];
+  ready: readonly ClusterMember[] = [];
   holders = 1;
 
   members(): readonly PushTarget[] {
     return this.open;
   }
 
-  sources(): readonly Member[] {
+  sources(): readonly ClusterMember[] {
     return this.ready;
   }
 
-  readable(): readonly Member[] {
+  readable(): readonly ClusterMember[] {
     return this.ready;
   }
 
@@ -74,14 +74,14 @@ export class RingCopy extends Copy {
   }
 
   /** Keeps the queues of the members that remain, and discards the others. */
-  setPushTargets(members: readonly Member[]): void {
+  setPushTargets(members: readonly ClusterMember[]): void {
     const before = this.peers.open;
     for (const { member } of before) if (!members.includes(member)) this.pusher.onPeerDown(member.address);
     this.peers.open = members.map((member) => before.find((target) => target.member === member) ?? new PushTarget(member));
   }
 
   /** The member's copy has the same fingerprint. */
-  onEqual(member: Member, { monotonicMs }: Now): void {
+  onEqual(member: ClusterMember, { monotonicMs }: Now): void {
     this.puller.onEqual(member.address);
     for (const target of this.peers.open) if (target.member === member) target.agreedMs = monotonicMs;
   }

@@ -2,12 +2,12 @@
 import type { Partition } from "../../core/data/placement.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import type { CopyReport, RingReport } from "../../core/wire/ring-report.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { NodeId } from "./table.ts";
 
 export interface RingPeer {
-  readonly member: Member;
+  readonly member: ClusterMember;
   readonly id: NodeId;
   readonly instance: string;
   /** The address that the peer advertises. */
@@ -21,7 +21,7 @@ export interface RingPeer {
 
 export class RingPeers {
   readonly #membership: Membership;
-  readonly #byMember = new Map<Member, RingPeer>();
+  readonly #byMember = new Map<ClusterMember, RingPeer>();
 
   constructor(membership: Membership) {
     this.#membership = membership;
@@ -33,13 +33,13 @@ export class RingPeers {
   }
 
   /** The last report of the member's latest process, even if it is down. */
-  of(member: Member | undefined): RingPeer | undefined {
+  of(member: ClusterMember | undefined): RingPeer | undefined {
     const peer = member && this.#byMember.get(member);
     return peer?.instance === member?.instance ? peer : undefined;
   }
 
   /** Returns undefined if a later report has already arrived. */
-  receive(member: Member, { instance, address, extras }: Ping, report: RingReport): RingPeer | undefined {
+  receive(member: ClusterMember, { instance, address, extras }: Ping, report: RingReport): RingPeer | undefined {
     if ((this.of(member)?.report.number ?? -1) > report.number) return undefined;
     const copies: CopyReport[] = [];
     for (const copy of report.copies) copies[copy.partition] = copy;
@@ -49,7 +49,7 @@ export class RingPeers {
     return peer;
   }
 
-  remove(member: Member): void {
+  remove(member: ClusterMember): void {
     this.#byMember.delete(member);
   }
 

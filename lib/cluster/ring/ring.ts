@@ -12,7 +12,7 @@ import { allPartitions } from "../../core/partitions/slots.ts";
 import type { Now, StorageReader } from "../../core/ports.ts";
 import type { CopyMessage, Ping, Summary } from "../../core/wire/message.ts";
 import { RING_RECEIPTS_MAX, type RingReport } from "../../core/wire/ring-report.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import { refusedOf } from "../repair/puller.ts";
 import type { CopyDeps } from "../replica/copy.ts";
 import { LEAVE_TIMEOUT_MS } from "../replica/leave.ts";
@@ -146,7 +146,7 @@ export class Ring implements Placement {
   }
 
   /** The peers that serve the partition now, best first: responsive before slow, holders before sources, then in the order of the table. */
-  serversOf(partition: Partition): Member[] {
+  serversOf(partition: Partition): ClusterMember[] {
     const holders = this.table?.holders[partition] ?? [];
     const rankOf = ({ id, member }: RingPeer) =>
       (member.status === "alive" ? 0 : 2 * COPIES_MAX) + (holders.includes(id) ? holders.indexOf(id) : COPIES_MAX);
@@ -264,7 +264,7 @@ export class Ring implements Placement {
     return message.kind === "push" ? [{ type: "reply", message: refusalOf(message) }] : [];
   }
 
-  onPing(ping: Ping, member: Member, now: Now): Output[] {
+  onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
     const report = ping.extras?.ring;
     if (ping.kind === "ping" && ping.extras === undefined) return [];
     this.#isUnsettled = true;

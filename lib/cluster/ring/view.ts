@@ -3,7 +3,7 @@ import type { Hash128 } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { RepairProgress } from "../../core/interface/output.ts";
 import type { CopyState } from "../../core/partitions/partition-stores.ts";
-import type { Member } from "../membership/member.ts";
+import type { ClusterMember } from "../membership/member.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
 import type { Copies } from "./copies.ts";
 import type { RingPeer } from "./peers.ts";
@@ -78,7 +78,7 @@ export function viewPartition(
       return { id, name: self.name, address: self.address, isSelf: true, isUp: true, isAssigned, ...figures };
     }
     const peer = known.find((one) => one.id === id);
-    const member: Member | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
+    const member: ClusterMember | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
     const { state, root, count = 0, keyCount = 0, siblingCount = 0 } = peer?.copies[partition] ?? {};
     const address = member?.currentAddress ?? table.nodes.find((one) => one.id === id)!.address;
     const figures = { state, root, count, keyCount, siblingCount };

@@ -1,5 +1,5 @@
 /** Another node, as the target of calls. */
-import type { Member } from "../../cluster/replica/replica.ts";
+import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { FORWARD_PATH, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
@@ -14,7 +14,7 @@ const [READ_MS, WRITE_MS] = [3_000, 8_000];
 const AVOID_MS = 30_000;
 
 export class Peer {
-  readonly member: Member;
+  readonly member: ClusterMember;
   readonly #client: OnceClient;
   readonly #reads = new RequestQueue((calls) => this.#send(calls, READ_MS));
   readonly #writes = new RequestQueue((calls) => this.#send(calls, WRITE_MS));
@@ -23,7 +23,7 @@ export class Peer {
   #failedMs = -Infinity;
   #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;
 
-  constructor(member: Member, client: OnceClient) {
+  constructor(member: ClusterMember, client: OnceClient) {
     this.member = member;
     this.#client = client;
   }

@@ -1,5 +1,5 @@
 /** Chooses the node that answers for a partition, and goes on to the next one as long as that is safe. */
-import type { Member } from "../../cluster/replica/replica.ts";
+import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import type { Ring } from "../../cluster/ring/ring.ts";
 import { COPIES_MAX } from "../../cluster/ring/table.ts";
 import type { Partition } from "../../core/data/placement.ts";
@@ -35,7 +35,7 @@ export class Servers {
   readonly #holder: Holder;
   readonly #client: OnceClient;
   readonly #selfId: () => string;
-  readonly #peers = new WeakMap<Member, Peer>();
+  readonly #peers = new WeakMap<ClusterMember, Peer>();
   /** By partition: where this node last wrote. Reading there shows a client its own writes. */
   readonly #written = new Map<Partition, Written>();
   readonly #waiting = new Set<() => void>();
@@ -142,7 +142,7 @@ export class Servers {
     this.onRoutes();
   }
 
-  peerOf(member: Member): Peer {
+  peerOf(member: ClusterMember): Peer {
     if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, this.#client));
     return this.#peers.get(member)!;
   }
@@ -204,6 +204,6 @@ function failureOf(id: string, failures: ReadonlyMap<Server, Error>): Error | un
   return [...failures].find(([server]) => server instanceof Peer && server.member.id === id)?.[1];
 }
 
-function nameOf({ name, currentAddress }: Member): string {
+function nameOf({ name, currentAddress }: ClusterMember): string {
   return name === "" ? currentAddress : name;
 }

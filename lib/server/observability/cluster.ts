@@ -6,7 +6,7 @@
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Clock } from "../../core/ports.ts";
-import type { Member, Replica } from "../../cluster/replica/replica.ts";
+import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
 import type { Links } from "../links.ts";
 
@@ -26,14 +26,14 @@ const DEADLINE_MS = 2_000;
 
 type StatusResult = { readonly status: object } | { readonly why: string };
 
-const STATES: Readonly<Record<Member["status"], string>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
+const STATES: Readonly<Record<ClusterMember["status"], string>> = { alive: "up", suspect: "slow", dead: "down", unknown: "unknown" };
 
 /** Concurrent callers share the same requests to the peers. */
 export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Promise<object> {
   const { name, address, replica, clock, links, status, deadlineMs = DEADLINE_MS } = deps;
   const inFlight = new Map<string, Promise<StatusResult>>();
 
-  const statusOf = (member: Member, withHistory: boolean): Promise<StatusResult> => {
+  const statusOf = (member: ClusterMember, withHistory: boolean): Promise<StatusResult> => {
     if (!member.isUp) return Promise.resolve({ why: member.whyDown ?? "it has not answered yet" });
     if (links.sideOf(member.address) === "peer") return Promise.resolve({ why: "it reaches this node, and this node cannot reach it" });
     const path = withHistory ? "/status?history=true" : "/status";

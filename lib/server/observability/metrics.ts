@@ -10,7 +10,7 @@ import type { GrpcEndpoint } from "../../api/grpc/handler.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import type { KvStores } from "../../cluster/node/kv-stores.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { Member } from "../../cluster/replica/replica.ts";
+import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import type { RedisServer } from "../../api/redis/server.ts";
 import type { MetricsText } from "../../api/http/operator.ts";
 import type { Family, Metrics, Sample } from "../../runtime/metrics.ts";
@@ -149,8 +149,8 @@ function labelled(counts: ReadonlyMap<string, number>, source: string): Sample[]
 
 function peerMetrics({ node, clock }: MetricsDeps): Family[] {
   const startedMs = clock.now().monotonicMs;
-  const members = (): readonly Member[] => node.replica.membership.members();
-  const perPeer = (name: string, help: string, of: (member: Member) => number | undefined): Family => ({
+  const members = (): readonly ClusterMember[] => node.replica.membership.members();
+  const perPeer = (name: string, help: string, of: (member: ClusterMember) => number | undefined): Family => ({
     kind: "gauge",
     name,
     help,

@@ -1,5 +1,5 @@
 /** Asks the members for their copies now. Pings carry the same numbers, but may be a whole ping interval old. */
-import type { Member, Replica } from "../../cluster/replica/replica.ts";
+import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import { Digest } from "../../core/data/digest.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
@@ -91,7 +91,7 @@ export class Census {
   }
 }
 
-function nodeOf({ id, name, currentAddress: address }: Member, copies: NodeCopies["copies"]): NodeCopies {
+function nodeOf({ id, name, currentAddress: address }: ClusterMember, copies: NodeCopies["copies"]): NodeCopies {
   return { id, name: name === "" ? address : name, address, copies };
 }
 

@@ -3,7 +3,7 @@ import test from "ava";
 import type { Comparison } from "../../../lib/core/interface/status.ts";
 import type { RepairReceipt } from "../../../lib/core/interface/output.ts";
 import { createOperatorRepairs, keepReceipt, type OperatorRepairs, type RepairNode } from "../../../lib/cluster/node/kv-repairs.ts";
-import type { Member } from "../../../lib/cluster/replica/replica.ts";
+import type { ClusterMember } from "../../../lib/cluster/replica/replica.ts";
 import { createCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const receipt = (number: number, peer: string): RepairReceipt => ({ number, peer }) as RepairReceipt;
@@ -20,7 +20,8 @@ interface Bench {
 
 function createBench(repairsEnded: number): Bench {
   const members = ["b", "c"].map(
-    (address) => ({ address, routes: [address, `${address}.local`], name: `node-${address}`, isUp: true }) as Partial<Member> as Member,
+    (address) =>
+      ({ address, routes: [address, `${address}.local`], name: `node-${address}`, isUp: true }) as Partial<ClusterMember> as ClusterMember,
   );
   const asked: Bench["asked"] = [];
   const timers = new Set<() => void>();
