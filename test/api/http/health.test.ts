@@ -1,5 +1,6 @@
 /** /livez, /readyz and /metrics of a node that starts, runs, rejects requests, fails and stops. */
 import { createServer } from "node:http";
+import { mock } from "node:test";
 import test, { type ExecutionContext } from "ava";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
@@ -23,12 +24,17 @@ async function silentPeer(t: ExecutionContext): Promise<string> {
   return `http://localhost:${await serveDuring(t, silent)}`;
 }
 
-test("a node is ready once it has reached its peers or timed out waiting for them", async (t) => {
+test.serial("a node is ready once it has reached its peers or timed out waiting for them", async (t) => {
+  // On a busy machine, a real timer could end the first round before the first request.
+  mock.timers.enable({ apis: ["setTimeout"] });
   const node = await startTestNode(t, { peers: [await silentPeer(t)], timeoutMs: 2_000 });
+  t.teardown(() => mock.timers.reset());
   const early = await send(node.url, "GET", "/readyz");
   t.deepEqual([early.status, early.json.error], [503, "not ready: the first round with the peers is not over"]);
   t.is((await send(node.url, "GET", "/livez")).status, 200);
   t.is((await send(node.url, "GET", "/status")).json.ready, false);
+  mock.timers.tick(2_000);
+  mock.timers.reset();
   await node.ready;
   const late = await send(node.url, "GET", "/readyz");
   t.deepEqual([late.status, late.text], [200, '{"ready":true}']);

@@ -188,7 +188,8 @@ test("siblings: a write keeps values that its token does not cover, and a read s
   t.is((await ask("PUT", "/v1/kv/other", { body: "1", headers: { "concord-token": first } })).status, 400, "another key's token");
 });
 
-test("expiry: ttl, remaining time, touch, and removal on all nodes", async (t) => {
+// Serial, so that the other tests of this process do not use up the TTL.
+test.serial("expiry: ttl, remaining time, touch, and removal on all nodes", async (t) => {
   const nodes = await startCluster(t, 2);
   const [ask, askOther] = nodes.map(({ url }) => asking(url)) as [Ask, Ask];
   await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
