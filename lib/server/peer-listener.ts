@@ -2,7 +2,7 @@
  * A second address for peers (`--peer-port`, `--peer-host`), so that a firewall can separate them from clients. Both listeners serve the same
  * app, which rejects requests on the wrong port (api/http/admission.ts). The rest of the node sees one server.
  */
-import type { Bindings, FetchApp } from "../api/http/exchange/call.ts";
+import type { Bindings, FetchApp } from "../api/http/exchange/context.ts";
 import type { HttpServer } from "../net/listener/server.ts";
 
 export function combineListeners(clients: HttpServer, peers: HttpServer): HttpServer {

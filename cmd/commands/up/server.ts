@@ -9,18 +9,10 @@ import { request as send, type IncomingHttpHeaders, type IncomingMessage } from 
 import { Readable } from "node:stream";
 import { admit } from "../../../lib/api/http/admission.ts";
 import { guardBrowsers } from "../../../lib/api/http/browsers.ts";
-import {
-  httpResponse,
-  json,
-  HttpError,
-  errorResponse,
-  httpErrorOf,
-  type HttpResponse,
-} from "../../../lib/api/http/exchange/http-response.ts";
-import { callOf, createHono, rawUrl, type Call, type Handler } from "../../../lib/api/http/exchange/call.ts";
+import { createHono, keyOf, parseUrl, rawUrl, type Handler, type HttpContext } from "../../../lib/api/http/exchange/context.ts";
+import { HttpError, httpErrorOf } from "../../../lib/api/http/exchange/errors.ts";
+import { errorResponse, json, respondWithStream } from "../../../lib/api/http/exchange/response.ts";
 import { createEventStreams, STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
-import { ApiError, PROBLEM_KINDS } from "../../../lib/api/http/exchange/api-error.ts";
-import { respond } from "../../../lib/api/http/exchange/response.ts";
 import { createPageRoute } from "../../../lib/api/http/page-route.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { NODE_ACTIONS, WIRE_ACTIONS, type Supervisor } from "./supervisor.ts";
@@ -57,19 +49,19 @@ export async function startPageServer(supervisor: Supervisor, port: number, logE
     const plan = supervisor.plans.find((one) => one.name === name);
     if (plan === undefined) return next();
     // The node's own page uses relative URLs.
-    return respond(c, rest.length === 0 ? httpResponse(undefined, { location: `${plan.name}/` }, 308) : await proxy(plan, c.env));
+    return rest.length === 0 ? c.redirect(`${plan.name}/`, 308) : proxy(c, plan);
   });
   for (const [method, path, handle] of routes) {
-    app.on(method, path, async (c) => respond(c, await handle(callOf(c))));
+    app.on(method, path, parseUrl, handle);
     app.all(path, ({ req }) => {
-      throw new HttpError(405, `${req.method} is not allowed for ${req.path}; use ${method}`, { allow: method });
+      throw new HttpError(405, `${req.method} is not allowed for ${req.path}; use ${method}`, { headers: { allow: method } });
     });
   }
   app.notFound(({ req: { path } }) => {
     const hint = path.split("/")[2] === "nodes" ? `; the node actions are ${NODE_ACTIONS.join(", ")}` : "";
     throw new HttpError(404, `there is nothing at ${JSON.stringify(path)}${hint}`);
   });
-  app.onError((error, c) => respond(c, describeError(error)));
+  app.onError((error, c) => errorResponse(c, httpErrorOf(error) ?? new HttpError(500, `internal error: ${error.message}`), "error"));
   server.serve(app);
   return {
     url,
@@ -82,13 +74,6 @@ export async function startPageServer(supervisor: Supervisor, port: number, logE
   };
 }
 
-function describeError(error: Error): HttpResponse {
-  const known = httpErrorOf(error);
-  if (known !== undefined) return errorResponse(known.status, known.message, known.headers);
-  if (error instanceof ApiError) return errorResponse(PROBLEM_KINDS[error.kind].status, error.message);
-  return errorResponse(500, `internal error: ${error.message}`);
-}
-
 type Route = readonly [method: "GET" | "POST", path: string, handle: Handler];
 
 function createRoutes(
@@ -99,35 +84,35 @@ function createRoutes(
 ): readonly Route[] {
   const streams = createEventStreams(closing, LIMITS);
   const page = createPageRoute({ write: (_level, line) => logError(line) }, plainTextGuide);
-  const events = ({ context, incoming }: Call): HttpResponse =>
-    streams.open(context, {
+  const events: Handler = (c) =>
+    streams.open(c, {
       log: () => reporter.log,
-      lastEventId: incoming.headers["last-event-id"] as string | undefined,
+      lastEventId: c.req.header("last-event-id"),
       pick: ({ bytes }) => bytes,
       resetHint: "the missed events are no longer available; the full known history follows",
       greeting: () => reporter.begin(),
     });
-  const view = async (status = 200): Promise<HttpResponse> => json(JSON.stringify(await reporter.now()), status);
-  const act = async (work: Promise<void>): Promise<HttpResponse> => {
+  const view = async (c: HttpContext, status = 200): Promise<Response> => json(c, await reporter.now(), status);
+  const act = async (c: HttpContext, work: Promise<void>): Promise<Response> => {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<"late">((resolve) => (timer = setTimeout(() => resolve("late"), ACTION_MS_MAX)));
     const outcome = await Promise.race([work, late]).finally(() => clearTimeout(timer));
     // The action continues, and an event will report its result.
     if (outcome === "late") work.catch(() => undefined);
-    return view(outcome === "late" ? 202 : 200);
+    return view(c, outcome === "late" ? 202 : 200);
   };
 
-  const setWire = (name: string, action: (typeof WIRE_ACTIONS)[number]): Promise<HttpResponse> => {
-    supervisor.setWire(name, action);
-    return view();
+  const setWire = (c: HttpContext, action: (typeof WIRE_ACTIONS)[number]): Promise<Response> => {
+    supervisor.setWire(keyOf(c), action);
+    return view(c);
   };
   return [
     ["GET", "/", page],
-    ["GET", "/up", () => view()],
+    ["GET", "/up", (c) => view(c)],
     ["GET", "/up/events", events],
-    ["POST", "/up/nodes", () => act(supervisor.add())],
-    ...NODE_ACTIONS.map((action): Route => ["POST", `/up/nodes/:key/${action}`, ({ key }) => act(supervisor.do(key, action))]),
-    ...WIRE_ACTIONS.map((action): Route => ["POST", `/up/wires/:key/${action}`, ({ key }) => setWire(key, action)]),
+    ["POST", "/up/nodes", (c) => act(c, supervisor.add())],
+    ...NODE_ACTIONS.map((action): Route => ["POST", `/up/nodes/:key/${action}`, (c) => act(c, supervisor.do(keyOf(c), action))]),
+    ...WIRE_ACTIONS.map((action): Route => ["POST", `/up/wires/:key/${action}`, (c) => setWire(c, action)]),
   ];
 }
 
@@ -158,7 +143,8 @@ const NOT_FORWARDED: ReadonlySet<string> = new Set([
 ]);
 
 /** Proxies a request to the node, streaming in both directions. */
-function proxy({ name, port }: NodePlan, { incoming, outgoing }: Pick<Call, "incoming" | "outgoing">): Promise<HttpResponse> {
+function proxy(c: HttpContext, { name, port }: NodePlan): Promise<Response> {
+  const { incoming, outgoing } = c.env;
   const headers = forwardedHeaders(incoming.headers);
   const options = {
     host: HOSTNAME,
@@ -168,14 +154,16 @@ function proxy({ name, port }: NodePlan, { incoming, outgoing }: Pick<Call, "inc
     headers,
     agent: false,
   };
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const request = send(options, (response: IncomingMessage) => {
-      const responseHeaders = Object.entries(forwardedHeaders(response.headers)).map(([header, value]) => [header, String(value)]);
+      const relayed = Object.fromEntries(
+        Object.entries(forwardedHeaders(response.headers)).map(([header, value]) => [header, String(value)]),
+      );
       const status = response.statusCode ?? 502;
-      const body = status === 204 || status === 304 ? undefined : (Readable.toWeb(response) as ReadableStream<Uint8Array>);
-      resolve({ status, headers: Object.fromEntries(responseHeaders) as HttpResponse["headers"], body });
+      if (status === 204 || status === 304) resolve(c.body(null, status, relayed));
+      else resolve(respondWithStream(c, Readable.toWeb(response) as ReadableStream<Uint8Array>, relayed, status));
     });
-    request.on("error", (error) => resolve(errorResponse(502, `${name} does not answer: ${error.message}`)));
+    request.on("error", (error) => reject(new HttpError(502, `${name} does not answer: ${error.message}`)));
     outgoing.once("close", () => request.destroy());
     incoming.pipe(request);
   });

@@ -9,15 +9,15 @@
  */
 import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
-import type { Context, MiddlewareHandler, Next } from "hono";
+import type { Next } from "hono";
 import { nonLocalReason, type NonLocalReason, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
 import { isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
 import type { Seal, Verifier } from "../../net/auth/verifier.ts";
-import { httpResponse, CLOSE, RETRY } from "./exchange/http-response.ts";
-import { expectBody, readBodyBytes } from "./exchange/body.ts";
-import { rawUrl, type HttpEnv } from "./exchange/call.ts";
-import { reject, respond } from "./exchange/response.ts";
+import { rawUrl, type HttpContext, type Middleware } from "./exchange/context.ts";
+import { HttpError, RETRY, type HeaderValues } from "./exchange/errors.ts";
+import { errorResponse, json, respond } from "./exchange/response.ts";
+import { expectBody, hasBody, readBodyBytes } from "./exchange/body.ts";
 import { requiredAccess, type RouteMatch, type Who } from "./routes.ts";
 
 export interface Access {
@@ -28,7 +28,7 @@ export interface Access {
   /** The reason to deny a read or a write, or undefined to allow it. For gRPC calls, which have no routes. */
   denialFor(incoming: IncomingMessage, effect: "read" | "write"): Pick<Denial, "status" | "problem"> | undefined;
   /** The middleware for one route. */
-  authorize(match: RouteMatch): MiddlewareHandler<HttpEnv>;
+  authorize(match: RouteMatch): Middleware;
 }
 
 export interface AccessOptions {
@@ -49,7 +49,7 @@ export interface AccessOptions {
 /** RFC 6750: `error` is only sent to clients that presented a token. */
 const FOR_BEARERS = { "www-authenticate": 'Bearer realm="concord"' } as const;
 const BAD_TOKEN = { "www-authenticate": 'Bearer realm="concord", error="invalid_token"' } as const;
-const insufficientScope = (needed: Role): Readonly<Record<string, string>> => ({
+const insufficientScope = (needed: Role): HeaderValues => ({
   "www-authenticate": `Bearer realm="concord", error="insufficient_scope", scope="${needed}"`,
 });
 const FOR_PEERS = { "www-authenticate": 'Concord realm="concord"' } as const;
@@ -57,7 +57,7 @@ const FOR_PEERS = { "www-authenticate": 'Concord realm="concord"' } as const;
 interface Denial {
   readonly status: 401 | 403 | 503;
   readonly problem: string;
-  readonly headers?: Readonly<Record<string, string>>;
+  readonly headers?: HeaderValues;
 }
 
 /** The body of a rejected request is discarded for this long, so that the client can read the error. */
@@ -66,22 +66,21 @@ const DISCARD = { bytesMax: 0, timeMs: 500 } as const;
 export function createAccess(options: AccessOptions): Access {
   const { verifier, certificates, clients, onDenied } = options;
 
-  const deny = async (c: Context<HttpEnv>, { status, problem, headers }: Denial): Promise<Response> => {
+  const deny = async (c: HttpContext, { status, problem, headers }: Denial): Promise<Response> => {
     const { incoming } = c.env;
     onDenied(incoming.socket.remoteAddress ?? "a closed connection", problem);
-    return reject(c, status, problem, { ...headers, ...(await discardBody(incoming)) });
+    return errorResponse(c, new HttpError(status, problem, { headers: { ...headers, ...(await discardBody(incoming)) } }));
   };
 
   /** Every response to a correctly signed request is signed too, including errors. */
-  const authorizePeer = async (c: Context<HttpEnv>, next: Next, checker: Verifier): Promise<void> => {
+  const authorizePeer = async (c: HttpContext, next: Next, checker: Verifier): Promise<void> => {
     const { incoming } = c.env;
     const { authorization = "", from = "" } = incoming.headers;
     const verdict = checker.check(authorization, { method: incoming.method ?? "", path: rawUrl(c.env), from });
     if (verdict.kind === "stranger") return void (c.res = await deny(c, unknownSender(authorization)));
     const denial = verdict.kind === "full" ? TOO_MANY_SENDERS : certificates ? checkCertificate(incoming) : undefined;
     if (verdict.kind === "again") {
-      const headers = { "content-type": "application/json", ...FOR_PEERS, ...(await discardBody(incoming)) };
-      c.res = respond(c, httpResponse(verdict.challenge, headers, 401));
+      c.res = json(c, verdict.challenge, 401, { ...FOR_PEERS, ...(await discardBody(incoming)) });
     } else if (denial === undefined) {
       if (verdict.kind === "peer") expectBody(incoming, verdict.digest);
       await next();
@@ -117,13 +116,15 @@ export function createAccess(options: AccessOptions): Access {
 }
 
 /** The signature covers the whole body. Responses to peers are frames and short texts, which are in memory anyway. */
-async function signResponse(c: Context<HttpEnv>, seal: Seal): Promise<void> {
+async function signResponse(c: HttpContext, seal: Seal): Promise<void> {
   const { status, headers, body } = c.res;
   const bytes = new Uint8Array(await c.res.arrayBuffer());
   const signed = { ...Object.fromEntries(headers), "authentication-info": seal(status, bytes) };
   // Cleared first, or Hono would copy the old response's headers into yet another Response.
   c.res = undefined;
-  c.res = respond(c, httpResponse(body === null ? undefined : bytes, signed, status));
+  // The body has already been counted.
+  c.set("unread", undefined);
+  c.res = body === null ? new Response(null, { status, headers: signed }) : respond(c, bytes, status, signed);
 }
 
 const TOO_MANY_SENDERS: Denial = { status: 503, problem: "too many senders at once; try again", headers: RETRY };
@@ -192,9 +193,10 @@ const NON_LOCAL_MESSAGES: Readonly<Record<NonLocalReason, string>> = {
 };
 
 /** Returns `Connection: close` if the rest of the body may still follow. */
-async function discardBody(incoming: IncomingMessage): Promise<Readonly<Record<string, string>>> {
-  const { headers } = incoming;
-  if (headers["transfer-encoding"] === undefined && (headers["content-length"] ?? "0") === "0") return {};
-  const read = await readBodyBytes(incoming, DISCARD);
-  return read.ok || !read.close ? {} : CLOSE;
+async function discardBody(incoming: IncomingMessage): Promise<HeaderValues> {
+  if (!hasBody(incoming)) return {};
+  return readBodyBytes(incoming, DISCARD).then(
+    () => ({}),
+    (error: HttpError) => error.details.headers ?? {},
+  );
 }

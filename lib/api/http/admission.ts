@@ -1,25 +1,25 @@
 /** Hono middleware that decides whether a request is accepted on this port under the current load, and when it starts. */
-import type { MiddlewareHandler } from "hono";
 import { isSigned } from "../../net/auth/signature.ts";
 import { turnOf } from "../../net/listener/pipelining.ts";
-import type { Bindings, HttpEnv } from "./exchange/call.ts";
-import { reject } from "./exchange/response.ts";
+import type { Bindings, Middleware } from "./exchange/context.ts";
+import { HttpError } from "./exchange/errors.ts";
+import { errorResponse } from "./exchange/response.ts";
 import { onlyWrites, type Route, type RouteMatch } from "./routes.ts";
 
 /** No middleware before this one may await anything: pipelined requests must reach it in the order in which they arrived. */
-export function admit(match: RouteMatch): MiddlewareHandler<HttpEnv> {
+export function admit(match: RouteMatch): Middleware {
   const isUrgent = match.route?.urgent === true;
   return async (c, next) => {
     const { incoming, outgoing } = c.env;
     const load = isUrgent ? undefined : c.env.load;
-    if (load?.error !== undefined) return reject(c, load.error.status, load.error.message, load.error.headers);
+    if (load?.error !== undefined) return errorResponse(c, load.error);
     const wrongPort = checkPort(match.route, c.env);
-    if (wrongPort !== undefined) return reject(c, 403, wrongPort);
+    if (wrongPort !== undefined) return errorResponse(c, new HttpError(403, wrongPort));
     const { socket } = incoming;
     const turn = turnOf(socket, outgoing, onlyWrites(match, incoming.method));
     if (turn !== undefined) {
       await turn;
-      if (socket.destroyed) return reject(c, 400, "the connection closed before the request started");
+      if (socket.destroyed) return errorResponse(c, new HttpError(400, "the connection closed before the request started"));
     }
     return load === undefined ? next() : new Promise<void>((resolve) => load.enqueue(() => resolve(next())));
   };

@@ -9,11 +9,10 @@
  *   it; then the proxy's `X-Forwarded-Host` counts. A page cannot set either header without a preflight.
  */
 import type { IncomingMessage } from "node:http";
-import type { Context, MiddlewareHandler } from "hono";
 import { isFromLoopback, isOwnHost } from "../../net/auth/own-machine.ts";
-import { CLOSE } from "./exchange/http-response.ts";
-import type { HttpEnv } from "./exchange/call.ts";
-import { reject } from "./exchange/response.ts";
+import type { Middleware } from "./exchange/context.ts";
+import { CLOSE, HttpError } from "./exchange/errors.ts";
+import { errorResponse } from "./exchange/response.ts";
 
 export interface BrowsersOptions {
   /** Origins whose pages may use this node, such as https://app.example.com. */
@@ -27,28 +26,21 @@ export interface BrowsersOptions {
 /** A host name or address with an optional port. Other parsers could read anything else as a different host. */
 const HOST = /^(?:[\w.-]*|\[[\da-f:.]+\])(?::\d*)?$/i;
 
-export function guardBrowsers({ allowed, trustsOwnMachine, address }: BrowsersOptions): MiddlewareHandler<HttpEnv> {
+export function guardBrowsers({ allowed, trustsOwnMachine, address }: BrowsersOptions): Middleware {
   const names = new Set([new URL(address).hostname]);
   const isTrusted = (host: string): boolean => !trustsOwnMachine || isOwnHost(host, names);
-  // Nearly all requests use the same Host.
-  let lastGoodHost: string | undefined;
-  const check = (c: Context<HttpEnv>): Response | undefined => {
-    const { incoming, isInProcess } = c.env;
-    if (isInProcess === true) return undefined;
+  const check = (incoming: IncomingMessage): HttpError | undefined => {
     const { host, origin } = incoming.headers;
-    if (host !== undefined && host !== lastGoodHost) {
-      if (!HOST.test(host)) return reject(c, 400, "the request's Host header is not valid");
-      if (isTrusted(host)) lastGoodHost = host;
-      else if (isFromLoopback(incoming)) return reject(c, 403, unknownHost(host), CLOSE);
-    }
+    if (host !== undefined && !HOST.test(host)) return new HttpError(400, "the request's Host header is not valid");
+    if (host !== undefined && !isTrusted(host) && isFromLoopback(incoming))
+      return new HttpError(403, unknownHost(host), { headers: CLOSE });
     if (origin === undefined || isSameOrigin(origin, host) || allowed.includes(origin)) return undefined;
     if (isTrusted(origin.replace(/^https?:\/\//, "")) && isProxied(incoming, origin)) return undefined;
-    return reject(c, 403, foreignOrigin(origin), CLOSE);
+    return new HttpError(403, foreignOrigin(origin), { headers: CLOSE });
   };
-  // Not an async function: that would add three microtasks to every request.
-  return (c, next) => {
-    const rejection = check(c);
-    return rejection === undefined ? next() : Promise.resolve(rejection);
+  return async (c, next) => {
+    const error = c.env.isInProcess === true ? undefined : check(c.env.incoming);
+    return error === undefined ? next() : errorResponse(c, error);
   };
 }
 
@@ -56,7 +48,7 @@ const REQUEST_HEADERS = ["authorization", "content-type", "concord-token", "conc
 const EXPOSED_HEADERS = "etag, retry-after, concord-token, concord-siblings, concord-expires-in";
 
 /** `hono/cors` is not used: it treats every OPTIONS request as a preflight, and it awaits before `next()`, which could reorder a pipeline. */
-export function cors(allowed: readonly string[]): MiddlewareHandler<HttpEnv> {
+export function cors(allowed: readonly string[]): Middleware {
   return async (c, next) => {
     const { method, headers } = c.env.incoming;
     const { origin, host } = headers;

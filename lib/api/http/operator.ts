@@ -1,7 +1,8 @@
 /** Routes for operators and monitoring: health checks, metrics, status, and maintenance of the data. */
 import type { Kv } from "../../core/interface/kv.ts";
-import { httpResponse, json, errorResponse, HttpError, RETRY, type HttpResponse } from "./exchange/http-response.ts";
-import type { Handler } from "./exchange/call.ts";
+import { namedHandlers, type Handler, type HttpContext } from "./exchange/context.ts";
+import { HttpError, RETRY } from "./exchange/errors.ts";
+import { errorResponse, json, respond, respondWithStream } from "./exchange/response.ts";
 
 export interface Health {
   /** The reason why the node is not ready, or undefined if it is. */
@@ -25,25 +26,8 @@ export interface Maintenance {
   compact(): number;
 }
 
-export interface OperatorRoutes {
-  readonly alive: Handler;
-  readonly ready: Handler;
-  readonly health: Handler;
-  readonly metrics: Handler;
-  readonly status: Handler;
-  readonly scrub: Handler;
-  readonly repair: Handler;
-  readonly backup: Handler;
-  readonly compact: Handler;
-}
-
 /** Liveness only. Readiness is a separate check. */
-export const ALIVE: HttpResponse = json('{"alive":true}');
-
-const READY: HttpResponse = json('{"ready":true}');
-
-/** Sent while the data is being opened. Without a response, a supervisor would consider the node hung and restart it. */
-export const OPENING: HttpResponse = notReady("the data is being opened");
+export const alive: Handler = (c) => json(c, { alive: true });
 
 const REPAIR_PARAMETERS: ReadonlySet<string> = new Set(["peer", "dryRun", "acceptRemovals"]);
 
@@ -53,52 +37,51 @@ export function createOperatorRoutes(
   health: Health,
   maintenance: Maintenance,
   about: (withHistory?: boolean) => Readonly<Record<string, unknown>>,
-): OperatorRoutes {
-  return {
-    alive: () => ALIVE,
+) {
+  return namedHandlers({
+    alive,
 
-    ready() {
+    ready(c) {
       const reason = health.notReady();
-      if (reason !== undefined) return notReady(reason);
-      const attention = health.attention();
-      return attention === undefined ? READY : json(JSON.stringify({ ready: true, attention }));
+      return reason === undefined ? json(c, { ready: true, attention: health.attention() }) : notReady(c, reason);
     },
 
-    health() {
+    health(c) {
       const { stopped } = kv.status();
-      return stopped === undefined ? json('{"status":"ok"}') : json(`{"status":"stopped","message":${JSON.stringify(stopped)}}`, 503);
+      return stopped === undefined ? json(c, { status: "ok" }) : json(c, { status: "stopped", message: stopped }, 503);
     },
 
-    async metrics() {
+    async metrics(c) {
       const { text, contentType } = await health.metrics();
-      return httpResponse(text, { "content-type": contentType });
+      return respond(c, text, 200, { "content-type": contentType });
     },
 
-    status: ({ query }) => json(JSON.stringify({ ...kv.status(), ...about(query.get("history") === "true") })),
+    status: (c) => json(c, { ...kv.status(), ...about(c.get("query").get("history") === "true") }),
 
-    scrub: () => json(`{"scrub":${kv.scrub()}}`, 202),
+    scrub: (c) => json(c, { scrub: kv.scrub() }, 202),
 
-    backup: () => httpResponse(maintenance.backup(), { "content-type": "application/octet-stream", "cache-control": "no-store" }),
+    backup: (c) => respondWithStream(c, maintenance.backup(), { "content-type": "application/octet-stream", "cache-control": "no-store" }),
 
-    compact: () => json(`{"compaction":${maintenance.compact()}}`, 202),
+    compact: (c) => json(c, { compaction: maintenance.compact() }, 202),
 
     /** Only known peers are accepted, so this route can do nothing that anti-entropy would not do anyway. */
-    async repair({ query }) {
+    async repair(c) {
+      const query = c.get("query");
       for (const name of query.keys())
         if (!REPAIR_PARAMETERS.has(name)) throw new HttpError(400, `"${name}" is not a parameter of /repair`);
       const peer = query.get("peer");
       const dryRun = flagOf(query, "dryRun");
       const acceptRemovals = flagOf(query, "acceptRemovals");
       if (peer === undefined || peer === "") throw new HttpError(400, '"peer" is missing: /repair?peer=http://localhost:8002');
-      if (dryRun) return json(JSON.stringify(await kv.compare(peer)));
+      if (dryRun) return json(c, await kv.compare(peer));
       const result = await kv.repair(peer, { acceptRemovals });
-      return json(JSON.stringify(result), "underWay" in result ? 202 : 200);
+      return json(c, result, "underWay" in result ? 202 : 200);
     },
-  };
+  });
 }
 
-function notReady(reason: string): HttpResponse {
-  return errorResponse(503, `not ready: ${reason}`, RETRY);
+export function notReady(c: HttpContext, reason: string): Response {
+  return errorResponse(c, new HttpError(503, `not ready: ${reason}`, { headers: RETRY }));
 }
 
 function flagOf(query: ReadonlyMap<string, string>, name: string): boolean {

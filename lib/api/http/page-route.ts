@@ -5,30 +5,28 @@
  * only the page's own script and style, by hash, so nothing in a stored value can run.
  */
 import { createHash } from "node:crypto";
-import type { IncomingMessage } from "node:http";
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
-import { httpResponse, errorResponse, type HttpResponse } from "./exchange/http-response.ts";
-import type { Call, Handler } from "./exchange/call.ts";
+import type { Bindings, Handler } from "./exchange/context.ts";
+import { HttpError, type HeaderValues } from "./exchange/errors.ts";
+import { errorResponse, respond } from "./exchange/response.ts";
 import { matchesTag } from "./v1/conditions.ts";
 
 /** `textFor` builds the response for clients that do not accept HTML. `base` is the requested URL without a trailing slash. */
 export function createPageRoute(log: Log, textFor: (base: string) => string = commandsFor): Handler {
   const load = createBuiltFile("page/index.html");
-  let page: { readonly response: HttpResponse; readonly tag: string } | undefined;
-  return async (call) => {
-    const { accept = "", "if-none-match": known } = call.incoming.headers;
+  let headers: HeaderValues | undefined;
+  return async (c) => {
+    const { accept = "", "if-none-match": known } = c.env.incoming.headers;
     if (!accept.includes("text/html"))
-      return httpResponse(textFor(baseOf(call)), { "content-type": "text/plain; charset=utf-8", vary: "Accept" });
+      return respond(c, textFor(baseOf(c.env)), 200, { "content-type": "text/plain; charset=utf-8", vary: "Accept" });
     try {
-      if (page === undefined) {
-        const { text, tag } = await load();
-        page = { response: httpResponse(text, { ...headersFor(text), etag: `"${tag}"` }), tag };
-      }
-      return matchesTag(known, page.tag) ? { ...page.response, status: 304, body: undefined } : page.response;
+      const { text, tag } = await load();
+      headers ??= { ...headersFor(text), etag: `"${tag}"` };
+      return matchesTag(known, tag) ? c.body(null, 304, headers) : respond(c, text, 200, headers);
     } catch (error) {
       log.write("warn", `cannot serve the page: ${error instanceof Error ? error.message : String(error)}`);
-      return errorResponse(503, "the page has not been built: run npm run build");
+      return errorResponse(c, new HttpError(503, "the page has not been built: run npm run build"));
     }
   };
 }
@@ -62,9 +60,9 @@ function hashIn(html: string, element: "script" | "style"): string {
   return `'sha256-${createHash("sha256").update(text).digest("base64")}'`;
 }
 
-function baseOf({ incoming, mount }: Pick<Call, "mount"> & { readonly incoming: IncomingMessage }): string {
+function baseOf({ incoming, mount }: Bindings): string {
   const scheme = "encrypted" in incoming.socket ? "https" : "http";
-  return `${scheme}://${incoming.headers.host ?? "localhost"}${mount}`;
+  return `${scheme}://${incoming.headers.host ?? "localhost"}${mount?.path ?? ""}`;
 }
 
 /** curl assumes `http://`. */

@@ -4,12 +4,11 @@
  * Access control, priority under load, pipelining order, 404 and 405, the labels in GET /metrics and GET /openapi.json all follow from this
  * table. To add a route, add a row. The handlers of /ping, /store, /store/key, /store/hash and /replicate are in store/store.ts.
  */
-import type { ClientFileRoutes } from "./client-file.ts";
-import type { Handler } from "./exchange/call.ts";
-import type { OperatorRoutes } from "./operator.ts";
-import type { RingPeerRoutes } from "./peer/ring.ts";
-import type { KeyRoutes } from "./store/key.ts";
-import type { StoreRoutes } from "./store/store.ts";
+import type { Handler } from "./exchange/context.ts";
+import type { createOperatorRoutes } from "./operator.ts";
+import type { createRingPeerRoutes } from "./peer/ring.ts";
+import type { createKeyRoutes } from "./store/key.ts";
+import type { createStoreRoutes } from "./store/store.ts";
 import type { OperationName } from "./v1/operations.ts";
 
 /**
@@ -20,13 +19,14 @@ export type Who = "anybody" | "reader" | "writer" | "peer" | "peer or reader" | 
 
 /** The handlers that the rows refer to. app.ts creates them for each node. */
 export interface Handlers {
-  readonly store: StoreRoutes;
-  readonly key: KeyRoutes;
+  readonly store: ReturnType<typeof createStoreRoutes>;
+  readonly key: ReturnType<typeof createKeyRoutes>;
   readonly join: Handler;
   readonly peer: Handler;
-  readonly ring: RingPeerRoutes;
-  readonly operator: OperatorRoutes;
-  readonly clientFile: ClientFileRoutes;
+  readonly ring: ReturnType<typeof createRingPeerRoutes>;
+  readonly operator: ReturnType<typeof createOperatorRoutes>;
+  readonly clientCode: Handler;
+  readonly clientTypes: Handler;
   readonly page: Handler;
 }
 
@@ -131,8 +131,8 @@ export const ROUTES: readonly Route[] = [
 
   // Files that browsers load before they have a token: the page and the client library.
   { method: "GET",    path: "/",             who: "anybody", urgent: true, handle: ({ page }) => page },
-  { method: "GET",    path: "/client.js",    who: "anybody", handle: ({ clientFile }) => clientFile.code },
-  { method: "GET",    path: "/client.d.ts",  who: "anybody", handle: ({ clientFile }) => clientFile.types },
+  { method: "GET",    path: "/client.js",    who: "anybody", handle: ({ clientCode }) => clientCode },
+  { method: "GET",    path: "/client.d.ts",  who: "anybody", handle: ({ clientTypes }) => clientTypes },
 ];
 
 /** The result of looking up a request in the table. */

@@ -1,9 +1,7 @@
 /** Connects a Hono app to Node's HTTP/1.1 and HTTP/2 servers through @hono/node-server. */
-import type { IncomingMessage } from "node:http";
 import { getRequestListener, RequestError } from "@hono/node-server";
-import type { HttpResponse } from "../../api/http/exchange/http-response.ts";
-import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
-import { errorResponseForPath } from "../../api/http/exchange/api-error.ts";
+import type { Bindings, FetchApp } from "../../api/http/exchange/context.ts";
+import { errorFormatOf, formatError, HttpError } from "../../api/http/exchange/errors.ts";
 import { checkUrl, pathOf } from "../../api/http/exchange/url.ts";
 
 /**
@@ -26,18 +24,21 @@ export function handleRequest(app: FetchApp, env: Bindings): void {
     // On HTTP/2 the adapter's cleanup can reset a stream before its response is flushed; see http2/messages.ts.
     autoCleanupIncoming: incoming.httpVersionMajor !== 2,
     errorHandler(error) {
-      const { status, headers, body } = describeError(error, incoming);
-      return new Response(body as string, { status, headers });
+      const url = incoming.url ?? "/";
+      const { status, message } = error instanceof RequestError ? whyInvalid(url) : { status: 500, message: "internal error" };
+      const { text, headers } = formatError(new HttpError(status, message), errorFormatOf(pathOf(url)));
+      return new Response(text, { status, headers });
     },
   });
   void listener(incoming, outgoing);
 }
 
 /** The adapter throws RequestError when it cannot build a URL from the request line and the Host header. */
-function describeError(error: unknown, { url = "/" }: IncomingMessage): HttpResponse {
-  const path = pathOf(url);
-  if (!(error instanceof RequestError)) return errorResponseForPath(path, 500, "internal error", {});
-  const target = checkUrl(url);
-  if (!target.ok) return errorResponseForPath(path, target.status, target.problem, {});
-  return errorResponseForPath(path, 400, "the request's Host header is not valid", {});
+function whyInvalid(url: string): HttpError {
+  try {
+    checkUrl(url);
+    return new HttpError(400, "the request's Host header is not valid");
+  } catch (error) {
+    return error as HttpError;
+  }
 }

@@ -12,10 +12,9 @@ import { once } from "node:events";
 import { createServer as createHttpServer, type IncomingMessage, type OutgoingHttpHeaders } from "node:http";
 import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from "node:tls";
-import { CLOSE, HttpError, RETRY } from "../../api/http/exchange/http-response.ts";
+import type { Bindings, FetchApp } from "../../api/http/exchange/context.ts";
+import { CLOSE, errorFormatOf, formatError, HttpError, RETRY } from "../../api/http/exchange/errors.ts";
 import { arrivalMsMax, BODY_BYTES_MAX } from "../../api/http/exchange/body.ts";
-import type { Bindings, FetchApp } from "../../api/http/exchange/call.ts";
-import { errorResponseForPath } from "../../api/http/exchange/api-error.ts";
 import { createStartupApp, WAITING_MAX } from "../../api/http/startup.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
@@ -112,8 +111,8 @@ const LIMITS = {
   connectionsCheckingInterval: 1_000,
 } as const;
 
-const TOO_MANY_CONNECTIONS = new HttpError(503, "too many connections; try again", { ...RETRY, ...CLOSE });
-const TOO_MANY_REQUESTS = new HttpError(503, "too many requests; try again", RETRY);
+const TOO_MANY_CONNECTIONS = new HttpError(503, "too many connections; try again", { headers: { ...RETRY, ...CLOSE } });
+const TOO_MANY_REQUESTS = new HttpError(503, "too many requests; try again", { headers: RETRY });
 
 const ALPN = ["h2", "http/1.1"];
 
@@ -275,8 +274,8 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
 
 function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: number, message: string): void {
   if (isGrpcCall(incoming)) return rejectGrpcCall(outgoing, status === 431 ? GRPC_CODES.tooLarge : GRPC_CODES.deadlineExceeded, message);
-  const { headers, body } = errorResponseForPath(incoming.url, status, message, RETRY);
-  outgoing.writeHead(status, headers).end(body as string);
+  const { text, headers } = formatError(new HttpError(status, message, { headers: RETRY }), errorFormatOf(incoming.url));
+  outgoing.writeHead(status, headers).end(text);
 }
 
 /** The TCP or TLS server. `onDrop` is called for each connection that is closed because there are too many. */

@@ -4,15 +4,13 @@ import type { AddressInfo } from "node:net";
 import type { ExecutionContext } from "ava";
 import { admit } from "../../../lib/api/http/admission.ts";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
-import type { HttpResponse } from "../../../lib/api/http/exchange/http-response.ts";
-import { createHono, type FetchApp } from "../../../lib/api/http/exchange/call.ts";
-import { respond } from "../../../lib/api/http/exchange/response.ts";
+import { createHono, type FetchApp, type Handler } from "../../../lib/api/http/exchange/context.ts";
 import { handleRequest } from "../../../lib/net/listener/adapter.ts";
 
 /** The node's routing and admission middleware, with one handler for every path. */
-export function appResponding(answerTo: (path: string) => HttpResponse | Promise<HttpResponse>): FetchApp {
+export function appResponding(handle: Handler): FetchApp {
   const app = createHono();
-  registerRoutes(app, (match) => [admit(match), async (c) => respond(c, await answerTo(c.req.path))]);
+  registerRoutes(app, (match) => [admit(match), handle]);
   return app;
 }
 

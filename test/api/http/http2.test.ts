@@ -5,7 +5,7 @@ import { connect as connectHttp2Session, constants } from "node:http2";
 import { connect } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
-import { httpResponse, json } from "../../../lib/api/http/exchange/http-response.ts";
+import { json, respond } from "../../../lib/api/http/exchange/response.ts";
 import { send, type TestRequestOptions } from "../../support/http.ts";
 import { readResponse, connectHttp2 } from "../../support/http2.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
@@ -120,8 +120,12 @@ test.serial("oversized headers and a reset flood affect only the client that sen
 async function serve(t: ExecutionContext, hang: Promise<void>, servedMax = 3): Promise<HttpServer> {
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax, connectionsMax: 20 });
   t.teardown(() => server.close(0));
-  const large = httpResponse(Buffer.alloc(1_000_000));
-  server.serve(appResponding((path) => (path === "/hang" ? hang.then(() => json("done")) : path === "/large" ? large : json(path))));
+  const large = Buffer.alloc(1_000_000);
+  server.serve(
+    appResponding((c) =>
+      c.req.path === "/hang" ? hang.then(() => json(c, "done")) : respond(c, c.req.path === "/large" ? large : c.req.path),
+    ),
+  );
   return server;
 }
 

@@ -1,10 +1,11 @@
 /** Under overload every request gets a response, and the node recovers afterwards. */
-import { Agent, createServer, request } from "node:http";
+import { Agent, createServer, request, type IncomingMessage } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
+import { text as textOf } from "node:stream/consumers";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
-import { json } from "../../../lib/api/http/exchange/http-response.ts";
+import { json } from "../../../lib/api/http/exchange/response.ts";
 import { createSlices } from "../../../lib/net/listener/overload.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
@@ -12,6 +13,7 @@ import { createNode } from "../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { connectResp } from "../redis/resp-client.ts";
 import { appResponding } from "./apps.ts";
 
 const MIB = 1024 * 1024;
@@ -65,7 +67,15 @@ async function requestWithoutReading(t: ExecutionContext, port: number, path: st
   return socket;
 }
 
-const READS = ["/store/key?key=large", "/key/large", "/v1/kv/large", "/v1/kv?prefix=large&values=true", "/v1/kv/two?siblings=true"];
+const READS = [
+  "/store",
+  "/v1/export",
+  "/store/key?key=large",
+  "/key/large",
+  "/v1/kv/large",
+  "/v1/kv?prefix=large&values=true",
+  "/v1/kv/two?siblings=true",
+];
 
 test("unread large responses are limited on every route, and the rest get 503 with Retry-After", async (t) => {
   // A plain Node server, because the node's own listener disconnects stalled readers and would free the budget during the test.
@@ -100,6 +110,41 @@ test("unread large responses are limited on every route, and the rest get 503 wi
   }
 });
 
+/** Requests the path, and runs `meanwhile` when the response begins to arrive. */
+function readWhile(url: string, method: string, path: string, body: string, meanwhile: () => Promise<unknown>): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const read = (incoming: IncomingMessage) => Promise.all([textOf(incoming), meanwhile()]).then(([text]) => resolve(text), reject);
+    request(url + path, { method, agent: false }, (incoming) => void read(incoming))
+      .on("error", reject)
+      .end(body);
+  });
+}
+
+test.serial("a long response to a fast reader lets other clients in: it includes what they write after it has begun", async (t) => {
+  const { kv, url, port } = await startTestNode(t);
+  const run = await connectResp(t, port);
+  const names = Array.from({ length: 1_000 }, (_, at) => `${1_000 + at}`.padEnd(900, "x"));
+  await run("SADD", "set", ...names);
+  await kv.write(names.map((name) => ({ key: `t${name}`, value: Buffer.from("1") })));
+  const requests = [
+    ...["/store/key?key=set", "/key/set", "/v1/kv/set", "/v1/kv?prefix=set&values=true"].map((path) => ["GET", path, "", "SADD set"]),
+    ["POST", "/v1/read", '{"keys":["set"]}', "SADD set"],
+    ...["/store", "/v1/export"].flatMap((path) => ["SADD set", "INCR"].map((command) => ["GET", path, "", command])),
+  ] as [method: string, path: string, body: string, command: string][];
+  for (const [at, [method, path, body, command]] of requests.entries()) {
+    const text = await readWhile(url, method, path, body, () => run(...command.split(" "), `z-late${at}`));
+    t.true(text.includes(`"z-late${at}"`), `${path}: ${command}`);
+  }
+});
+
+test.serial("POST /v1/read ends its page after a large value, however often the key is repeated", async (t) => {
+  const { kv, url } = await startTestNode(t);
+  await kv.write([{ key: "k", value: Buffer.from(JSON.stringify("x".repeat(600_000))) }]);
+  const { status, text, json: page } = await send(url, "POST", "/v1/read", { body: JSON.stringify({ keys: Array(1_000).fill("k") }) });
+  t.is(status, 200, text.slice(0, 200));
+  t.deepEqual([page.entries.length, page.next], [2, 2]);
+});
+
 interface Crowded {
   readonly server: HttpServer;
   /** Lets the hanging requests finish. */
@@ -112,7 +157,7 @@ async function startCrowded(t: ExecutionContext): Promise<Crowded> {
   t.teardown(() => server.close(0));
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
-  server.serve(appResponding((path) => (path === "/hang" ? released.then(() => json("done")) : json(path))));
+  server.serve(appResponding((c) => (c.req.path === "/hang" ? released.then(() => json(c, "done")) : json(c, c.req.path))));
   return { server, release };
 }
 

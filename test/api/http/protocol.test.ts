@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
-import { json } from "../../../lib/api/http/exchange/http-response.ts";
+import { json } from "../../../lib/api/http/exchange/response.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { send, sendRaw } from "../../support/http.ts";
 import { pause, startTestNode, until } from "../../support/nodes.ts";
@@ -73,7 +73,7 @@ test("a connection that stays silent is closed without a reply at the idle timeo
 
 test("silent connections do not lock other clients out, and do not delay a shutdown", async (t) => {
   const server = await listenHttp({ hostname: "127.0.0.1", port: 0, servedMax: 3, connectionsMax: 6 });
-  server.serve(appResponding((path) => json(path)));
+  server.serve(appResponding((c) => json(c, c.req.path)));
   const silent: Socket[] = [];
   for (let i = 0; i < 10; i++) {
     silent.push((await open(t, server.port)).resume());

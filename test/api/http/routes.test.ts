@@ -1,7 +1,9 @@
 /** The route table: routing, and the access rules, pipelining and metrics that follow from it. */
 import test from "ava";
+import type { Next } from "hono";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
-import { callOf, createHono, InvalidUrlError } from "../../../lib/api/http/exchange/call.ts";
+import { createHono, keyOf, parseUrl, type HttpContext } from "../../../lib/api/http/exchange/context.ts";
+import { httpErrorOf } from "../../../lib/api/http/exchange/errors.ts";
 import { onlyWrites, ROUTES, requiredAccess, type RouteMatch } from "../../../lib/api/http/routes.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
@@ -9,7 +11,7 @@ import { startTestNode } from "../../support/nodes.ts";
 interface Found extends RouteMatch {
   readonly key: string;
   readonly query: ReadonlyMap<string, string>;
-  readonly badUrl?: InvalidUrlError;
+  readonly badUrl?: boolean;
 }
 
 /** Which row Hono routes the request to, and what the handler would be given. */
@@ -17,16 +19,11 @@ async function find(method: string, url: string): Promise<Found> {
   let found: Found | undefined;
   const app = createHono();
   registerRoutes(app, (match) => [
-    async (c) => {
-      try {
-        found = { ...match, ...callOf(c) };
-      } catch (error) {
-        if (!(error instanceof InvalidUrlError)) throw error;
-        found = { ...match, key: "", query: new Map(), badUrl: error };
-      }
-      return c.body(null);
-    },
+    (c: HttpContext, next: Next) => ((found = { ...match, key: "", query: new Map() }), next()),
+    parseUrl,
+    (c) => ((found = { ...match, key: keyOf(c), query: c.get("query") }), c.body(null)),
   ]);
+  app.onError((error, c) => ((found = { ...found!, badUrl: httpErrorOf(error)?.details.field === "URL" }), c.body(null)));
   await app.request("/", { method }, { incoming: { method, url } });
   return found!;
 }

@@ -4,11 +4,11 @@
  * No event is skipped silently. A reader that missed events which are no longer in the log gets `reset`. A reader that is too slow gets
  * `overrun` and is disconnected; it reconnects with the id of the last event that it read.
  */
-import type { Context } from "hono";
 import { streamSSE, type SSEStreamingApi } from "hono/streaming";
-import { httpResponse, type HttpResponse } from "./http-response.ts";
+import { ConcordError } from "../../../core/errors.ts";
+import type { HttpContext } from "./context.ts";
+import { respondWithStream } from "./response.ts";
 import type { EventLog, LoggedEvent } from "./event-log.ts";
-import { ApiError } from "./api-error.ts";
 
 /** Shorter than the idle timeout of proxies and the listener's own stall timeout. */
 const HEARTBEAT_MS = 5_000;
@@ -48,8 +48,8 @@ export interface StreamOptions<E extends LoggedEvent> {
 }
 
 export interface EventStreams {
-  /** Throws ApiError. */
-  open<E extends LoggedEvent>(c: Context, options: StreamOptions<E>): HttpResponse;
+  /** Throws ConcordError. */
+  open<E extends LoggedEvent>(c: HttpContext, options: StreamOptions<E>): Response;
 }
 
 /** All streams end when `stopping` is aborted, so that they do not delay the shutdown. */
@@ -61,11 +61,12 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
   return {
     open(c, options) {
       const headers = { "content-type": "text/event-stream", "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
-      if (c.req.method === "HEAD") return httpResponse(undefined, headers);
-      if (stopping.aborted) throw new ApiError("stopping", "this node is stopping");
-      if (closers.size >= limits.watchersMax) throw new ApiError("overloaded", `the limit of ${limits.watchersMax} watchers is reached`);
+      if (c.req.method === "HEAD") return c.body(null, 200, headers);
+      if (stopping.aborted) throw new ConcordError("stopping", "this node is stopping");
+      if (closers.size >= limits.watchersMax)
+        throw new ConcordError("overloaded", `the limit of ${limits.watchersMax} watchers is reached`);
       // Only the body is used: the helper's headers include some that HTTP/2 forbids.
-      return httpResponse(streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
+      return respondWithStream(c, streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
     },
   };
 }

@@ -8,8 +8,7 @@ import { isUtf8 } from "node:buffer";
 import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { notUtf8, textOfType, bytesOver } from "../../../core/json/text.ts";
-import { HttpError } from "./http-response.ts";
-import { ApiError } from "./api-error.ts";
+import { HttpError } from "./errors.ts";
 
 const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
@@ -17,24 +16,24 @@ const BYTES_TYPE = "application/octet-stream";
 /** type/subtype and parameters (RFC 9110), limited to the characters that are valid in a header. */
 const MEDIA_TYPE = /^[!#$%&'*+.^_`|~\w-]+\/[!#$%&'*+.^_`|~\w-]+(?:\s*;[\x20-\x7e]*)?$/;
 
-/** "" for JSON. Throws ApiError. */
+/** "" for JSON. Throws HttpError. */
 export function contentTypeOf(header: string | undefined, field = "content-type"): string {
   const type = (header ?? BYTES_TYPE).trim();
   if (!MEDIA_TYPE.test(type) || type.length > NAME_BYTES_MAX) {
     const hint = `Such as ${JSON_TYPE} or text/plain; charset=utf-8, with ${NAME_BYTES_MAX} characters at most.`;
-    throw new ApiError("invalid", `${JSON.stringify(type.slice(0, 60))} is not a media type`, { field, hint });
+    throw new HttpError(400, `${JSON.stringify(type.slice(0, 60))} is not a media type`, { field, hint });
   }
   const [essence = "", ...parameters] = type.toLowerCase().split(";");
   if (essence.trim() !== JSON_TYPE) return type;
   const charset = parameters.find((parameter) => parameter.trim().startsWith("charset="))?.replace(/["\s]|.*=/g, "");
   if (charset === undefined || charset === "utf-8" || charset === "utf8") return "";
-  throw new ApiError("invalid", `JSON in ${charset}`, { field, hint: "JSON is sent in UTF-8." });
+  throw new HttpError(400, `JSON in ${charset}`, { field, hint: "JSON is sent in UTF-8." });
 }
 
-/** Throws ApiError. The store validates the JSON syntax. */
+/** Throws HttpError. The store validates the JSON syntax. */
 export function checkUtf8(contentType: string, bytes: Uint8Array): void {
   if (contentType !== "" || isUtf8(bytes)) return;
-  throw new ApiError("invalid", `${notUtf8("the body", bytes)}; JSON must be UTF-8`, {
+  throw new HttpError(400, `${notUtf8("the body", bytes)}; JSON must be UTF-8`, {
     field: "body",
     hint: "Send another Content-Type for bytes.",
   });

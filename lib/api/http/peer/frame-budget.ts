@@ -5,7 +5,7 @@
 import type { Context } from "../../../core/data/context.ts";
 import { claimedKind } from "../../../core/wire/frame.ts";
 import type { Message } from "../../../core/wire/message.ts";
-import { CLOSE, HttpError, RETRY } from "../exchange/http-response.ts";
+import { CLOSE, HttpError, RETRY } from "../exchange/errors.ts";
 
 /** About 40 typical pushes, at half a megabyte each when decoded. */
 const HELD_BYTES_MAX = 24 * 1024 * 1024;
@@ -46,7 +46,7 @@ export class FrameBudget {
 }
 
 function busy(): HttpError {
-  return new HttpError(503, "too many messages at once; try again", { ...CLOSE, ...RETRY });
+  return new HttpError(503, "too many messages at once; try again", { headers: { ...CLOSE, ...RETRY } });
 }
 
 function weightOf(message: Message): number {

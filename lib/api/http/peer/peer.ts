@@ -9,9 +9,10 @@ import { EXTRAS_HEADER } from "../../../core/wire/extras.ts";
 import { withoutExtras, type Message, type Ping, type RepairRequest } from "../../../core/wire/message.ts";
 import { PAGES_FOLLOW, PAGES_WANTED, canStream } from "../../../core/wire/pages.ts";
 import { POLL_HEADERS } from "../../../core/wire/transport.ts";
-import { httpResponse, HttpError, RETRY } from "../exchange/http-response.ts";
+import type { Handler } from "../exchange/context.ts";
+import { HttpError, RETRY } from "../exchange/errors.ts";
+import { respond, respondWithStream } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { Handler } from "../exchange/call.ts";
 import { FrameBudget } from "./frame-budget.ts";
 import { pagesOf } from "./pages.ts";
 
@@ -69,7 +70,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
   /** Throws HttpError. */
   const checkCapacity = (): void => {
     if (inbox.stopped !== undefined) throw new HttpError(503, inbox.stopped.message);
-    if (inbox.backlog.isFull) throw new HttpError(503, "too many messages are queued; try again", RETRY);
+    if (inbox.backlog.isFull) throw new HttpError(503, "too many messages are queued; try again", { headers: RETRY });
   };
 
   /** Rejects with HttpError. */
@@ -134,16 +135,17 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
     }
   };
 
-  return async ({ incoming, outgoing }) => {
+  return async (c) => {
+    const { incoming, outgoing } = c.env;
     // A web page cannot send this type to another origin without a preflight.
     if (incoming.headers["content-type"] !== FRAME_TYPE) throw new HttpError(415, `frames are sent as ${FRAME_TYPE}`);
-    const result = await handleFrame(incoming, await bodies.frame(incoming, FRAME_BYTES_MAX), outgoing);
+    const result = await handleFrame(incoming, await bodies.frame(c, FRAME_BYTES_MAX), outgoing);
     // Nodes ping each other constantly, so unneeded headers are left out.
     outgoing.sendDate = false;
     outgoing.removeHeader("connection");
-    if (result === undefined) return httpResponse(undefined, {}, 204);
-    if ("pages" in result) return httpResponse(result.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
+    if (result === undefined) return c.body(null, 204);
+    if ("pages" in result) return respondWithStream(c, result.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
     outgoing.omitsContentType = true;
-    return httpResponse(await runDeferred(encodeSteps(result), setImmediate));
+    return respond(c, await runDeferred(encodeSteps(result), setImmediate));
   };
 }

@@ -1,9 +1,9 @@
 /** The routes through which the nodes of a partitioned cluster serve each other's clients and operator commands. */
 import type { RingReport, RingRoutes } from "../../../core/interface/ring-status.ts";
-import { andThen } from "../../../core/routing/keyspace.ts";
+import { keyOf, namedHandlers, type HttpContext, type Middleware } from "../exchange/context.ts";
+import { HttpError } from "../exchange/errors.ts";
+import { json, respond } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { Call, Handler } from "../exchange/call.ts";
-import { HttpError, httpResponse, json, type HttpResponse } from "../exchange/http-response.ts";
 
 /** Inspects and changes a partitioned cluster. Methods throw or reject with ConcordError. */
 export interface RingAdmin {
@@ -35,42 +35,36 @@ export interface RingForwarding {
 
 const BINARY = "application/octet-stream";
 
-export interface RingPeerRoutes {
-  readonly forward: Handler;
-  readonly copies: Handler;
-  readonly backup: Handler;
-  readonly lost: Handler;
-}
-
 export const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
 
-export function createRingPeerRoutes(ring: RingAdmin | undefined, forwarded: RingForwarding | undefined, bodies: Bodies): RingPeerRoutes {
+export function createRingPeerRoutes(ring: RingAdmin | undefined, forwarded: RingForwarding | undefined, bodies: Bodies) {
   const peers = (): RingAdmin["forPeers"] => {
     if (ring === undefined) throw new HttpError(404, NOT_PARTITIONED);
     return ring.forPeers;
   };
-  return {
-    async forward({ incoming, outgoing }) {
+  return namedHandlers({
+    async forward(c) {
+      const { incoming, outgoing } = c.env;
       if (forwarded === undefined) throw new HttpError(404, NOT_PARTITIONED);
       // A web page cannot send this type to another origin without a preflight.
       if (incoming.headers["content-type"] !== BINARY) throw new HttpError(415, `forwarded requests are sent as ${BINARY}`);
       const hangUp = new AbortController();
       outgoing.once("close", () => void (outgoing.writableEnded || hangUp.abort()));
-      return httpResponse(await forwarded.answer(await bodies.bytes(incoming, forwarded.bytesMax), hangUp.signal), {
-        "content-type": BINARY,
-      });
+      const answer = await forwarded.answer(await bodies.bytes(c, forwarded.bytesMax), hangUp.signal);
+      return respond(c, answer, 200, { "content-type": BINARY });
     },
-    copies: () => json(JSON.stringify(peers().copies())),
-    async backup({ query }) {
+    copies: (c) => json(c, peers().copies()),
+    async backup(c) {
+      const query = c.get("query");
       const [partition, part] = [numberIn(query.get("partition")), numberIn(query.get("part"))];
       const bytes = await peers().readPart({ session: query.get("session") ?? "", partition, part });
-      return httpResponse(bytes, { "content-type": BINARY });
+      return respond(c, bytes, 200, { "content-type": BINARY });
     },
-    async lost({ query }) {
-      await peers().declareLost((query.get("partitions") ?? "").split(",").map(numberIn));
-      return json("{}");
+    async lost(c) {
+      await peers().declareLost((c.get("query").get("partitions") ?? "").split(",").map(numberIn));
+      return json(c, "{}");
     },
-  };
+  });
 }
 
 function numberIn(text = ""): number {
@@ -79,15 +73,16 @@ function numberIn(text = ""): number {
 }
 
 /** Adds the headers with which the client library finds holders (lib/client/sdk/holders.ts). */
-export function withRingHeaders(ring: RingForwarding, path: string, handle: Handler): Handler {
-  const adding = (headersOf: (call: Call) => HttpResponse["headers"] | undefined): Handler => {
-    return (call) => {
-      const headers = headersOf(call);
-      return headers === undefined
-        ? handle(call)
-        : andThen(handle(call), (result) => ({ ...result, headers: { ...result.headers, ...headers } }));
-    };
+export function ringHeaders(ring: RingForwarding, path: string): Middleware | undefined {
+  if (path === "/livez") return addHeader("concord-node", () => ring.nodeId());
+  if (!path.startsWith("/v1/kv/")) return undefined;
+  return addHeader("concord-forwarded", (c) => (ring.forwards(keyOf(c)) ? "1" : undefined));
+}
+
+function addHeader(name: string, valueOf: (c: HttpContext) => string | undefined): Middleware {
+  return async (c, next) => {
+    await next();
+    const value = c.error === undefined ? valueOf(c) : undefined;
+    if (value !== undefined) c.res.headers.set(name, value);
   };
-  if (path === "/livez") return adding(() => ({ "concord-node": ring.nodeId() }));
-  return path.startsWith("/v1/kv/") ? adding(({ key }) => (ring.forwards(key) ? { "concord-forwarded": "1" } : undefined)) : handle;
 }

@@ -1,15 +1,16 @@
 /** POST /join, with which consensus-based stores add a member. Nodes that are started with `--join` do not need it. */
 import { validateJson } from "../../../core/json/json.ts";
+import type { Handler } from "../exchange/context.ts";
+import { HttpError } from "../exchange/errors.ts";
+import { json } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { Handler } from "../exchange/call.ts";
-import { HttpError, json } from "../exchange/http-response.ts";
 import type { MemberAdmin } from "../v1/operation.ts";
 
 const FIELD_CHARS_MAX = 255;
 
 export function createJoinRoute(members: Pick<MemberAdmin, "join">, bodies: Bodies): Handler {
-  return async ({ incoming }) => {
-    const checked = validateJson(await bodies.text(incoming));
+  return async (c) => {
+    const checked = validateJson(await bodies.text(c));
     const body = (checked.ok ? JSON.parse(checked.text) : undefined) as Readonly<Record<string, unknown>> | null | undefined;
     const field = (name: string): string => {
       const value = body?.[name];
@@ -18,6 +19,6 @@ export function createJoinRoute(members: Pick<MemberAdmin, "join">, bodies: Bodi
       throw new HttpError(400, `"${name}" must be a string of 1 to ${FIELD_CHARS_MAX} characters, as in ${example}`);
     };
     field("node_id");
-    return json(JSON.stringify({ message: `node ${await members.join(field("address"))} joined successfully` }));
+    return json(c, { message: `node ${await members.join(field("address"))} joined successfully` });
   };
 }

@@ -9,50 +9,48 @@ import { ConcordError } from "../../../core/errors.ts";
 import { andThen, type Keyspace } from "../../../core/routing/keyspace.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
-import { json, HttpError } from "../exchange/http-response.ts";
+import { keyOf, namedHandlers } from "../exchange/context.ts";
+import { HttpError } from "../exchange/errors.ts";
+import { json } from "../exchange/response.ts";
+import { jsonOfParts, valueParts } from "../exchange/parts.ts";
+import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { Handler } from "../exchange/call.ts";
-import { submitWrite } from "../exchange/keys.ts";
-import { checkKey, valueField } from "../exchange/value.ts";
+import { checkKey } from "../exchange/value.ts";
 
-export interface KeyRoutes {
-  readonly create: Handler;
-  readonly read: Handler;
-  readonly remove: Handler;
-}
-
-export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies): KeyRoutes {
-  return {
-    async create({ incoming, outgoing }) {
-      const pair = pairIn(await bodies.text(incoming));
+export function createKeyRoutes(keyspace: Keyspace, bodies: Bodies) {
+  return namedHandlers({
+    async create(c) {
+      const pair = pairIn(await bodies.text(c));
       if (pair === undefined) throw new HttpError(400, 'the body must be an object with exactly one key, such as {"key1":"value1"}');
       const [key, valueText] = pair;
       checkKey(key);
       try {
         const operation = { kind: "put", key, value: Buffer.from(valueText, "utf8"), condition: { kind: "absent" } } as const;
-        await submitWrite(keyspace, outgoing, [operation]);
+        await submitWrite(keyspace, c, [operation]);
       } catch (error) {
         if (error instanceof ConcordError && error.code === "condition-failed") throw new HttpError(409, `key ${key} already exists`);
         throw error;
       }
-      return json(`{${JSON.stringify(key)}:${valueText}}`);
+      return json(c, `{${JSON.stringify(key)}:${valueText}}`);
     },
 
-    read({ key }) {
+    read(c) {
+      const key = keyOf(c);
       checkKey(key, 414);
       return andThen(keyspace.get(key), (value) => {
         if (value === undefined) throw missing(key);
-        return json(`{${JSON.stringify(key)}${valueField(value).slice('"value"'.length)}}`);
+        return jsonOfParts(c, ["{", ...valueParts(value, key), "}"]);
       });
     },
 
-    async remove({ key, outgoing }) {
+    async remove(c) {
+      const key = keyOf(c);
       checkKey(key, 414);
-      const { changed } = await submitWrite(keyspace, outgoing, [{ kind: "delete", key }]);
+      const { changed } = await submitWrite(keyspace, c, [{ kind: "delete", key }]);
       if (changed[0] !== true) throw missing(key);
-      return json('{"message":"key deleted successfully"}');
+      return json(c, { message: "key deleted successfully" });
     },
-  };
+  });
 }
 
 function missing(key: string): HttpError {

@@ -8,7 +8,7 @@ import { isUtf8 } from "node:buffer";
 import { notUtf8 } from "../../../core/json/text.ts";
 import { inPair, parsePairs, validateJson, plainPair, type JsonError, type Pair } from "../../../core/json/json.ts";
 import type { Put } from "../../../core/interface/operation.ts";
-import { HttpError } from "../exchange/http-response.ts";
+import { HttpError } from "../exchange/errors.ts";
 import { base64Bytes, checkKey, checkValue, contentTypeOf, millisecondsOf, SECONDS_MAX } from "../exchange/value.ts";
 
 export interface ParsedWrite {
@@ -91,7 +91,7 @@ function withPosition<T>(isList: boolean, { key }: Pair, index: number, read: ()
     return read();
   } catch (error) {
     if (!isList || !(error instanceof HttpError)) throw error;
-    throw new HttpError(error.status, inPair(error.message, index, key), error.headers);
+    throw new HttpError(error.status, inPair(error.message, index, key), error.details);
   }
 }
 

@@ -4,39 +4,26 @@
  *
  * Large arrays are written a thousand pairs at a time, so that other requests can run in between.
  */
-import type { IncomingMessage } from "node:http";
 import { ConcordError } from "../../../core/errors.ts";
 import { inPair, parsePair, type Pair } from "../../../core/json/json.ts";
 import type { KvReceipt, KvValue, KvWriteOptions } from "../../../core/interface/kv.ts";
 import type { Put } from "../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../core/interface/remote.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
-import { json, errorResponse, HttpError, type HttpResponse } from "../exchange/http-response.ts";
+import { namedHandlers, type HttpContext } from "../exchange/context.ts";
+import { HttpError } from "../exchange/errors.ts";
+import { json, JSON_HEADERS } from "../exchange/response.ts";
+import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Part } from "../exchange/parts.ts";
+import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { Handler } from "../exchange/call.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
-import { streamPages, submitWrite, type Chunk } from "../exchange/keys.ts";
-import type { Pipelined } from "../../../net/listener/pipelining.ts";
-import { checkKey, millisecondsOf, valueField } from "../exchange/value.ts";
+import { checkKey, millisecondsOf } from "../exchange/value.ts";
 
 /** Merges pairs received by POST /replicate. */
 export type MergePairs = (pairs: readonly Pair[]) => Promise<void>;
 
-export interface StoreRoutes {
-  readonly readKey: Handler;
-  readonly write: Handler;
-  readonly removeKey: Handler;
-  readonly readAll: Handler;
-  readonly hash: Handler;
-  readonly replicate: Handler;
-  readonly ping: Handler;
-}
-
 /** Pairs per write. One write blocks the thread for about 10 ms. */
 const BATCH_PAIRS_MAX = 1_000;
-
-/** Rows per read from the store. They fit in memory even with values of the maximum size. */
-const PAGE_ROWS = 100;
 
 /** The query parameters that each request uses. */
 const PAIR_QUERY: ReadonlySet<string> = new Set(["w", "ttl", "token"]);
@@ -45,90 +32,63 @@ const DELETE_QUERY: ReadonlySet<string> = new Set(["key", "w", "token"]);
 
 const NOTHING: ReadonlySet<string> = new Set();
 
-const NOT_FOUND = errorResponse(404, "Key not found");
+const NOT_FOUND = { error: "Key not found" };
 
-/** Values of at least this size go into the response as bytes, without conversion to a string. */
-const TEXT_MAX = 16 * 1024;
-
-const VALUE_BEGIN = Buffer.from('{"value":');
-const VALUE_END = Buffer.from("}");
-
-export function createStoreRoutes(
-  keyspace: Keyspace,
-  hash: () => string | Promise<string>,
-  takePairs: MergePairs,
-  bodies: Bodies,
-): StoreRoutes {
-  const respondWithKey = (key: string): MaybePromise<HttpResponse> => andThen(keyspace.get(key), valueResponse);
-
-  const remove = async (key: string, query: ReadonlyMap<string, string>, outgoing: Pipelined): Promise<HttpResponse> => {
-    const operation = { kind: "delete", key, token: query.get("token") } as const;
-    const { changed, copies, tokens } = await submitWrite(keyspace, outgoing, [operation], writeOptions(query));
-    if (changed[0] !== true) return NOT_FOUND;
-    const more = ignoredField(NOTHING, query, DELETE_QUERY);
-    return json(`{"key":${JSON.stringify(key)},"deleted":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
-  };
-
-  return {
+export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promise<string>, takePairs: MergePairs, bodies: Bodies) {
+  return namedHandlers({
     // GET /ping
-    ping: () => json('{"message":"pong"}'),
+    ping: (c) => json(c, { message: "pong" }),
 
     // POST /store
-    async write({ incoming, outgoing, query }) {
+    async write(c) {
+      const query = c.get("query");
       const options = writeOptions(query);
       const ttl = query.get("ttl");
       const ttlMs = ttl === undefined ? undefined : millisecondsOf(ttl);
-      const { operations, isList, ignored } = operationsIn(await bodies.text(incoming), bodies.valueBytesMax, ttlMs);
+      const { operations, isList, ignored } = operationsIn(await bodies.text(c), bodies.valueBytesMax, ttlMs);
       if (isList) {
-        const copies = await writePairs(keyspace, operations, options, outgoing);
-        return json(`{"stored":${operations.length},"copies":${copies}${ignoredField(ignored, query, LIST_QUERY)}}`);
+        const copies = await writePairs(keyspace, operations, options, c);
+        return json(c, { stored: operations.length, copies, ignored: ignoredIn(ignored, query, LIST_QUERY) });
       }
       const [operation] = operations as [Put];
-      const { copies, tokens } = await submitWrite(keyspace, outgoing, [withToken(operation, query.get("token"))], options);
-      const more = ignoredField(ignored, query, PAIR_QUERY);
-      return json(`{"key":${JSON.stringify(operation.key)},"stored":true,"copies":${copies},"token":"${tokens[0]}"${more}}`);
+      const { copies, tokens } = await submitWrite(keyspace, c, [withToken(operation, query.get("token"))], options);
+      return json(c, { key: operation.key, stored: true, copies, token: tokens[0], ignored: ignoredIn(ignored, query, PAIR_QUERY) });
     },
 
     // GET /store/key
-    readKey({ incoming, query }) {
-      const inQuery = query.get("key");
-      if (inQuery === undefined) return keyInBody(bodies, incoming).then(respondWithKey);
-      checkKey(inQuery, 414);
-      return respondWithKey(inQuery);
+    async readKey(c) {
+      return andThen(keyspace.get(await keyIn(c, bodies)), (value) =>
+        value === undefined ? json(c, NOT_FOUND, 404) : jsonOfParts(c, ["{", ...valueParts(value), "}"]),
+      );
     },
 
     // DELETE /store/key
-    async removeKey({ incoming, outgoing, query }) {
-      const inQuery = query.get("key");
-      if (inQuery !== undefined) checkKey(inQuery, 414);
-      return remove(inQuery ?? (await keyInBody(bodies, incoming)), query, outgoing);
+    async removeKey(c) {
+      const query = c.get("query");
+      const key = await keyIn(c, bodies);
+      const operation = { kind: "delete", key, token: query.get("token") } as const;
+      const { changed, copies, tokens } = await submitWrite(keyspace, c, [operation], writeOptions(query));
+      if (changed[0] !== true) return json(c, NOT_FOUND, 404);
+      return json(c, { key, deleted: true, copies, token: tokens[0], ignored: ignoredIn(NOTHING, query, DELETE_QUERY) });
     },
 
     // GET /store
-    readAll: () => streamPages("application/json", pagesOfPairs(keyspace)),
+    readAll: (c) => streamPages(c, JSON_HEADERS, pagesOfPairs(keyspace)),
 
     // GET /store/hash
-    hash: async () => json(`{"hash":"${await hash()}"}`),
+    hash: async (c) => json(c, { hash: await hash() }),
 
     // POST /replicate
-    async replicate({ incoming }) {
-      const { pairs } = pairsIn(await bodies.text(incoming), bodies.valueBytesMax);
+    async replicate(c) {
+      const { pairs } = pairsIn(await bodies.text(c), bodies.valueBytesMax);
       // A peer sends its old copies again and again, which would undo agreed writes.
       const ignored = new Set<string>();
       const isTaken = ({ key }: Pair): boolean => !isLinearizable(keyspace.sources.of(key));
       for (const pair of pairs) if (!isTaken(pair)) ignore(ignored, pair.key);
       await takePairs(pairs.filter(isTaken));
-      const more = ignored.size === 0 ? "" : `,"ignored":${JSON.stringify([...ignored])}`;
-      return json(`{"message":"Key-value pair replicated successfully"${more}}`);
+      return json(c, { message: "Key-value pair replicated successfully", ignored: ignored.size === 0 ? undefined : [...ignored] });
     },
-  };
-}
-
-/** `{"value":…}`. */
-function valueResponse(value: KvValue | undefined): HttpResponse {
-  if (value === undefined) return NOT_FOUND;
-  if (value.contentType === "" && value.value.length >= TEXT_MAX) return json(Buffer.concat([VALUE_BEGIN, value.value, VALUE_END]));
-  return json(`{${valueField(value)}}`);
+  });
 }
 
 /** Lists each property, because objects built with a spread are slower to read and this runs for every write. */
@@ -137,12 +97,13 @@ function withToken({ key, value, contentType = "", validated = false, ttlMs }: P
 }
 
 /** Returns how many nodes hold all of them. */
-async function writePairs(keyspace: Keyspace, all: readonly Put[], options: KvWriteOptions, outgoing: Pipelined): Promise<number> {
+async function writePairs(keyspace: Keyspace, all: readonly Put[], options: KvWriteOptions, c: HttpContext): Promise<number> {
   let copies = Infinity;
   for (let from = 0; from < all.length; from += BATCH_PAIRS_MAX) {
     const some = all.slice(from, from + BATCH_PAIRS_MAX);
     const isLast = from + BATCH_PAIRS_MAX >= all.length;
-    const receipt = await withPosition(submitWrite(keyspace, isLast ? outgoing : {}, some, { ...options, isLoose: true }), some, from);
+    const loose = { ...options, isLoose: true };
+    const receipt = await withPosition(isLast ? submitWrite(keyspace, c, some, loose) : keyspace.write(some, loose), some, from);
     copies = Math.min(copies, receipt.copies);
   }
   return copies === Infinity ? 1 : copies;
@@ -160,16 +121,21 @@ async function withPosition(written: Promise<KvReceipt>, some: readonly Put[], b
   }
 }
 
-/** `,"ignored":[…]` with the ignored properties and parameters, or "". */
-function ignoredField(properties: ReadonlySet<string>, query: ReadonlyMap<string, string>, known: ReadonlySet<string>): string {
-  if (properties.size === 0 && query.size === 0) return "";
+/** The ignored properties and parameters, if there are any. */
+function ignoredIn(properties: ReadonlySet<string>, query: ReadonlyMap<string, string>, known: ReadonlySet<string>): string[] | undefined {
   const ignored = new Set(properties);
   for (const name of query.keys()) if (!known.has(name)) ignore(ignored, name);
-  return ignored.size === 0 ? "" : `,"ignored":${JSON.stringify([...ignored])}`;
+  return ignored.size === 0 ? undefined : [...ignored];
 }
 
-async function keyInBody(bodies: Bodies, incoming: IncomingMessage): Promise<string> {
-  const text = await bodies.text(incoming);
+/** The key in the query, or else in the body. */
+async function keyIn(c: HttpContext, bodies: Bodies): Promise<string> {
+  const inQuery = c.get("query").get("key");
+  if (inQuery !== undefined) {
+    checkKey(inQuery, 414);
+    return inQuery;
+  }
+  const text = await bodies.text(c);
   if (text === "") throw new HttpError(400, '"key" is missing: send {"key":"hello"} as the body, or ?key=hello');
   const parsed = parsePair(text, { valueNeeded: false });
   if (!parsed.ok) throw badJson(parsed);
@@ -186,18 +152,18 @@ function writeOptions(query: ReadonlyMap<string, string>): KvWriteOptions {
 }
 
 /** The whole store as one array. */
-function pagesOfPairs(keyspace: Keyspace): () => MaybePromise<Chunk> {
-  const nextPage = keyspace.pager({ limit: PAGE_ROWS });
+function pagesOfPairs(keyspace: Keyspace): () => MaybePromise<Page> {
+  const nextPage = keyspace.pager(STREAMED_PAGE);
   let separator = "[";
   return () =>
     andThen(nextPage(), ({ entries, cursor }) => {
-      let text = "";
+      const parts: Part[] = [];
       for (const { key, value } of entries) {
-        text += `${separator}{"key":${JSON.stringify(key)},${valueField(value)}${ttlField(value)}}`;
+        parts.push(`${separator}{"key":${JSON.stringify(key)},`, ...valueParts(value), `${ttlField(value)}}`);
         separator = ",\n";
       }
-      if (cursor === undefined) text += separator === "[" ? "[]\n" : "]\n";
-      return { text, isLast: cursor === undefined };
+      if (cursor === undefined) parts.push(separator === "[" ? "[]\n" : "]\n");
+      return { parts, isLast: cursor === undefined };
     });
 }
 

@@ -8,10 +8,10 @@ import * as v from "valibot";
 import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import type { KeyOperation } from "../../../core/interface/operation.ts";
-import { json } from "../exchange/http-response.ts";
-import { submitWrite } from "../exchange/keys.ts";
+import { blameOperation, HttpError } from "../exchange/errors.ts";
+import { json } from "../exchange/response.ts";
+import { submitWrite } from "../exchange/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { base64Bytes, checkKey, checkUtf8, contentTypeOf } from "../exchange/value.ts";
@@ -84,10 +84,10 @@ export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
     responses: { 200: { description: "All operations were applied.", content: { "application/json": batchReceipt } } },
     errorStatuses: [400, 412, 413, 503, 504, 507],
     example: `curl localhost:8001/v1/batch -d '{"operations":[{"op":"put","key":"a","value":1},{"op":"delete","key":"b"}]}'`,
-    async handle({ query, incoming, outgoing }) {
-      const operations = operationsIn(await bodies.text(incoming));
-      const receipt = await submitWrite(keyspace, outgoing, operations, { copies: query.w }).catch((error: unknown) => {
-        throw apiErrorOf(error, (at) => `operations[${at}]`) ?? error;
+    async handle(c, { query }) {
+      const operations = operationsIn(await bodies.text(c));
+      const receipt = await submitWrite(keyspace, c, operations, { copies: query.w }).catch((error: unknown) => {
+        throw blameOperation(error, (at) => `operations[${at}]`);
       });
       const { tags, tokens } = receipt;
       const results = operations.map(({ kind, key }, i) => ({
@@ -96,24 +96,23 @@ export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
         token: tokens[i],
         etag: receipt.changed[i] === true && kind !== "delete" ? etagOf(tags[i]!) : undefined,
       }));
-      return json(JSON.stringify({ copies: receipt.copies, results }));
+      return json(c, { copies: receipt.copies, results });
     },
   });
 }
 
-/** Throws ApiError. */
+/** Throws HttpError. */
 function operationsIn(text: string): KeyOperation[] {
   const checked = validateJson(text);
-  if (!checked.ok)
-    throw new ApiError("invalid", `the body is not JSON: ${checked.problem} (at character ${checked.at + 1})`, { field: "body" });
+  if (!checked.ok) throw new HttpError(400, `the body is not JSON: ${checked.problem} (at character ${checked.at + 1})`, { field: "body" });
   const members = membersOf(checked.text);
   const list = elementsOf(members?.get("operations") ?? "");
   if (list === undefined || members?.size !== 1) {
     const hint = 'Such as {"operations":[{"op":"put","key":"a","value":1}]}.';
-    throw new ApiError("invalid", "the body must be an object whose only field is operations", { field: "operations", hint });
+    throw new HttpError(400, "the body must be an object whose only field is operations", { field: "operations", hint });
   }
   if (list.length === 0 || list.length > OPERATIONS_MAX) {
-    throw new ApiError(list.length === 0 ? "invalid" : "too-large", `${list.length} operations; a batch must have 1 to ${OPERATIONS_MAX}`, {
+    throw new HttpError(list.length === 0 ? 400 : 413, `${list.length} operations; a batch must have 1 to ${OPERATIONS_MAX}`, {
       field: "operations",
     });
   }
@@ -126,7 +125,7 @@ function operationOf(text: string, at: string): KeyOperation {
   try {
     checkKey(key);
   } catch (error) {
-    throw new ApiError("invalid", (error as Error).message, { field: `${at}.key` });
+    throw new HttpError(400, (error as Error).message, { field: `${at}.key` });
   }
   const condition = conditionOf(parsed.ifMatch, parsed.ifNoneMatch);
   const ttlMs = "ttl" in parsed && parsed.ttl !== undefined ? parsed.ttl * 1000 : undefined;
@@ -135,21 +134,21 @@ function operationOf(text: string, at: string): KeyOperation {
   if (parsed.op === "delete") return { kind: "delete", key, token: parsed.token, condition };
   const { contentType, encoding, token } = parsed;
   const valueText = membersOf(text)?.get("value");
-  if (valueText === undefined) throw new ApiError("invalid", "the value is missing", { field: `${at}.value` });
+  if (valueText === undefined) throw new HttpError(400, "the value is missing", { field: `${at}.value` });
   const type = contentType === undefined && encoding === undefined ? "" : contentTypeOf(contentType, `${at}.contentType`);
   const value = encoding === undefined && type === "" ? Buffer.from(valueText, "utf8") : bytesOf(parsed.value, encoding, at);
   checkUtf8(type, value);
   return { kind: "put", key, value, contentType: type, token, ttlMs, condition };
 }
 
-/** Decodes a string as UTF-8 or base64. Throws ApiError. */
+/** Decodes a string as UTF-8 or base64. Throws HttpError. */
 function bytesOf(value: unknown, encoding: "base64" | undefined, at: string): Buffer {
   if (encoding === undefined) {
     if (typeof value === "string") return Buffer.from(value, "utf8");
     const hint = 'Omit contentType for JSON. Send bytes as base64, with "encoding":"base64".';
-    throw new ApiError("invalid", "a value with a content type must be a string", { field: `${at}.contentType`, hint });
+    throw new HttpError(400, "a value with a content type must be a string", { field: `${at}.contentType`, hint });
   }
   const bytes = base64Bytes(value);
   if (bytes !== undefined) return bytes;
-  throw new ApiError("invalid", "the value is not base64", { field: `${at}.value`, hint: "Base64 with padding, in one line." });
+  throw new HttpError(400, "the value is not base64", { field: `${at}.value`, hint: "Base64 with padding, in one line." });
 }

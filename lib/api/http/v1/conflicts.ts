@@ -1,7 +1,7 @@
 /** GET /v1/conflicts: the keys that hold several values, page by page. */
 import * as v from "valibot";
 import { andThen } from "../../../core/routing/keyspace.ts";
-import { json } from "../exchange/http-response.ts";
+import { json } from "../exchange/response.ts";
 import { cursor, decodeCursor, encodeCursor, PAGE_BYTES } from "./list.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
@@ -33,12 +33,12 @@ export function createConflicts({ keyspace }: OperationDeps): Operation {
     responses: { 200: { description: "A page.", content: { "application/json": page } } },
     errorStatuses: [400, 503],
     example: "curl localhost:8001/v1/conflicts",
-    handle({ query: { prefix, limit, cursor: given } }) {
+    handle(c, { query: { prefix, limit, cursor: given } }) {
       const after = given === undefined ? {} : { after: decodeCursor(given, prefix) };
       return andThen(keyspace.conflicts({ prefix, limit, bytesMax: PAGE_BYTES, ...after }), (listing) => {
         const conflicts = listing.entries.map(({ key, value: { siblings, rule, token } }) => ({ key, siblings, rule, token }));
         const next = listing.cursor === undefined ? undefined : encodeCursor(listing.cursor, prefix);
-        return json(JSON.stringify({ conflicts, cursor: next }));
+        return json(c, { conflicts, cursor: next });
       });
     },
   });

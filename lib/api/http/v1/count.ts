@@ -5,7 +5,7 @@
  */
 import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
-import { json } from "../exchange/http-response.ts";
+import { json } from "../exchange/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -26,11 +26,11 @@ export function createCount({ keyspace, stopping }: OperationDeps): Operation {
     responses: { 200: { description: "How many keys there are.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/count?prefix=user/'",
-    async handle({ query: { prefix }, outgoing }) {
+    async handle(c, { query: { prefix } }) {
       const untilMs = performance.now() + TIME_MS;
-      const mayGoOn = () => performance.now() < untilMs && !stopping.aborted && !outgoing.closed && setImmediate(true);
+      const mayGoOn = () => performance.now() < untilMs && !stopping.aborted && !c.env.outgoing.closed && setImmediate(true);
       const { count, isComplete } = await keyspace.count({ prefix }, mayGoOn);
-      return json(JSON.stringify({ count, more: isComplete ? undefined : true }));
+      return json(c, { count, more: isComplete ? undefined : true });
     },
   });
 }

@@ -49,8 +49,8 @@ export function createEvents({ events, stopping }: OperationDeps, limits: Stream
     responses: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
     errorStatuses: [400, 503],
     example: "curl -N localhost:8001/v1/events",
-    handle: ({ query: { keys, recent }, headers: { "last-event-id": lastEventId }, context }) =>
-      streams.open(context, {
+    handle: (c, { query: { keys, recent }, headers: { "last-event-id": lastEventId } }) =>
+      streams.open(c, {
         log: () => events.log,
         lastEventId,
         fromOldest: recent,

@@ -1,10 +1,10 @@
 /** POST /v1/kv/<key>/increment: adds to a counter. Concurrent increments on different nodes all count. */
 import * as v from "valibot";
 import { validateJson } from "../../../core/json/json.ts";
-import { json, withHeaders } from "../exchange/http-response.ts";
-import { submitWrite } from "../exchange/keys.ts";
+import { HttpError, httpErrorOf } from "../exchange/errors.ts";
+import { json } from "../exchange/response.ts";
+import { submitWrite } from "../exchange/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -36,34 +36,29 @@ export function createIncrement({ keyspace, bodies }: OperationDeps): Operation 
     responses: { 200: { description: "Added.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 412, 413, 503, 504, 507],
     example: `curl localhost:8001/v1/kv/visits/increment -d '{"by":1}'`,
-    async handle({ key, query, headers, incoming, outgoing }) {
-      const by = byIn(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
+    async handle(c, { key, query, headers }) {
+      const by = byIn(Buffer.from(await bodies.bytes(c, BODY_BYTES_MAX)).toString("utf8"));
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       const operation = { kind: "increment", key, by, ttlMs: query.ttl, condition } as const;
-      const receipt = await submitWrite(keyspace, outgoing, [operation], { copies: query.w, withValues: true }).catch((error: unknown) => {
-        throw withHint(apiErrorOf(error)) ?? error;
+      const receipt = await submitWrite(keyspace, c, [operation], { copies: query.w, withValues: true }).catch((error: unknown) => {
+        throw httpErrorOf(error)?.details.kind === "invalid" ? httpErrorOf(error, { hint: NOT_A_NUMBER_HINT }) : error;
       });
       const value = receipt.values![0];
       const number = value === undefined ? undefined : (JSON.parse(Buffer.from(value.value).toString("utf8")) as unknown);
       const token = value?.token ?? receipt.tokens[0]!;
       const etag = value === undefined ? undefined : etagOf(value.tag);
-      const text = JSON.stringify({ key, value: number, copies: receipt.copies, token, etag });
-      return withHeaders(json(text), { "concord-token": token });
+      return json(c, { key, value: number, copies: receipt.copies, token, etag }, 200, { "concord-token": token });
     },
   });
 }
 
-/** Throws ApiError. */
+/** Throws HttpError. */
 function byIn(text: string): number {
   if (text.trim() === "") return 1;
   const checked = validateJson(text);
   const field = "body";
-  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field, hint: 'Such as {"by":1}.' });
+  if (!checked.ok) throw new HttpError(400, `the body is not JSON: ${checked.problem}`, { field, hint: 'Such as {"by":1}.' });
   return parse(body, JSON.parse(checked.text), (path) => ({ field: path === "" ? field : path, hint: 'Such as {"by":1}, or no body.' })).by;
 }
 
-function withHint(error: ApiError | undefined): ApiError | undefined {
-  if (error?.kind !== "invalid" || error.details.hint !== undefined) return error;
-  const hint = "Only whole numbers can be incremented. Check the key's value, and write a number to it first.";
-  return new ApiError("invalid", error.message, { ...error.details, hint });
-}
+const NOT_A_NUMBER_HINT = "Only whole numbers can be incremented. Check the key's value, and write a number to it first.";

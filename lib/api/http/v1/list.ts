@@ -8,11 +8,9 @@ import { createHash } from "node:crypto";
 import * as v from "valibot";
 import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
-import { json } from "../exchange/http-response.ts";
-import { streamPages } from "../exchange/keys.ts";
-import { chunksOf, isLargeCollection, isText, type Part } from "./collection-body.ts";
+import { HttpError } from "../exchange/errors.ts";
+import { isLargeCollection, jsonOfParts, type Part } from "../exchange/parts.ts";
 import { etagOf } from "./conditions.ts";
-import { ApiError } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
@@ -79,7 +77,7 @@ export function createList({ keyspace }: OperationDeps): Operation {
     responses: { 200: { description: "A page.", content: { "application/json": page } } },
     errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/kv?prefix=user/&values=true'",
-    handle({ query: { limit, cursor: given, values, separators, separator = charactersOf(separators), ...rest } }) {
+    handle(c, { query: { limit, cursor: given, values, separators, separator = charactersOf(separators), ...rest } }) {
       const range = { ...rest, separator };
       const scope = scopeOf(range);
       const after = given === undefined ? {} : { after: decodeCursor(given, scope) };
@@ -88,8 +86,7 @@ export function createList({ keyspace }: OperationDeps): Operation {
         const next = listing.cursor === undefined ? "" : `,"cursor":"${encodeCursor(listing.cursor, scope)}"`;
         const folders = listing.folders === undefined ? "" : `,"folders":${JSON.stringify(listing.folders)}`;
         const waiting = listing.waiting === undefined ? "" : `,"waiting":${JSON.stringify(listing.waiting)}`;
-        const parts = ['{"entries":[', ...entries, `]${folders}${next}${waiting}}`];
-        return isText(parts) ? json(parts.join("")) : streamPages("application/json", chunksOf(parts));
+        return jsonOfParts(c, ['{"entries":[', ...entries, `]${folders}${next}${waiting}}`]);
       });
     },
   });
@@ -105,7 +102,7 @@ function scopeOf({ prefix = "", separator, start, end, reverse }: Omit<KvRangeOp
   return isPrefixOnly ? prefix : JSON.stringify([prefix, separator ?? null, start ?? null, end ?? null, reverse]);
 }
 
-function entryParts(key: string, value: KvValue, withValue: boolean): Part[] {
+export function entryParts(key: string, value: KvValue, withValue: boolean): Part[] {
   if (!isLargeCollection(value)) return [entryText(key, value, withValue)];
   const about = JSON.stringify({ key, bytes: value.approximateBytes, expiresIn: expiresIn(value) });
   const names = JSON.stringify({ etag: etagOf(value.tag), token: value.token });
@@ -129,12 +126,12 @@ export function encodeCursor(key: string, prefix: string): string {
   return Buffer.concat([checksumOf(prefix), Buffer.from(key, "utf8")]).toString("base64url");
 }
 
-/** Throws ApiError. */
+/** Throws HttpError. */
 export function decodeCursor(text: string, prefix: string): string {
   const bytes = Buffer.from(text, "base64url");
   const key = bytes.toString("utf8", 4);
   if (key !== "" && encodeCursor(key, prefix) === text) return key;
-  throw new ApiError("invalid", "the cursor does not belong to this listing", {
+  throw new HttpError(400, "the cursor does not belong to this listing", {
     field: "cursor",
     hint: "Send the cursor of the previous page with the same prefix and range, or omit it to start again.",
   });

@@ -6,8 +6,9 @@ import * as v from "valibot";
 import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
-import { ApiError } from "../exchange/api-error.ts";
-import { json } from "../exchange/http-response.ts";
+import { HttpError } from "../exchange/errors.ts";
+import { json } from "../exchange/response.ts";
+import { isLargeCollection } from "../exchange/parts.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 
@@ -41,7 +42,7 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       },
       errorStatuses: [400, 412, 503, 504, 507],
       example: "curl -X PUT 'localhost:8001/v1/locks/lock:report?holder=ada&ttl=30'",
-      handle: async ({ key, query }) => json(JSON.stringify({ key, fence: await retrying(() => acquire(storeOf(deps, key), key, query)) })),
+      handle: async (c, { key, query }) => json(c, { key, fence: await retrying(() => acquire(storeOf(deps, key), key, query)) }),
     }),
     unlock: createOperation({
       summary: "Releases a lock",
@@ -56,20 +57,19 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       },
       errorStatuses: [400, 503, 504],
       example: "curl -X DELETE 'localhost:8001/v1/locks/lock:report?holder=ada'",
-      handle: async ({ key, query }) =>
-        json(JSON.stringify({ key, released: await retrying(() => release(storeOf(deps, key), key, query.holder)) })),
+      handle: async (c, { key, query }) => json(c, { key, released: await retrying(() => release(storeOf(deps, key), key, query.holder)) }),
     }),
   };
 }
 
-/** Throws ApiError if two nodes could both grant this lock. */
+/** Throws HttpError if two nodes could both grant this lock. */
 function storeOf({ keyspace, members, policies }: OperationDeps, key: string): Source {
   const source = keyspace.sources.of(key);
   if (isLinearizable(source) || members.list().members.length <= 1) return source;
   const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
   const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;
   const remedy = agreed === undefined ? flags : `name it ${JSON.stringify(agreed + key)}, or ${flags}`;
-  throw new ApiError("invalid", `${JSON.stringify(key)} is not an agreed key, so two nodes could both grant this lock: ${remedy}`);
+  throw new HttpError(400, `${JSON.stringify(key)} is not an agreed key, so two nodes could both grant this lock: ${remedy}`);
 }
 
 interface Claim {
@@ -83,14 +83,14 @@ async function acquire(kv: Source, key: string, claim: Claim): Promise<number> {
   const held = current && lockIn(current);
   const isMine = held !== undefined && held.holder === claim.holder;
   if (claim.fence !== undefined && !(isMine && held.fence === claim.fence))
-    throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} has expired or was removed`);
-  if (held !== undefined && !isMine) throw new ApiError("condition-failed", whyTaken(key, held.holder, current!));
+    throw new HttpError(412, `the lock ${JSON.stringify(key)} has expired or was removed`);
+  if (held !== undefined && !isMine) throw new HttpError(412, whyTaken(key, held.holder, current!));
   const condition = current === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [current.tag] } as const);
   const value = Buffer.from(JSON.stringify({ holder: claim.holder, fence: held?.fence }));
   const [written] = (await kv.write([{ kind: "put", key, value, ttlMs: claim.ttl, condition }], { withValues: true })).values!;
   const now = written && lockIn(written);
   if (now?.holder === claim.holder) return now.fence;
-  throw new ApiError("condition-failed", `the lock ${JSON.stringify(key)} expired while it was written; use a longer ttl`);
+  throw new HttpError(412, `the lock ${JSON.stringify(key)} expired while it was written; use a longer ttl`);
 }
 
 function whyTaken(key: string, by: string | undefined, { expiresInMs }: KvValue): string {
@@ -121,11 +121,13 @@ async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
  * The fencing number is the revision of the write that acquired the lock, which a renewal copies into the value. A lone node without etcd
  * has no revisions, and uses the write's timestamp, which also only grows.
  */
-function lockIn({ value, dot, token, writtenMs, writtenTick = 0 }: KvValue): {
+function lockIn(held: KvValue): {
   readonly holder: string | undefined;
   readonly fence: number;
 } {
-  const [, by, kept] = /^\{"holder":"([^"]+)"(?:,"fence":(\d+))?\}$/.exec(Buffer.from(value.subarray(0, 256)).toString()) ?? [];
+  const { dot, token, writtenMs, writtenTick = 0 } = held;
+  const head = isLargeCollection(held) ? "" : Buffer.from(held.value.subarray(0, 256)).toString();
+  const [, by, kept] = /^\{"holder":"([^"]+)"(?:,"fence":(\d+))?\}$/.exec(head) ?? [];
   const own = token.startsWith("agreed.") ? Number(dot.split(":")[1]) : writtenMs * TICKS + Math.min(writtenTick, TICKS - 1);
   return { holder: by, fence: kept === undefined ? own : Number(kept) };
 }

@@ -2,7 +2,7 @@
  * GET /v1/members lists the members. The leave route removes a running member safely; the forget route removes one that will not come back.
  */
 import * as v from "valibot";
-import { json } from "../exchange/http-response.ts";
+import { json } from "../exchange/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 
 const member = v.object({
@@ -33,7 +33,7 @@ export function createMemberList({ members }: OperationDeps): Operation {
     responses: { 200: { description: "The members.", content: { "application/json": v.object({ cluster, members: v.array(member) }) } } },
     errorStatuses: [],
     example: "curl localhost:8001/v1/members",
-    handle: () => json(JSON.stringify(members.list())),
+    handle: (c) => json(c, members.list()),
   });
 }
 
@@ -53,9 +53,9 @@ export function createLeave({ members }: OperationDeps): Operation {
     },
     errorStatuses: [400, 502, 503],
     example: "curl -X POST 'localhost:8001/v1/members/leave?name=node3'",
-    async handle({ query: { name } }) {
+    async handle(c, { query: { name } }) {
       const left = await members.leave(name);
-      return json(JSON.stringify({ left }), left ? 200 : 202);
+      return json(c, { left }, left ? 200 : 202);
     },
   });
 }
@@ -69,9 +69,9 @@ export function createForget({ members }: OperationDeps): Operation {
     responses: { 200: { description: "It is forgotten.", content: { "application/json": v.object({ forgotten: v.string() }) } } },
     errorStatuses: [400],
     example: "curl -X POST 'localhost:8001/v1/members/forget?name=node3'",
-    handle({ query: { name } }) {
+    handle(c, { query: { name } }) {
       members.forget(name);
-      return json(JSON.stringify({ forgotten: name }));
+      return json(c, { forgotten: name });
     },
   });
 }

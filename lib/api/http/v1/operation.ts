@@ -7,10 +7,9 @@
 import * as v from "valibot";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Policies } from "../../../core/policy/names.ts";
-import type { HttpResponse } from "../exchange/http-response.ts";
+import { keyOf, type Handler, type HttpContext } from "../exchange/context.ts";
+import { HttpError } from "../exchange/errors.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { Call, Handler } from "../exchange/call.ts";
-import { ApiError } from "../exchange/api-error.ts";
 import type { RingAdmin, RingForwarding } from "../peer/ring.ts";
 import type { NodeEvents } from "./node-events.ts";
 
@@ -44,7 +43,9 @@ export type Fields = Readonly<Record<string, v.GenericSchema<unknown, unknown>>>
 type Output<T extends Fields> = { readonly [K in keyof T]: v.InferOutput<T[K]> };
 
 /** A request with validated and parsed query and headers. */
-export interface Checked<Q extends Fields, H extends Fields> extends Omit<Call, "query"> {
+export interface Checked<Q extends Fields, H extends Fields> {
+  /** The decoded `{key}` of the route's path; "" if it has none. */
+  readonly key: string;
   readonly query: Output<Q>;
   readonly headers: Output<H>;
 }
@@ -71,12 +72,11 @@ export interface OperationOptions<Q extends Fields, H extends Fields> {
   readonly errorStatuses: readonly number[];
   /** A curl command. */
   readonly example: string;
-  /** Throws ApiError. */
-  handle(request: Checked<Q, H>): HttpResponse | Promise<HttpResponse>;
+  /** Throws HttpError or ConcordError to reject the request. */
+  handle(c: HttpContext, request: Checked<Q, H>): Response | Promise<Response>;
 }
 
 export interface Operation extends Omit<OperationOptions<Fields, Fields>, "handle"> {
-  /** Throws ApiError. */
   readonly handle: Handler;
 }
 
@@ -85,10 +85,10 @@ export function createOperation<const Q extends Fields, const H extends Fields>(
   const headersSchema = v.object(options.headers);
   return {
     ...options,
-    handle({ context, incoming, outgoing, key, query, mount }) {
-      const parsedQuery = parse(querySchema, Object.fromEntries(query), (name) => queryField(name, options.query));
-      const parsedHeaders = parse(headersSchema, incoming.headers, (name) => ({ field: name }));
-      return options.handle({ context, incoming, outgoing, key, mount, query: parsedQuery, headers: parsedHeaders });
+    handle(c) {
+      const query = parse(querySchema, Object.fromEntries(c.get("query")), (name) => queryField(name, options.query));
+      const headers = parse(headersSchema, c.env.incoming.headers, (name) => ({ field: name }));
+      return options.handle(c, { key: keyOf(c), query, headers });
     },
   };
 }
@@ -105,7 +105,7 @@ function queryField(name: string, known: Fields): ErrorLocation {
   return { field: name, hint: names.length === 0 ? "This route takes no query parameters." : `This route takes ${names.join(", ")}.` };
 }
 
-/** Throws ApiError. */
+/** Throws HttpError. */
 export function parse<T extends v.GenericSchema<unknown, unknown>>(
   schema: T,
   input: unknown,
@@ -117,7 +117,7 @@ export function parse<T extends v.GenericSchema<unknown, unknown>>(
   const path = v.getDotPath(issue) ?? "";
   const location = locationOf(path);
   const name = JSON.stringify(location.field);
-  throw new ApiError("invalid", detailOf(name, issue), location);
+  throw new HttpError(400, detailOf(name, issue), location);
 }
 
 function detailOf(name: string, { type, expected, message }: v.BaseIssue<unknown>): string {

@@ -1,5 +1,6 @@
 /** All /v1 operations, by the names that the route table uses, and the OpenAPI document built from both. */
-import { httpResponse, json, type HttpResponse } from "../exchange/http-response.ts";
+import type { Handler } from "../exchange/context.ts";
+import { json, respond } from "../exchange/response.ts";
 import { createBatch } from "./batch.ts";
 import { createClusterView } from "./cluster.ts";
 import { createForget, createLeave, createMemberList } from "./members.ts";
@@ -23,35 +24,7 @@ import { createWatch } from "./watch.ts";
 import { createWhy } from "./why.ts";
 import { createWrites } from "./write.ts";
 
-export type OperationName =
-  | "read"
-  | "write"
-  | "remove"
-  | "touch"
-  | "increment"
-  | "list"
-  | "count"
-  | "removeMany"
-  | "readMany"
-  | "batch"
-  | "export"
-  | "import"
-  | "conflicts"
-  | "why"
-  | "lock"
-  | "unlock"
-  | "watch"
-  | "events"
-  | "cluster"
-  | "members"
-  | "leave"
-  | "forget"
-  | "ring"
-  | "ringCopies"
-  | "ringRoutes"
-  | "ringLost"
-  | "document"
-  | "docs";
+export type OperationName = keyof ReturnType<typeof createKeyAndClusterOperations> | "document" | "docs";
 
 export type Operations = Readonly<Record<OperationName, Operation>>;
 
@@ -68,12 +41,8 @@ export interface DocumentDeps {
   readonly needsToken: boolean;
 }
 
-export function createOperations(deps: OperationDeps, { routes, version, needsToken }: DocumentDeps): Operations {
-  let described: OpenApi | undefined;
-  const document = (): OpenApi => {
-    return (described ??= describeApi(describeRoutes(routes, operations), version, needsToken));
-  };
-  const operations: Operations = {
+function createKeyAndClusterOperations(deps: OperationDeps) {
+  return {
     read: createRead(deps),
     ...createWrites(deps),
     increment: createIncrement(deps),
@@ -94,10 +63,20 @@ export function createOperations(deps: OperationDeps, { routes, version, needsTo
     leave: createLeave(deps),
     forget: createForget(deps),
     ...createRingOperations(deps),
-    document: createPage("This API as an OpenAPI document", "application/json", "/openapi.json", (mount) =>
-      json(JSON.stringify({ ...document(), servers: [{ url: mount === "" ? "/" : mount }] })),
+  };
+}
+
+export function createOperations(deps: OperationDeps, { routes, version, needsToken }: DocumentDeps): Operations {
+  let described: OpenApi | undefined;
+  const document = (): OpenApi => {
+    return (described ??= describeApi(describeRoutes(routes, operations), version, needsToken));
+  };
+  const operations: Operations = {
+    ...createKeyAndClusterOperations(deps),
+    document: createPage("This API as an OpenAPI document", "application/json", "/openapi.json", (c) =>
+      json(c, { ...document(), servers: [{ url: c.env.mount?.path || "/" }] }),
     ),
-    docs: createPage("This API as a web page", "text/html", "/docs", () => httpResponse(renderDocs(document()), DOCS_HEADERS)),
+    docs: createPage("This API as a web page", "text/html", "/docs", (c) => respond(c, renderDocs(document()), 200, DOCS_HEADERS)),
   };
   return operations;
 }
@@ -114,7 +93,7 @@ function describeRoutes(routes: readonly TableRow[], operations: Operations): re
   return [...v1Routes, ...others];
 }
 
-function createPage(summary: string, type: string, path: string, make: (mount: string) => HttpResponse): Operation {
+function createPage(summary: string, type: string, path: string, handle: Handler): Operation {
   return createOperation({
     summary,
     query: {},
@@ -122,6 +101,6 @@ function createPage(summary: string, type: string, path: string, make: (mount: s
     responses: { 200: { description: "The document.", content: { [type]: undefined } } },
     errorStatuses: [],
     example: `curl localhost:8001${path}`,
-    handle: ({ mount }) => make(mount),
+    handle,
   });
 }

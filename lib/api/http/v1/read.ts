@@ -1,10 +1,10 @@
 /** GET /v1/kv/<key>: the value's bytes as they were written, or all of its siblings, from this node or from several. */
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
-import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
-import { isLargeCollection, streamCollection } from "./collection-body.ts";
+import { HttpError } from "../exchange/errors.ts";
+import { json, respond } from "../exchange/response.ts";
+import { isLargeCollection, jsonOfParts } from "../exchange/parts.ts";
 import { etagOf, matchesTag } from "./conditions.ts";
-import { ApiError } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { exactField, expiresIn, mediaTypeOf } from "../exchange/value.ts";
@@ -58,24 +58,29 @@ export function createRead({ keyspace }: OperationDeps): Operation {
     },
     errorStatuses: [404, 412, 503],
     example: "curl -i localhost:8001/v1/kv/hello",
-    async handle({ key, query, headers }) {
+    async handle(c, { key, query, headers }) {
       const seen = query.token ?? headers["concord-token"];
       const reading = keyspace.reader([key], { copies: query.r, tokens: [seen], withSiblings: true });
       const kv = reading instanceof Promise ? await reading : reading;
       const value = kv.get(key);
-      if (value === undefined) throw new ApiError("key-not-found", `${JSON.stringify(key)} does not exist`);
+      if (value === undefined) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
       const metadata = headersOf(value);
       // In this order (RFC 9110, 13.2.2).
       const ifMatch = headers["if-match"];
       if (ifMatch !== undefined && !matchesTag(ifMatch, value.tag)) {
-        throw new ApiError("condition-failed", "the key's ETag does not match If-Match", { field: "if-match", headers: metadata });
+        throw new HttpError(412, "the key's ETag does not match If-Match", { field: "if-match", headers: metadata });
       }
-      if (matchesTag(headers["if-none-match"], value.tag)) return httpResponse(undefined, metadata, 304);
+      if (matchesTag(headers["if-none-match"], value.tag)) return c.body(null, 304, metadata);
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
-        return siblingsResponse(key, kv.siblings(key), metadata);
+        return json(
+          c,
+          `{"key":${JSON.stringify(key)},"token":"${value.token}","siblings":[${siblingsText(kv.siblings(key))}]}`,
+          300,
+          metadata,
+        );
       }
-      const body = isLargeCollection(value) ? streamCollection(value.collection!) : value.value;
-      return httpResponse(body, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
+      if (isLargeCollection(value)) return jsonOfParts(c, [value.collection!], { ...metadata, ...SANDBOX_HEADERS });
+      return respond(c, value.value, 200, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
     },
   });
 }
@@ -98,9 +103,4 @@ export function siblingsText(values: ReturnType<Kv["siblings"]>): string {
     return `{${exactField(value)},${JSON.stringify({ text, ...metadata }).slice(1)}`;
   });
   return texts.join(",\n");
-}
-
-function siblingsResponse(key: string, values: ReturnType<Kv["siblings"]>, headers: Record<string, string>): HttpResponse {
-  const body = `{"key":${JSON.stringify(key)},"token":"${headers["concord-token"]}","siblings":[${siblingsText(values)}]}`;
-  return httpResponse(body, { ...headers, "content-type": "application/json" }, 300);
 }

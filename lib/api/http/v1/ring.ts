@@ -1,7 +1,7 @@
 /** GET /v1/ring shows who holds which partitions. The other routes change the number of copies, and declare partitions lost. */
 import * as v from "valibot";
 import { ConcordError } from "../../../core/errors.ts";
-import { json } from "../exchange/http-response.ts";
+import { json } from "../exchange/response.ts";
 import { NOT_PARTITIONED, type RingAdmin } from "../peer/ring.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 
@@ -65,9 +65,9 @@ function createRoutesOperation({ forwarding }: OperationDeps): Operation {
     responses: { 200: { description: "The nodes, and the partitions that they serve.", content: { "application/json": routes } } },
     errorStatuses: [400],
     example: "curl localhost:8001/v1/ring/routes",
-    async handle({ context }) {
+    async handle(c) {
       if (forwarding === undefined) throw new ConcordError("invalid", NOT_PARTITIONED);
-      return json(JSON.stringify(await forwarding.routes(context.env.incoming.socket.localAddress)));
+      return json(c, await forwarding.routes(c.env.incoming.socket.localAddress));
     },
   });
 }
@@ -86,7 +86,7 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
       responses: { 200: { description: "The layout, and the running moves.", content: { "application/json": report } } },
       errorStatuses: [400],
       example: "curl localhost:8001/v1/ring",
-      handle: async () => json(JSON.stringify(await ring().report())),
+      handle: async (c) => json(c, await ring().report()),
     }),
     ringRoutes: createRoutesOperation(deps),
     ringCopies: createOperation({
@@ -97,9 +97,9 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
       responses: { 200: { description: "The table is changed.", content: { "application/json": v.object({ copies: v.number() }) } } },
       errorStatuses: [400, 503],
       example: "curl -X POST 'localhost:8001/v1/ring/copies?copies=4'",
-      async handle({ query }) {
+      async handle(c, { query }) {
         await ring().setCopies(Number(query.copies));
-        return json(JSON.stringify({ copies: Number(query.copies) }));
+        return json(c, { copies: Number(query.copies) });
       },
     }),
     ringLost: createOperation({
@@ -119,10 +119,10 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
       },
       errorStatuses: [400, 502, 503],
       example: "curl -X POST 'localhost:8001/v1/ring/lost?partitions=7,12'",
-      async handle({ query }) {
+      async handle(c, { query }) {
         const lost = [...new Set(query.partitions.split(",").map(Number))];
         await ring().declareLost(lost);
-        return json(JSON.stringify({ lost }));
+        return json(c, { lost });
       },
     }),
   };

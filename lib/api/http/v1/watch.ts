@@ -32,10 +32,10 @@ export function createWatch({ keyspace, stopping }: OperationDeps, limits: Strea
     responses: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
     errorStatuses: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
-    handle: ({ query: { prefix }, headers: { "last-event-id": lastEventId }, context }) =>
+    handle: (c, { query: { prefix }, headers: { "last-event-id": lastEventId } }) =>
       // The response tells the client that every later change is reported.
-      andThen(context.req.method === "HEAD" ? undefined : feedOf().started, () =>
-        streams.open(context, {
+      andThen(c.req.method === "HEAD" ? undefined : feedOf().started, () =>
+        streams.open(c, {
           log: () => feedOf().log,
           lastEventId,
           pick: ({ concerns, bytes }) => (concerns(prefix) ? bytes : undefined),

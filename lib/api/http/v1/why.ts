@@ -1,12 +1,12 @@
 /** GET /v1/why/<key>: explains which writes produced a key's value. */
 import * as v from "valibot";
 import type { KvValue, KvWhyGone, KvWhyWrite } from "../../../core/interface/kv.ts";
-import { json } from "../exchange/http-response.ts";
+import { json } from "../exchange/response.ts";
+import { isLargeCollection } from "../exchange/parts.ts";
 import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
-import { isLargeCollection } from "./collection-body.ts";
 
 /** Larger values are reported by size only, because a person reads the explanation. */
 const VALUE_BYTES_MAX = 64 * 1024;
@@ -71,7 +71,7 @@ export function createWhy({ keyspace }: OperationDeps): Operation {
     responses: { 200: { description: "What this node knows.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503],
     example: "curl localhost:8001/v1/why/hello",
-    async handle({ key }) {
+    async handle(c, { key }) {
       const holders = await keyspace.holders(key);
       const { shown, because, writes, gone } = await keyspace.why(key);
       const names = shown === undefined ? {} : { token: shown.token, etag: etagOf(shown.tag) };
@@ -80,7 +80,7 @@ export function createWhy({ keyspace }: OperationDeps): Operation {
       const list = writes.map(writeText).join(",\n");
       const lost = gone.map(goneText).join(",");
       const body = `${head}${value},"writes":[${list}],"gone":[${lost}],"holders":${JSON.stringify(holders)}}`;
-      return json(body);
+      return json(c, body);
     },
   });
 }

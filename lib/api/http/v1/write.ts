@@ -1,17 +1,16 @@
 /** PUT, DELETE and touch for one key. Conditions are checked in the same step as the write, so no other write can intervene. */
-import type { IncomingMessage } from "node:http";
 import * as v from "valibot";
 import type { Condition } from "../../../core/data/condition.ts";
 import { withoutBom } from "../../../core/json/text.ts";
 import type { CollectionWrite } from "../../../core/interface/collections.ts";
 import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
-import { httpResponse, type HttpResponse } from "../exchange/http-response.ts";
-import { BODY_BYTES_MAX } from "../exchange/body.ts";
-import { submitWrite } from "../exchange/keys.ts";
-import type { Pipelined } from "../../../net/listener/pipelining.ts";
+import type { HttpContext } from "../exchange/context.ts";
+import { blameOperation, CLOSE, HttpError, httpErrorOf } from "../exchange/errors.ts";
+import { json } from "../exchange/response.ts";
+import { submitWrite } from "../exchange/submit-write.ts";
+import { BODY_BYTES_MAX, hasBody } from "../exchange/body.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
-import { ApiError, apiErrorOf } from "../exchange/api-error.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { checkUtf8, contentTypeOf } from "../exchange/value.ts";
@@ -62,16 +61,16 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     responses: { 200: stored },
     errorStatuses: [400, 412, 413, 503, 504, 507],
     example: `curl -X PUT localhost:8001/v1/kv/hello -H 'Content-Type: application/json' -d '"world"'`,
-    async handle({ key, query, headers, incoming, outgoing }) {
+    async handle(c, { key, query, headers }) {
       const contentType = contentTypeOf(headers["content-type"]);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       // The size limit applies to the content of JSON, without its quotes and escapes (lib/core/json/text.ts).
-      const sent = await bodies.bytes(incoming, contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
+      const sent = await bodies.bytes(c, contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
       const value = contentType === "" ? withoutBom(sent) : sent;
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
       const parts = partsOf(headers["concord-changed"], value);
-      return write(keyspace, { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, outgoing);
+      return write(keyspace, { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, c);
     },
   });
 
@@ -82,11 +81,11 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     responses: { 200: deleted },
     errorStatuses: [404, 412, 503, 504, 507],
     example: "curl -X DELETE localhost:8001/v1/kv/hello",
-    handle({ key, query, headers, incoming, outgoing }) {
-      rejectBody(incoming);
+    handle(c, { key, query, headers }) {
+      rejectBody(c);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      if (query.lost) return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query.w, outgoing);
-      return write(keyspace, { kind: "delete", key, token: query.token ?? headers["concord-token"], condition }, query.w, outgoing);
+      if (query.lost) return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query.w, c);
+      return write(keyspace, { kind: "delete", key, token: query.token ?? headers["concord-token"], condition }, query.w, c);
     },
   });
 
@@ -98,36 +97,35 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     responses: { 200: stored },
     errorStatuses: [404, 412, 503, 504, 507],
     example: "curl -X POST 'localhost:8001/v1/kv/hello/touch?ttl=30'",
-    handle({ key, query, headers, incoming, outgoing }) {
-      rejectBody(incoming);
+    handle(c, { key, query, headers }) {
+      rejectBody(c);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl, condition }, query.w, outgoing);
+      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl, condition }, query.w, c);
     },
   });
   return { write: put, remove, touch };
 }
 
-async function write(keyspace: Keyspace, operation: KeyOperation, copies: number, outgoing: Pipelined): Promise<HttpResponse> {
+async function write(keyspace: Keyspace, operation: KeyOperation, copies: number, c: HttpContext): Promise<Response> {
   const { kind, key, condition } = operation;
-  const receipt = await submitWrite(keyspace, outgoing, [operation], { copies }).catch(async (error: unknown) => {
-    const apiError = apiErrorOf(error, () => fieldOf(condition));
+  const receipt = await submitWrite(keyspace, c, [operation], { copies }).catch(async (error: unknown) => {
     // An error that would occur without the condition takes precedence (RFC 9110, 13.2.1).
-    if (apiError?.kind === "condition-failed" && kind !== "put" && (await keyspace.get(key)) === undefined) throw missing(key);
-    throw apiError ?? error;
+    const isConditionFailed = httpErrorOf(error)?.status === 412;
+    if (isConditionFailed && kind !== "put" && (await keyspace.get(key)) === undefined) throw missing(key);
+    throw blameOperation(error, () => fieldOf(condition));
   });
   if (receipt.changed[0] !== true) throw kind === "members" ? nothingLost(key) : missing(key);
   const token = receipt.tokens[0]!;
   const etag = kind === "put" || kind === "touch" ? etagOf(receipt.tags[0]!) : undefined;
-  const headers = { "content-type": "application/json", "concord-token": token, ...(etag === undefined ? {} : { etag }) };
-  return httpResponse(JSON.stringify({ key, copies: receipt.copies, token, etag }), headers);
+  return json(c, { key, copies: receipt.copies, token, etag }, 200, { "concord-token": token, ...(etag !== undefined && { etag }) });
 }
 
-function nothingLost(key: string): ApiError {
-  return new ApiError("key-not-found", `${JSON.stringify(key)} has no lost members on this node`);
+function nothingLost(key: string): HttpError {
+  return new HttpError(404, `${JSON.stringify(key)} has no lost members on this node`, { kind: "key-not-found" });
 }
 
-function missing(key: string): ApiError {
-  return new ApiError("key-not-found", `${JSON.stringify(key)} does not exist`);
+function missing(key: string): HttpError {
+  return new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
 }
 
 /** The header that a condition came from; undefined if both were sent. */
@@ -136,9 +134,9 @@ function fieldOf(condition: Condition | undefined): string | undefined {
   return condition.kind === "matching" || condition.kind === "present" ? "if-match" : "if-none-match";
 }
 
-/** A body here means that the client intended something else. Throws ApiError. */
-function rejectBody({ headers }: IncomingMessage): void {
-  if (headers["transfer-encoding"] === undefined && Number(headers["content-length"] ?? 0) === 0) return;
+/** A body here means that the client intended something else. Throws HttpError. */
+function rejectBody(c: HttpContext): void {
+  if (!hasBody(c.env.incoming)) return;
   const hint = "Put the key in the path and the options in the query.";
-  throw new ApiError("invalid", "this request must not have a body", { field: "body", hint, headers: { connection: "close" } });
+  throw new HttpError(400, "this request must not have a body", { field: "body", hint, headers: CLOSE });
 }

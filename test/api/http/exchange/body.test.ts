@@ -4,9 +4,25 @@ import { once } from "node:events";
 import { createServer, request, type IncomingMessage } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
+import type { HttpError } from "../../../../lib/api/http/exchange/errors.ts";
 import { readBody, readBodyBytes, type BodyLimits } from "../../../../lib/api/http/exchange/body.ts";
 
-type Outcome = Awaited<ReturnType<typeof readBody>> | Awaited<ReturnType<typeof readBodyBytes>>;
+type Outcome =
+  | { ok: true; text: string }
+  | { ok: true; bytes: Uint8Array }
+  | { ok: false; status: number; problem: string; close: boolean };
+
+function outcomeOf(reading: Promise<string | Uint8Array>): Promise<Outcome> {
+  return reading.then(
+    (body) => (typeof body === "string" ? { ok: true, text: body } : { ok: true, bytes: body }),
+    ({ status, message, details }: HttpError) => ({
+      ok: false,
+      status,
+      problem: message,
+      close: details.headers?.["connection"] === "close",
+    }),
+  );
+}
 
 interface Served {
   readonly port: number;
@@ -30,7 +46,7 @@ async function serve(
   const waiting: ((outcome: Outcome) => void)[] = [];
   const server = createServer((incoming, answer) => {
     const before = countListeners(incoming);
-    void read(incoming, { bytesMax: 1_000, timeMs: 5_000, ...limits }).then((outcome) => {
+    void outcomeOf(read(incoming, { bytesMax: 1_000, timeMs: 5_000, ...limits })).then((outcome) => {
       t.deepEqual(countListeners(incoming), before, "listeners are removed");
       if (!outcome.ok && outcome.close) answer.setHeader("Connection", "close");
       answer.statusCode = outcome.ok ? 200 : outcome.status;
@@ -233,7 +249,7 @@ test("a request that was aborted before reading is rejected at once", async (t) 
   const [incoming] = (await once(server, "request")) as [IncomingMessage];
   socket.destroy();
   await closed(incoming);
-  t.like(await readBody(incoming, { bytesMax: 10, timeMs: 1_000 }), { ok: false, status: 400, close: true });
+  t.like(await outcomeOf(readBody(incoming, { bytesMax: 10, timeMs: 1_000 })), { ok: false, status: 400, close: true });
 });
 
 test("reading a body twice fails an assertion", async (t) => {

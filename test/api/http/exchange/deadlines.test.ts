@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer, get, request as ask, type RequestListener } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
-import { httpResponse } from "../../../../lib/api/http/exchange/http-response.ts";
+import { respond } from "../../../../lib/api/http/exchange/response.ts";
 import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import { Connections } from "../../../../lib/net/listener/connections.ts";
 import { createDeadlines } from "../../../../lib/net/listener/deadlines.ts";
@@ -106,7 +106,7 @@ test("a response that makes progress is never aborted", async (t) => {
 
 test("a slow reader of a large, unstreamed response is not disconnected", async (t) => {
   const bytes = 24 * 1024 * 1024;
-  const app = appResponding(() => httpResponse(Buffer.alloc(bytes)));
+  const app = appResponding((c) => respond(c, Buffer.alloc(bytes)));
   const url = await start(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
   let received = 0;
   let pauses = 0;
@@ -164,7 +164,7 @@ test("a client that stops reading is disconnected", async (t) => {
 });
 
 test("a client that stops reading a pipelined response is disconnected", async (t) => {
-  const app = appResponding((path) => httpResponse(path === "/small" ? "small" : Buffer.alloc(24 * 1024 * 1024)));
+  const app = appResponding((c) => respond(c, c.req.path === "/small" ? "small" : Buffer.alloc(24 * 1024 * 1024)));
   const { port, connections } = await startWith(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }), 1_000);
   const socket = connect(port, "127.0.0.1").on("error", () => undefined);
   t.teardown(() => socket.destroy());

@@ -7,7 +7,7 @@ import { getRequestListener } from "@hono/node-server";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
 import { Hono } from "hono";
-import { httpResponse } from "../../../../lib/api/http/exchange/http-response.ts";
+import { respond } from "../../../../lib/api/http/exchange/response.ts";
 import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import type { Storage } from "../../../../lib/core/ports.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
@@ -218,7 +218,7 @@ test("requests wait behind a slow write, for longer than headers may take to arr
 /** A server without deadlines that responds with `bytes` bytes. `seen` counts the requests that have arrived, and lists those that started. */
 async function startCounting(t: ExecutionContext, bytes: number) {
   const seen = { arrived: 0, started: [] as string[], sockets: [] as Socket[] };
-  const app = appResponding((path) => (seen.started.push(path), httpResponse(Buffer.alloc(bytes, "x"))));
+  const app = appResponding((c) => (seen.started.push(c.req.path), respond(c, Buffer.alloc(bytes, "x"))));
   const server = createServer((incoming, outgoing) => (seen.arrived++, handleRequest(app, { incoming, outgoing })));
   server.on("connection", (socket) => seen.sockets.push(socket));
   await once(server.listen(0, "127.0.0.1"), "listening");

@@ -3,14 +3,14 @@ import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { connect } from "node:net";
 import test, { type ExecutionContext } from "ava";
-import { httpResponse, json, type HttpResponse } from "../../../../lib/api/http/exchange/http-response.ts";
-import type { Bindings } from "../../../../lib/api/http/exchange/call.ts";
+import type { Bindings, Handler } from "../../../../lib/api/http/exchange/context.ts";
+import { json, respondWithStream } from "../../../../lib/api/http/exchange/response.ts";
 import { send } from "../../../support/http.ts";
 import { until } from "../../../support/nodes.ts";
 import { appResponding, serveApp } from "../apps.ts";
 
-function serve(t: ExecutionContext, answerTo: (path: string) => HttpResponse): Promise<string> {
-  return serveApp(t, appResponding(answerTo));
+function serve(t: ExecutionContext, handle: Handler): Promise<string> {
+  return serveApp(t, appResponding(handle));
 }
 
 /** A stream of `count` parts that records how it is consumed. */
@@ -25,7 +25,7 @@ function parts(count: number, bytes: number) {
 }
 
 test("Content-Length counts bytes, is sent for HEAD too, and is absent without a body", async (t) => {
-  const url = await serve(t, (path) => (path === "/none" ? httpResponse(undefined, { etag: '"x"' }, 304) : json('"é"', 201)));
+  const url = await serve(t, (c) => (c.req.path === "/none" ? c.body(null, 304, { etag: '"x"' }) : json(c, '"é"', 201)));
   const whole = await send(url, "GET", "/");
   t.deepEqual([whole.status, whole.text, whole.headers["content-length"]], [201, '"é"', "4"]);
   const head = await send(url, "HEAD", "/");
@@ -37,7 +37,7 @@ test("Content-Length counts bytes, is sent for HEAD too, and is absent without a
 test("a stream arrives completely, is not read for HEAD, and is cancelled when the client disconnects", async (t) => {
   const few = parts(100, 100_000);
   const endless = parts(Infinity, 1_000_000);
-  const url = await serve(t, (path) => httpResponse((path === "/few" ? few : endless).stream()));
+  const url = await serve(t, (c) => respondWithStream(c, (c.req.path === "/few" ? few : endless).stream(), {}));
   t.is((await send(url, "GET", "/few")).bytes.length, 10_000_000);
   t.is((await send(url, "HEAD", "/")).text, "");
   t.is(endless.seen.made, 0);
@@ -55,12 +55,12 @@ test("a failing stream aborts the connection, so the client sees that it is inco
   const pull = (): never => {
     throw new Error("the disk is gone");
   };
-  const url = await serve(t, () => httpResponse(new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 0 })));
+  const url = await serve(t, (c) => respondWithStream(c, new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 0 }), {}));
   await t.throwsAsync(send(url, "GET", "/"));
 });
 
 test("a client that keeps sending an unread body gets the response and is then disconnected", async (t) => {
-  const url = await serve(t, () => json('"no"', 404));
+  const url = await serve(t, (c) => json(c, '"no"', 404));
   const socket = connect(Number(new URL(url).port), "127.0.0.1");
   t.teardown(() => socket.destroy());
   socket.write("POST / HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1000000\r\n\r\nx");
@@ -72,9 +72,9 @@ test("a client that keeps sending an unread body gets the response and is then d
 
 test("other servers get an equivalent Response object", async (t) => {
   const env = { incoming: { url: "/", socket: {} }, outgoing: {} } as Bindings;
-  const toResponse = async (given: HttpResponse) => appResponding(() => given).fetch(new Request("http://inside/"), env);
-  const given = await toResponse(json('{"a":"é"}', 202));
+  const toResponse = async (handle: Handler) => appResponding(handle).fetch(new Request("http://inside/"), env);
+  const given = await toResponse((c) => json(c, '{"a":"é"}', 202));
   t.true(given instanceof Response);
   t.deepEqual([given.status, given.headers.get("content-length"), await given.text()], [202, "10", '{"a":"é"}']);
-  t.is((await toResponse(httpResponse(undefined, {}, 204))).body, null);
+  t.is((await toResponse((c) => c.body(null, 204))).body, null);
 });

@@ -4,12 +4,22 @@ import fc from "fast-check";
 import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import { once } from "node:events";
+import { HttpError } from "../../../../lib/api/http/exchange/errors.ts";
 import { parseTarget, targetBytesMax } from "../../../../lib/api/http/exchange/url.ts";
 import { anyCharacter, holds } from "../../../support/property.ts";
 
+function tryParse(target: string): ReturnType<typeof parseTarget> | HttpError {
+  try {
+    return parseTarget(target);
+  } catch (error) {
+    if (error instanceof HttpError) return error;
+    throw error;
+  }
+}
+
 function read(target: string): unknown {
-  const parsed = parseTarget(target);
-  return parsed.ok ? [parsed.segments, Object.fromEntries(parsed.query)] : `${parsed.status} ${parsed.problem}`;
+  const parsed = tryParse(target);
+  return parsed instanceof HttpError ? `${parsed.status} ${parsed.message}` : [parsed.segments, Object.fromEntries(parsed.query)];
 }
 
 const accepted: readonly (readonly [string, readonly string[], Readonly<Record<string, string>>])[] = [
@@ -111,8 +121,8 @@ test("a segment decodes to exactly its escaped bytes, so different keys never co
     t,
     fc.property(fc.array(fc.constantFrom(...pieces), { minLength: 1, maxLength: 8 }), (parts) => {
       const target = `/${parts.join("")}`;
-      const parsed = parseTarget(target);
-      if (!parsed.ok) return parsed.problem !== "";
+      const parsed = tryParse(target);
+      if (parsed instanceof HttpError) return parsed.message !== "";
       taken += 1;
       const path = target.split("?")[0] as string;
       const bytes = (raw: string): Buffer =>

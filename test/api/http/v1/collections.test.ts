@@ -36,6 +36,10 @@ async function writeLarge(t: ExecutionContext, { port }: TestNode): Promise<void
 async function checkLarge(t: ExecutionContext, { url }: TestNode): Promise<void> {
   const byKey = (entries: { key: string; value: unknown }[]) => Object.fromEntries(entries.map(({ key, value }) => [key, value]));
   for (const [key, value] of Object.entries(LARGE)) t.deepEqual((await send(url, "GET", `/v1/kv/${key}`)).json, value, key);
+  for (const [key, value] of Object.entries(LARGE)) {
+    t.deepEqual((await send(url, "GET", `/store/key?key=${key}`)).json, { value }, key);
+    t.deepEqual((await send(url, "GET", `/key/${key}`)).json, { [key]: value }, key);
+  }
   const listed = [];
   for await (const { key, value } of connect(url).list()) listed.push({ key, value });
   t.deepEqual(byKey(listed), LARGE);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { decodeCursor, encodeCursor } from "../../../../lib/api/http/v1/list.ts";
-import { ApiError } from "../../../../lib/api/http/exchange/api-error.ts";
+import { HttpError } from "../../../../lib/api/http/exchange/errors.ts";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 import { holds } from "../../../support/property.ts";
@@ -17,7 +17,7 @@ test("a cursor decodes to its key only with its own prefix", (t) => {
       const cursor = encodeCursor(last, prefix);
       assert.match(cursor, /^[\w-]+$/);
       assert.equal(decodeCursor(cursor, prefix), last);
-      if (other !== prefix) assert.throws(() => decodeCursor(cursor, other), ApiError);
+      if (other !== prefix) assert.throws(() => decodeCursor(cursor, other), HttpError);
     }),
   );
 });
@@ -26,7 +26,7 @@ test("any other text is rejected as a cursor", (t) => {
   holds(
     t,
     fc.property(fc.oneof(fc.base64String(), fc.string()), (text) => {
-      assert.throws(() => decodeCursor(text, "p"), ApiError);
+      assert.throws(() => decodeCursor(text, "p"), HttpError);
     }),
   );
 });

@@ -1,7 +1,7 @@
 /** Watching over real sockets: events, resuming without a gap, and the limits on watchers. */
 import { get, type IncomingMessage } from "node:http";
 import test, { type ExecutionContext } from "ava";
-import { callOf, createHono } from "../../../../lib/api/http/exchange/call.ts";
+import { createHono, parseUrl } from "../../../../lib/api/http/exchange/context.ts";
 import { Keyspace } from "../../../../lib/core/routing/keyspace.ts";
 import type { LocalKv } from "../../../../lib/core/interface/operation.ts";
 import { createFeed } from "../../../../lib/api/http/v1/feed.ts";
@@ -124,9 +124,9 @@ function createFixture(limits: Partial<StreamLimits>) {
   const all = { watchersMax: 2, queueBytesMax: 1_000, heartbeatMs: 10_000, ...limits };
   const route = createWatch({ keyspace: new Keyspace(kv), stopping: stopping.signal } as Parameters<typeof createWatch>[0], all);
   const open = async (): Promise<ReadableStreamDefaultReader<Uint8Array>> => {
-    const app = createHono().get("/", async (c) => new Response((await route.handle(callOf(c))).body as ReadableStream<Uint8Array>));
+    const app = createHono().get("/", parseUrl, route.handle);
     app.onError((error) => Promise.reject(error));
-    const response = await app.request("/", {}, { incoming: { url: "/", headers: {} } });
+    const response = await app.request("/", {}, { incoming: { url: "/", headers: {} }, isInProcess: true });
     return response.body!.getReader();
   };
   const emit = (key: string): void => listeners.forEach((listener) => listener({ kind: "delete", key, value: undefined, token: "t" }));

@@ -10,15 +10,10 @@ import { andThen, type Keyspace, type MaybePromise } from "../../../../core/rout
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { textOfType } from "../../../../core/json/text.ts";
-import { streamPages, type Chunk } from "../../exchange/keys.ts";
+import { isLargeCollection, STREAMED_PAGE, streamPages, type Page, type Part } from "../../exchange/parts.ts";
 import { exactField, expiresIn } from "../../exchange/value.ts";
-import { chunksOf, isLargeCollection, isText, type Part } from "../collection-body.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
-
-/** One page blocks the thread for a few milliseconds. */
-const PAGE_KEYS = 500;
-const PAGE_BYTES = 256 * 1024;
 
 export const LINES_TYPE = "application/x-ndjson";
 
@@ -79,30 +74,18 @@ export function createExport({ keyspace }: OperationDeps): Operation {
     responses: { 200: { description: "A stream of lines.", content: { [LINES_TYPE]: exportedLine } } },
     errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/export?prefix=user/'",
-    handle: ({ query }) => streamPages(LINES_TYPE, pagesOfLines(keyspace, query.prefix, query.after)),
+    handle: (c, { query }) => streamPages(c, { "content-type": LINES_TYPE }, pagesOfLines(keyspace, query.prefix, query.after)),
   });
 }
 
-function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => MaybePromise<Chunk> {
-  const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), limit: PAGE_KEYS, bytesMax: PAGE_BYTES });
-  let restOfPage: (() => Promise<Chunk>) | undefined;
-  const firstChunk = (parts: readonly Part[], isLastPage: boolean): MaybePromise<Chunk> => {
-    if (isText(parts)) return { text: parts.join(""), isLast: isLastPage };
-    const next = chunksOf(parts);
-    restOfPage = async () => {
-      const { text, isLast } = await next();
-      if (isLast) restOfPage = undefined;
-      return { text, isLast: isLast && isLastPage };
-    };
-    return restOfPage();
-  };
+function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => MaybePromise<Page> {
+  const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), ...STREAMED_PAGE });
   // Listed values of this node are only valid until the next await.
   return () =>
-    restOfPage?.() ??
     andThen(nextPage(), (page) => {
       const conflicting = page.entries.filter(({ value }) => hasSiblingLines(value)).map(({ key }) => key);
       const reading = keyspace.reader(conflicting, { withSiblings: true });
-      return andThen(reading, (reader) => firstChunk(linesOf(page, reader), page.cursor === undefined));
+      return andThen(reading, (reader) => ({ parts: linesOf(page, reader), isLast: page.cursor === undefined }));
     });
 }
 

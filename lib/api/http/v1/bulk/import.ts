@@ -15,8 +15,8 @@ import { COLLECTION_KEY_BYTES_MAX } from "../../../../core/data/reserved-keys.ts
 import type { Policies, PolicyName } from "../../../../core/policy/names.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
-import { json, HttpError } from "../../exchange/http-response.ts";
-import { ApiError } from "../../exchange/api-error.ts";
+import { HttpError } from "../../exchange/errors.ts";
+import { json } from "../../exchange/response.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
 import { LACKS_EARLIER_LINES, planKey } from "./import-plan.ts";
@@ -101,8 +101,8 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
     responses: { 200: { description: "The number of lines with each outcome.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 413, 503, 504, 507],
     example: `curl localhost:8001/v1/import -d '{"key":"session/9","value":"abc","ttl":60}'`,
-    async handle({ query, incoming }) {
-      const lines = linesIn(withoutBom(await bodies.bytes(incoming, BODY_BYTES_MAX)));
+    async handle(c, { query }) {
+      const lines = linesIn(withoutBom(await bodies.bytes(c, BODY_BYTES_MAX)));
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));
@@ -120,17 +120,17 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       }
       await writeBatch(state, batch);
       tally.refused.sort((a, b) => a.line - b.line);
-      return json(JSON.stringify({ ...tally, ignored: ignored.size === 0 ? undefined : [...ignored] }));
+      return json(c, { ...tally, ignored: ignored.size === 0 ? undefined : [...ignored] });
     },
   });
 }
 
-/** Throws ApiError. */
+/** Throws HttpError. */
 function linesIn(bytes: Uint8Array): string[] {
-  if (!isUtf8(bytes)) throw new ApiError("invalid", notUtf8("the body", bytes), { field: "body" });
+  if (!isUtf8(bytes)) throw new HttpError(400, notUtf8("the body", bytes), { field: "body" });
   const lines = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8").split("\n");
   if (lines.length <= LINES_MAX + 1) return lines;
-  throw new ApiError("too-large", `${lines.length} lines; the limit is ${LINES_MAX}`, {
+  throw new HttpError(413, `${lines.length} lines; the limit is ${LINES_MAX}`, {
     field: "body",
     hint: "Send them in several requests.",
   });
@@ -141,7 +141,7 @@ function tryRead(tally: Tally, line: number, text: string, read: (text: string) 
   try {
     return read(text);
   } catch (error) {
-    if (!(error instanceof HttpError || error instanceof ApiError)) throw error;
+    if (!(error instanceof HttpError)) throw error;
     const [, quoted] = /^\s*\{\s*"key"\s*:\s*("(?:[^"\\]|\\.)*")/.exec(text.slice(0, KEY_SEARCH_CHARS)) ?? [];
     tally.refused.push({ line, key: keyIn(quoted), why: error.message });
     return undefined;

@@ -5,10 +5,10 @@
  */
 import * as v from "valibot";
 import { validateJson } from "../../../../core/json/json.ts";
-import { json } from "../../exchange/http-response.ts";
+import { HttpError, httpErrorOf } from "../../exchange/errors.ts";
+import { jsonOfParts, type Part } from "../../exchange/parts.ts";
 import { checkKey } from "../../exchange/value.ts";
-import { entry, entryText, PAGE_BYTES } from "../list.ts";
-import { ApiError, apiErrorOf } from "../../exchange/api-error.ts";
+import { entry, entryParts, entryText, PAGE_BYTES } from "../list.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";
 import { sibling, siblingsText } from "../read.ts";
 import * as schemas from "../schemas.ts";
@@ -58,49 +58,46 @@ export function createReadMany({ keyspace, bodies }: OperationDeps): Operation {
     responses: { 200: { description: "The keys that exist.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 413, 503],
     example: `curl localhost:8001/v1/read -d '{"keys":["hello","visits"]}'`,
-    async handle({ query, incoming }) {
-      const { keys, tokens, siblings } = parseRequest(Buffer.from(await bodies.bytes(incoming, BODY_BYTES_MAX)).toString("utf8"));
+    async handle(c, { query }) {
+      const { keys, tokens, siblings } = parseRequest(Buffer.from(await bodies.bytes(c, BODY_BYTES_MAX)).toString("utf8"));
       // Wait for other nodes first, so that all values are read at the same moment.
       const options = { copies: query.r, tokens: tokens.map((token) => token ?? undefined), withSiblings: siblings, bytesMax: PAGE_BYTES };
       const kv = await keyspace.reader(keys, options);
-      const entries: string[] = [];
+      const parts: Part[] = [];
       let bytes = 0;
       let at = 0;
       for (; at < keys.length && bytes < PAGE_BYTES && kv.isLeftOut?.(keys[at]!) !== true; at++) {
         const value = valueAt(at);
         if (value === undefined) continue;
-        bytes += value.value.length;
-        const text = entryText(keys[at]!, value, true);
+        bytes += value.approximateBytes ?? value.value.length;
+        if (parts.length > 0) parts.push(",\n");
         if (!siblings || value.siblings === 1) {
-          entries.push(text);
+          parts.push(...entryParts(keys[at]!, value, true));
           continue;
         }
         const values = kv.siblings(keys[at]!);
         bytes += values.reduce((sum, each) => sum + each.value.length, 0);
-        entries.push(`${text.slice(0, -1)},"values":[${siblingsText(values)}]}`);
+        parts.push(`${entryText(keys[at]!, value, true).slice(0, -1)},"values":[${siblingsText(values)}]}`);
       }
       const next = at < keys.length ? `,"next":${at}` : "";
-      return json(`{"entries":[${entries.join(",\n")}]${next}}`);
+      return jsonOfParts(c, ['{"entries":[', ...parts, `]${next}}`]);
 
       function valueAt(position: number): ReturnType<typeof kv.get> {
         try {
           return kv.get(keys[position]!);
         } catch (error) {
-          const apiError = apiErrorOf(error);
-          throw apiError === undefined
-            ? error
-            : new ApiError(apiError.kind, apiError.message, { ...apiError.details, field: `keys[${position}]` });
+          throw httpErrorOf(error, { field: `keys[${position}]` }) ?? error;
         }
       }
     },
   });
 }
 
-/** Throws ApiError. */
+/** Throws HttpError. */
 function parseRequest(text: string): v.InferOutput<typeof body> {
   const checked = validateJson(text);
   const hint = 'Such as {"keys":["a","b"]}.';
-  if (!checked.ok) throw new ApiError("invalid", `the body is not JSON: ${checked.problem}`, { field: "body", hint });
+  if (!checked.ok) throw new HttpError(400, `the body is not JSON: ${checked.problem}`, { field: "body", hint });
   const request = parse(body, JSON.parse(checked.text), (path) => ({
     field: path === "" ? "body" : path.replace(/\.(\d+)/, "[$1]"),
     hint,
@@ -109,7 +106,7 @@ function parseRequest(text: string): v.InferOutput<typeof body> {
     try {
       checkKey(key);
     } catch (error) {
-      throw new ApiError("invalid", (error as Error).message, { field: `keys[${i}]` });
+      throw new HttpError(400, (error as Error).message, { field: `keys[${i}]` });
     }
   }
   return request;

@@ -4,11 +4,12 @@
  * After a few seconds it responds with a cursor, so that clients and proxies do not time out. Concurrent writes to keys that it has already
  * passed are kept.
  */
+import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
 import { ConcordError } from "../../../../core/errors.ts";
-import { json } from "../../exchange/http-response.ts";
+import { json } from "../../exchange/response.ts";
+import { submitWrite } from "../../exchange/submit-write.ts";
 import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
-import { submitWrite } from "../../exchange/keys.ts";
 import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "../list.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
@@ -44,7 +45,7 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
     responses: { 200: { description: "Deleted.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503, 504, 507],
     example: "curl -X DELETE 'localhost:8001/v1/kv?prefix=session/'",
-    async handle({ query: { prefix, cursor, w }, outgoing }) {
+    async handle(c, { query: { prefix, cursor, w } }) {
       const scope = `delete ${prefix}`;
       const untilMs = performance.now() + TIME_MS;
       let after = cursor === undefined ? undefined : decodeCursor(cursor, scope);
@@ -58,19 +59,22 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
           after = page.cursor;
           if (page.entries.length === 0) continue;
           const deletes = page.entries.map(({ key }) => ({ kind: "delete", key }) as const);
-          const receipt = await (after === undefined
-            ? submitWrite(keyspace, outgoing, deletes, options)
-            : keyspace.write(deletes, options));
+          const receipt = await (after === undefined ? submitWrite(keyspace, c, deletes, options) : keyspace.write(deletes, options));
           deleted += receipt.changed.filter(Boolean).length;
           copies = Math.min(copies, receipt.copies);
-        } while (after !== undefined && performance.now() < untilMs && !stopping.aborted && !outgoing.closed);
+        } while (
+          after !== undefined &&
+          performance.now() < untilMs &&
+          !stopping.aborted &&
+          !c.env.outgoing.closed &&
+          (await setImmediate(true))
+        );
       } catch (error) {
         // `unavailable` would tell the client that nothing was deleted.
         throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], deleted) : error;
       }
       const next = after === undefined ? undefined : encodeCursor(after, scope);
-      const text = JSON.stringify({ deleted, copies: copies === Infinity ? 1 : copies, cursor: next });
-      return json(text);
+      return json(c, { deleted, copies: copies === Infinity ? 1 : copies, cursor: next });
     },
   });
 }

@@ -6,7 +6,7 @@
 import { toJsonSchema, type JsonSchema } from "@valibot/to-json-schema";
 import type { GenericSchema } from "valibot";
 import * as v from "valibot";
-import { PROBLEM_KINDS } from "../../exchange/api-error.ts";
+import { PROBLEM_KINDS } from "../../exchange/errors.ts";
 import type { ResponseSpec, Fields } from "../operation.ts";
 import type { Description } from "./base-routes.ts";
 

@@ -1,10 +1,9 @@
 /**
- * Errors of the /v1 API as RFC 9457 problem documents: the kind, the details, the field at fault, and a hint.
+ * The error that rejects an HTTP request, and its formats. Under /v1 it is an RFC 9457 problem document.
  *
- * All kinds are listed in one table. A document's `type` links to its kind on the /docs page.
+ * All kinds of problem are listed in one table. A document's `type` links to its kind on the /docs page.
  */
 import { ConcordError, type ErrorCode } from "../../../core/errors.ts";
-import { httpResponse, HttpError, errorResponse, RETRY, type HttpResponse } from "./http-response.ts";
 
 export interface ProblemKind {
   readonly status: number;
@@ -72,84 +71,87 @@ export const PROBLEM_KINDS = {
 
 export type ProblemName = keyof typeof PROBLEM_KINDS;
 
-export interface ProblemDetails {
+/** By their lower-case names. */
+export type HeaderValues = Readonly<Record<string, string>>;
+
+/** For responses after which the connection may still carry the rest of an unread body. */
+export const CLOSE = { connection: "close" } as const;
+
+/** One second: an earlier retry would meet the same load, and a later one keeps the user waiting. */
+export const RETRY = { "retry-after": "1" } as const;
+
+/** Apart from the headers, these appear only in problem documents. */
+export interface ErrorDetails {
+  readonly headers?: HeaderValues;
+  /** Needed only if several kinds have the status. */
+  readonly kind?: ProblemName;
   /** The query parameter, header or body path that is at fault. */
   readonly field?: string | undefined;
   readonly hint?: string | undefined;
-  readonly headers?: Readonly<Record<string, string>>;
+  /** Covers a write that is stored although the request failed. */
+  readonly token?: string | undefined;
 }
 
-/** Rejects a /v1 request; app.ts formats it as a problem document. */
-export class ApiError extends Error {
-  readonly kind: ProblemName;
-  readonly details: ProblemDetails;
+/** Rejects a request with this status. */
+export class HttpError extends Error {
+  readonly status: number;
+  readonly details: ErrorDetails;
 
-  constructor(kind: ProblemName, detail: string, details: ProblemDetails = {}) {
-    super(detail);
-    this.name = "ApiError";
-    this.kind = kind;
+  constructor(status: number, message: string, details: ErrorDetails = {}) {
+    super(message);
+    this.name = "HttpError";
+    this.status = status;
     this.details = details;
   }
 }
 
-export function problemResponse({ kind, message, details }: ApiError): HttpResponse {
-  const { status, title, hint } = PROBLEM_KINDS[kind];
-  const text = JSON.stringify({ type: `/docs#${kind}`, title, status, detail: message, hint: details.hint ?? hint, field: details.field });
-  const headers = { ...(RETRYABLE.has(kind) ? RETRY : {}), ...details.headers, "content-type": "application/problem+json" };
-  return httpResponse(text, headers, status);
-}
-
-/** Undefined for an error that is not meant for the client. */
-export function apiErrorOf(error: unknown, fieldOf: (operation: number) => string | undefined = () => undefined): ApiError | undefined {
-  if (error instanceof ApiError) return error;
-  if (error instanceof HttpError) return new ApiError(KIND_OF_STATUS[error.status] ?? "invalid", error.message, { headers: error.headers });
+/** Undefined for an error that is not meant for the client. `more` adds details. */
+export function httpErrorOf(error: unknown, more?: ErrorDetails): HttpError | undefined {
+  if (error instanceof HttpError)
+    return more === undefined ? error : new HttpError(error.status, error.message, { ...error.details, ...more });
   if (!(error instanceof ConcordError)) return undefined;
-  const field = error.operation === undefined ? undefined : fieldOf(error.operation);
-  const [token, ...others] = error.tokens ?? [];
-  const headers = token === undefined || others.length > 0 ? undefined : { "concord-token": token };
-  return new ApiError(KIND_OF_CODE[error.code], error.message, { field, ...(headers && { headers }) });
+  const kind = kindOfCode(error.code);
+  const token = error.tokens?.length === 1 ? error.tokens[0] : undefined;
+  return new HttpError(PROBLEM_KINDS[kind].status, error.message, { kind, token, headers: RETRYABLE.has(kind) ? RETRY : {}, ...more });
 }
 
-/** An error raised before the handler runs, in the format that the path uses for errors. */
-export function errorResponseForPath(path: string, status: number, text: string, headers: Readonly<Record<string, string>>): HttpResponse {
-  if (!path.startsWith("/v1/")) return errorResponse(status, text, headers);
-  return problemResponse(new ApiError(KIND_OF_STATUS[status] ?? "invalid", text, { headers }));
+/** Names the field of the operation that the store has rejected. Any other error is returned as it is. */
+export function blameOperation(error: unknown, fieldOf: (operation: number) => string | undefined): unknown {
+  return error instanceof ConcordError && error.operation !== undefined ? httpErrorOf(error, { field: fieldOf(error.operation) }) : error;
 }
 
 const RETRYABLE: ReadonlySet<ProblemName> = new Set(["overloaded", "stopping", "behind", "damaged", "unavailable"]);
 
-const KIND_OF_STATUS: Readonly<Record<number, ProblemName>> = {
-  401: "no-token",
-  403: "not-allowed",
-  404: "no-such-route",
-  405: "wrong-method",
-  408: "timeout",
-  413: "too-large",
-  414: "url-too-long",
-  415: "encoded",
-  500: "internal",
-  503: "overloaded",
-};
+function kindOfCode(code: ErrorCode): ProblemName {
+  if (code === "malformed") return "invalid";
+  if (code === "elsewhere") return "unavailable";
+  return code === "locked" || code === "foreign" || code === "newer-format" ? "internal" : code;
+}
 
-const KIND_OF_CODE: Readonly<Record<ErrorCode, ProblemName>> = {
-  invalid: "invalid",
-  malformed: "invalid",
-  "too-large": "too-large",
-  damaged: "damaged",
-  "disk-full": "disk-full",
-  "storage-failed": "storage-failed",
-  locked: "internal",
-  foreign: "internal",
-  "newer-format": "internal",
-  stopping: "stopping",
-  overloaded: "overloaded",
-  "too-few-copies": "too-few-copies",
-  "condition-failed": "condition-failed",
-  behind: "behind",
-  elsewhere: "unavailable",
-  unavailable: "unavailable",
-  "unknown-outcome": "unknown-outcome",
-  "cross-slot": "cross-slot",
-  "peer-failed": "peer-failed",
-  "not-allowed": "not-allowed",
-};
+function kindOfStatus(status: number): ProblemName {
+  if (status === 503) return "overloaded";
+  return (Object.keys(PROBLEM_KINDS) as ProblemName[]).find((kind) => PROBLEM_KINDS[kind].status === status) ?? "invalid";
+}
+
+/** A problem document, or an object whose only field has this name. */
+export type ErrorFormat = "problem" | "error" | "message";
+
+/** For a request that has not reached its route. */
+export function errorFormatOf(path: string): ErrorFormat {
+  return path.startsWith("/v1/") ? "problem" : "error";
+}
+
+export function formatError({ status, message, details }: HttpError, format: ErrorFormat): { text: string; headers: HeaderValues } {
+  if (format !== "problem") {
+    return { text: JSON.stringify({ [format]: message }), headers: { "content-type": "application/json", ...details.headers } };
+  }
+  const { kind = kindOfStatus(status), field, token } = details;
+  const { title, hint } = PROBLEM_KINDS[kind];
+  const text = JSON.stringify({ type: `/docs#${kind}`, title, status, detail: message, hint: details.hint ?? hint, field });
+  const headers = {
+    ...details.headers,
+    ...(token !== undefined && { "concord-token": token }),
+    "content-type": "application/problem+json",
+  };
+  return { text, headers };
+}

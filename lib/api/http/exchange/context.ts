@@ -1,9 +1,10 @@
-/** The types that connect Hono to the route handlers: what the server passes to the app, and what a handler receives. */
+/** Hono's context as the node uses it: what the server passes to the app, and what middleware passes to a handler. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { Hono, type Context } from "hono";
+import { Hono, type Context, type MiddlewareHandler } from "hono";
 import type { Routed } from "../../../net/listener/meter.ts";
 import type { Pipelined } from "../../../net/listener/pipelining.ts";
-import { HttpError, type HttpResponse } from "./http-response.ts";
+import type { ErrorFormat, HttpError } from "./errors.ts";
+import type { UnreadBudget } from "./unread-budget.ts";
 import { checkUrl, pathOf } from "./url.ts";
 
 /** `c.env`. Node's own request is needed for the raw URL and for the body of a GET, which a `Request` cannot carry. */
@@ -29,24 +30,31 @@ export interface ListenerLoad {
 
 export interface HttpEnv {
   Bindings: Bindings;
+  Variables: {
+    /** Set by `parseUrl`. */
+    query: ReadonlyMap<string, string>;
+    /** Undefined until the request has been admitted to its route. */
+    errorFormat: ErrorFormat | undefined;
+    unread: UnreadBudget | undefined;
+  };
 }
+
+export type HttpContext = Context<HttpEnv>;
+
+/** Throws HttpError or ConcordError to reject the request. */
+export type Handler = (c: HttpContext) => Response | Promise<Response>;
+
+/** Gives each function the type of a handler, and keeps the names. */
+export function namedHandlers<Name extends string>(handlers: Record<Name, Handler>): Record<Name, Handler> {
+  return handlers;
+}
+
+export type Middleware = MiddlewareHandler<HttpEnv>;
 
 /** What a server needs of a Hono app. */
 export interface FetchApp {
   readonly fetch: (request: Request, env: Bindings) => Response | Promise<Response>;
 }
-
-export interface Call extends Pick<Bindings, "incoming" | "outgoing"> {
-  readonly context: Context<HttpEnv>;
-  /** The decoded `{key}` of the route's path; "" if it has none. */
-  readonly key: string;
-  readonly query: ReadonlyMap<string, string>;
-  /** The path at which an embedded node is mounted, such as /kv; otherwise "". */
-  readonly mount: string;
-}
-
-/** Throws HttpError, ApiError or ConcordError to reject the request. */
-export type Handler = (call: Call) => HttpResponse | Promise<HttpResponse>;
 
 /** Percent escapes of ASCII letters. */
 const ESCAPED_LETTER = /%(?:[46][1-9a-f]|[57][0-9a])/gi;
@@ -69,12 +77,13 @@ export function rawUrl({ incoming, mount }: Pick<Bindings, "incoming" | "mount">
   return mount?.url ?? incoming.url ?? "/";
 }
 
-export class InvalidUrlError extends HttpError {}
+/** Hono decodes leniently, so the whole URL is checked before a handler uses a part of it. */
+export const parseUrl: Middleware = (c, next) => {
+  c.set("query", checkUrl(rawUrl(c.env)).query);
+  return next();
+};
 
-/** Throws InvalidUrlError. Hono decodes leniently, so the whole URL is checked before its `key` parameter is used. */
-export function callOf(context: Context<HttpEnv>): Call {
-  const { incoming, outgoing, mount } = context.env;
-  const target = checkUrl(rawUrl(context.env));
-  if (!target.ok) throw new InvalidUrlError(target.status, target.problem);
-  return { context, incoming, outgoing, key: context.req.param("key") ?? "", query: target.query, mount: mount?.path ?? "" };
+/** The decoded `{key}` of the route's path; "" if it has none. */
+export function keyOf(c: HttpContext): string {
+  return c.req.param("key") ?? "";
 }

@@ -1,0 +1,19 @@
+/** Writes for a request that may be pipelined. */
+import type { KeyOperation } from "../../../core/interface/operation.ts";
+import type { RemoteReceipt } from "../../../core/interface/remote.ts";
+import type { Keyspace } from "../../../core/routing/keyspace.ts";
+import type { RoutedWriteOptions } from "../../../core/routing/routed-writes.ts";
+import { markSubmitted } from "../../../net/listener/pipelining.ts";
+import type { HttpContext } from "./context.ts";
+
+/** Submits a request's last write. Later pipelined writes wait for one that goes to another node, because they could overtake it. */
+export function submitWrite(
+  keyspace: Keyspace,
+  c: HttpContext,
+  operations: readonly KeyOperation[],
+  options?: RoutedWriteOptions,
+): Promise<RemoteReceipt> {
+  const written = keyspace.write(operations, options);
+  if (keyspace.areLocal(operations)) markSubmitted(c.env.outgoing);
+  return written;
+}
