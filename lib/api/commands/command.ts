@@ -18,12 +18,12 @@ import type { Values } from "./values.ts";
  * - `read`: replies from durable state.
  * - `write`: submits its write as soon as it is called, so several can be pipelined.
  * - `change`: read-modify-write.
- * - `grouped`: read-modify-write through `Store.groups`, so several can be pipelined.
+ * - `grouped`: read-modify-write through `CommandContext.groups`, so several can be pipelined.
  * - `blocking`: a pop that may wait.
  */
 export type Effect = "read" | "write" | "change" | "grouped" | "blocking";
 
-export interface Store {
+export interface CommandContext {
   readonly values: Values;
   /** The keys of the whole cluster, for commands that name no key. `values` has only those that a routed command may use. */
   readonly keyspace: Keyspace;
@@ -48,14 +48,14 @@ export interface Store {
 }
 
 /** May be called again after a conflict. It must not throw after it has written. */
-export type Body = (draft: Store) => Promise<Reply>;
+export type Body = (draft: CommandContext) => Promise<Reply>;
 
 /** Group commit (transactions/group-commit.ts). */
 export interface Groups {
   /** Whether a command that is run now shares the commit of this client's previous one, and so cannot overtake it. */
   readonly isOpen: boolean;
   /** Resolves once the writes of `body` are durable. */
-  run(store: Store, keys: readonly Buffer[], body: Body): Promise<Reply>;
+  run(store: CommandContext, keys: readonly Buffer[], body: Body): Promise<Reply>;
   /** Returns the handle for another client. */
   forClient(): Groups;
 }
@@ -68,7 +68,7 @@ export interface Blocking {
    * Waits until a key has members, the time is up or `store.signal` aborts. Without a signal it does not wait, and resolves with `otherwise`:
    * a transaction cannot wait, and any other caller could leave unnoticed and lose the element.
    */
-  pop(store: Store, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;
+  pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;
   /** Ends every wait with an error, now and from now on. */
   stop(): void;
 }
@@ -79,13 +79,13 @@ export interface Pop {
   readonly keys: readonly Buffer[];
   readonly destination?: Buffer;
   /** Pops from a key that has members. */
-  take(draft: Store, key: Buffer): Promise<Taken>;
+  take(draft: CommandContext, key: Buffer): Promise<Taken>;
 }
 
 export interface Taken {
   readonly reply: Reply;
   /** Returns the members to their key, if the reply is their only copy and cannot be delivered. */
-  readonly putBack?: (store: Store) => Promise<unknown>;
+  readonly putBack?: (store: CommandContext) => Promise<unknown>;
 }
 
 /** Runs commands where their keys are stored (routing/routed-commands.ts). */
@@ -93,8 +93,8 @@ export interface CommandRouting {
   /** Whether this node stores all keys of the command. Only then does a write take effect in the order of the calls. */
   isLocal(command: Command, args: readonly Buffer[]): boolean;
   /** Like `command.run`. A read of local keys returns without a promise. */
-  run(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply>;
-  runTogether(store: Store, together: Together): Promise<Reply>;
+  run(store: CommandContext, command: Command, args: readonly Buffer[]): Reply | Promise<Reply>;
+  runTogether(store: CommandContext, together: Together): Promise<Reply>;
 }
 
 export interface Queued {
@@ -134,16 +134,16 @@ export interface Command {
   /** The command may read any key. It cannot run in a transaction, which must know its read set. */
   readonly readsAllKeys?: boolean;
   /** Throws or rejects with errors that `toCommandError` can convert. */
-  run(store: Store, args: readonly Buffer[]): Reply | Promise<Reply>;
+  run(store: CommandContext, args: readonly Buffer[]): Reply | Promise<Reply>;
   /** The same reply in pages, for when `run` has thrown OverBudgetError. Members that change meanwhile may or may not be included. */
-  readonly inPages?: (store: Store, args: readonly Buffer[]) => Pages;
+  readonly inPages?: (store: CommandContext, args: readonly Buffer[]) => Pages;
 }
 
 /** Calls `onPage` with each part of a list, set or map: at least once, and until it returns false. */
 export type Pages = (onPage: (page: Reply) => boolean) => Promise<void>;
 
 /** Runs a client's command, wherever its keys are stored. */
-export function runRouted(store: Store, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+export function runRouted(store: CommandContext, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
   return store.routed.run(store, command, args);
 }
 

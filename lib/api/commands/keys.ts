@@ -15,7 +15,7 @@ import {
   parseInteger,
   optionName,
   type Command,
-  type Store,
+  type CommandContext,
 } from "./command.ts";
 import { take } from "./collections/bounded.ts";
 import { parseGlob, type Glob } from "./glob.ts";
@@ -205,7 +205,7 @@ function deleteCommand(name: string): Command {
   };
 }
 
-function flushCommand(name: string, what: string, prefixesOf: (store: Store) => readonly string[]): Command {
+function flushCommand(name: string, what: string, prefixesOf: (store: CommandContext) => readonly string[]): Command {
   return {
     name,
     usage: "[ASYNC | SYNC]",
@@ -280,7 +280,7 @@ export async function countKeys(kv: Kv, keyspace: Keyspace, database: number): P
   return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);
 }
 
-function scan({ values, keyspace, cursors, database }: Store, [cursor, ...options]: readonly Buffer[]): Reply | Promise<Reply> {
+function scan({ values, keyspace, cursors, database }: CommandContext, [cursor, ...options]: readonly Buffer[]): Reply | Promise<Reply> {
   let glob: Glob | undefined;
   let limit = 10;
   let kind: string | undefined;
@@ -309,7 +309,7 @@ function scan({ values, keyspace, cursors, database }: Store, [cursor, ...option
   });
 }
 
-async function allKeys({ keyspace, database }: Store, [pattern]: readonly Buffer[]): Promise<Reply> {
+async function allKeys({ keyspace, database }: CommandContext, [pattern]: readonly Buffer[]): Promise<Reply> {
   const glob = parseGlob(pattern!.toString("utf8"));
   const keys: string[] = [];
   const budget = new ReplyBudget();
@@ -329,7 +329,7 @@ async function allKeys({ keyspace, database }: Store, [pattern]: readonly Buffer
 }
 
 /** Picks a random position between the first and the last key, then one of the keys that follow it. */
-async function randomKey({ keyspace, database }: Store): Promise<Reply> {
+async function randomKey({ keyspace, database }: CommandContext): Promise<Reply> {
   const prefix = databasePrefix(database);
   const first = (await keyspace.list({ prefix, limit: 1, omitsMembers: true })).entries[0]?.key;
   const last = (await keyspace.list({ prefix, limit: 1, reverse: true, omitsMembers: true })).entries[0]?.key;

@@ -1,7 +1,7 @@
 /** Commands that copy or move a key of any type. Each runs as one transaction on this node. */
 import { copyOf } from "../../core/collections/changes.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
-import { ONE_KEY, TWO_KEYS, syntaxError, optionName, type Command, type Store } from "./command.ts";
+import { ONE_KEY, TWO_KEYS, syntaxError, optionName, type Command, type CommandContext } from "./command.ts";
 import { clientKey, parseDatabase, storedKey } from "./databases.ts";
 import { OK, CommandError } from "./reply.ts";
 import { keyOf } from "./values.ts";
@@ -61,7 +61,7 @@ export const MULTI_KEY_COMMANDS: readonly Command[] = [
   },
 ];
 
-async function copy(draft: Store, source: Buffer, destination: Buffer, replaces: boolean): Promise<number> {
+async function copy(draft: CommandContext, source: Buffer, destination: Buffer, replaces: boolean): Promise<number> {
   const stored = draft.values.get(source);
   if (source.equals(destination)) throw new CommandError("ERR source and destination objects are the same");
   if (stored === undefined || (!replaces && draft.values.get(destination) !== undefined)) return 0;
@@ -69,7 +69,7 @@ async function copy(draft: Store, source: Buffer, destination: Buffer, replaces:
   return 1;
 }
 
-async function rename(draft: Store, key: Buffer, other: Buffer, replaces: boolean): Promise<number> {
+async function rename(draft: CommandContext, key: Buffer, other: Buffer, replaces: boolean): Promise<number> {
   if (draft.values.get(key) === undefined) throw new CommandError("ERR no such key");
   if (key.equals(other)) return Number(replaces);
   if ((await copy(draft, key, other, replaces)) === 0) return 0;
@@ -77,7 +77,7 @@ async function rename(draft: Store, key: Buffer, other: Buffer, replaces: boolea
   return 1;
 }
 
-async function write({ values, nowMs }: Store, from: string, to: string, stored: KvValue): Promise<void> {
+async function write({ values, nowMs }: CommandContext, from: string, to: string, stored: KvValue): Promise<void> {
   const ttlMs = stored.expiresInMs === undefined ? undefined : Math.max(1, stored.expiresInMs);
   const collection = values.collectionIn(from, stored);
   if (collection === undefined)

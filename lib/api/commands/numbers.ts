@@ -3,7 +3,7 @@
  * merge.
  */
 import { decimalOf, PLACES_MAX, textOfDecimal, type Decimal } from "../../core/policy/decimal.ts";
-import { ONE_KEY, parseInteger, type Command, type Store } from "./command.ts";
+import { ONE_KEY, parseInteger, type Command, type CommandContext } from "./command.ts";
 import { CommandError, wrongType } from "./reply.ts";
 import { keyOf } from "./values.ts";
 
@@ -45,7 +45,7 @@ function incrementCommand(name: string, sign: 1 | -1, by?: string): Command {
 }
 
 /** Throws CommandError. */
-function checkString({ values }: Store, key: Buffer): void {
+function checkString({ values }: CommandContext, key: Buffer): void {
   const current = values.get(key);
   if (current !== undefined && values.kindOf(keyOf(key), current) !== "string") throw wrongType();
 }

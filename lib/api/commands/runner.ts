@@ -1,7 +1,7 @@
 /**
  * Runs single commands without a Redis connection, for gRPC's RunCommand and the console.
  *
- * All protocols of a node share one runner and its Store. This serialises read-modify-write commands on a key, and gives each INCR a
+ * All protocols of a node share one runner and its context. This serialises read-modify-write commands on a key, and gives each INCR a
  * distinct result.
  */
 import type { LocalKv } from "../../core/interface/operation.ts";
@@ -15,7 +15,7 @@ import { Transactions } from "../../core/transactions/transactions.ts";
 import { WaitingClients } from "./collections/blocking.ts";
 import { ClientGroups } from "./transactions/group-commit.ts";
 import { createChannels, type CountSubscribers, type Publication } from "./pubsub/channels.ts";
-import { checkArity, runRouted, type Store } from "./command.ts";
+import { checkArity, runRouted, type CommandContext } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
 import { Counters } from "./counters.ts";
 import { createCursors } from "./cursors.ts";
@@ -46,13 +46,13 @@ export interface RunnerDeps {
 }
 
 export interface CommandRunner {
-  readonly store: Store;
+  readonly store: CommandContext;
   /** The token role that a command needs; undefined for an unknown command. The name is case-insensitive. */
   roleFor(name: string): "ro" | "rw" | undefined;
   /** For example `run("HSET", ["user:7", "name", "Ann"])`. Errors that are meant for the client are CommandErrors. */
   run(name: string, args: readonly (string | Uint8Array)[]): Promise<Reply>;
   /**
-   * Answers `RemoteKv.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys.
+   * Answers `Source.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys.
    * A blocking command only waits with a `signal`, which must abort when the other node stops waiting for the answer.
    */
   runForwarded(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>;
@@ -72,7 +72,7 @@ export function createCommandRunner({
   const values = createValues(keys, policies);
   const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key) }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
-  const store: Store = {
+  const store: CommandContext = {
     ...{ keyspace, replication, routed: createCommandRouting(keyspace), absences: new Absences(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: createCursors() },

@@ -15,7 +15,7 @@ import {
   parseInteger,
   optionName,
   type Command,
-  type Store,
+  type CommandContext,
 } from "./command.ts";
 import { OK, CommandError, wrongType, type Reply } from "./reply.ts";
 import { changeKey } from "./transactions/atomic.ts";
@@ -212,13 +212,13 @@ function read(value: KvValue | undefined, budget?: ReplyBudget): Uint8Array | nu
 /**
  * Rejects a string command on a hash or a set, unless the key's merge policy gave it that type. Under such a policy SET stores JSON too.
  */
-function readToChange({ values }: Store, key: string, value: KvValue | undefined): Uint8Array | null {
+function readToChange({ values }: CommandContext, key: string, value: KvValue | undefined): Uint8Array | null {
   if (value !== undefined && values.kindOf(key, value) !== "string" && !["fields", "union"].includes(values.policyOf(key)))
     throw wrongType();
   return read(value);
 }
 
-async function setWithoutOptions({ values }: Store, key: Buffer, value: Buffer): Promise<Reply> {
+async function setWithoutOptions({ values }: CommandContext, key: Buffer, value: Buffer): Promise<Reply> {
   await values.kv.write([values.stringWrite(key, value)]);
   return OK;
 }
@@ -255,7 +255,7 @@ function withTtl(write: Put, ttlMs: number | undefined): Put | Delete {
   return ttlMs > 0 ? { ...write, ttlMs } : { kind: "delete", key: write.key };
 }
 
-async function setWithOptions(store: Store, args: readonly Buffer[]): Promise<Reply> {
+async function setWithOptions(store: CommandContext, args: readonly Buffer[]): Promise<Reply> {
   const { values, nowMs } = store;
   const [key, value] = args as readonly [Buffer, Buffer];
   const { ttlMs, condition, returnsOld, keepsTtl } = setOptions(args, nowMs());
@@ -280,7 +280,7 @@ function setExpiringCommand(name: string, usage: string, unit: string): Command 
   };
 }
 
-function getAndTouch(store: Store, [key, option, time]: readonly Buffer[]): Promise<Reply> {
+function getAndTouch(store: CommandContext, [key, option, time]: readonly Buffer[]): Promise<Reply> {
   const word = optionName(option);
   const persists = word === "PERSIST" && time === undefined;
   if (option !== undefined && !persists && !EXPIRY_OPTIONS.includes(word))

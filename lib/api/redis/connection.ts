@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import { OverBudgetError } from "../../core/interface/reply-budget.ts";
 import type { Log } from "../../core/ports.ts";
 import type { Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
-import { checkArity, effectOf, runRouted, type Command, type Effect, type Store } from "../commands/command.ts";
+import { checkArity, effectOf, runRouted, type Command, type Effect, type CommandContext } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { argumentsIn, parseDatabase } from "../commands/databases.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
@@ -49,7 +49,7 @@ export interface CommandCounts {
 
 export interface ConnectionDeps {
   readonly counts: CommandCounts;
-  readonly store: Store;
+  readonly store: CommandContext;
   /** Undefined disables access control. */
   readonly access: ConnectionAccess | undefined;
   /** Commands wait until the node has contacted its peers. */
@@ -107,7 +107,7 @@ export class Connection implements Session, Subscriber, Client {
   readonly address: string;
   readonly localAddress: string | undefined;
   name = "";
-  store: Store;
+  store: CommandContext;
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;
   readonly #socket: Socket;

@@ -1,6 +1,6 @@
 /** What the commands in session.ts, info.ts and wait.ts see of their connection and their node. */
 import type { RingRoutes } from "../../core/interface/ring-status.ts";
-import type { Command, Store } from "../commands/command.ts";
+import type { Command, CommandContext } from "../commands/command.ts";
 import type { Subscriptions } from "../commands/pubsub/channels.ts";
 import type { Protocol, Reply } from "../commands/reply.ts";
 import type { Transaction } from "../commands/transactions/transaction.ts";
@@ -27,7 +27,7 @@ export interface Session {
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;
   /** Has the selected database. */
-  readonly store: Store;
+  readonly store: CommandContext;
   /** Throws CommandError. */
   select(database: Buffer): void;
   /** EXEC. */

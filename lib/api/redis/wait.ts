@@ -1,7 +1,7 @@
 /** WAIT and WAITAOF: count the other nodes that hold the writes of one connection. They use the acknowledgements of pushes. */
 import type { Source } from "../../core/interface/remote.ts";
 import { andThen } from "../../core/routing/keyspace.ts";
-import { keysOf, NO_KEYS, parseInteger, runRouted, type Command, type Store } from "../commands/command.ts";
+import { keysOf, NO_KEYS, parseInteger, runRouted, type Command, type CommandContext } from "../commands/command.ts";
 import { CommandError } from "../commands/reply.ts";
 import { awaitCopies, WAIT_AT_HOLDER } from "../commands/routing/copies.ts";
 import type { Session, SessionCommand } from "./session-types.ts";
@@ -47,7 +47,7 @@ export class WriteTracker {
   readonly #remote = new Map<Source, Buffer>();
 
   /** Call before the write. */
-  note({ replication, keyspace }: Store, command: Command, args: readonly Buffer[]): void {
+  note({ replication, keyspace }: CommandContext, command: Command, args: readonly Buffer[]): void {
     if (this.#hasWaited) {
       this.#hasWaited = false;
       this.#sinceMs = replication?.now() ?? 0;
@@ -63,7 +63,7 @@ export class WriteTracker {
   }
 
   /** Keys that are stored in different places have different holders, so the smallest count is the result. */
-  waitFor(store: Store, peers: number, timeoutMs: number): number | Promise<number> {
+  waitFor(store: CommandContext, peers: number, timeoutMs: number): number | Promise<number> {
     this.#hasWaited = true;
     const here = () => awaitCopies(store, this.#sinceMs, peers, timeoutMs);
     if (this.#remote.size === 0) return here();

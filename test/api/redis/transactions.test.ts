@@ -2,7 +2,7 @@
 import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
 import test, { type ExecutionContext } from "ava";
-import type { Store } from "../../../lib/api/commands/command.ts";
+import type { CommandContext } from "../../../lib/api/commands/command.ts";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { NULL_ARRAY, type Reply } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
@@ -24,17 +24,17 @@ const bytesOf = (line: string): Buffer[] => line.split(" ").map((word) => Buffer
 const put = (kv: Kv, key: string, value: number) => kv.write([{ key, value: Buffer.from(String(value)) }]);
 const read = (kv: Kv, key: string): string | undefined => kv.get(key) && Buffer.from(kv.get(key)!.value).toString();
 
-function storeOf({ node, kv }: TestNode, nowMs = (): number => 0): Store {
+function storeOf({ node, kv }: TestNode, nowMs = (): number => 0): CommandContext {
   return createCommandRunner({ kv, reserve: node.reservations.reserve, policies: new Policies([]), nowMs, toPeers: () => undefined }).store;
 }
 
-async function run(store: Store, line: string): Promise<Reply> {
+async function run(store: CommandContext, line: string): Promise<Reply> {
   const [name, ...given] = bytesOf(line);
   const reply = await COMMANDS.get(String(name))!.run(store, given);
   return reply instanceof Uint8Array ? Buffer.from(reply).toString() : reply;
 }
 
-function watch(store: Store, key: string): () => Promise<Reply> {
+function watch(store: CommandContext, key: string): () => Promise<Reply> {
   const transaction = new Transaction(store);
   void transaction.watch(bytesOf(key));
   transaction.begin();
@@ -72,7 +72,7 @@ test("a key that expires aborts WATCH and repeats a body that read it", async (t
 });
 
 /** `conflict` is accepted before `start`, but is not durable yet, so the first attempt cannot see it. */
-async function behindPendingWrite(before: readonly string[], conflict: string, start: (store: Store) => () => Promise<Reply>) {
+async function behindPendingWrite(before: readonly string[], conflict: string, start: (store: CommandContext) => () => Promise<Reply>) {
   const storage = createHeldStorage();
   const opening = createTestNode("a", { storage });
   const untilDone = async <T>(work: Promise<T>): Promise<T> => {
@@ -110,7 +110,7 @@ for (const [command, before, conflict, expected, check, result] of MULTI_KEY) {
 test("fifty transactions on one key queue up, and each runs once", async (t) => {
   const store = storeOf(await createTestNode("a"));
   let runs = 0;
-  const increment = async (draft: Store): Promise<Reply> => {
+  const increment = async (draft: CommandContext): Promise<Reply> => {
     runs++;
     const count = Number(await run(draft, "GET n")) + 1;
     await flushMicrotasks();
@@ -174,7 +174,7 @@ test("a reservation ends at its time limit, and delayed writes keep their order"
   t.deepEqual([read(kv, "a"), read(kv, "b")], ["1", "2"]);
 });
 
-function connectionTo(store: Store, counts = { read: 0, write: 0, other: 0, refused: 0 }): Connection {
+function connectionTo(store: CommandContext, counts = { read: 0, write: 0, other: 0, refused: 0 }): Connection {
   const gate = { isOpen: true, opened: Promise.resolve() };
   const limits = { argumentsMax: 100_000, bytesMax: 1_000_000 };
   const deps = { store, counts, gate, limits, access: undefined, about: { statistics: new Statistics() } as NodeInfo, log: logInto([]) };
@@ -212,13 +212,13 @@ test("a pipelined write does not overtake one that a reservation delays", async 
 
 test("a number beyond 2^53 is rejected inside a transaction as it is outside, and not rounded", async (t) => {
   const store = storeOf(await createTestNode("a"));
-  const setAndCount = async (draft: Store) => run(draft, "SET n 9007199254740993").then(() => run(draft, "DECRBY n 5"));
+  const setAndCount = async (draft: CommandContext) => run(draft, "SET n 9007199254740993").then(() => run(draft, "DECRBY n 5"));
   await t.throwsAsync(runAtomically(store, setAndCount), { message: /would overflow/ });
 });
 
 test("a body that fails writes nothing and frees its keys", async (t) => {
   const store = storeOf(await createTestNode("a"));
-  const failing = (draft: Store) => run(draft, "SET a 1").then(() => Promise.reject(new Error("killed")));
+  const failing = (draft: CommandContext) => run(draft, "SET a 1").then(() => Promise.reject(new Error("killed")));
   await t.throwsAsync(runAtomically(store, failing, bytesOf("a")), { message: "killed" });
   t.is(await run(store, "APPEND a x"), 1);
 });

@@ -7,7 +7,7 @@ import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { build } from "esbuild";
-import type { Store } from "../../../lib/api/commands/command.ts";
+import type { CommandContext } from "../../../lib/api/commands/command.ts";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { Status } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
@@ -21,14 +21,14 @@ import { clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../suppor
 import { connectResp, itemsOf, type Resp } from "../redis/resp-client.ts";
 
 /** So that a slow machine cannot reach the time limit before the limit under test. */
-async function storeWithoutTimeLimit(t: ExecutionContext): Promise<Store> {
+async function storeWithoutTimeLimit(t: ExecutionContext): Promise<CommandContext> {
   const { kv } = await startTestNode(t);
   const { store } = createCommandRunner({ kv: kv as LocalKv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
   return { ...store, scripts: new Scripts(store.values.kv, 3_600_000) };
 }
 
 /** Returns the start of each reply or error as text. */
-function runnerOn(store: Store): (name: string, ...words: string[]) => Promise<string> {
+function runnerOn(store: CommandContext): (name: string, ...words: string[]) => Promise<string> {
   return async (name, ...words) => {
     const given = words.map((word) => Buffer.from(word));
     try {

@@ -5,7 +5,7 @@
  * waits again if another was faster. Clients are served in the order of their arrival: none takes from a key while an earlier one waits.
  */
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
-import type { Blocking, Pop, Store, Taken } from "../command.ts";
+import type { Blocking, Pop, CommandContext, Taken } from "../command.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { ALL_DATABASES, keyOf } from "../values.ts";
 import { readCollection } from "./members.ts";
@@ -25,7 +25,7 @@ interface Waiter {
 const RECHECK_MS = 5_000;
 
 /** Pops without waiting. Resolves with `otherwise` if no key has members. */
-export function popFirst(store: Store, pop: Pop, otherwise: Reply): Promise<Reply> {
+export function popFirst(store: CommandContext, pop: Pop, otherwise: Reply): Promise<Reply> {
   return store.groups.run(store, keysUsedBy(pop), async (draft) => {
     const key = pop.keys.find((one) => readCollection(draft, pop.type, one).count > 0);
     return key === undefined ? otherwise : (await pop.take(draft, key)).reply;
@@ -52,7 +52,7 @@ export class WaitingClients implements Blocking {
     return [...this.#waiters].filter(({ isBlocked }) => isBlocked).length;
   }
 
-  async pop(store: Store, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply> {
+  async pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply> {
     const { signal } = store;
     if (signal === undefined) return popFirst(store, pop, otherwise);
     const waiter: Waiter = { pop, names: pop.keys.map(keyOf), taken: undefined, isBlocked: false, isWoken: false, resume: undefined };
@@ -76,7 +76,7 @@ export class WaitingClients implements Blocking {
     for (const waiter of this.#waiters) wake(waiter);
   }
 
-  async #wait(store: Store, waiter: Waiter, untilMs: number, signal: AbortSignal): Promise<Taken | undefined> {
+  async #wait(store: CommandContext, waiter: Waiter, untilMs: number, signal: AbortSignal): Promise<Taken | undefined> {
     while (!signal.aborted) {
       if (this.#isStopped) throw new CommandError("UNBLOCKED this node is stopping; try another node");
       waiter.isWoken = false;
@@ -95,7 +95,7 @@ export class WaitingClients implements Blocking {
   }
 
   /** As in Redis, a key of another type is an error only when the command arrives. */
-  #mayTake(draft: Store, waiter: Waiter, key: Buffer, name: string): boolean {
+  #mayTake(draft: CommandContext, waiter: Waiter, key: Buffer, name: string): boolean {
     const { type } = waiter.pop;
     const collection = waiter.isBlocked ? draft.values.get(key)?.collection : readCollection(draft, type, key);
     if (collection?.type !== type || collection.count === 0) return false;

@@ -1,7 +1,7 @@
 /** Unions, intersections and differences of sorted sets. An input may be a set, whose elements have the score 1. */
 import type { CollectionMember } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type Store } from "../command.ts";
+import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError } from "../reply.ts";
 import { keyOf } from "../values.ts";
 import { expectAll, take, type BoundedCollection } from "./bounded.ts";
@@ -105,7 +105,7 @@ function parseOptions(name: string, args: Args, isWeighted: boolean) {
   return { keys, weights, aggregate, withScores };
 }
 
-function inputsAt(store: Store, keys: Args, weights: readonly number[]): Input[] {
+function inputsAt(store: CommandContext, keys: Args, weights: readonly number[]): Input[] {
   const budget = new ReplyBudget();
   return keys.map((key, i) => {
     const value = store.values.get(key);

@@ -12,7 +12,7 @@ import {
   parseInteger,
   optionName,
   type Command,
-  type Store,
+  type CommandContext,
 } from "../command.ts";
 import { CommandError } from "../reply.ts";
 import { changeCommand, readCommand, type Args, type Head, type Outcome } from "./members.ts";
@@ -51,7 +51,7 @@ export const FIELD_EXPIRY_COMMANDS: readonly Command[] = [
   ttlCommand("HPEXPIRETIME", "Returns the expiry of fields in Unix milliseconds", (atMs) => atMs),
 ];
 
-function setWithExpiry(hash: Collection, args: Args, store: Store): Outcome {
+function setWithExpiry(hash: Collection, args: Args, store: CommandContext): Outcome {
   const at = args.findIndex((word) => optionName(word) === "FIELDS");
   const [options, count, pairs] = [args.slice(0, Math.max(0, at)), args[at + 1], args.slice(at + 2)];
   if (at < 0 || pairs.length === 0 || pairs.length !== 2 * parseInteger(count ?? Buffer.from("x")))

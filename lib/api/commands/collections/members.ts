@@ -9,7 +9,7 @@ import { emptySource } from "../../../core/collections/source.ts";
 import { CollectionView } from "../../../core/collections/view.ts";
 import type { CollectionResult, CollectionType, CollectionMember, MemberChange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Pages, type Store } from "../command.ts";
+import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Pages, type CommandContext } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
 import { CommandError, Pairs, sizeOfReply, wrongType, type Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
@@ -25,7 +25,7 @@ export function describe([name, usage, count, about]: Head): Pick<Command, "name
 }
 
 /** A missing key is an empty collection. A command that reads several keys passes one budget. Throws CommandError for another type. */
-export function readCollection({ values }: Store, type: CollectionType, key: Buffer, budget = new ReplyBudget()): BoundedCollection {
+export function readCollection({ values }: CommandContext, type: CollectionType, key: Buffer, budget = new ReplyBudget()): BoundedCollection {
   const value = values.get(key);
   if (value === undefined) return new BoundedCollection(new CollectionView(emptySource(type)), budget);
   // A whole value is read and parsed before its first member.
@@ -36,7 +36,7 @@ export function readCollection({ values }: Store, type: CollectionType, key: Buf
 }
 
 export async function writeMembers(
-  { values }: Store,
+  { values }: CommandContext,
   type: CollectionType,
   key: Buffer,
   changes: readonly MemberChange[],
@@ -47,7 +47,7 @@ export async function writeMembers(
 
 /** Replaces whatever the key holds. Without changes the key is deleted. */
 export async function replaceMembers(
-  { values }: Store,
+  { values }: CommandContext,
   type: CollectionType,
   key: Buffer,
   changes: readonly MemberChange[],
@@ -61,7 +61,7 @@ export function removalsOf(members: Iterable<Pick<CollectionMember, "name">>): M
   return Array.from(members, ({ name }) => ({ kind: "remove", name }));
 }
 
-type Read<T> = (collection: BoundedCollection, args: Args, store: Store) => T | Promise<T>;
+type Read<T> = (collection: BoundedCollection, args: Args, store: CommandContext) => T | Promise<T>;
 
 /** `read` gets the arguments after the key. */
 export function readCommand(type: CollectionType, head: Head, read: Read<Reply>): Command {
@@ -87,7 +87,7 @@ export function listingCommand(type: CollectionType, head: Head, parse: (args: A
 const PAGE_MEMBERS_MAX = 10_000;
 const PAGE_BYTES_MAX = 1024 * 1024;
 
-function pagesOf(store: Store, type: CollectionType, key: Buffer, { selection, replyOf }: Listing): Pages {
+function pagesOf(store: CommandContext, type: CollectionType, key: Buffer, { selection, replyOf }: Listing): Pages {
   return async (onPage) => {
     const page: CollectionMember[] = [];
     let bytes = 0;
@@ -109,7 +109,7 @@ export function writeCommand(
   changesOf: (args: Args) => readonly MemberChange[],
   replyOf: (result: CollectionResult) => Reply,
 ): Command {
-  const run = (store: Store, args: Args): Promise<Reply> => writeMembers(store, type, args[0]!, changesOf(args.slice(1))).then(replyOf);
+  const run = (store: CommandContext, args: Args): Promise<Reply> => writeMembers(store, type, args[0]!, changesOf(args.slice(1))).then(replyOf);
   return { ...describe(head), effect: "write", keys: ONE_KEY, run };
 }
 
@@ -120,11 +120,11 @@ export interface Outcome {
 
 /** `decide` may be called several times. */
 export function changeCommand(type: CollectionType, head: Head, decide: Read<Outcome>): Command {
-  const run = (store: Store, args: Args): Promise<Reply> => changeMembers(store, type, args, decide);
+  const run = (store: CommandContext, args: Args): Promise<Reply> => changeMembers(store, type, args, decide);
   return { ...describe(head), effect: "grouped", keys: ONE_KEY, run };
 }
 
-export function changeMembers(store: Store, type: CollectionType, [key, ...args]: Args, decide: Read<Outcome>): Promise<Reply> {
+export function changeMembers(store: CommandContext, type: CollectionType, [key, ...args]: Args, decide: Read<Outcome>): Promise<Reply> {
   return store.groups.run(store, [key!], async (draft) => {
     const { changes = [], reply } = await decide(readCollection(draft, type, key!), args, draft);
     if (changes.length > 0) await writeMembers(draft, type, key!, changes);

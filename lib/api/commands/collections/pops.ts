@@ -13,7 +13,7 @@ import {
   syntaxError,
   type Command,
   type Pop,
-  type Store,
+  type CommandContext,
   type Taken,
 } from "../command.ts";
 import { clientKey } from "../databases.ts";
@@ -70,10 +70,10 @@ function popFrom(
   count: number,
   replyOf: (members: readonly CollectionMember[], key: Buffer) => Reply,
 ): Pop {
-  const take = async (draft: Store, key: Buffer): Promise<Taken> => {
+  const take = async (draft: CommandContext, key: Buffer): Promise<Taken> => {
     const members = count === 0 ? [] : readCollection(draft, type, key).slice(0, count - 1, end === "right");
     if (members.length > 0) await writeMembers(draft, type, key, removalsOf(members));
-    const putBack = (store: Store): Promise<unknown> =>
+    const putBack = (store: CommandContext): Promise<unknown> =>
       writeMembers(store, type, key, type === "zset" ? additionsOf(members) : pushesOf(end, members.map(({ value }) => value).reverse()));
     return { reply: replyOf(members, clientKey(key)), putBack };
   };
@@ -148,7 +148,7 @@ function moveCommands(head: Head, endsIn: (args: Args) => readonly [from: End, t
   const parse = (args: Args): Pop => {
     const [from, to] = endsIn(args);
     const destination = args[1]!;
-    const take = async (draft: Store, source: Buffer): Promise<Taken> => {
+    const take = async (draft: CommandContext, source: Buffer): Promise<Taken> => {
       readCollection(draft, "list", destination);
       const [element] = readCollection(draft, "list", source).slice(0, 0, from === "right");
       // The push comes first, so that a list that is rotated is never empty and keeps its TTL.

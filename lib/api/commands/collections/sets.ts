@@ -1,7 +1,7 @@
 /** Set commands. An element that is added on one node while another removes it stays. */
 import type { MemberChange } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type Store } from "../command.ts";
+import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type CommandContext } from "../command.ts";
 import { ALL_MEMBERS, expectAll, take, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,
@@ -72,12 +72,12 @@ function additionsOf(names: Iterable<Buffer>): MemberChange[] {
   return Array.from(distinct.values(), (name) => ({ kind: "set", name }));
 }
 
-function setsAt(store: Store, keys: Args): BoundedCollection[] {
+function setsAt(store: CommandContext, keys: Args): BoundedCollection[] {
   const budget = new ReplyBudget();
   return keys.map((key) => readCollection(store, "set", key, budget));
 }
 
-async function move(draft: Store, [source, destination, name]: Args): Promise<number> {
+async function move(draft: CommandContext, [source, destination, name]: Args): Promise<number> {
   const from = readCollection(draft, "set", source!);
   if (from.count === 0) return 0;
   readCollection(draft, "set", destination!);

@@ -1,7 +1,7 @@
 /** SORT and SORT_RO: the elements of a list, set or sorted set, ordered by themselves or by the values of other keys. */
 import { isUtf8 } from "node:buffer";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { MANY, ONE_KEY, optionName, syntaxError, type Command, type Store } from "../command.ts";
+import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { databaseOf, storedKey } from "../databases.ts";
 import { wrongType, type Reply } from "../reply.ts";
 import { bytesOf, keyOf } from "../values.ts";
@@ -69,7 +69,7 @@ function valuesOf(args: Args, option: string): Buffer[] {
   return positionsOf(args, option).map((at) => args[at]!);
 }
 
-function sort(store: Store, args: Args): (Buffer | null)[] {
+function sort(store: CommandContext, args: Args): (Buffer | null)[] {
   const names = optionsIn(args).map(({ name }) => name);
   if (names.includes("")) throw syntaxError(`SORT takes ${USAGE}`);
   const limit = positionsOf(args, "LIMIT").at(-1);
@@ -103,7 +103,7 @@ function ordered(elements: readonly Buffer[], isAlpha: boolean, weightOf: (eleme
 
 /** Where patterns are looked up. */
 interface Place {
-  readonly store: Store;
+  readonly store: CommandContext;
   readonly database: number;
   readonly budget: ReplyBudget;
 }

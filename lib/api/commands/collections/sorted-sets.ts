@@ -1,6 +1,6 @@
 /** Sorted-set commands for single members. Of concurrent ZADDs of a member the latest wins, and concurrent increments add up. */
 import type { Collection, CollectionMember, MemberChange } from "../../../core/interface/collections.ts";
-import { MANY, ONE_KEY, optionName, syntaxError, type Command, type Store } from "../command.ts";
+import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError, Double, NULL_ARRAY, Pairs, type Reply } from "../reply.ts";
 import {
   changeMembers,
@@ -84,7 +84,7 @@ function rankCommand(name: string, first: string, convert: (rank: number, count:
   });
 }
 
-function add(store: Store, args: Args): Promise<Reply> {
+function add(store: CommandContext, args: Args): Promise<Reply> {
   const options = new Set<string>();
   let at = 1;
   while (ADD_OPTIONS.includes(optionName(args[at]))) options.add(optionName(args[at++]));

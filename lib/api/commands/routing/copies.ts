@@ -1,5 +1,5 @@
 /** Waits until other nodes hold the writes that this node has accepted, for its own clients or for a node that has forwarded them. */
-import { ONE_KEY, parseInteger, type Command, type Store } from "../command.ts";
+import { ONE_KEY, parseInteger, type Command, type CommandContext } from "../command.ts";
 
 /** The longest delay of a timer. */
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
@@ -11,7 +11,7 @@ const NETWORK_MS = 1_000;
  * Resolves with the number of peers that hold the writes since `sinceMs`, once it reaches `peers`, the time is up, or the client has gone.
  * A timeout of 0 is none.
  */
-export function awaitCopies({ replication, signal }: Store, sinceMs: number, peers: number, timeoutMs: number): number | Promise<number> {
+export function awaitCopies({ replication, signal }: CommandContext, sinceMs: number, peers: number, timeoutMs: number): number | Promise<number> {
   if (replication === undefined) return 0;
   const count = replication.barrier(sinceMs, peers);
   if (count() >= peers || signal?.aborted === true) return count();

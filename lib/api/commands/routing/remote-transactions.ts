@@ -5,7 +5,7 @@ import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError } from "../../../core/routing/spread.ts";
 import { commitTo, remotePatience, snapshotOf } from "../../../core/transactions/backend.ts";
 import { Transactions, type Body, type Transact, type TransactingSource, type Turn } from "../../../core/transactions/transactions.ts";
-import { effectOf, isScript, type Command, type Store, type Together } from "../command.ts";
+import { effectOf, isScript, type Command, type CommandContext, type Together } from "../command.ts";
 import { unlessError, type Reply } from "../reply.ts";
 import { attempt, publish, type Outcome } from "../transactions/atomic.ts";
 import { attemptShared } from "../transactions/group-commit.ts";
@@ -26,19 +26,19 @@ export class RemoteTransactions {
     this.#sources = sources;
   }
 
-  async runCommand(source: Source, store: Store, command: Command, args: readonly Buffer[], keys: readonly string[]): Promise<Reply> {
+  async runCommand(source: Source, store: CommandContext, command: Command, args: readonly Buffer[], keys: readonly string[]): Promise<Reply> {
     if (BLIND_WRITES.has(command.name) && effectOf(command, args) === "write") return command.run(writingTo(store, source), args);
     const body: Body<Outcome> = (draft) => attemptShared(store, draft, async (drafted) => command.run(drafted, args));
     const writersTurn = keys.length > 1 || isScript(command) ? "alone" : "shared";
     return unlessError(await this.#run(source, store, keys, body, command.effect === "read" ? "none" : writersTurn));
   }
 
-  runTogether(source: Source, store: Store, together: Together, keys: readonly string[], turn: Turn): Promise<Reply> {
+  runTogether(source: Source, store: CommandContext, together: Together, keys: readonly string[], turn: Turn): Promise<Reply> {
     return this.#run(source, store, keys, (draft) => attempt(store, draft, (drafted) => runQueue(drafted, together)), turn);
   }
 
   /** Only declared keys are fetched. A body that reads another one runs again, with that key declared too. */
-  async #run(source: TransactingSource, store: Store, declared: readonly string[], body: Body<Outcome>, turn: Turn): Promise<Reply> {
+  async #run(source: TransactingSource, store: CommandContext, declared: readonly string[], body: Body<Outcome>, turn: Turn): Promise<Reply> {
     const keys = [...new Set(declared)];
     const keysMax = source.limits?.keys ?? KEYS_MAX;
     if (keys.length > keysMax) throw new ConcordError("too-large", `a command or transaction can use at most ${keysMax} agreed keys`);
@@ -51,7 +51,7 @@ export class RemoteTransactions {
     }
   }
 
-  #fallbackFor(source: Source, { values, nowMs }: Store): Transact {
+  #fallbackFor(source: Source, { values, nowMs }: CommandContext): Transact {
     const known = this.#fallbacks.get(source);
     if (known !== undefined) return known;
     const transactions = new Transactions({
@@ -70,7 +70,7 @@ export class RemoteTransactions {
 }
 
 /** A store whose operations go to the source as they are. */
-function writingTo(store: Store, source: Source): Store {
+function writingTo(store: CommandContext, source: Source): CommandContext {
   const get = (key: string): never => {
     throw new ElsewhereError(key);
   };

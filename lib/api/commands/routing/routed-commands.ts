@@ -8,7 +8,7 @@ import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError, followMoves, gather, isElsewhere, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
-import { checkArity, isScript, keysOf, type Command, type CommandRouting, type Queued, type Store, type Together } from "../command.ts";
+import { checkArity, isScript, keysOf, type Command, type CommandRouting, type Queued, type CommandContext, type Together } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, OK, sizeOfReply, toCommandError, unlessError, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
@@ -49,7 +49,7 @@ class RoutedCommands implements CommandRouting {
     return keysOf(command, args).every((key) => this.#sources.of(key.toString("utf8")) === this.#sources.local);
   }
 
-  run(store: Store, command: Command, args: Args): Reply | Promise<Reply> {
+  run(store: CommandContext, command: Command, args: Args): Reply | Promise<Reply> {
     const keys = keysOf(command, args).map(keyOf);
     if (keys.length > 1 && SPLIT.has(command.name)) return this.#runSplit(store, command, args, keys);
     return followMoves((moved) => {
@@ -58,7 +58,7 @@ class RoutedCommands implements CommandRouting {
     });
   }
 
-  runTogether(store: Store, together: Together): Promise<Reply> {
+  runTogether(store: CommandContext, together: Together): Promise<Reply> {
     const keys = [...together.watched.keys(), ...together.queue.flatMap((queued) => queued.keys.map(keyOf))];
     return followMoves(async (moved) => {
       addUndeclared(keys, moved);
@@ -71,14 +71,14 @@ class RoutedCommands implements CommandRouting {
     });
   }
 
-  #runAt(source: Source, store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
+  #runAt(source: Source, store: CommandContext, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
     if (source === this.#sources.local) return command.run(store, args);
     return source.runCommands === undefined
       ? this.#remote.runCommand(source, store, command, args, keys)
       : forward(source, store, command, args);
   }
 
-  #runSplit(store: Store, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
+  #runSplit(store: CommandContext, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
     const step = command.keys[2];
     // The command itself reports a missing value.
     if (args.length % step !== 0 || (command.effect === "read" && this.isLocal(command, args))) return command.run(store, args);
@@ -107,7 +107,7 @@ function joinReplies({ name, effect }: Command, parts: Parts<Reply>): Reply {
   return parts.done.reduce((sum, { result }) => sum + (result as number), 0);
 }
 
-async function forward(source: Source, store: Store, command: Command, args: Args): Promise<Reply> {
+async function forward(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
   const request = encodeForwarded({ commands: [await wordsOf(store, { command, args })], databases: [store.database], watched: undefined });
   const signal = command.effect === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
   return unlessError(
@@ -116,7 +116,7 @@ async function forward(source: Source, store: Store, command: Command, args: Arg
 }
 
 /** Commands about the connection, such as PING, are answered here. */
-async function forwardTogether(source: Source, store: Store, { queue, watched, wasCreated, notes }: Together): Promise<Reply> {
+async function forwardTogether(source: Source, store: CommandContext, { queue, watched, wasCreated, notes }: Together): Promise<Reply> {
   if (wasCreated?.() === true) return NULL_ARRAY;
   const sent = queue.filter(({ command }) => COMMANDS.has(command.name));
   const commands: Args[] = [];
@@ -136,7 +136,7 @@ async function forwardTogether(source: Source, store: Store, { queue, watched, w
 }
 
 /** A client expects the node that it talks to to cache its scripts. So a script is cached here, and always forwarded as text. */
-async function wordsOf({ scripts, values }: Store, { command: { name }, args }: Omit<Queued, "keys">): Promise<Args> {
+async function wordsOf({ scripts, values }: CommandContext, { command: { name }, args }: Omit<Queued, "keys">): Promise<Args> {
   const [first, ...rest] = args;
   if (name === "EVAL" || name === "EVAL_RO") {
     const thread = scripts.threads[name === "EVAL" ? "rw" : "ro"];
@@ -148,7 +148,7 @@ async function wordsOf({ scripts, values }: Store, { command: { name }, args }: 
 }
 
 /** Runs what another node has forwarded. Rejects with `elsewhere`, having written nothing, if this node does not store its keys. */
-export async function runForwarded(store: Store, request: Uint8Array): Promise<Uint8Array> {
+export async function runForwarded(store: CommandContext, request: Uint8Array): Promise<Uint8Array> {
   const { commands, databases, watched, notes } = decodeForwarded(request);
   let declared: readonly string[] = [];
   try {

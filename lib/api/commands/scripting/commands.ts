@@ -1,7 +1,7 @@
 /** EVAL, its variants, and SCRIPT. A script is one transaction: it runs against a draft, and again if a key that it read has changed before the commit. */
 import { ConcordError } from "../../../core/errors.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
-import { checkArity, countedKeys, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type Store } from "../command.ts";
+import { checkArity, countedKeys, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type CommandContext } from "../command.ts";
 import { argumentsIn, clientKey, parseDatabase } from "../databases.ts";
 import { OK, CommandError, toCommandError, unlessError, Status, type Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
@@ -55,7 +55,7 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
   ];
 }
 
-async function manage({ scripts, values }: Store, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
+async function manage({ scripts, values }: CommandContext, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
   const word = optionName(subcommand);
   if (word === "EXISTS") return args.map((sha1) => Number(scripts.find(sha1) !== undefined));
   if (word === "LOAD" && args.length === 1) return (await scripts.load(args[0]!, scripts.threads.rw, scripts.budgetFor(values.kv))).sha1;
@@ -66,7 +66,7 @@ async function manage({ scripts, values }: Store, [subcommand, ...args]: readonl
 }
 
 async function evaluate(
-  store: Store,
+  store: CommandContext,
   commands: CommandTable,
   by: "script" | "sha1",
   role: "ro" | "rw",
@@ -88,7 +88,7 @@ async function evaluate(
   const mayWrite = role === "rw" && script.writes !== false;
   const job = { kind: "run", code: script.code, keys: words.slice(0, keyCount), args: words.slice(keyCount) } as const;
   const { bytes } = budget;
-  const body = async (draft: Store): Promise<Reply> => {
+  const body = async (draft: CommandContext): Promise<Reply> => {
     // A retry gets back the memory budget of the previous attempt, but not its time.
     budget.bytes = bytes;
     const context: CallContext = { draft, commands, mayWrite, budget };
@@ -102,7 +102,7 @@ async function evaluate(
 
 interface CallContext {
   /** SELECT replaces it, until the script ends. */
-  draft: Store;
+  draft: CommandContext;
   readonly commands: CommandTable;
   readonly mayWrite: boolean;
   readonly budget: Budget;

@@ -1,10 +1,10 @@
-/** Runs commands as a transaction (lib/core/transactions/README.md). They get a `Store` whose keys are those of the draft. */
+/** Runs commands as a transaction (lib/core/transactions/README.md). They get a `CommandContext` whose keys are those of the draft. */
 import type { KvValue } from "../../../core/interface/kv.ts";
 import type { KeyOperation } from "../../../core/interface/operation.ts";
 import { localBackend } from "../../../core/transactions/backend.ts";
 import type { Draft } from "../../../core/transactions/draft.ts";
 import { Transactions, type Turn } from "../../../core/transactions/transactions.ts";
-import type { Body, Store } from "../command.ts";
+import type { Body, CommandContext } from "../command.ts";
 import { Counters } from "../counters.ts";
 import type { Publication } from "../pubsub/channels.ts";
 import type { Reply } from "../reply.ts";
@@ -17,16 +17,16 @@ export interface Outcome {
 }
 
 /** On a draft, a command's group is the transaction itself. */
-const IN_TRANSACTION: Store["groups"] = { isOpen: false, run: (draft, _, body) => body(draft), forClient: () => IN_TRANSACTION };
+const IN_TRANSACTION: CommandContext["groups"] = { isOpen: false, run: (draft, _, body) => body(draft), forClient: () => IN_TRANSACTION };
 
 /** Runs `body` as one serializable transaction on the keys of `store`. `keys` need not name all that it reads. */
-export async function runAtomically(store: Store, body: Body, keys: readonly Buffer[] = [], turn: Turn = "alone"): Promise<Reply> {
+export async function runAtomically(store: CommandContext, body: Body, keys: readonly Buffer[] = [], turn: Turn = "alone"): Promise<Reply> {
   return publish(store, await store.transactions.run(keys.map(String), (draft) => attempt(store, draft, body), turn));
 }
 
-export async function attempt(store: Store, draft: Draft, body: Body): Promise<Outcome> {
+export async function attempt(store: CommandContext, draft: Draft, body: Body): Promise<Outcome> {
   const published: Publication[] = [];
-  const channels: Store["channels"] = {
+  const channels: CommandContext["channels"] = {
     ...store.channels,
     publish(publication) {
       published.push(publication);
@@ -46,7 +46,7 @@ export async function attempt(store: Store, draft: Draft, body: Body): Promise<O
   return { reply, published };
 }
 
-export function publish({ channels }: Store, { reply, published }: Outcome): Reply {
+export function publish({ channels }: CommandContext, { reply, published }: Outcome): Reply {
   for (const publication of published) channels.publish(publication);
   return reply;
 }
@@ -58,7 +58,7 @@ interface Change {
 }
 
 /** Reads one key and then writes it. `decide` may be called several times. */
-export function changeKey(store: Store, arg: Buffer, decide: (current: KvValue | undefined, key: string) => Change): Promise<Reply> {
+export function changeKey(store: CommandContext, arg: Buffer, decide: (current: KvValue | undefined, key: string) => Change): Promise<Reply> {
   const key = keyOf(arg);
   const body = async (draft: Draft): Promise<Reply> => {
     const { write, reply } = decide(store.values.unlessEmpty(key, draft.get(key)), key);

@@ -5,7 +5,7 @@
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { BATCH_JOBS_MAX } from "../../../core/transactions/batcher.ts";
 import type { Draft } from "../../../core/transactions/draft.ts";
-import type { Body, Groups, Store } from "../command.ts";
+import type { Body, Groups, CommandContext } from "../command.ts";
 import { CommandError, sizeOfReply, unlessError, type Reply } from "../reply.ts";
 import { createPacer } from "../turns.ts";
 import { attempt, publish, type Outcome } from "./atomic.ts";
@@ -24,7 +24,7 @@ export class ClientGroups implements Groups {
     return this.#last !== undefined && this.#last.bodies.length < BATCH_JOBS_MAX;
   }
 
-  async run(store: Store, keys: readonly Buffer[], body: Body): Promise<Reply> {
+  async run(store: CommandContext, keys: readonly Buffer[], body: Body): Promise<Reply> {
     const group = this.isOpen ? this.#last! : this.#begin(store);
     for (const key of keys) group.keys.add(String(key));
     const at = group.bodies.push((draft) => attemptShared(store, draft, body)) - 1;
@@ -37,7 +37,7 @@ export class ClientGroups implements Groups {
   }
 
   /** A connection starts its pipelined commands synchronously, so the group is complete in the next microtask. */
-  #begin({ transactions }: Store): Group {
+  #begin({ transactions }: CommandContext): Group {
     const submit = (): Promise<Outcome>[] => {
       if (this.#last === group) this.#last = undefined;
       return transactions.runAll([...group.keys], group.bodies);
@@ -54,7 +54,7 @@ const limits = new WeakMap<Draft, { readonly budget: ReplyBudget; readonly pace:
  * Runs a command on a draft that others share. A CommandError becomes its reply, and the others go on. Any other error may come after a
  * part of the command's writes, so it discards the draft.
  */
-export async function attemptShared(store: Store, draft: Draft, body: Body): Promise<Outcome> {
+export async function attemptShared(store: CommandContext, draft: Draft, body: Body): Promise<Outcome> {
   if (!limits.has(draft)) limits.set(draft, { budget: new ReplyBudget(), pace: createPacer() });
   const { budget, pace } = limits.get(draft)!;
   const outcome = await attempt(store, draft, async (drafted) => {

@@ -1,12 +1,12 @@
 /** Runs the commands of a MULTI as one transaction on this node. */
 import { OverBudgetError, ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
-import type { Store, Together } from "../command.ts";
+import type { CommandContext, Together } from "../command.ts";
 import { NULL_ARRAY, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
 import { createPacer } from "../turns.ts";
 import { runAtomically } from "./atomic.ts";
 
-export function runTogether(store: Store, together: Together): Promise<Reply> {
+export function runTogether(store: CommandContext, together: Together): Promise<Reply> {
   const { queue, watched } = together;
   const keys = [...[...watched.keys()].map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
   // A read-only token can send a slow script. Writers must not queue behind it.
@@ -15,7 +15,7 @@ export function runTogether(store: Store, together: Together): Promise<Reply> {
 }
 
 /** Reads the watched keys through the draft, so that its commit validates them too. As in Redis, a failed command does not stop the others. */
-export async function runQueue(draft: Store, { queue, watched, wasCreated }: Together): Promise<Reply> {
+export async function runQueue(draft: CommandContext, { queue, watched, wasCreated }: Together): Promise<Reply> {
   if (wasCreated?.() === true || [...watched].some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag)) return NULL_ARRAY;
   const replies: Reply[] = [];
   const [budget, pace] = [new ReplyBudget(), createPacer()];

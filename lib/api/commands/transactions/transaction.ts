@@ -4,7 +4,7 @@
  */
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { spread, throwIfFailed } from "../../../core/routing/spread.ts";
-import { keysOf, ONE_KEY, type Command, type Queued, type Store } from "../command.ts";
+import { keysOf, ONE_KEY, type Command, type Queued, type CommandContext } from "../command.ts";
 import { NULL_ARRAY, OK, CommandError, Status, type Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
 import { WatchedKeys } from "./watched-keys.ts";
@@ -25,13 +25,13 @@ export const WATCH_AT_HOLDER: Command = {
 };
 
 export class Transaction {
-  readonly #store: Store;
+  readonly #store: CommandContext;
   #queue: Queued[] | undefined;
   /** A command was rejected instead of queued, so EXEC must fail. */
   #isBroken = false;
   #watched: WatchedKeys;
 
-  constructor(store: Store) {
+  constructor(store: CommandContext) {
     this.#store = store;
     this.#watched = new WatchedKeys(store.keyspace.kv);
   }
