@@ -32,7 +32,7 @@ const layers: Readonly<Record<string, Layer>> = {
   "cluster/membership": { from: ["core"], node: false },
   "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership"], node: false },
   "cluster/ring": { from: ["core", "cluster/repair", "cluster/membership", "cluster/replica"], node: false },
-  "cluster/node": { from: ["core", "cluster/replica", "cluster/ring"], node: false },
+  "cluster/node": { from: ["core", "cluster/replica"], node: false },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
   storage: { from: ["core"], node: true },

@@ -19,7 +19,6 @@ import { hasLostMembers, lostMembersError } from "../../core/store/quarantine.ts
 import type { RowReader } from "../../core/collections/stored-members.ts";
 import type { Changed } from "../../core/store/change.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
-import { ringOf } from "../ring/ring.ts";
 import { besideCollections, CollectionValue, tokenKeyOf } from "./collection-value.ts";
 import type { OperatorRepairs } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
@@ -147,9 +146,7 @@ export class KvCollections {
         const [first, last = 0] = context.rangesOf(incarnation);
         return first !== 1 || last < counter;
       });
-    const { replica } = this.#node;
-    const ring = ringOf(replica);
-    for (const { address, isUp } of ring?.serversOf(ring.stores.partitionOf(key)) ?? replica.membership.members())
+    for (const { address, isUp } of this.#node.replica.placement.peersServing(key))
       if (isUp && isBehind()) await this.#repairFrom(address, repairs);
     if (isBehind()) throw new ConcordError("behind", "this node has not received all members that the token has seen; try again");
     // What a push has delivered may not be durable yet.

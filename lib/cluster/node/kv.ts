@@ -38,7 +38,6 @@ import type { Node } from "./node.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import { memberSumOf } from "../replica/reads.ts";
 import type { ClusterMember, Operation } from "../replica/replica.ts";
-import { ringOf } from "../ring/ring.ts";
 
 export interface KvDeps {
   readonly node: Node;
@@ -177,7 +176,7 @@ export function createKv(deps: KvDeps): NodeKv {
       const result = await node.queryHolders(bytes);
       if (!result.ok) throw result.error;
       const own = { dots: dotsOf(read(bytes)), memberSum: rejectIfDamaged(node, () => memberSumOf(stores.storeOf(bytes), bytes)) };
-      return holdersOf(deps, own, membersWith(node, bytes), result.held ?? []);
+      return holdersOf(deps, own, node.replica.placement.peersHolding(bytes), result.held ?? []);
     },
 
     watch(prefix, listener) {
@@ -296,13 +295,6 @@ export function createKv(deps: KvDeps): NodeKv {
     const event: KvEvent = { ...about, key: keyFromBytes(key) };
     for (const watcher of watchers) if (isCoveredBy(watcher.prefix, key)) call(watcher.listener, event, deps.onWatcherError);
   }
-}
-
-/** The members that should have the key: on a partitioned node, those with an assignment to its partition or a copy of it. */
-function membersWith({ replica }: Node, key: EntryKey): readonly ClusterMember[] {
-  const ring = ringOf(replica);
-  const copies = ring?.partition(ring.stores.partitionOf(key))?.copies;
-  return replica.membership.members().filter((member) => copies?.some(({ id }) => id === member.id) !== false);
 }
 
 /** On a partitioned node, the numbers cover the partitions that serve clients here, and the context is that of the largest. */

@@ -76,6 +76,14 @@ export class FullCopy implements Placement {
     return this.data.summary();
   }
 
+  peersHolding(): readonly ClusterMember[] {
+    return this.#node.membership.members();
+  }
+
+  peersServing(): readonly ClusterMember[] {
+    return this.#node.membership.members();
+  }
+
   step(sender: string | undefined, now: Now, dispatch: () => Output[]): Output[] {
     return this.copy.run(sender, now, dispatch);
   }

@@ -9,6 +9,7 @@ import type { Output, RepairProgress, StalledRepair } from "../../core/interface
 import type { ScrubView } from "../../core/interface/status.ts";
 import type { Now, StorageBatch, StorageReader } from "../../core/ports.ts";
 import type { Message, Ping, Summary } from "../../core/wire/message.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Copy, CopyDeps } from "./copy.ts";
 import type { Identity } from "./identity.ts";
@@ -76,6 +77,10 @@ export interface Placement extends DataListener {
   repairing(now: Now): RepairProgress | undefined;
   stalledRepairs(now: Now): readonly StalledRepair[];
   summary(): Summary;
+  /** The peers that should have the key. */
+  peersHolding(key: EntryKey): readonly ClusterMember[];
+  /** The peers from which the key can be repaired, best first. */
+  peersServing(key: EntryKey): readonly ClusterMember[];
   /** Runs one step of the replica. `sender`: the peer, if the input is a message. */
   step(sender: string | undefined, now: Now, dispatch: () => Output[]): Output[];
   /** Whether background work needs another `continue`. */

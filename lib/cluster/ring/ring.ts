@@ -12,6 +12,7 @@ import { allPartitions } from "../../core/partitions/slots.ts";
 import type { Now, StorageReader } from "../../core/ports.ts";
 import type { CopyMessage, Ping, Summary } from "../../core/wire/message.ts";
 import { RING_RECEIPTS_MAX, type RingReport } from "../../core/wire/ring-report.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import { refusedOf } from "../repair/puller.ts";
 import type { CopyDeps } from "../replica/copy.ts";
@@ -152,6 +153,16 @@ export class Ring implements Placement {
       (member.status === "alive" ? 0 : 2 * COPIES_MAX) + (holders.includes(id) ? holders.indexOf(id) : COPIES_MAX);
     const servers = this.#live.filter((peer) => peer.member.isUp && isReady(peer, partition));
     return servers.sort((a, b) => rankOf(a) - rankOf(b)).map(({ member }) => member);
+  }
+
+  peersServing(key: EntryKey): ClusterMember[] {
+    return this.serversOf(this.stores.partitionOf(key));
+  }
+
+  /** Those that are assigned the key's partition or have a copy of it; without a table, all. */
+  peersHolding(key: EntryKey): ClusterMember[] {
+    const copies = this.partition(this.stores.partitionOf(key))?.copies;
+    return this.#node.membership.members().filter((member) => copies?.some(({ id }) => id === member.id) !== false);
   }
 
   /** Undefined without a table. */

@@ -25,7 +25,12 @@ export function describe([name, usage, count, about]: Head): Pick<Command, "name
 }
 
 /** A missing key is an empty collection. A command that reads several keys passes one budget. Throws CommandError for another type. */
-export function readCollection({ values }: CommandContext, type: CollectionType, key: Buffer, budget = new ReplyBudget()): BoundedCollection {
+export function readCollection(
+  { values }: CommandContext,
+  type: CollectionType,
+  key: Buffer,
+  budget = new ReplyBudget(),
+): BoundedCollection {
   const value = values.get(key);
   if (value === undefined) return new BoundedCollection(new CollectionView(emptySource(type)), budget);
   // A whole value is read and parsed before its first member.
@@ -109,7 +114,8 @@ export function writeCommand(
   changesOf: (args: Args) => readonly MemberChange[],
   replyOf: (result: CollectionResult) => Reply,
 ): Command {
-  const run = (store: CommandContext, args: Args): Promise<Reply> => writeMembers(store, type, args[0]!, changesOf(args.slice(1))).then(replyOf);
+  const run = (store: CommandContext, args: Args): Promise<Reply> =>
+    writeMembers(store, type, args[0]!, changesOf(args.slice(1))).then(replyOf);
   return { ...describe(head), effect: "write", keys: ONE_KEY, run };
 }
 

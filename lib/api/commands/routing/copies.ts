@@ -11,7 +11,12 @@ const NETWORK_MS = 1_000;
  * Resolves with the number of peers that hold the writes since `sinceMs`, once it reaches `peers`, the time is up, or the client has gone.
  * A timeout of 0 is none.
  */
-export function awaitCopies({ replication, signal }: CommandContext, sinceMs: number, peers: number, timeoutMs: number): number | Promise<number> {
+export function awaitCopies(
+  { replication, signal }: CommandContext,
+  sinceMs: number,
+  peers: number,
+  timeoutMs: number,
+): number | Promise<number> {
   if (replication === undefined) return 0;
   const count = replication.barrier(sinceMs, peers);
   if (count() >= peers || signal?.aborted === true) return count();

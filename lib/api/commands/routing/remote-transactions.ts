@@ -26,7 +26,13 @@ export class RemoteTransactions {
     this.#sources = sources;
   }
 
-  async runCommand(source: Source, store: CommandContext, command: Command, args: readonly Buffer[], keys: readonly string[]): Promise<Reply> {
+  async runCommand(
+    source: Source,
+    store: CommandContext,
+    command: Command,
+    args: readonly Buffer[],
+    keys: readonly string[],
+  ): Promise<Reply> {
     if (BLIND_WRITES.has(command.name) && effectOf(command, args) === "write") return command.run(writingTo(store, source), args);
     const body: Body<Outcome> = (draft) => attemptShared(store, draft, async (drafted) => command.run(drafted, args));
     const writersTurn = keys.length > 1 || isScript(command) ? "alone" : "shared";
@@ -38,7 +44,13 @@ export class RemoteTransactions {
   }
 
   /** Only declared keys are fetched. A body that reads another one runs again, with that key declared too. */
-  async #run(source: TransactingSource, store: CommandContext, declared: readonly string[], body: Body<Outcome>, turn: Turn): Promise<Reply> {
+  async #run(
+    source: TransactingSource,
+    store: CommandContext,
+    declared: readonly string[],
+    body: Body<Outcome>,
+    turn: Turn,
+  ): Promise<Reply> {
     const keys = [...new Set(declared)];
     const keysMax = source.limits?.keys ?? KEYS_MAX;
     if (keys.length > keysMax) throw new ConcordError("too-large", `a command or transaction can use at most ${keysMax} agreed keys`);

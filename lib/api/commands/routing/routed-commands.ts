@@ -8,7 +8,16 @@ import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError, followMoves, gather, isElsewhere, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
-import { checkArity, isScript, keysOf, type Command, type CommandRouting, type Queued, type CommandContext, type Together } from "../command.ts";
+import {
+  checkArity,
+  isScript,
+  keysOf,
+  type Command,
+  type CommandRouting,
+  type Queued,
+  type CommandContext,
+  type Together,
+} from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, OK, sizeOfReply, toCommandError, unlessError, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";

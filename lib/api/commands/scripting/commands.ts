@@ -1,7 +1,17 @@
 /** EVAL, its variants, and SCRIPT. A script is one transaction: it runs against a draft, and again if a key that it read has changed before the commit. */
 import { ConcordError } from "../../../core/errors.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
-import { checkArity, countedKeys, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command, type CommandContext } from "../command.ts";
+import {
+  checkArity,
+  countedKeys,
+  MANY,
+  NO_KEYS,
+  syntaxError,
+  parseInteger,
+  optionName,
+  type Command,
+  type CommandContext,
+} from "../command.ts";
 import { argumentsIn, clientKey, parseDatabase } from "../databases.ts";
 import { OK, CommandError, toCommandError, unlessError, Status, type Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";

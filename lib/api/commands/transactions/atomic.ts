@@ -58,7 +58,11 @@ interface Change {
 }
 
 /** Reads one key and then writes it. `decide` may be called several times. */
-export function changeKey(store: CommandContext, arg: Buffer, decide: (current: KvValue | undefined, key: string) => Change): Promise<Reply> {
+export function changeKey(
+  store: CommandContext,
+  arg: Buffer,
+  decide: (current: KvValue | undefined, key: string) => Change,
+): Promise<Reply> {
   const key = keyOf(arg);
   const body = async (draft: Draft): Promise<Reply> => {
     const { write, reply } = decide(store.values.unlessEmpty(key, draft.get(key)), key);
