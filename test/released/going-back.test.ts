@@ -1,8 +1,9 @@
 /** A release refuses data that it would misread, and no node writes such data while a member may still run that release. */
 import { spawnSync } from "node:child_process";
-import { readFile } from "node:fs/promises";
+import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
+import { Redis } from "ioredis";
 import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
@@ -18,6 +19,11 @@ const [FIRST, SECOND] = ["17e3524", "6da7df4"];
 const THIRD = "6f2023e";
 
 const run = ({ url }: TestNode, command: string): Promise<string> => runRemoteCommand({ url }, command);
+
+async function writeToDatabase({ port }: TestNode): Promise<void> {
+  const redis = new Redis({ host: "127.0.0.1", port, db: 3 });
+  await redis.set("k", "v").finally(() => redis.disconnect());
+}
 
 /** Runs 0.2.0 or the current version, on one folder and port. */
 interface Machine {
@@ -87,6 +93,7 @@ test.serial("no member entry is written while a member that last ran 0.2.0 is aw
   for (const total of [12, 14]) {
     await a.today.end("SIGTERM");
     t.regex(await run(await a.today.start(), "RPUSH list x"), /last ran version 0.2.0 or older; upgrade it/);
+    await t.throwsAsync(writeToDatabase(a.today), { message: /has only database 0; upgrade it/ });
     t.is(await run(a.today, "HINCRBY h n 2"), `(integer) ${total}`);
   }
   await sameHash([a.today, await b.old.start()]);
@@ -109,4 +116,16 @@ test.serial("a restarted node remembers that a member which is away knows collec
   await run(await nodes[0]!.start(), "HSET h a 1 b 2");
   const { writes } = (await send(nodes[0]!.url, "GET", "/v1/why/h")).json as { writes: { member?: string }[] };
   t.deepEqual(writes.map(({ member }) => member).sort(), ["a", "b"]);
+});
+
+test.serial("a node of 0.2.0 that joins a cluster with collections is reported", async (t) => {
+  const [a, b] = (await machines(t, 2)) as [Machine, Machine];
+  await allUp(await Promise.all([a.today.start(), b.today.start()]));
+  await run(a.today, "HSET h a 1");
+  const attention = async () => (await a.today.client.status()).attention?.join() ?? "";
+  t.is(await attention(), "");
+  await b.today.end("SIGTERM");
+  await rm(b.old.options.folder!, { recursive: true });
+  await b.old.start();
+  await waitFor("the older member to be reported", async () => (await attention()).includes("this cluster has collections"));
 });

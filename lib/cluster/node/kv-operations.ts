@@ -2,6 +2,7 @@
 import type { DigestKey } from "../../core/data/digest.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
+import { isReserved } from "../../core/data/reserved-keys.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { checkCollectionWrite, checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
@@ -33,6 +34,7 @@ export class Translator {
   translate(operation: KeyOperation, at: number, nowMs: number): Operation {
     const key = checkKey(operation.key);
     const { condition } = operation;
+    if (isReserved(key) && operation.kind !== "delete" && operation.kind !== "check") this.#checkDatabasesKnown(at);
     switch (operation.kind) {
       case "put":
         return this.#put(key, operation, at, nowMs);
@@ -47,6 +49,13 @@ export class Translator {
       case "check":
         return { key, write: undefined, observed: [], condition };
     }
+  }
+
+  /** An older member would list and delete the keys of other databases as its own. */
+  #checkDatabasesKnown(at: number): void {
+    if (this.#deps.collections.peers !== "older") return;
+    const message = "a member of the cluster last ran version 0.2.0 or older, which has only database 0; upgrade it, or forget it";
+    throw new ConcordError("invalid", message, { operation: at });
   }
 
   #put(key: EntryKey, put: Put, at: number, nowMs: number): Operation {

@@ -4,6 +4,8 @@
  */
 import type { NodeStatus } from "../../core/interface/kv.ts";
 import type { RepairReceipt, UnreachedPeer } from "../../core/interface/output.ts";
+import type { Store } from "../../core/store/store.ts";
+import type { ClusterMember } from "../../cluster/membership/member.ts";
 import type { MemberExchange } from "../../cluster/replica/member-exchange.ts";
 
 export function attentionOf({ repairs, peers }: Pick<NodeStatus, "repairs" | "peers">): string[] {
@@ -23,6 +25,15 @@ export function attentionOfMembers({
     ...otherLayouts.map(({ peer, why }) => `This node exchanges no data with ${peer}: ${why}.`),
     ...(unreachable.length > 0 ? [aloneText(unreachable)] : []),
   ];
+}
+
+/** Reports the members that cannot show the collections which this node holds. They have gone back a release, or joined with an old one. */
+export function attentionOfOlder(members: readonly ClusterMember[], stores: readonly Store[]): string[] {
+  if (!stores.some(({ collections }) => collections.entries > 0)) return [];
+  const advice = "It shows wrong values for them, and its writes to them are lost. Keep clients away from it, and upgrade it.";
+  return members
+    .filter(({ isUp, storesMembers }) => isUp && storesMembers === false)
+    .map(({ currentAddress }) => `${currentAddress} runs version 0.2.0 or older, and this cluster has collections. ${advice}`);
 }
 
 export function refusedText({ peer, why }: { readonly peer: string; readonly why: string }): string {

@@ -11,7 +11,7 @@ import type { NodeTime } from "../node-time.ts";
 import type { NodeOptions } from "../options.ts";
 import type { NodeParts } from "../parts.ts";
 import { createAbout, requestsOf } from "./about.ts";
-import { attentionOf, attentionOfMembers, SEE_STATUS } from "./attention.ts";
+import { attentionOf, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
 import { createCluster } from "./cluster.ts";
 import { EventCounters } from "./counters.ts";
 import { refusedOf } from "./health.ts";
@@ -56,7 +56,12 @@ export function createReports(deps: ReportsDeps, { folder, merge = [] }: NodeOpt
   });
   parts.add({ onEvent: logEvent }, history, metrics);
 
-  const attention = () => [...attentionOf(kv.status()), ...attentionOfMembers(replica.members), ...parts.attention()];
+  const attention = () => [
+    ...attentionOf(kv.status()),
+    ...attentionOfMembers(replica.members),
+    ...attentionOfOlder(replica.membership.members(), kv.stores.all()),
+    ...parts.attention(),
+  ];
   const others = () => ({
     version,
     ready: isReady(),
