@@ -118,6 +118,21 @@ test.serial("the client's patch, add and remove do not undo a deletion that come
   t.deepEqual([await racing.patch("session", { user: "ann" }), await direct.get("session")], [false, { user: "ann" }]);
 });
 
+test.serial("a conflict of types is listed, read and resolved over HTTP, and an edit of another type is refused", async (t) => {
+  const { url, port, kv } = await startTestNode(t);
+  const run = await connectLines(t, port);
+  await run("RPUSH k a a");
+  const edit = { body: '["a","a","y"]', headers: { "content-type": "application/json", "concord-changed": "2" } };
+  const refused = await send(url, "PUT", "/v1/kv/k", edit);
+  t.is(refused.status, 400);
+  t.regex(refused.text, /holds a list/);
+  await kv.write([{ key: "k", value: Buffer.from('"text"'), beside: true }]);
+  t.like((await send(url, "GET", "/v1/conflicts")).json, { conflicts: [{ key: "k", siblings: 2 }] });
+  t.deepEqual((await send(url, "GET", "/v1/export")).json, { key: "k", value: "text" });
+  await connect(url).resolve("k", (values) => values[1]);
+  t.deepEqual([await run("LRANGE k 0 -1"), (await send(url, "GET", "/v1/conflicts")).json], ["[$a $a]", { conflicts: [] }]);
+});
+
 test.serial("DELETE with lost removes nothing from an intact key", async (t) => {
   const { url, port } = await startTestNode(t);
   const run = await connectLines(t, port);
