@@ -29,8 +29,14 @@ function shown(reply: Resp): string {
 function isMemberOrder({ words, redis, node, earlier }: Mismatch): boolean {
   const [expected, actual] = [shown(redis), shown(node)];
   if (words[0] === "GETRANGE") return expected.length === actual.length && earlier.some(([[name]]) => /^(?:H|SADD)/.test(name!));
-  const isSameCharacters = expected.split("").sort().join() === actual.split("").sort().join();
-  return /^M?GET$/.test(words[0]!) && /\$[[{]/.test(expected) && isSameCharacters;
+  const wasCounted = earlier.some(([[name]]) => name!.startsWith("HINCRBY"));
+  const charactersOf = (text: string): string => (wasCounted ? withoutQuotedNumbers(text) : text).split("").sort().join();
+  return /^M?GET$/.test(words[0]!) && /\$[[{]/.test(expected) && charactersOf(expected) === charactersOf(actual);
+}
+
+/** A node's own store keeps an incremented field a counter, so any number that is set there later is a JSON number too. */
+function withoutQuotedNumbers(json: string): string {
+  return json.replaceAll(/:"(-?\d{16}|-?\d+\.\d+)"/g, ":$1");
 }
 
 for (const kind of ["agreed", "ring"] as const) {
