@@ -72,6 +72,27 @@ test.serial("increments of one key from two nodes each get their own sum, and on
   );
 });
 
+test.serial("commands and other writes of one key share commits, get distinct sums and keep its expiry", async (t) => {
+  const [node] = await startTwo(t);
+  await node.command("SET lock:n 0 EX 600");
+  const expiry = await node.command("PEXPIRETIME lock:n");
+  const add = async (at: number): Promise<number> => {
+    if (at % 2 === 0) return Number((await node.command("INCR lock:n")).split(" ")[1]);
+    const { values } = await node.keys.write([{ key: "lock:n", value: undefined, increment: 1 }], { withValues: true });
+    return Number(Buffer.from(values![0]!.value).toString());
+  };
+  const revisionNow = async (): Promise<number> => Number((await node.keys.get("lock:n"))!.tag.split("-")[1]);
+  const before = await revisionNow();
+  const all = Array.from({ length: 40 }, (_, at) => at + 1);
+  const sums = await Promise.all(all.map(add));
+  t.deepEqual(
+    sums.sort((x, y) => x - y),
+    all,
+  );
+  t.true((await revisionNow()) - before < all.length / 2);
+  t.is(await node.command("PEXPIRETIME lock:n"), expiry);
+});
+
 test.serial("a prefix is agreed in every database, and each database has its own keys", async (t) => {
   const [a, b] = await connectTwo(t);
   for (const line of ["SET lock:a zero", "SELECT 3"]) await a(line);
