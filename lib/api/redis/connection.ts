@@ -385,7 +385,7 @@ export class Connection implements Session, Subscriber, Client {
     const effect = command === undefined ? "read" : effectOf(command, args);
     const stored = command === undefined ? args : argumentsIn(database, command, args);
     // A write that goes to another node could be overtaken by the next one.
-    const isOrdered = (effect === "write" || effect === "grouped") && routed?.isLocal(command!, stored) !== false;
+    const isOrdered = (effect === "write" || effect === "grouped") && routed.isLocal(command!, stored);
     const mayPipeline = isOrdered && effect === this.#running && (effect === "write" ? !transactions.isReserving : groups.isOpen);
     if (this.#slots.length === 0) this.#runningArguments = 0;
     else if (!mayPipeline || this.#runningArguments >= PIPELINED_ARGUMENTS_MAX) return false;
@@ -393,7 +393,7 @@ export class Connection implements Session, Subscriber, Client {
     if (effect !== "write" && !mayPipeline && !this.#hasTurn()) return false;
     this.#running = effect;
     this.#runningArguments += args.length;
-    this.#isPoppingHere = effect === "blocking" && routed?.isLocal(command!, stored) !== false;
+    this.#isPoppingHere = effect === "blocking" && routed.isLocal(command!, stored);
     try {
       const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, stored);
       if (!(reply instanceof Promise)) this.#reply(reply);
