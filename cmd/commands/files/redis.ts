@@ -87,7 +87,7 @@ function reportUnreadData(info: string | undefined, sizes: ReadonlyMap<number, n
 /** Redis 7.4 and Valkey 9 report field TTLs differently in INFO, so the command itself is tried. */
 async function supportsFieldTtls(send: Send, report: Report): Promise<boolean> {
   try {
-    await send("HPTTL", "", "FIELDS", "1", "");
+    await send("HPTTL", "any-key", "FIELDS", "1", "any-field");
     return true;
   } catch (error) {
     const { message } = error as Error;
