@@ -13,7 +13,7 @@ import { environmentName, readVariable, unknownVariables } from "./cli/environme
 import { EXIT, Failure, usageFailure } from "./cli/exit.ts";
 import { renderHelp } from "./cli/help.ts";
 import { suggest } from "./cli/suggest.ts";
-import { createPaint } from "./cli/terminal.ts";
+import { createPaint, printable } from "./cli/terminal.ts";
 
 const COMMANDS: Readonly<Record<string, readonly [description: string, load: () => Promise<Command>]>> = {
   up: ["starts a local cluster", async () => (await import("./commands/up/up.ts")).up],
@@ -165,7 +165,7 @@ function rootHelp(output: Terminal["stdout"]): Promise<string> {
 function report(error: unknown): void {
   const fail = (code: number, message: string): void => {
     exitCode = code;
-    stderr.write(`${createPaint(stderr)("red", `${prefix}:`)} ${message}\n`);
+    stderr.write(`${createPaint(stderr)("red", `${prefix}:`)} ${printable(message, { keepLines: true })}\n`);
   };
   if (error instanceof Failure)
     return fail(error.exitCode, error.message.replace(/\s*\n\s*/g, " ") + (error.seeHelp ? ` (${prefix} --help)` : ""));

@@ -5,7 +5,7 @@ import { checkFlags, checkValue, exampleOf, flagNames, HELP_FLAG, type ArgumentR
 import { environmentName, readVariable, type Environment } from "./environment.ts";
 import { Failure, usageFailure } from "./exit.ts";
 import { renderHelp, type Example } from "./help.ts";
-import type { Output } from "./terminal.ts";
+import { printableOutput, type Output } from "./terminal.ts";
 
 /** The parts of the process that a command may use. */
 export interface Terminal {
@@ -76,7 +76,9 @@ export function createCommand<const T extends ArgsDef>(options: CommandOptions<T
       const warning = plainTokenWarning(values);
       if (warning !== undefined) terminal.stderr.write(`concord ${name}: ${warning}\n`);
       try {
-        return await options.run(values, terminal, sources);
+        // JSON escapes only some of the characters that control a terminal.
+        const stdout = values["json"] === true ? printableOutput(terminal.stdout) : terminal.stdout;
+        return await options.run(values, { ...terminal, stdout }, sources);
       } catch (error) {
         // Usage errors start with the invalid flag. If its value came from a variable, name the variable instead.
         const flag = error instanceof Failure ? /^(?:with )?--([\w-]+)/.exec(error.message)?.[1] : undefined;

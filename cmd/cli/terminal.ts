@@ -49,6 +49,15 @@ export function printable(text: string, { keepLines = false } = {}): string {
   });
 }
 
+/** Escapes everything that is written to a terminal, and nothing in a pipe or a file. JSON stays valid. Each write must be whole text. */
+export function printableOutput(output: Output): Output {
+  if (output.isTTY !== true) return output;
+  return {
+    isTTY: true,
+    write: (text, done) => output.write(printable(Buffer.from(text).toString("utf8").replaceAll("\r\n", "\n"), { keepLines: true }), done),
+  };
+}
+
 /** Wraps at spaces. A word longer than the line is not split. */
 export function wrap(text: string, width: number): string[] {
   const lines: string[] = [];

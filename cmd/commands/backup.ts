@@ -4,6 +4,7 @@ import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure } from "../cli/exit.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
+import { printable } from "../cli/terminal.ts";
 import { bytesText } from "./status.ts";
 
 export const backup = createCommand({
@@ -49,7 +50,7 @@ export const backup = createCommand({
         });
       }),
     );
-    stdout.write(json ? `${JSON.stringify({ file, bytes, node, begun })}\n` : `${file}: ${bytesText(bytes)} from ${node}\n`);
+    stdout.write(json ? `${JSON.stringify({ file, bytes, node, begun })}\n` : `${file}: ${bytesText(bytes)} from ${printable(node)}\n`);
     return EXIT.done;
   },
 });

@@ -97,7 +97,7 @@ export const get = createCommand({
     const value = storedOf(found);
     if (json) await writeAll(stdout, `${jsonOf(value)}\n`);
     else if (stdout.isTTY === true)
-      await writeAll(stdout, withLineEnd(isText(value) ? shownText(value) : `${sizeOf(value)} (to save it: concord get KEY > FILE)`));
+      await writeAll(stdout, withLineEnd(isText(value) ? shownText(value) : `${printable(sizeOf(value))} (to save it: concord get KEY > FILE)`));
     else await writeBytes(stdout, value, exact || isFile(stdout));
     return EXIT.done;
   },
@@ -297,7 +297,7 @@ function jsonLine({ key, text, contentType, encoding, ttl }: ClientEntry): strin
 }
 
 function shownValue(entry: ClientEntry): string {
-  return entry.encoding === "base64" ? sizeOf(storedOf(entry)) : entry.text;
+  return entry.encoding === "base64" ? printable(sizeOf(storedOf(entry))) : printable(entry.text, { keepLines: true });
 }
 
 export function isJson(text: string): boolean {

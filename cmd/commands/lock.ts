@@ -7,6 +7,7 @@ import { SEVERAL_NODES, withFailoverClient } from "../cli/client.ts";
 import { createCommand, type Command, type Terminal } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
+import { printable } from "../cli/terminal.ts";
 import { readTtl } from "../cli/write-flags.ts";
 
 const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
@@ -64,7 +65,7 @@ function withCommand(words: readonly string[]): Command {
 function createWaitReporter({ stderr }: Terminal): (why: ClientError) => void {
   const reported = new Set<string>();
   return ({ code, message }) => {
-    if (!reported.has(code)) stderr.write(`concord lock: waiting: ${message.replace(/^\S+ refused: /, "")}\n`);
+    if (!reported.has(code)) stderr.write(`concord lock: waiting: ${printable(message.replace(/^\S+ refused: /, ""))}\n`);
     reported.add(code);
   };
 }

@@ -60,7 +60,7 @@ export const leave = createCommand({
     ["concord leave node3", "remove node3, through the node on port 8001"],
   ],
   async run({ name, ...connection }, { stdout, stderr }) {
-    await withClient(connection, (client) => leaveToEnd(client, name, (line) => void stderr.write(`${line}\n`)));
+    await withClient(connection, (client) => leaveToEnd(client, name, (line) => void stderr.write(`${printable(line)}\n`)));
     stdout.write(`${name === undefined ? connection.node : printable(name)} has left the cluster\n`);
     return EXIT.done;
   },

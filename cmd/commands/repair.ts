@@ -49,7 +49,7 @@ export const repair = createCommand({
       return EXIT.done;
     }
     const receipt = await withClient(connection, (client) =>
-      repairToEnd(client, name, (line) => void stderr.write(`${line}\n`), { acceptRemovals }),
+      repairToEnd(client, name, (line) => void stderr.write(`${printable(line)}\n`), { acceptRemovals }),
     );
     stdout.write(json ? `${JSON.stringify(receipt)}\n` : renderReceipt(receipt));
     if (receipt.result === "joined" || receipt.result === "behind") return EXIT.done;
@@ -114,7 +114,7 @@ export function renderComparison({ peer, sides, keys, atLeast, atMost, requests,
     names?: { receives: readonly string[]; removes: readonly string[] },
   ): string =>
     `${name} would receive ${counted(receives, "value")} and remove ${removes}\n${namesText("receive", names?.receives)}${namesText("remove", names?.removes)}`;
-  return `${side(node, sides.here, keys?.here)}${side(peer, sides.peer, keys?.peer)}${cost}\n`;
+  return `${side(node, sides.here, keys?.here)}${side(printable(peer), sides.peer, keys?.peer)}${cost}\n`;
 }
 
 /** Enough keys for one or two lines. The JSON output lists more. */
@@ -144,5 +144,5 @@ export function renderReceipt(receipt: RepairReceipt): string {
     ...(peerLacks === 0 ? [] : [`the peer lacks ${counted(peerLacks, "value")} from this node and will fetch them itself`]),
     `${counted(requests, "request")}, ${bytesText(bytesIn)} received, ${bytesText(bytesOut)} sent, ${Math.round(tookMs)} ms`,
   ];
-  return `${lines.join("\n")}\n`;
+  return `${lines.map((line) => printable(line)).join("\n")}\n`;
 }

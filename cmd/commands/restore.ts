@@ -4,6 +4,7 @@ import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
 import type { Tally } from "./files/load.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
+import { printable } from "../cli/terminal.ts";
 import { counted } from "./status.ts";
 
 export const restore = createCommand({
@@ -49,7 +50,7 @@ export const restore = createCommand({
   async run({ file, data, share, node, prefix = "", overwrite, json, ...connection }, { stdout, stderr }) {
     if (node !== undefined) {
       const { restoreInto } = await import("./restore-into.ts");
-      const onWait = (why: string): void => void stderr.write(`concord restore: ${why}; waiting\n`);
+      const onWait = (why: string): void => void stderr.write(`concord restore: ${printable(why)}; waiting\n`);
       const tally = await untilInterrupted("run the same command again to continue", (stopping) =>
         withClient({ node, ...connection }, (client) => restoreInto(client, { file, prefix, overwrites: overwrite, stopping, onWait })),
       );
@@ -70,7 +71,7 @@ export const restore = createCommand({
       }),
     );
     const { node: from, begun } = restored;
-    const text = `${data}: restored ${share === undefined ? "" : `share ${share} of `}the backup of ${from} from ${begun.slice(0, 19).replace("T", " ")} UTC\n`;
+    const text = `${data}: restored ${share === undefined ? "" : `share ${share} of `}the backup of ${printable(from)} from ${begun.slice(0, 19).replace("T", " ")} UTC\n`;
     stdout.write(json ? `${JSON.stringify({ ...restored, data })}\n` : text);
     return EXIT.done;
   },

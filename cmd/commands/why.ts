@@ -83,7 +83,7 @@ const HOLDS: Readonly<Record<string, string>> = {
 export function renderWhy(about: Why, paint: Paint): string {
   const { key, because, writes, gone, holders } = about;
   const title = about.rule === undefined ? paint("gray", "(nothing)") : valueOf(about);
-  const lines = [`${paint("bold", printable(key))}  ${title}`, `  ${because}`, ""];
+  const lines = [`${paint("bold", printable(key))}  ${title}`, `  ${printable(because)}`, ""];
   const shown = new Set<string>();
   for (const { dot, node, time, expired, replaced, seen, member, ...value } of writes) {
     const ended = expired === true ? paint("yellow", "  expired") : "";

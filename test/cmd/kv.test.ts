@@ -1,12 +1,15 @@
 /** The client commands against an in-process node. */
 import test, { type ExecutionContext } from "ava";
 import { del, get, ls, put } from "../../cmd/commands/kv.ts";
+import { exportCommand } from "../../cmd/commands/files/export.ts";
+import { lock } from "../../cmd/commands/lock.ts";
+import { why } from "../../cmd/commands/why.ts";
 import { serve } from "../../cmd/commands/serve.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { runCommand, type Run, type RunOptions } from "./terminal.ts";
 
-const commands = { put, get, del, ls, status };
+const commands = { put, get, del, ls, status, why, export: exportCommand };
 
 async function start(t: ExecutionContext): Promise<(line: string[], options?: RunOptions) => Promise<Run>> {
   const node: RunningNode = await startNode({ port: 0, peers: [], log: { silent: true } });
@@ -92,6 +95,32 @@ test("ls: keys, values, JSON lines, and escaped control characters", async (t) =
   await run(["put", "b", "\u001b]0;title\u0007"]);
   t.is((await run(["get", "b"])).stdout, "\u001b]0;title\u0007\n", "a pipe gets what is stored");
   t.is((await run(["get", "b"], { isTTY: true })).stdout, "\\u001b]0;title\\u0007\n", "a terminal does not");
+});
+
+const ESCAPES = "\u001b[2J\u009b\u202e";
+
+test("no command sends a user's control characters to a terminal", async (t) => {
+  const run = await start(t);
+  await run(["put", "k\u202e", JSON.stringify(ESCAPES)]);
+  const exports = ["lines", "json", "csv"].map((format) => ["export", `--format=${format}`]);
+  const reads = [["ls", "--values"], ["get", "k\u202e"], ["why", "k\u202e"]];
+  for (const line of [...exports, ...reads, ...reads.map((read) => [...read, "--json"])]) {
+    const result = await run(line, { isTTY: true });
+    t.is(result.failure, "");
+    // The progress line erases itself.
+    const stdout = result.stdout.replaceAll("\r\u001b[K", "");
+    t.notRegex(stdout, /[\u001b\u009b\u202e]/, line.join(" "));
+    t.true(stdout.includes("\\u009b"), line.join(" "));
+  }
+  t.true((await run(["export", "--format=csv"])).stdout.includes(ESCAPES), "a pipe gets what is stored");
+});
+
+test("the name of a lock's holder is escaped while a command waits", async (t) => {
+  const node = await startNode({ port: 0, peers: [], log: { silent: true } });
+  t.teardown(() => node.stop());
+  await runCommand(put, ["job", JSON.stringify({ holder: `ann${ESCAPES}` }), `--node=${node.url}`]);
+  const { stdout } = await runCommand(lock, ["job", "--wait=0.3", `--node=${node.url}`, "--", "true"]);
+  t.regex(stdout, /ann\\+u001b\[2J\\u009b\\u202e/);
 });
 
 test("a rejected request exits with 3 and shows the node's error", async (t) => {

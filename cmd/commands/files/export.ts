@@ -6,6 +6,7 @@ import { databasePrefix, OTHER_DATABASES } from "../../../lib/core/data/reserved
 import { SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand } from "../../cli/command.ts";
 import { EXIT, usageFailure } from "../../cli/exit.ts";
+import { printableOutput } from "../../cli/terminal.ts";
 import { databaseIn } from "./databases.ts";
 import { exportedLines, type ExportedLines } from "./export-lines.ts";
 import { createProgress, type Progress } from "./progress.ts";
@@ -46,7 +47,7 @@ export const exportCommand = createCommand({
     const isWhole = database === undefined && prefix === "";
     const writer = createWriter(json ? "json" : format, prefix);
     const progress = createProgress("export", stderr);
-    const target = out === undefined ? toOutput(stdout) : await toFile(out);
+    const target = out === undefined ? toOutput(printableOutput(stdout)) : await toFile(out);
     let [keys, lost] = [0, 0];
     try {
       await withFailoverClient(connection, async (client) => {
