@@ -3,12 +3,13 @@ import type { NodeAccess } from "./access.ts";
 import { readTlsCa } from "../net/auth/tls-files.ts";
 import type { Clock } from "../core/ports.ts";
 import { createBrokerLink, type BrokerAccess, type BrokerLink, type BrokerLinkDeps } from "../net/mqtt/link.ts";
+import { VALUE_BYTES_MAX } from "../cluster/config.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import type { NodeOptions } from "./options.ts";
 
 export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs"> {
   readonly broker: BrokerAccess | undefined;
-  readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge">;
+  readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge" | "valueBytesMax">;
   readonly access: Pick<NodeAccess, "outgoing">;
   readonly replica: Pick<Replica, "self" | "store">;
   readonly clock: Clock;
@@ -23,6 +24,8 @@ export function linkToBroker({ broker, options, access, replica, clock, ...deps 
   return createBrokerLink({
     ...deps,
     ...{ access: broker, self: replica.self, policies: store.policies, digestKey: store.options.digestKey, folder: options.folder, keys },
+    // A collection's size is an estimate, and whatever fits into one value must pass.
+    collectionBytesMax: 2 * (options.valueBytesMax ?? VALUE_BYTES_MAX),
     hasBridge: options.mqttBridge !== false,
     // A broker that uses the cluster's CA may require a client certificate.
     tls: () => ({ ...tls?.(), ...(ca !== undefined && { ca }) }),

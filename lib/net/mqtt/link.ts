@@ -52,7 +52,9 @@ export interface BrokerLinkDeps {
   /** Ids are in their internal format: eight characters, one per byte. */
   readonly self: { readonly id: string; readonly instance: string; readonly name: string };
   readonly node: ServedNode;
-  readonly kv: Pick<Kv, "watch" | "write" | "list">;
+  readonly kv: Pick<Kv, "watch" | "write" | "list" | "siblings">;
+  /** Larger collections are not published. */
+  readonly collectionBytesMax: number;
   readonly storage: Pick<StorageReader, "get">;
   readonly policies: Policies;
   readonly digestKey: DigestKey;

@@ -185,3 +185,35 @@ test("an invalid message is rejected, logged once, and blocks nothing", async (t
   t.is((await countsOf(node))["refused"], bad.length + 3);
   t.is(node.lines.filter((line) => line.includes("rejected a message")).length, 1);
 });
+
+/** The clock of a version that has seen `seen`. Parsing has rounded the counter, by less than a microsecond. */
+function clockAfter(seen: Record<string, unknown>, counter: number): Record<string, number | string> {
+  const { entries } = seen["vector_clock"] as { entries: { node_id: string; counter: number }[] };
+  return { n1: counter, concord: String(BigInt(entries.find(({ node_id }) => node_id === "concord")!.counter) + 1_000n) };
+}
+
+test("each change of a collection is published as its JSON, and a version that has seen it replaces it", async (t) => {
+  const { url } = await openBroker(t);
+  const other = await externalStore(t, url);
+  const node = await startAt(t, url);
+  const steps = { "HSET h a 1": '{"a":1}', "HSET h b 2": '{"a":1,"b":2}', "HDEL h a": '{"b":2}', "DEL h": "", "RPUSH h x y": '["x","y"]' };
+  let last = {};
+  for (const [command, text] of Object.entries(steps)) {
+    await node.command(command);
+    last = await other.receives("h", text);
+  }
+  await other.publish(entry("h", { value: "theirs", clock: clockAfter(last, 1) }));
+  await allHold([node], { h: "theirs" });
+  t.is(node.kv.siblings("h").length, 1);
+});
+
+test("a collection that is too large to publish is reported, and not taken for a deletion", async (t) => {
+  const { url } = await openBroker(t);
+  const other = await externalStore(t, url);
+  const node = await startAt(t, url, { valueBytesMax: 10 });
+  await node.command("RPUSH q 1234567890 1234567890 1234567890");
+  await put(node, "after", 1);
+  await other.receives("after", "1");
+  t.deepEqual(other.received.map(({ Key }) => Key), ["after"]);
+  t.regex(node.lines.join("\n"), /"q" is not published/);
+});

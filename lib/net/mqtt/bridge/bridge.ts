@@ -9,6 +9,8 @@
  * with `concord: T` has therefore seen all local values up to T. It replaces those, and the external versions that its clock covers
  * (received-versions.ts). Any other value stays as a sibling.
  *
+ * A collection is one value, its JSON. A version has seen it only if its clock covers the version that was published for it.
+ *
  * External stores have no deletions, so a deletion is published as an empty string.
  */
 import type { Kv } from "../../../core/interface/kv.ts";
@@ -218,13 +220,14 @@ export class Bridge {
   async #write({ key, version, text, replaced }: Arrival): Promise<void> {
     const { received, held, kv, nowMs } = this.#deps;
     for (;;) {
-      const values = held.of(key).held;
+      const local = held.of(key);
+      const values = local.held;
       if (values.length === 1 && values[0]!.text === text) return;
       const seen = values.filter((value) => value.text === text || hasSeen(version.clock, value, replaced, received.of(key)));
       const writtenMs = Math.min(Number(version.writtenNs / NS_PER_MS), nowMs());
       try {
         await kv.write([
-          { key, value: Buffer.from(version.valueText, "utf8"), validated: true, token: held.tokenOf(key, seen), writtenMs },
+          { key, value: Buffer.from(version.valueText, "utf8"), validated: true, token: held.tokenOf(key, local, seen), writtenMs },
         ]);
         this.counts.taken++;
         return;
@@ -279,6 +282,7 @@ export class Bridge {
   /** `sizes` tracks the messages in flight, by key. */
   async #publish(key: string, sizes: Map<string, number>): Promise<void> {
     const held = this.#localKey(key);
+    if (held?.isTooLarge === true) return this.#reject(`${JSON.stringify(key)} is not published: the collection is over twice --max-value`);
     const nowNs = this.#nowNs;
     const outgoing = held && outgoingVersionOf(held, this.#deps.received.of(key), nowNs > this.#latestNs ? nowNs : this.#latestNs + 1n);
     if (outgoing === undefined) return;
@@ -348,7 +352,7 @@ function hasSeen(clock: VectorClock, value: LocalValue, replaced: ReadonlySet<st
   const mark = markOf(value.text);
   if (replaced.has(mark)) return true;
   if (received.some((version) => version.mark === mark)) return false;
-  return (clock.get(OWN_NAME) ?? 0n) >= value.writtenNs;
+  return value.writtenNs !== undefined && (clock.get(OWN_NAME) ?? 0n) >= value.writtenNs;
 }
 
 function pause(ms: number): Promise<void> {

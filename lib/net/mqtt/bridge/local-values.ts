@@ -4,6 +4,7 @@ import { isExpired, type Sibling } from "../../../core/data/entry.ts";
 import { entryAt, keyToBytes } from "../../../core/data/layout.ts";
 import { encodeToken } from "../../../core/data/token.ts";
 import type { DigestKey } from "../../../core/data/digest.ts";
+import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
 import { show } from "../../../core/policy/policy.ts";
 import { dotsSeenIn } from "../../../core/policy/stored.ts";
@@ -12,9 +13,13 @@ import type { StorageReader } from "../../../core/ports.ts";
 
 export interface LocalValue {
   readonly text: string;
-  /** Unix time in nanoseconds, later than that of every write that this one has seen. */
-  readonly writtenNs: bigint;
-  readonly sibling: Sibling;
+  /**
+   * Unix time in nanoseconds, later than that of every write that this one has seen. Undefined for a collection, because the removal of a
+   * member leaves no time behind.
+   */
+  readonly writtenNs: bigint | undefined;
+  /** Undefined for a collection. */
+  readonly sibling?: Sibling;
 }
 
 export interface LocalKey {
@@ -22,9 +27,16 @@ export interface LocalKey {
   readonly held: readonly LocalValue[];
   /** The value that a read returns; undefined if the key is absent. */
   readonly text: string | undefined;
+  /** Set if the key holds a collection. It covers all of the key's values. */
+  readonly token?: string;
+  /** Set if a collection is too large to publish. Its `text` then only identifies it. */
+  readonly isTooLarge?: boolean;
 }
 
 export interface LocalValuesOptions {
+  readonly kv: Pick<Kv, "siblings">;
+  /** The largest collection whose JSON is built. */
+  readonly collectionBytesMax: number;
   readonly storage: Pick<StorageReader, "get">;
   readonly policies: Policies;
   readonly digestKey: DigestKey;
@@ -40,6 +52,22 @@ export class LocalValues {
 
   /** Throws `damaged` if the key's stored record is corrupt. */
   of(key: string): LocalKey {
+    const values = this.#options.kv.siblings(key);
+    const collections = values.filter(({ collection }) => collection !== undefined);
+    if (collections.length === 0) return this.#ownValues(key);
+    const isTooLarge = ({ approximateBytes = 0 }: KvValue): boolean => approximateBytes > this.#options.collectionBytesMax;
+    const members = collections.map((value) => ({ text: isTooLarge(value) ? value.tag : textOf(value), writtenNs: undefined }));
+    // A plain value hides a collection. Otherwise the key's own values are a part of the collection.
+    const plain = values.length > collections.length ? this.#ownValues(key) : undefined;
+    return {
+      held: [...members.toReversed(), ...(plain?.held ?? [])],
+      text: plain?.text ?? members[0]!.text,
+      token: collections[0]!.token,
+      isTooLarge: collections.some(isTooLarge),
+    };
+  }
+
+  #ownValues(key: string): LocalKey {
     const { storage, policies, nowMs } = this.#options;
     const now = nowMs();
     const bytes = keyToBytes(key);
@@ -50,9 +78,10 @@ export class LocalValues {
     return { held: held.sort((a, b) => (a.writtenNs < b.writtenNs ? -1 : 1)), text: shown && textOf(shown) };
   }
 
-  /** The token for a write that has seen exactly these values. */
-  tokenOf(key: string, seen: readonly LocalValue[]): string {
-    return encodeToken(this.#options.digestKey, keyToBytes(key), dotsSeenIn(seen.map(({ sibling }) => sibling)));
+  /** The token for a write that has seen these values. A collection is replaced only together with all other values. */
+  tokenOf(key: string, { held, token }: LocalKey, seen: readonly LocalValue[]): string {
+    if (token !== undefined && seen.length === held.length) return token;
+    return encodeToken(this.#options.digestKey, keyToBytes(key), dotsSeenIn(seen.flatMap(({ sibling }) => sibling ?? [])));
   }
 }
 

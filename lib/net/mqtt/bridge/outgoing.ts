@@ -15,14 +15,17 @@ export interface OutgoingVersion {
   readonly writtenNs: bigint;
 }
 
-/** `nowNs` is the timestamp for a deletion, later than every write. Returns undefined if there is nothing to publish. */
+/** `nowNs` is the timestamp for a deletion or a collection, later than every write. Returns undefined if there is nothing to publish. */
 export function outgoingVersionOf(
   { held, text: shown = "" }: LocalKey,
   received: readonly ReceivedVersion[],
   nowNs: bigint,
 ): OutgoingVersion | undefined {
-  const writtenNs = held.at(-1)?.writtenNs ?? nowNs;
-  if (received.length === 0) return { text: shown, clock: new Map([[OWN_NAME, writtenNs]]), writtenNs };
+  const hasCollection = held.some((value) => value.writtenNs === undefined);
+  const writtenNs = (hasCollection ? undefined : held.at(-1)?.writtenNs) ?? nowNs;
+  // A counter that differs from the timestamp makes every node record the version, which alone tells who has seen a collection.
+  const counter = hasCollection ? writtenNs + 1n : writtenNs;
+  if (received.length === 0) return { text: shown, clock: new Map([[OWN_NAME, counter]]), writtenNs };
   const knownMarks = new Set(received.map(({ mark }) => mark));
   const isMerged = held.length > 0 && held.every((value) => value.text !== shown);
   const unpublished =
@@ -35,6 +38,6 @@ export function outgoingVersionOf(
   const same = received.filter(({ mark }) => mark === markOf(text)).map(({ clock }) => clock);
   const clock = joinClocks([...replaced, ...same]);
   const last = joinClocks(received.map((version) => version.clock)).get(OWN_NAME) ?? 0n;
-  clock.set(OWN_NAME, writtenNs > last ? writtenNs : last + 1n);
+  clock.set(OWN_NAME, counter > last ? counter : last + 1n);
   return { text, clock, writtenNs };
 }
