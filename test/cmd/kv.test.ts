@@ -119,7 +119,16 @@ test("the name of a lock's holder is escaped while a command waits", async (t) =
   const node = await startNode({ port: 0, peers: [], log: { silent: true } });
   t.teardown(() => node.stop());
   await runCommand(put, ["job", JSON.stringify({ holder: `ann${ESCAPES}` }), `--node=${node.url}`]);
-  const { stdout } = await runCommand(lock, ["job", "--wait=0.3", `--node=${node.url}`, "--", "true"]);
+  let stdout = "";
+  const stderr = {
+    write(text: string | Uint8Array) {
+      stdout += String(text);
+      void node.command("DEL job");
+      return true;
+    },
+  };
+  const terminal = { stdin: process.stdin, stdout: stderr, stderr, env: {}, exit: () => undefined };
+  t.is(await lock.run(["job", `--node=${node.url}`, "--", process.execPath, "-e", "0"], terminal), 0);
   t.regex(stdout, /ann\\+u001b\[2J\\u009b\\u202e/);
 });
 
