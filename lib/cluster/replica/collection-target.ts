@@ -102,6 +102,8 @@ export class CollectionTarget {
   planRemoval(): () => void {
     const { summary } = this.state;
     if (summary === undefined || this.seen?.length === 0) return () => undefined;
+    // A string value's token names only that value, and not the earlier writes of its node.
+    if (this.state.isString && this.seen !== undefined && this.operation.collection?.seen === undefined) return () => undefined;
     const hasSeenAll = [...summary.writers].every(([incarnation, { highest }]) => this.hasSeen({ incarnation, counter: highest }));
     if (hasSeenAll) return () => this.writer.clear();
     checkChangeCount(valueCount(summary));

@@ -207,6 +207,20 @@ test("each change of a collection is published as its JSON, and a version that h
   t.is(node.kv.siblings("h").length, 1);
 });
 
+test("a version that has not seen a collection stays beside it, as a listed conflict", async (t) => {
+  const { url } = await openBroker(t);
+  const other = await externalStore(t, url);
+  const node = await startAt(t, url);
+  await node.command("SADD s a");
+  await other.receives("s", '["a"]');
+  for (const counter of [1, 2]) {
+    await other.publish(entry("s", { value: `theirs${counter}`, clock: { n1: counter } }));
+    await waitFor("the version to be stored", () => node.value("s") === `theirs${counter}`);
+    t.deepEqual(node.kv.siblings("s").map(({ value }) => Buffer.from(value).toString()).sort(), [`"theirs${counter}"`, '["a"]']);
+  }
+  t.like(node.kv.conflicts({ limit: 9 }).entries, [{ key: "s" }]);
+});
+
 test("a collection that is too large to publish is reported, and not taken for a deletion", async (t) => {
   const { url } = await openBroker(t);
   const other = await externalStore(t, url);
