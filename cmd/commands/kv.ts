@@ -97,7 +97,10 @@ export const get = createCommand({
     const value = storedOf(found);
     if (json) await writeAll(stdout, `${jsonOf(value)}\n`);
     else if (stdout.isTTY === true)
-      await writeAll(stdout, withLineEnd(isText(value) ? shownText(value) : `${printable(sizeOf(value))} (to save it: concord get KEY > FILE)`));
+      await writeAll(
+        stdout,
+        withLineEnd(isText(value) ? shownText(value) : `${printable(sizeOf(value))} (to save it: concord get KEY > FILE)`),
+      );
     else await writeBytes(stdout, value, exact || isFile(stdout));
     return EXIT.done;
   },

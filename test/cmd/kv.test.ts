@@ -103,7 +103,11 @@ test("no command sends a user's control characters to a terminal", async (t) => 
   const run = await start(t);
   await run(["put", "k\u202e", JSON.stringify(ESCAPES)]);
   const exports = ["lines", "json", "csv"].map((format) => ["export", `--format=${format}`]);
-  const reads = [["ls", "--values"], ["get", "k\u202e"], ["why", "k\u202e"]];
+  const reads = [
+    ["ls", "--values"],
+    ["get", "k\u202e"],
+    ["why", "k\u202e"],
+  ];
   for (const line of [...exports, ...reads, ...reads.map((read) => [...read, "--json"])]) {
     const result = await run(line, { isTTY: true });
     t.is(result.failure, "");

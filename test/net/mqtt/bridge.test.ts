@@ -216,7 +216,13 @@ test("a version that has not seen a collection stays beside it, as a listed conf
   for (const counter of [1, 2]) {
     await other.publish(entry("s", { value: `theirs${counter}`, clock: { n1: counter } }));
     await waitFor("the version to be stored", () => node.value("s") === `theirs${counter}`);
-    t.deepEqual(node.kv.siblings("s").map(({ value }) => Buffer.from(value).toString()).sort(), [`"theirs${counter}"`, '["a"]']);
+    t.deepEqual(
+      node.kv
+        .siblings("s")
+        .map(({ value }) => Buffer.from(value).toString())
+        .sort(),
+      [`"theirs${counter}"`, '["a"]'],
+    );
   }
   t.like(node.kv.conflicts({ limit: 9 }).entries, [{ key: "s" }]);
 });
@@ -228,6 +234,9 @@ test("a collection that is too large to publish is reported, and not taken for a
   await node.command("RPUSH q 1234567890 1234567890 1234567890");
   await put(node, "after", 1);
   await other.receives("after", "1");
-  t.deepEqual(other.received.map(({ Key }) => Key), ["after"]);
+  t.deepEqual(
+    other.received.map(({ Key }) => Key),
+    ["after"],
+  );
   t.regex(node.lines.join("\n"), /"q" is not published/);
 });

@@ -93,7 +93,14 @@ async function createWorld(aheadMs: number) {
   const nowMs = (): number => Date.now() + aheadMs;
   const bridge = new Bridge({
     ...{ kv: node.kv, received: new ReceivedVersions([], () => undefined), waiting: new PendingKeys(undefined, 0), nowMs },
-    held: new LocalValues({ kv: node.kv, collectionBytesMax: Infinity, storage, policies: new Policies([]), digestKey: DEFAULT_DIGEST_KEY, nowMs }),
+    held: new LocalValues({
+      kv: node.kv,
+      collectionBytesMax: Infinity,
+      storage,
+      policies: new Policies([]),
+      digestKey: DEFAULT_DIGEST_KEY,
+      nowMs,
+    }),
     ...{ isActiveBridge: () => true, canPublish: () => true, onRejected: (problem) => assert.fail(problem) },
     publish: async (text) => topic.publish(text),
   });

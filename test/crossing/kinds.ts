@@ -1,0 +1,121 @@
+/** The kinds of data that must survive every way of travel. A new kind is one more row of KINDS. */
+
+/** Strings have one character for each byte. */
+export type Words = readonly string[];
+
+export interface Kind {
+  readonly key: string;
+  readonly database?: number;
+  /** The reply to TYPE. */
+  readonly type: string;
+  /** Redis commands, without the key, which follows each command's name. */
+  readonly writes: readonly Words[];
+  /** Commands that read the value, each with its reply in order. */
+  readonly reads: readonly (readonly [command: Words, reply: Words])[];
+  /** What HTTP shows: JSON or bytes. */
+  readonly value: unknown;
+  readonly hasTtl?: boolean;
+}
+
+export const AGREED_PREFIX = "agreed:";
+
+/** TTLs are compared in whole days, so a slow run does not change them. */
+export const DAY_SECONDS = 86_400;
+const TTL = String(9 * DAY_SECONDS);
+
+function string(key: string, text: string, value: unknown = text): Kind {
+  return { key, type: "string", writes: [["SET", text]], reads: [[["GET"], [text]]], value };
+}
+
+function hash(key: string, names: Words): Kind {
+  const pairs = names.map((name, at) => [name, `v${at}`] as const);
+  const words = pairs.flat();
+  return { key, type: "hash", writes: [["HSET", ...words]], reads: [[["HGETALL"], words]], value: Object.fromEntries(pairs) };
+}
+
+function set(key: string, names: Words): Kind {
+  return { key, type: "set", writes: [["SADD", ...names]], reads: [[["SMEMBERS"], names]], value: names };
+}
+
+/** The order by score is the reverse of the order of `names`. */
+function zset(key: string, names: Words): Kind {
+  const scores = names.toReversed().map((name, at) => [name, at - 0.5] as const);
+  const writes = [["ZADD", ...scores.flatMap(([name, score]) => [String(score), name])]];
+  const reads = [[["ZRANGE", "0", "-1", "WITHSCORES"], scores.flat().map(String)]] as const;
+  return { key, type: "zset", writes, reads, value: Object.fromEntries(scores) };
+}
+
+/** One element occurs twice. */
+function list(key: string, names: Words): Kind {
+  const elements = [...names.toReversed(), names.at(-1)!];
+  return { key, type: "list", writes: [["RPUSH", ...elements]], reads: [[["LRANGE", "0", "-1"], elements]], value: elements };
+}
+
+function withTtl(kind: Kind): Kind {
+  return { ...kind, writes: [...kind.writes, ["EXPIRE", TTL]], hasTtl: true };
+}
+
+/** The first and the last field expire. */
+function withFieldTtls(kind: Kind): Kind {
+  const names = Object.keys(kind.value as object);
+  const expiring = [names[0]!, names.at(-1)!];
+  const ttls = ["HTTL", "FIELDS", "3", ...expiring, names[1]!];
+  return {
+    ...kind,
+    writes: [...kind.writes, ["HEXPIRE", TTL, "FIELDS", "2", ...expiring]],
+    reads: [...kind.reads, [ttls, ["9", "9", "-1"]]],
+  };
+}
+
+function namesOf(count: number, length: number): Words {
+  return Array.from({ length: count }, (_, at) => `m${String(at).padStart(5, "0")}`.padEnd(length, "x"));
+}
+
+/** Not sorted, because a small hash or set keeps the order of writing. */
+const FEW = ["z", "a", "m"];
+
+/** Past the 128 members that keep the order of writing, and the 4 KiB of a watch event. */
+const SOME = namesOf(129, 40);
+
+/** Past the pages of 512 rows, the 1,024 entries of a push, the 192 bytes of an inline name, and the 256 KiB of a streamed read. */
+const MANY = namesOf(1_100, 250);
+
+/** Past the 1 MiB of a value and of a repair's page, and the 2 MiB of an import's part. */
+const WIDE = namesOf(5, 450_000);
+
+const BINARY = "\xff\0\x80";
+const BINARY_AS_TEXT = "\uFDD0base64:/wCA";
+
+export const KINDS: readonly Kind[] = [
+  string("text", "1.10"),
+  string("bytes", BINARY, new Uint8Array(Buffer.from(BINARY, "latin1"))),
+  {
+    ...string("counter", "5", 5),
+    writes: [
+      ["INCRBY", "7"],
+      ["DECRBY", "2"],
+    ],
+  },
+  { ...string("fraction", "2.5", 2.5), writes: [["INCRBYFLOAT", "2.5"]] },
+  ...Object.entries({ hash, set, zset, list }).flatMap(([name, kind]) => [
+    kind(`${name}:few`, FEW),
+    kind(`${name}:some`, SOME),
+    kind(`${name}:many`, MANY),
+    withTtl(kind(`${name}:ttl`, FEW)),
+  ]),
+  // Past the 10,000 members of an import's part.
+  list("list:parts", namesOf(10_001, 6)),
+  withTtl(list("list:wide", WIDE)),
+  zset("zset:wide", WIDE),
+  { ...hash("hash:binary", [BINARY]), value: { [BINARY_AS_TEXT]: "v0" } },
+  withTtl(string("text:ttl", "brief")),
+  withTtl({ ...string("counter:ttl", "3", 3), writes: [["INCRBY", "3"]] }),
+  withFieldTtls(hash("hash:field-ttl", FEW)),
+  withFieldTtls(hash("hash:wide", WIDE)),
+  { ...string("elsewhere", "three"), database: 3 },
+  { ...withTtl(list("list:elsewhere", FEW)), database: 15 },
+  withTtl(string(`${AGREED_PREFIX}text`, "ours")),
+  { ...string(`${AGREED_PREFIX}counter`, "4", 4), writes: [["INCRBY", "4"]] },
+  hash(`${AGREED_PREFIX}hash`, FEW),
+  withTtl(set(`${AGREED_PREFIX}set`, SOME)),
+];
