@@ -164,22 +164,3 @@ function canonicalValue(scan: Scan, start: number): string {
   const inside = members.map((member) => member.text).join(",");
   return code === openBrace ? `{${inside}}` : `[${inside}]`;
 }
-
-/** In longer texts the value dominates the time, so the fast path gains nothing. */
-const TEXT_MAX = 4_096;
-
-/** Characters that need no escape and take one byte. */
-const PLAIN = String.raw`[\x20\x21\x23-\x5b\x5d-\x7e]*`;
-const PAIR = new RegExp(`^\\{"key":"(${PLAIN})","value":("${PLAIN}"|-?(?:0|[1-9][0-9]*)|true|false|null)\\}$`);
-
-/**
- * Fast path for the most common request: `{"key":"…","value":…}` without spaces or escapes. One regular expression takes a third of the
- * scanner's time and gives the same result. Returns undefined for any other text.
- */
-export function plainPair(text: string): Pair | undefined {
-  if (text.length > TEXT_MAX) return undefined;
-  const [, key, valueText] = PAIR.exec(text) ?? [];
-  if (key === undefined || valueText === undefined) return undefined;
-  // Copy the key: it may live long, and a slice would keep the whole text in memory.
-  return { key: ` ${key}`.slice(1), valueText };
-}

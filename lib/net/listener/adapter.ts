@@ -5,8 +5,8 @@ import { errorFormatOf, formatError, HttpError } from "../../api/http/exchange/e
 import { checkUrl, pathOf } from "../../api/http/exchange/url.ts";
 
 /**
- * Replaces the global Request and Response with the adapter's lightweight classes, which halves the CPU time of a small request. Only for a
- * process that Concord owns: the library must not change the globals of the program that embeds it.
+ * Replaces the global Request and Response with the adapter's lightweight classes. On three nodes this saves 30% of the CPU time of a GET,
+ * and 20% of that of a PUT. Only for a process that Concord owns: the library must not change the globals of the program that embeds it.
  */
 export function installLightweightGlobals(): void {
   // The adapter does not export the classes. It installs them when a listener is created.

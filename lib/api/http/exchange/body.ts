@@ -130,26 +130,11 @@ export async function readBody(incoming: IncomingMessage, limits: BodyLimits): P
 /** The raw body. A missing body is an empty array. Rejects with HttpError, which is `refusal` if the caller has one. */
 export async function readBodyBytes(incoming: IncomingMessage, limits: BodyLimits, refusal?: HttpError): Promise<Uint8Array> {
   assert(!incoming.readableDidRead || incoming.destroyed, "the body has already been read");
-  const error = checkHeaders(incoming, limits.bytesMax) ?? refusal;
-  // Bytes that arrived with the headers are readable one microtask later.
-  await Promise.resolve();
   if (incoming.destroyed) throw broken();
-  const bytes = (error === undefined ? wholeBody(incoming) : undefined) ?? (await readChunks(incoming, limits, error));
+  const bytes = await readChunks(incoming, limits, checkHeaders(incoming, limits.bytesMax) ?? refusal);
   const digest = expected.get(incoming);
   if (digest !== undefined && digest !== digestOf(bytes)) throw new HttpError(400, "the body is not the one that was signed");
   return bytes;
-}
-
-/**
- * Fast path for a body that arrived with its headers, as nearly all do: it needs no listeners and no timer. The length is compared because
- * the parser sets `complete` only later. Undefined for any other body.
- */
-function wholeBody(incoming: IncomingMessage): Uint8Array | undefined {
-  if (incoming.headers["content-length"] !== String(incoming.readableLength)) return undefined;
-  const bytes = incoming.read() as Uint8Array | null;
-  // Lets the stream reach its end.
-  incoming.resume();
-  return bytes ?? new Uint8Array(0);
 }
 
 function readChunks(incoming: IncomingMessage, { bytesMax, timeMs }: BodyLimits, refusal?: HttpError): Promise<Uint8Array> {

@@ -72,7 +72,6 @@ export function base64Bytes(value: unknown): Buffer | undefined {
 
 /** Throws HttpError if the JSON text is over the size limit. */
 export function checkValue(text: string, bytesMax: number): void {
-  if (text.length * 3 <= bytesMax) return;
   const bytes = bytesOver(Buffer.from(text, "utf8"), true, bytesMax);
   if (bytes !== undefined) throw new HttpError(413, `"value" has ${bytes} bytes; the limit is ${bytesMax}`);
 }
@@ -80,8 +79,6 @@ export function checkValue(text: string, bytesMax: number): void {
 /** Throws HttpError. Pass 414 as `tooLong` for a key from the URL. */
 export function checkKey(key: string, tooLong: 413 | 414 = 413): void {
   if (key === "") throw new HttpError(400, `"key" is empty; a key has 1 to ${KEY_BYTES_MAX} bytes`);
-  // A UTF-16 code unit takes at most three bytes of UTF-8.
-  if (key.length * 3 <= KEY_BYTES_MAX) return;
   const bytes = Buffer.byteLength(key);
   if (bytes > KEY_BYTES_MAX) throw new HttpError(tooLong, `"key" has ${bytes} bytes; the limit is ${KEY_BYTES_MAX}`);
 }

@@ -6,7 +6,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { notUtf8 } from "../../../core/json/text.ts";
-import { inPair, parsePairs, validateJson, plainPair, type JsonError, type Pair } from "../../../core/json/json.ts";
+import { inPair, parsePairs, validateJson, type JsonError, type Pair } from "../../../core/json/json.ts";
 import type { Put } from "../../../core/interface/operation.ts";
 import { HttpError } from "../exchange/errors.ts";
 import { base64Bytes, checkKey, checkValue, contentTypeOf, millisecondsOf, SECONDS_MAX } from "../exchange/value.ts";
@@ -27,8 +27,6 @@ interface PairOptions {
   expiresIn?: string;
 }
 
-const NOTHING: ReadonlySet<string> = new Set();
-
 const KNOWN: ReadonlySet<string> = new Set(["contentType", "encoding", "ttl", "expiresIn"] satisfies (keyof PairOptions)[]);
 
 /** Limits on the ignored names that a response lists. */
@@ -37,11 +35,6 @@ const NAME_CHARS_MAX = 60;
 
 /** Throws HttpError. `ttlMs` is the default for pairs without their own TTL. */
 export function operationsIn(text: string, valueBytesMax: number, ttlMs?: number): ParsedWrite {
-  const simple = plainPair(text);
-  if (simple !== undefined) {
-    check(simple, valueBytesMax);
-    return { operations: [jsonOperation(simple, ttlMs)], isList: false, ignored: NOTHING };
-  }
   const optionsByPair = new Map<number, PairOptions>();
   const ignored = new Set<string>();
   const onMember = (pair: number, name: string, member: string): void => {
@@ -64,15 +57,11 @@ export function pairsIn(
   valueBytesMax: number,
   onMember?: (pair: number, name: string, member: string) => void,
 ): { readonly pairs: readonly Pair[]; readonly isList: boolean } {
-  const simple = plainPair(text);
-  const parsed = simple === undefined ? parsePairs(text, { onMember }) : ({ ok: true, pairs: [simple] } as const);
+  const parsed = parsePairs(text, { onMember });
   if (!parsed.ok) throw badJson(parsed);
   const { pairs } = parsed;
-  const isList = pairs.length !== 1 || (simple === undefined && text.trimStart().startsWith("["));
-  for (const [index, pair] of pairs.entries()) {
-    if (!isList) check(pair, valueBytesMax);
-    else withPosition(isList, pair, index, () => check(pair, valueBytesMax));
-  }
+  const isList = pairs.length !== 1 || text.trimStart().startsWith("[");
+  for (const [index, pair] of pairs.entries()) withPosition(isList, pair, index, () => check(pair, valueBytesMax));
   return { pairs, isList };
 }
 

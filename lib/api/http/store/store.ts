@@ -51,7 +51,7 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
         return json(c, { stored: operations.length, copies, ignored: ignoredIn(ignored, query, LIST_QUERY) });
       }
       const [operation] = operations as [Put];
-      const { copies, tokens } = await submitWrite(keyspace, c, [withToken(operation, query.get("token"))], options);
+      const { copies, tokens } = await submitWrite(keyspace, c, [{ ...operation, token: query.get("token") }], options);
       return json(c, { key: operation.key, stored: true, copies, token: tokens[0], ignored: ignoredIn(ignored, query, PAIR_QUERY) });
     },
 
@@ -89,11 +89,6 @@ export function createStoreRoutes(keyspace: Keyspace, hash: () => string | Promi
       return json(c, { message: "Key-value pair replicated successfully", ignored: ignored.size === 0 ? undefined : [...ignored] });
     },
   });
-}
-
-/** Lists each property, because objects built with a spread are slower to read and this runs for every write. */
-function withToken({ key, value, contentType = "", validated = false, ttlMs }: Put, token: string | undefined): Put {
-  return { kind: "put", key, value, contentType, validated, ttlMs, token };
 }
 
 /** Returns how many nodes hold all of them. */

@@ -7,7 +7,7 @@ import { isUtf8 } from "node:buffer";
 import { membersInJson } from "../../../../core/collections/member-json.ts";
 import type { CollectionType } from "../../../../core/interface/collections.ts";
 import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
-import { parsePair, plainPair, validateJson } from "../../../../core/json/json.ts";
+import { parsePair, validateJson } from "../../../../core/json/json.ts";
 import { bytesOver, notUtf8 } from "../../../../core/json/text.ts";
 import { decimalOf } from "../../../../core/policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../../../../core/policy/parts.ts";
@@ -61,11 +61,6 @@ export interface LineOptions {
 
 /** Throws HttpError. */
 export function readLine(line: string, options: LineOptions): WantedKey {
-  const plain = plainPair(line);
-  if (plain !== undefined) {
-    checkKey(plain.key);
-    return { key: plain.key, values: [{ contentType: "", value: Buffer.from(plain.valueText, "utf8") }] };
-  }
   const members = new Map<string, string>();
   const parsed = parsePair(line, { onMember: (_, name, text) => members.set(name, text) });
   if (!parsed.ok) throw new HttpError(400, `${parsed.problem} (at character ${parsed.at + 1})`);

@@ -5,6 +5,7 @@
  * Lines are committed a thousand at a time, and other requests run in between.
  */
 import { isUtf8 } from "node:buffer";
+import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
 import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
 import { checkCollectionWrite } from "../../../../core/interface/checks.ts";
@@ -115,6 +116,8 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
         const wanted = text.trim() === "" ? undefined : tryRead(tally, line, text, read);
         if (wanted === undefined || batch.add(wanted, line)) continue;
         await writeBatch(state, batch);
+        // A batch that writes nothing does not wait for the disk, so others would get no turn.
+        await setImmediate();
         batch = new LineBatch();
         batch.add(wanted, line);
       }
