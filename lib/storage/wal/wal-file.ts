@@ -8,7 +8,6 @@
 import { constants, open, readFile, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { assert } from "../../core/errors.ts";
-import { openDirect, type DirectFile } from "./direct-file.ts";
 import { LONG_WAL_FORMAT, markFormat, STORAGE_FORMAT } from "../folder.ts";
 import { shrinkBallastUntil } from "../ballast.ts";
 import { syncFolder } from "../fsync.ts";
@@ -40,8 +39,6 @@ class WalFile implements WalMedium {
   #opened: FileHandle | undefined;
   #size = 0;
   #isLong = false;
-  /** A second handle with direct I/O, used while the WAL is long. */
-  #direct: DirectFile | undefined;
 
   constructor(path: string) {
     this.#path = path;
@@ -67,11 +64,10 @@ class WalFile implements WalMedium {
   }
 
   async write(record: Buffer, at: number): Promise<void> {
-    const file = this.#direct?.file ?? this.#opened;
+    const file = this.#opened;
     assert(file !== undefined, "the WAL is opened before it is written");
     if (at + record.length > this.#size) await this.#grow(file, at + record.length);
-    const bytes = this.#direct?.blocksOf(record) ?? record;
-    await writeAll(file, bytes, at);
+    await writeAll(file, record, at);
     if (SYNCHRONOUS === 0) await file.datasync();
   }
 
@@ -84,12 +80,10 @@ class WalFile implements WalMedium {
       // A long WAL only improves speed, and clients may hold all file descriptors. The next write reports a failing disk.
       return false;
     }
-    this.#direct = await openDirect(this.#path, WAL_LIMITS.segmentBytes);
     return (this.#isLong = true);
   }
 
   async shorten(): Promise<void> {
-    await this.#closeDirect();
     if (this.#size > SHORT_WAL_BYTES) {
       await this.#opened!.truncate(SHORT_WAL_BYTES);
       await this.#opened!.sync();
@@ -101,7 +95,6 @@ class WalFile implements WalMedium {
   }
 
   async close(): Promise<void> {
-    await this.#closeDirect();
     await this.#opened?.close();
   }
 
@@ -112,7 +105,7 @@ class WalFile implements WalMedium {
     while (this.#size < wanted) {
       const from = blockAfter(this.#size);
       const zeros = Buffer.alloc(Math.min(wanted - from, WAL_LIMITS.segmentBytes));
-      await writeAll(file, this.#direct?.blocksOf(zeros) ?? zeros, from);
+      await writeAll(file, zeros, from);
       this.#size = from + zeros.length;
     }
   }
@@ -120,12 +113,6 @@ class WalFile implements WalMedium {
   #sizeFor(end: number): number {
     const step = this.#isLong ? LONG_GROW_BYTES : GROW_BYTES;
     return Math.ceil(end / step) * step;
-  }
-
-  async #closeDirect(): Promise<void> {
-    const direct = this.#direct;
-    this.#direct = undefined;
-    await direct?.file.close();
   }
 }
 
