@@ -144,22 +144,12 @@ function hashOfContent(
   buffer[17] = key.length;
   buffer[18] = key.length >>> 8;
   const typeAt = putChars(buffer, key, 19);
-  const typeBytes = contentType === "" ? 0 : putType(buffer, typeAt + 2, contentType);
+  const typeBytes = contentType === "" ? 0 : buffer.write(contentType, typeAt + 2, "utf8");
   buffer[typeAt] = typeBytes;
   buffer[typeAt + 1] = typeBytes >>> 8;
   const valueAt = typeAt + 2 + typeBytes;
   buffer.set(value, valueAt);
-  return hash("sha256", beginning(buffer, valueAt + valueBytes), "binary");
-}
-
-/** Cached, because most values have the same media type as the previous one. */
-let lastType = { text: "", bytes: Buffer.alloc(0) };
-
-/** Returns the number of bytes written. */
-function putType(target: Buffer, at: number, text: string): number {
-  if (text !== lastType.text) lastType = { text, bytes: Buffer.from(text, "utf8") };
-  target.set(lastType.bytes, at);
-  return lastType.bytes.length;
+  return hash("sha256", buffer.subarray(0, valueAt + valueBytes), "binary");
 }
 
 /**
@@ -236,15 +226,6 @@ export function storeHash(root: Digest, count: number): string {
 const CONTENT_TAG = 1;
 const SHORT_TAG = 3;
 const scratch = Buffer.allocUnsafe(4096);
-
-/** Creating a view costs a fifth as much as the hash, so views of `scratch` below this length are cached. */
-const VIEWS_TO = 512;
-const views = new Array<Buffer | undefined>(VIEWS_TO).fill(undefined);
-
-function beginning(buffer: Buffer, length: number): Buffer {
-  if (buffer !== scratch || length >= VIEWS_TO) return buffer.subarray(0, length);
-  return (views[length] ??= scratch.subarray(0, length));
-}
 
 const OPENING_BRACE = 0x7b;
 const BACKSLASH = 0x5c;

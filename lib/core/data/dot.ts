@@ -34,11 +34,6 @@ export function incarnationLow32(incarnation: Incarnation): number {
   return readUint32(incarnation, 4);
 }
 
-/** The high half of the incarnation. */
-export function incarnationHigh32(incarnation: Incarnation): number {
-  return readUint32(incarnation, 0);
-}
-
 export function dotKey(incarnation: Incarnation, counter: number): DotKey {
   return incarnation + uint32Chars(counter);
 }

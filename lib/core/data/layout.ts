@@ -14,7 +14,7 @@
  * All rows except d, e and q can be derived from the e rows, and are rebuilt if they disagree.
  */
 import { charsOfBytes } from "./bytes.ts";
-import { incarnationHigh32, incarnationLow32, type Dot, type DotKey, type Incarnation } from "./dot.ts";
+import type { DotKey, Incarnation } from "./dot.ts";
 import type { StorageKey } from "../ports.ts";
 
 /** A user's key as a byte string: its UTF-8 bytes, one per character. */
@@ -41,20 +41,9 @@ export function contextAt(incarnation: Incarnation): StorageKey {
   return CONTEXT + incarnation;
 }
 
-/**
- * Caches the last result. A change reads and then writes an entry, and building and hashing the string again would cost as much as the
- * lookup.
- */
 export function entryAt(key: EntryKey): StorageKey {
-  if (key !== lastKey) {
-    lastKey = key;
-    lastAt = ENTRY + key;
-  }
-  return lastAt;
+  return ENTRY + key;
 }
-
-let lastKey: EntryKey = "";
-let lastAt: StorageKey = ENTRY;
 
 export function severalAt(key: EntryKey): StorageKey {
   return SEVERAL + key;
@@ -85,14 +74,6 @@ export function indexAt(of: Incarnation, counter: number): StorageKey {
     (counter >>> 8) & 255,
     counter & 255,
   );
-}
-
-/** Writes the key of `indexAt` as bytes. */
-export function putIndexKey(words: DataView, at: number, { incarnation, counter }: Dot): void {
-  words.setUint8(at, INDEX.charCodeAt(0));
-  words.setUint32(at + 1, incarnationHigh32(incarnation));
-  words.setUint32(at + 5, incarnationLow32(incarnation));
-  words.setUint32(at + 9, counter);
 }
 
 export function expiryAt(expiresAtMs: number, dot: DotKey): StorageKey {

@@ -7,12 +7,10 @@
  */
 import type { Memory } from "../data/byte-views.ts";
 import { firstAtOrAfter } from "../data/bytes.ts";
-import type { Dot } from "../data/dot.ts";
-import { INDEX_KEY_BYTES, indexAt, putIndexKey, type EntryKey } from "../data/layout.ts";
 import { assert } from "../errors.ts";
 import { hasDiskSpace } from "./disk-space.ts";
 import type { StorageBatch, StorageKey, StoragePage, StorageReader } from "../ports.ts";
-import { ROW_HEAD_BYTES, type RowValue } from "./row-pack.ts";
+import type { RowValue } from "./row-pack.ts";
 import { RowTable } from "./row-table.ts";
 
 export class Overlay implements StorageReader {
@@ -59,12 +57,6 @@ export class Overlay implements StorageReader {
   setFrom(key: StorageKey, source: Memory, length: number): void {
     if (this.#sorted !== undefined) this.set(key, source.view(0, length));
     else this.#pending.setFrom(key, source, length);
-  }
-
-  /** Sets the index row that maps a dot to its key, without allocating a string for the row's key. */
-  setIndex(dot: Dot, key: EntryKey | undefined): void {
-    if (this.#sorted !== undefined) this.set(indexAt(dot.incarnation, dot.counter), key);
-    else this.#pending.setIndex(dot, key);
   }
 
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage {
@@ -169,15 +161,6 @@ class Layer {
     const row = this.#table.allocate(key, length);
     rows.memory.put(rows.valueAt(row), source, 0, length);
     if (this.#largeRows > 0) this.#large.delete(key);
-  }
-
-  setIndex(dot: Dot, key: EntryKey | undefined): void {
-    this.bytes += INDEX_KEY_BYTES + (key?.length ?? 0);
-    const { rows } = this.#table;
-    const row = rows.begin(INDEX_KEY_BYTES, key?.length ?? -1);
-    putIndexKey(rows.memory.words, row + ROW_HEAD_BYTES, dot);
-    rows.putValue(row, key);
-    this.#table.adopt(row);
   }
 
   keys(): StorageKey[] {

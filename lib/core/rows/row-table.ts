@@ -70,12 +70,6 @@ export class RowTable {
     return row;
   }
 
-  /** Indexes a row that the caller has appended to `rows`, which makes it live. */
-  adopt(row: number): void {
-    const hash = hashOfRow(this.rows, row);
-    this.#enter(this.#slotOfRow(this.rows, row, hash), hash, row);
-  }
-
   /** Copies a row from a pack. `held`: the result of `findRow` for it. Returns its offset in this table. */
   setRow(source: RowPack, row: number, held: number): number {
     const { rows } = this;

@@ -7,7 +7,7 @@ import type { Hash128 } from "../data/digest.ts";
 import { includesDot, type Dot } from "../data/dot.ts";
 import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, sweepAt } from "./expiry.ts";
-import { entryAt, severalAt, type EntryKey } from "../data/layout.ts";
+import { entryAt, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { FILTER_WORDS, NewKeys } from "./new-keys.ts";
 import type { EncodedValue, StoredValue } from "./fast-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
@@ -79,7 +79,7 @@ export class LiveSet {
     const { key, record, dot, old } = arrival;
     this.#overlay.set(entryAt(key), record);
     if (old !== undefined) this.#removeStored(key, old, dot);
-    this.#overlay.setIndex(dot, key);
+    this.#overlay.set(indexAt(dot.incarnation, dot.counter), key);
     this.#tally.add(dot, digest);
     for (const listener of this.#dotListeners) listener(dot, true, key);
     for (const listener of this.#siblingListeners) listener(dot, true, key, arrival.after[0]);
@@ -109,7 +109,7 @@ export class LiveSet {
   #setStoredLive(key: EntryKey, value: StoredValue | EncodedValue, live: boolean): void {
     const { dot, record, digestAt } = value;
     this.#tally.addStored(dot, record, digestAt, live ? 1 : -1);
-    this.#overlay.setIndex(dot, live ? key : undefined);
+    this.#overlay.set(indexAt(dot.incarnation, dot.counter), live ? key : undefined);
     for (const listener of this.#dotListeners) listener(dot, live, key);
     if (this.#siblingListeners.length === 0) return;
     const [sibling] = decodeSiblings("memory" in value ? value.memory.copy(0, value.length) : record);
@@ -127,7 +127,7 @@ export class LiveSet {
     if (live) this.#tally.add(dot, digest);
     else this.#tally.subtract(dot, digest);
     const row = live ? key : undefined;
-    this.#overlay.setIndex(dot, row);
+    this.#overlay.set(indexAt(dot.incarnation, dot.counter), row);
     if (expiresAtMs !== 0) this.#overlay.set(sweepAt(sibling, this.#ownName), row);
     for (const listener of this.#dotListeners) listener(dot, live, key);
     for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);

@@ -15,7 +15,7 @@ const value = fc
   .tuple(fc.constantFrom(0, 3, 5, 6, 150, 5_000), fc.nat(255))
   .map(([length, byte]) => Buffer.alloc(length, Buffer.of(byte, 1, 2)));
 const row = fc.record({ key, value: fc.option(value, { nil: undefined }) });
-const step = fc.tuple(fc.constantFrom("set", "set", "setRow", "setRow", "adopt", "adopt", "forget", "clear"), fc.array(row));
+const step = fc.tuple(fc.constantFrom("set", "set", "setRow", "setRow", "forget", "clear"), fc.array(row));
 
 test("the table matches a Map, and returned values are unaffected by later writes", (t) => {
   holds(
@@ -31,7 +31,6 @@ test("the table matches a Map, and returned values are unaffected by later write
           const pack = RowPack.of([one]);
           if (what === "set") table.set(one.key, one.value);
           if (what === "setRow") table.setRow(pack, 0, table.findRow(pack, 0));
-          if (what === "adopt") table.adopt(table.rows.addRow(pack, 0));
           if (what === "forget") {
             table.forget(table.find(one.key));
             model.delete(one.key);
