@@ -22,7 +22,6 @@ const layers: Readonly<Record<string, Layer>> = {
     from: [],
     node: {
       "lib/core/collections/ids.ts": ["node:crypto"],
-      "lib/core/data/byte-views.ts": ["node:worker_threads"],
       "lib/core/data/digest.ts": ["node:crypto"],
       "lib/core/rows/row-table.ts": ["node:crypto"],
       "lib/core/wire/frame.ts": ["node:zlib"],
