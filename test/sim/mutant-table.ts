@@ -316,9 +316,9 @@ const merging: readonly Mutant[] = [
     replace: "if (!this.counts(row)) pack.addRow(rows, row);",
   },
   {
-    name: "a fast-path write leaves the old value in the digest and index",
+    name: "a fast-path merge leaves the old value in the digest and index",
     file: "lib/core/store/live-set.ts",
-    find: "this.#setStoredLive(key, old, false);",
+    find: "if (old !== undefined) this.#removeStored(key, old, dot);",
     replace: "",
   },
   {
@@ -328,7 +328,7 @@ const merging: readonly Mutant[] = [
     replace: "this.#tally.keyCount++;",
   },
   {
-    name: "a fast-path write treats several values as one",
+    name: "a fast-path merge treats several values as one",
     from: 3,
     file: "lib/core/data/codec.ts",
     find: "record[0] !== 1 || ",

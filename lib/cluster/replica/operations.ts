@@ -14,7 +14,7 @@ import type { EntryKey } from "../../core/data/layout.ts";
 import { addsToKey, checkWrite, isIncrement, type PlannedWrite } from "../../core/store/local-write.ts";
 import { asMergeable } from "../../core/policy/policy.ts";
 import { mergesByParts, dotsSeenIn } from "../../core/policy/stored.ts";
-import { checkIncarnationCapacity, hasIncarnationCapacity, SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
+import { checkIncarnationCapacity, SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
 import { allSeenDots, heldDots, isRepeat, hasMoreThanHeld, seenList } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
 import { concernsCollection, planOnCollection } from "./collection-operations.ts";
@@ -86,8 +86,6 @@ export function applySingleOperation(store: Store, operation: Operation, nowMs: 
   try {
     const apply = planCollection(store, operation, 0, nowMs);
     if (apply !== undefined) return apply();
-    const applied = tryFastPath(store, operation, nowMs);
-    if (applied !== undefined) return applied;
     planned = checkOperation(store, operation, 0, nowMs);
     if (planned !== undefined) checkWrite(planned);
   } catch (error) {
@@ -100,12 +98,6 @@ export function applySingleOperation(store: Store, operation: Operation, nowMs: 
     if (error instanceof DamagedRecordError) return error;
     throw error;
   }
-}
-
-/** The fast path for writes that need no validation. Returns undefined, without side effects, for any other operation. */
-function tryFastPath(store: Store, { key, write, condition, touch }: Operation, nowMs: number): Applied | undefined {
-  if (write === undefined || condition !== undefined || touch !== undefined || !hasIncarnationCapacity(store)) return undefined;
-  return store.putFast(key, write, nowMs);
 }
 
 /** Returns undefined for an operation on an ordinary key. Throws ConcordError. */
@@ -141,9 +133,6 @@ function applyToEntry(
   heldBefore: HeldBefore,
 ): Applied | undefined {
   if (touch !== undefined) return applyTouch(store, key, touch.expiresAtMs, nowMs);
-  // The fast path avoids decoding. Here the values are already decoded, so it only helps for an empty key.
-  const applied = write !== undefined && heldBefore?.length === 0 ? store.putFast(key, write, nowMs) : undefined;
-  if (applied !== undefined) return applied;
   const change =
     write !== undefined
       ? store.put(key, write, nowMs, heldBefore)

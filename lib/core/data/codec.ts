@@ -191,9 +191,9 @@ function afterVarint(record: Uint8Array, at: number): number {
 const CLOSING_BRACKET = 0x29;
 
 /** Offsets in a record with one value. After the count and the dot come the stamp's milliseconds (six bytes) and then its tick. */
-export const STAMP_AT = 1 + 12;
-export const TICK_AT = STAMP_AT + 6;
-export const DIGEST_BYTES = 16;
+const STAMP_AT = 1 + 12;
+const TICK_AT = STAMP_AT + 6;
+const DIGEST_BYTES = 16;
 
 type Head = Omit<Sibling, "digest" | "value" | keyof TtlMark> & { readonly mark: TtlMark | undefined };
 

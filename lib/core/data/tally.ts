@@ -68,13 +68,12 @@ export class Tally {
     this.count--;
   }
 
-  /** Adds a value whose hash is at `digestAt` in its record, or subtracts it if `sign` is -1. */
-  addStored(dot: Dot, record: Uint8Array, digestAt: number, sign: 1 | -1): void {
-    this.root.addAt(record, digestAt, sign);
+  /** Subtracts a value whose hash is at `digestAt` in its record. */
+  subtractStored(dot: Dot, record: Uint8Array, digestAt: number): void {
+    this.root.addAt(record, digestAt, -1);
     this.#hasher.hash(dot.incarnation, dot.counter);
-    if (sign === 1) this.dotRoot.addDot(this.#hasher);
-    else this.dotRoot.subtractDot(this.#hasher);
-    this.count += sign;
+    this.dotRoot.subtractDot(this.#hasher);
+    this.count--;
   }
 
   /** Takes over the totals that a scrub has computed. */

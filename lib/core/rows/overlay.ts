@@ -5,7 +5,6 @@
  * There are two layers: pending changes, and changes being written. `take` turns the pending layer into a batch. `markDurable` clears the
  * written layer once the storage has it.
  */
-import type { Memory } from "../data/byte-views.ts";
 import { firstAtOrAfter } from "../data/bytes.ts";
 import { assert } from "../errors.ts";
 import { hasDiskSpace } from "./disk-space.ts";
@@ -51,12 +50,6 @@ export class Overlay implements StorageReader {
   set(key: StorageKey, value: RowValue): void {
     if (this.#sorted !== undefined && this.#changed(key) === undefined) this.#added.push(key);
     this.#pending.set(key, value);
-  }
-
-  /** Like `set`, for a small value in the first `length` bytes of `source`. */
-  setFrom(key: StorageKey, source: Memory, length: number): void {
-    if (this.#sorted !== undefined) this.set(key, source.view(0, length));
-    else this.#pending.setFrom(key, source, length);
   }
 
   range(from: StorageKey, to: StorageKey, limit: number): StoragePage {
@@ -153,14 +146,6 @@ class Layer {
       this.#largeRows += Math.floor(value.length / LARGE_BYTES);
       this.#large.set(key, value);
     } else if (this.#largeRows > 0) this.#large.delete(key);
-  }
-
-  setFrom(key: StorageKey, source: Memory, length: number): void {
-    this.bytes += key.length + length;
-    const { rows } = this.#table;
-    const row = this.#table.allocate(key, length);
-    rows.memory.put(rows.valueAt(row), source, 0, length);
-    if (this.#largeRows > 0) this.#large.delete(key);
   }
 
   keys(): StorageKey[] {

@@ -53,11 +53,11 @@ export class RowTable {
   }
 
   set(key: StorageKey, value: RowValue): void {
-    this.rows.putValue(this.allocate(key, value === undefined ? -1 : value.length), value);
+    this.rows.putValue(this.#allocate(key, value === undefined ? -1 : value.length), value);
   }
 
-  /** Like `set`, but the caller fills in the value. Returns the row's offset. */
-  allocate(key: StorageKey, valueBytes: number): number {
+  /** Returns the offset of a row for this key, whose value is still to be filled in. */
+  #allocate(key: StorageKey, valueBytes: number): number {
     loadKey(key);
     const { rows } = this;
     const { memory, hash } = lastKey;

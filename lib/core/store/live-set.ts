@@ -1,5 +1,5 @@
 /** The live values of a store: their records, indexes and totals. All three are updated together, and only by this class. */
-import type { Arrival } from "./arrival.ts";
+import type { Arrival, StoredValue } from "./arrival.ts";
 import { shareOf, type StoreBudget } from "./budget.ts";
 import type { DotListener, SiblingListener } from "./change.ts";
 import { decodeSiblings, encodeSiblings, NO_RECORD } from "../data/codec.ts";
@@ -9,7 +9,6 @@ import { holds, type Sibling, type Siblings } from "../data/entry.ts";
 import { DueSiblings, sweepAt } from "./expiry.ts";
 import { entryAt, indexAt, severalAt, type EntryKey } from "../data/layout.ts";
 import { FILTER_WORDS, NewKeys } from "./new-keys.ts";
-import type { EncodedValue, StoredValue } from "./fast-write.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { RECENT_REMOVALS_MAX, RecentRemovals } from "./removals.ts";
 import type { Tally } from "../data/tally.ts";
@@ -86,16 +85,12 @@ export class LiveSet {
     if (old === undefined) this.#countNew(key);
   }
 
-  /** Fast path of `replace` for a local write (fast-write.ts). */
-  replaceFast(key: EntryKey, old: StoredValue | undefined, written: EncodedValue): void {
-    this.#overlay.setFrom(entryAt(key), written.memory, written.length);
-    if (old !== undefined) this.#removeStored(key, old, written.dot);
-    this.#setStoredLive(key, written, true);
-    if (old === undefined) this.#countNew(key);
-  }
-
   #removeStored(key: EntryKey, old: StoredValue, by: Dot): void {
-    this.#setStoredLive(key, old, false);
+    const { dot, record, digestAt } = old;
+    this.#tally.subtractStored(dot, record, digestAt);
+    this.#overlay.set(indexAt(dot.incarnation, dot.counter), undefined);
+    for (const listener of this.#dotListeners) listener(dot, false, key);
+    for (const listener of this.#siblingListeners) listener(dot, false, key, decodeSiblings(record)[0]);
     this.recentRemovals.addStored(old, key, by);
   }
 
@@ -104,16 +99,6 @@ export class LiveSet {
     this.#newKeys?.note(key);
     this.#tally.keyCount++;
     this.#tally.gone--;
-  }
-
-  #setStoredLive(key: EntryKey, value: StoredValue | EncodedValue, live: boolean): void {
-    const { dot, record, digestAt } = value;
-    this.#tally.addStored(dot, record, digestAt, live ? 1 : -1);
-    this.#overlay.set(indexAt(dot.incarnation, dot.counter), live ? key : undefined);
-    for (const listener of this.#dotListeners) listener(dot, live, key);
-    if (this.#siblingListeners.length === 0) return;
-    const [sibling] = decodeSiblings("memory" in value ? value.memory.copy(0, value.length) : record);
-    for (const listener of this.#siblingListeners) listener(dot, live, key, sibling);
   }
 
   /** Notifies the listeners that the disk has lost a value. */

@@ -2,7 +2,8 @@
  * A Bloom filter that recognises most new keys without a disk read.
  *
  * Before a write, the store must read the key's current value. While a store is being filled there usually is none, and a miss on disk
- * costs as much as a hit. The filter answers "certainly new" or "possibly known"; only the second answer needs the disk.
+ * costs as much as a hit. The filter answers "certainly new" or "possibly known"; only the second answer needs the disk. Without
+ * it, filling three empty nodes takes a third more CPU time.
  *
  * - The filter is blocked: the bits of a key are close together, because cache misses dominate the cost (Putze et al., 2007).
  * - The filter is scalable: when one is full, a larger one is added (Almeida et al., 2007). When the last one is full, every key is looked

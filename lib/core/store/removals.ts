@@ -13,7 +13,7 @@ import { includesDot, type Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { Ring, RingPool, type RecentList } from "../data/ring-buffer.ts";
 import type { Stamp } from "../data/time.ts";
-import type { StoredValue } from "./fast-write.ts";
+import type { StoredValue } from "./arrival.ts";
 
 /** At most about 6 MB. If more values are replaced while a peer is offline, that peer must repair itself first. */
 export const RECENT_REMOVALS_MAX = 16_384;

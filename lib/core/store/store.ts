@@ -20,12 +20,10 @@ import { checkEntry } from "./claims.ts";
 import { contextRecord, hashOfContext, encodeMeta, metaOf, type Meta } from "../rows/store-records.ts";
 import { contentOf, replacedBy, withExpiry, type PlannedWrite } from "./local-write.ts";
 import { Policies } from "../policy/names.ts";
-import { mergesValues } from "../policy/policy.ts";
-import { lastingValueIn, qualifiesForFastPath, FastChange, FastRecordEncoder } from "./fast-write.ts";
 import { Quarantine } from "./quarantine.ts";
 import { RemovalGuard, RotationGuard } from "./guards.ts";
 import { checkJoinCapacity } from "./capacity.ts";
-import { contentHash, contentHashIn, type Digest, type DigestKey } from "../data/digest.ts";
+import { contentHash, type Digest, type DigestKey } from "../data/digest.ts";
 import type { Dot, Incarnation } from "../data/dot.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
@@ -63,7 +61,6 @@ export class Store {
   readonly #live: LiveSet;
   readonly #stamps: Stamps;
   readonly #dots: DotSource;
-  readonly #fastRecords: FastRecordEncoder;
   #changed = false;
   #invalid = false;
   readonly #changedIncarnations = new Set<Incarnation>();
@@ -80,7 +77,6 @@ export class Store {
     this.context = context;
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
-    this.#fastRecords = new FastRecordEncoder(options.name);
     this.tally = new Tally(options.digestKey, meta);
     this.collections = new DerivedRows(this.#overlay, options, meta?.dotRoot, () => this.#touch());
     this.durable = this.#written = this.#totals();
@@ -177,21 +173,6 @@ export class Store {
     const siblings = write(before, observed, sibling);
     const record = this.#apply(key, before, siblings, [dot]);
     return { key, before, after: siblings, dot, entry: { key, record, gone: observed } };
-  }
-
-  /** Fast path of `put` (fast-write.ts). Returns undefined, and changes nothing, if the write or the key does not qualify. */
-  putFast(key: EntryKey, input: LocalWrite, nowMs: number): FastChange | undefined {
-    if (!qualifiesForFastPath(input) || mergesValues(this.policies.of(key))) return undefined;
-    const record = this.#live.recordOf(key);
-    const old = record && lastingValueIn(record);
-    if (record !== undefined && old === undefined) return undefined;
-    const digest = contentHashIn(this.options.digestKey, key, input.contentType, input.value, 0);
-    const dot = this.#issueDot(old === undefined ? [] : [old.dot], nowMs);
-    const change = new FastChange(key, old, dot, this.#stamps.latest, this.options.name, input, digest);
-    this.#live.replaceFast(key, old, this.#fastRecords.encode(dot, this.#stamps.latest, input, digest));
-    this.quarantine.onChange(key, true);
-    if (old === undefined) this.collections.onOwnEntry(key);
-    return change;
   }
 
   /** Applies a client's delete. Returns undefined, and changes nothing, if there is nothing to delete. */

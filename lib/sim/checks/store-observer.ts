@@ -206,18 +206,12 @@ export class StoreObserver {
 
   #intercept(store: Store): void {
     const put = store.put.bind(store);
-    const putFast = store.putFast.bind(store);
     const remove = store.remove.bind(store);
     const sweep = store.sweep.bind(store);
     const merge = store.merge.bind(store);
     store.put = (key, input, nowMs) => {
       const change = put(key, input, nowMs);
       this.#onPut(change, input);
-      return change;
-    };
-    store.putFast = (key, input, nowMs) => {
-      const change = putFast(key, input, nowMs);
-      if (change !== undefined) this.#onPut({ key, before: change.before, after: change.after, dot: change.dots }, input);
       return change;
     };
     store.remove = (key, observed, nowMs) => {

@@ -79,7 +79,7 @@ test("without --copies, an interrupted conversion is undone and a committed one 
 
 test("a value that a large store has lost does not become a deletion", async (t) => {
   const { store, storage, persist } = await openTestStore("a");
-  for (const key of keysUpTo(SCRUB_AT_OPEN_MAX + 1)) store.putFast(key, json("1"), NOW);
+  for (const key of keysUpTo(SCRUB_AT_OPEN_MAX + 1)) store.put(key, json("1"), NOW);
   const { dot } = store.read("key7")[0]!;
   await persist();
   damage(storage, entryAt("key7"));

@@ -115,7 +115,7 @@ test("the stores share the lists of recent changes, and one store may use all of
   t.deepEqual([hot.recentDeletions.size, cold.recentDeletions.size], [1000, 0]);
   t.false(cold.recentDeletions.listsAll(cold.context));
   t.is(cold.recentRemovals.of("cold").length, 1);
-  for (let n = 0; n <= RECENT_REMOVALS_MAX; n++) hot.putFast("hot", json("1"), 5);
+  for (let n = 0; n <= RECENT_REMOVALS_MAX; n++) hot.put("hot", json("1"), 5);
   t.deepEqual([hot.recentRemovals.size, cold.recentRemovals.size], [RECENT_REMOVALS_MAX, 0]);
 });
 
