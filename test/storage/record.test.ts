@@ -3,7 +3,7 @@ import { crc32 } from "node:zlib";
 import test from "ava";
 import fc from "fast-check";
 import { DamagedRecordError } from "../../lib/core/rows/damaged.ts";
-import { seal, unseal, unsealCopy } from "../../lib/storage/lmdb/record.ts";
+import { seal, unseal } from "../../lib/storage/lmdb/record.ts";
 import { holds } from "../support/property.ts";
 
 test("record: the format is stable", (t) => {
@@ -18,8 +18,6 @@ test("record: CRC-32 over the key's bytes and the value's, for values of any len
       const record = seal(name, value);
       t.is(record.readUInt32LE(0), crc32(Buffer.concat([Buffer.from(name, "latin1"), value])));
       t.deepEqual(Buffer.from(unseal(name, record)), Buffer.from(value));
-      const longer = Buffer.concat([record, Buffer.from("of an earlier read")]);
-      t.deepEqual(Buffer.from(unsealCopy(name, longer, record.length)), Buffer.from(value));
     }),
   );
 });

@@ -7,7 +7,16 @@
  * CPU time on three nodes.
  */
 import type { MergeOutcome } from "./change.ts";
-import { decodeSiblings, digestAfter, firstDotIn, INCARNATIONS_MAX, lastingTypeAt, siblingsIn, singleSibling, RANGES_MAX } from "../data/codec.ts";
+import {
+  decodeSiblings,
+  digestAfter,
+  firstDotIn,
+  INCARNATIONS_MAX,
+  lastingTypeAt,
+  siblingsIn,
+  singleSibling,
+  RANGES_MAX,
+} from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { contentHashIn, type DigestKey, type Hash128 } from "../data/digest.ts";
 import { sameDot, type Dot, type Incarnation } from "../data/dot.ts";

@@ -25,7 +25,7 @@ import { largeRecords, prepareBatch, putAll, recordsBytes, type PackedKey, type 
 import { nextRound } from "../next-round.ts";
 import { DATA_FILE, forgetStarts } from "./probe.ts";
 import { MAP_BYTES } from "./probe-child.ts";
-import { checkKey, checkLimit, unsealCopy } from "./record.ts";
+import { checkKey, checkLimit, unseal } from "./record.ts";
 import { probeOrRemake } from "./unfinished.ts";
 
 export interface LmdbStorageOptions {
@@ -54,26 +54,7 @@ const KEY_ENCODER = {
   },
 };
 
-/** Exposes lmdb's reused buffer and the record's length, so that a range read copies each value only once. */
-const VALUE_ENCODER = {
-  lastBytes: 0,
-  encode: (record: Uint8Array): Uint8Array => record,
-  decode(bytes: Uint8Array, lastBytes: number): Uint8Array {
-    VALUE_ENCODER.lastBytes = lastBytes;
-    return bytes;
-  },
-};
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
 type Database = RootDatabase<Uint8Array, StorageKey>;
-/** lmdb's type declarations omit the read options and the size of the last value read. */
-interface FastDatabase extends Database {
-  readonly lastSize: number;
-  getBinaryFast(key: StorageKey, options?: Reading): Buffer | undefined;
-}
 type Snapshot = ReturnType<Database["useReadTransaction"]>;
 interface Reading {
   readonly transaction: Snapshot;
@@ -117,13 +98,12 @@ async function openLmdb(path: string): Promise<LmdbHandle> {
   }
 }
 
-function openDatabase(path: string): FastDatabase {
+function openDatabase(path: string): Database {
   const options = {
     path,
     // Otherwise lmdb treats a folder whose name contains a dot as a file.
     noSubdir: false,
     encoding: "binary",
-    encoder: VALUE_ENCODER,
     keyEncoder: KEY_ENCODER,
     maxDbs: 1,
     mapSize: MAP_BYTES,
@@ -133,11 +113,11 @@ function openDatabase(path: string): FastDatabase {
     eventTurnBatching: false,
     batchStartThreshold: Number.MAX_SAFE_INTEGER,
   } as const;
-  return open<Uint8Array, StorageKey>(options) as FastDatabase;
+  return open<Uint8Array, StorageKey>(options);
 }
 
 /** Takes the first snapshot, which locks the folder. Throws if another reader is present before or after. */
-function claim(database: FastDatabase, path: string): Snapshot {
+function claim(database: Database, path: string): Snapshot {
   const before = readersOf(database);
   if (before.length > 0) throw lockedFolder(path, `process ${before[0]}`);
   const snapshot = database.useReadTransaction();
@@ -148,12 +128,12 @@ function claim(database: FastDatabase, path: string): Snapshot {
 }
 
 /** The process ids in LMDB's reader table. */
-function readersOf(database: FastDatabase): string[] {
+function readersOf(database: Database): string[] {
   const rows = database.readerList().split("\n");
   return rows.map((row) => /^\s*(\d+)\s/.exec(row)?.[1]).filter((pid) => pid !== undefined);
 }
 
-function createLmdb(database: FastDatabase, firstSnapshot: Snapshot, folder: string): LmdbHandle {
+function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string): LmdbHandle {
   /** The snapshot that reads use. */
   let current: Reading = { transaction: firstSnapshot };
   let waiting: Waiting[] = [];
@@ -244,25 +224,24 @@ function createLmdb(database: FastDatabase, firstSnapshot: Snapshot, folder: str
   };
 }
 
-/** Copies the value, because the next read overwrites lmdb's buffer. */
-function getRecord(database: FastDatabase, reading: Reading, key: StorageKey): Uint8Array | undefined {
-  const buffer = database.getBinaryFast(key, reading);
-  return buffer === undefined ? undefined : unsealCopy(key, buffer, database.lastSize);
+function getRecord(database: Database, reading: Reading, key: StorageKey): Uint8Array | undefined {
+  const record = database.get(key, reading);
+  return record && unseal(key, record);
 }
 
 /** The cursor is closed before returning. An open cursor would pin every page that is freed meanwhile. */
-function getPage(database: FastDatabase, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
+function getPage(database: Database, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
   const rows: { readonly key: StorageKey; readonly value: Uint8Array }[] = [];
   if (from >= to) return { rows, more: false };
   for (const { key, value } of database.getRange({ start: from, end: to, limit: limit + 1, transaction })) {
     if (rows.length === limit) return { rows, more: true };
-    rows.push({ key, value: unsealCopy(key, asBuffer(value), VALUE_ENCODER.lastBytes) });
+    rows.push({ key, value: unseal(key, value) });
   }
   return { rows, more: false };
 }
 
 /** Reads backwards from the last key before `to`. */
-function getPageBack(database: FastDatabase, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
+function getPageBack(database: Database, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
   const rows: { readonly key: StorageKey; readonly value: Uint8Array }[] = [];
   if (from >= to) return { rows, more: false };
   // lmdb includes `start` itself.
@@ -276,13 +255,13 @@ function getPageBack(database: FastDatabase, transaction: Snapshot, from: Storag
   })) {
     if (key >= to) continue;
     if (rows.length === limit) return { rows, more: true };
-    rows.push({ key, value: unsealCopy(key, asBuffer(value), VALUE_ENCODER.lastBytes) });
+    rows.push({ key, value: unseal(key, value) });
   }
   return { rows, more: false };
 }
 
 /** lmdb skips the keys natively, without copying them. */
-function countRows(database: FastDatabase, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StorageCount {
+function countRows(database: Database, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StorageCount {
   if (from >= to) return { count: 0, next: undefined };
   const [next] = database.getKeys({ start: from, end: to, offset: limit, limit: 1, transaction });
   if (next !== undefined) return { count: limit, next };
@@ -294,7 +273,7 @@ function sum<T>(list: readonly T[], of: (item: T) => number): number {
 }
 
 /** Resolves when the group is durable. */
-async function commit(database: FastDatabase, group: readonly Waiting[]): Promise<void> {
+async function commit(database: Database, group: readonly Waiting[]): Promise<void> {
   if (group.every(({ batch }) => batch.length === 0)) return;
   try {
     await database.batch(() => {

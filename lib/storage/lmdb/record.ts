@@ -84,15 +84,6 @@ export function unseal(key: StorageKey, record: Uint8Array): Uint8Array {
   return value;
 }
 
-/** Returns a copy of the value of the record at the start of `buffer`. Throws DamagedRecordError. */
-export function unsealCopy(key: StorageKey, buffer: Buffer, size: number): Uint8Array {
-  if (size < CHECKSUM_BYTES) throw new DamagedRecordError(key);
-  const value = Buffer.allocUnsafe(size - CHECKSUM_BYTES);
-  buffer.copy(value, 0, CHECKSUM_BYTES, size);
-  if (storedChecksum(buffer) !== checksum(key, value)) throw new DamagedRecordError(key);
-  return value;
-}
-
 export function checkKey(key: StorageKey): void {
   if (key.length > 0 && key.length <= STORAGE_KEY_BYTES_MAX) return;
   throwInvalid(`a storage key has ${key.length} bytes, not 1 to ${STORAGE_KEY_BYTES_MAX}`);
