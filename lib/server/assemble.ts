@@ -10,9 +10,12 @@ import { runCommandLine } from "../api/commands/cli-syntax.ts";
 import { createGrpcEndpoint } from "../api/grpc/handler.ts";
 import { createApp } from "../api/http/app.ts";
 import type { BrowsersOptions } from "../api/http/browsers.ts";
+import { REFUSING_RING_API, ringApiOf } from "../api/http/peer/ring.ts";
+import { clusterSupportOf, STANDALONE } from "../api/redis/cluster.ts";
 import { createRedisServer } from "../api/redis/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
 import { createKv } from "../cluster/node/kv.ts";
+import { partitionedStores } from "../cluster/node/kv-stores.ts";
 import { Node } from "../cluster/node/node.ts";
 import { Replica, type ReplicaOptions } from "../cluster/replica/replica.ts";
 import type { Policies } from "../core/policy/names.ts";
@@ -29,6 +32,7 @@ import { withRecoveryAdvice } from "../storage/failure.ts";
 import { writeNodeId } from "../storage/node-id.ts";
 import type { NodeAccess } from "./access.ts";
 import { createAgreement, REFUSING_INBOX } from "./agreed/agreement.ts";
+import { followAgreed } from "./agreed/events.ts";
 import { createAgreedKeys, type AgreedPlan } from "./agreed/keys.ts";
 import { linkToBroker } from "./broker.ts";
 import { createCommands } from "./commands.ts";
@@ -40,12 +44,13 @@ import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { readMembersFile, writeMembersFile } from "./members-file.ts";
 import { createMembers } from "./members.ts";
 import type { NodeTime } from "./node-time.ts";
+import { lineOf } from "./observability/log-lines.ts";
 import { createObserver } from "./observability/observer.ts";
 import { createReports } from "./observability/reports.ts";
 import { definedOf, type NodeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
-import { partitionedView } from "./ring/events.ts";
-import { placementOf, type NodeData } from "./ring/open-data.ts";
+import { partitionedLineOf, partitionedView } from "./ring/events.ts";
+import { placementOf, RING_LINK_LIMITS, type NodeData } from "./ring/open-data.ts";
 import { ringOperationsOf } from "./ring/operations.ts";
 import type { RunningNode } from "./running-node.ts";
 import { shutDown } from "./shutdown.ts";
@@ -94,7 +99,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const { runner, broadcast } = createCommands({ ...base, keyspace, transport: links.transport, later });
   const members = createMembers({ ...base, group: agreement });
   const view = resources.data.ring && partitionedView(resources.data.ring.stores);
-  const observer = createObserver({ ...base, view, agreed: agreement && { agreement, router: agreed.router } });
+  const follow = agreement && ((onPoll: () => void) => followAgreed({ agreement, router: agreed.router }, onPoll));
+  const observer = createObserver({ ...base, view, follow });
   const backupRows = { agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
   const maintenance = createMaintenance({ ...base, ...backupRows, plan: options.backups });
   parts.add(members, observer, maintenance, broker && { about: () => ({ mqtt: broker.view() }) });
@@ -102,12 +108,15 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
   const clients = { kv: keyspace.kv, keyspace, policies, log, gate, valueBytesMax, stopping, meter: server.meter };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
-  const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, ring: forwarding };
+  const cluster = forwarding ? clusterSupportOf(forwarding) : STANDALONE;
+  const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster };
   const redis = createRedisServer({ ...clients, store: runner.store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
-  const reports = createReports({ ...base, version: VERSION, redis, grpc, broker, notReady }, options);
-  const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs, ring, forwarding };
-  const app = createApp({ ...clients, ...guards, ...reports, ...peers, maintenance, members, events: observer });
+  const reports = createReports({ ...base, version: VERSION, redis, grpc, broker, notReady, lineOf: ring ? partitionedLineOf : lineOf }, options);
+  const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
+  const ringApi = ring && forwarding ? ringApiOf({ admin: ring, forwarding }) : REFUSING_RING_API;
+  const hash = () => (ring ?? keyspace.kv).hash();
+  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ring: ringApi, hash, maintenance, members, events: observer });
 
   node.listen({
     onEvent: (event) => parts.onEvent(event),
@@ -172,7 +181,7 @@ function createCore(resources: Resources, options: NodeOptions) {
   const replicaOptions = { ...replicaOptionsOf(resources, options), hides: (key: string): boolean => parts.hides(key) };
   const { timeoutMs } = replicaOptions;
   const replica = new Replica(placementOf(data, options), replicaOptions, resources.random, clock.now(), time.time);
-  const links = createLinks({ address, timeoutMs, ...access.outgoing, replica, clock, log, isPartitioned: data.ring !== undefined });
+  const links = createLinks({ address, timeoutMs, ...access.outgoing, replica, clock, log, limits: data.ring && RING_LINK_LIMITS });
   const node = new Node({
     replica,
     storage,
@@ -182,7 +191,8 @@ function createCore(resources: Resources, options: NodeOptions) {
     later: (afterMs, run) => void setTimeout(run, afterMs),
   });
   const sideOf = (peer: string) => links.sideOf(peer);
-  const kv = createKv({ node, storage, partitions: data.ring?.stores, clock, name, address, valueBytesMax, later, sideOf });
+  const stores = data.ring && partitionedStores(data.ring.stores);
+  const kv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf });
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting);
   const pace = createScrubPace(node);
   parts.add(kv, links, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));

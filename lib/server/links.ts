@@ -23,8 +23,15 @@ export interface LinksDeps extends HttpTransportOptions {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly log: Log;
-  /** A partitioned node refuses the base protocol, which assumes all keys on each node, and reverse polls, which carry no requests of clients. */
-  readonly isPartitioned?: boolean;
+  readonly limits?: LinkLimits | undefined;
+}
+
+/** The kinds of link that a node does without. */
+export interface LinkLimits {
+  /** The node neither starts nor answers reverse polls. */
+  readonly neverPolls?: boolean;
+  /** Why the node does not replicate over the base protocol. */
+  readonly baseRefusal?: string;
 }
 
 /** What is built over the transport, and receives from it. */
@@ -54,9 +61,8 @@ export interface Links extends NodePart {
   leave(): void;
 }
 
-const NO_BASE_PROTOCOL = "a partitioned cluster does not replicate with stores that speak only the base protocol";
-
-export function createLinks({ replica, clock, log, isPartitioned = false, ...options }: LinksDeps): Links {
+export function createLinks({ replica, clock, log, limits = {}, ...options }: LinksDeps): Links {
+  const { neverPolls = false, baseRefusal } = limits;
   let node: Node;
   let broker: BrokerLink | undefined;
   const http = createHttpTransport(options);
@@ -67,7 +73,7 @@ export function createLinks({ replica, clock, log, isPartitioned = false, ...opt
     address: options.address,
     transport: http,
     poll: createHttpReversePoll(http, options.address),
-    neverPolls: isPartitioned,
+    neverPolls,
     node: { receive, unreachable },
     membership: replica.membership,
     clock,
@@ -96,9 +102,9 @@ export function createLinks({ replica, clock, log, isPartitioned = false, ...opt
         return node.backlog;
       },
       receive: (from, message, reply) => reversePolling.request(from, message, reply),
-      reversePolling: isPartitioned ? undefined : reversePolling,
+      reversePolling: neverPolls ? undefined : reversePolling,
     },
-    takePairs: (pairs) => (isPartitioned ? Promise.reject(new ConcordError("invalid", NO_BASE_PROTOCOL)) : base.memory.merge(pairs)),
+    takePairs: (pairs) => (baseRefusal === undefined ? base.memory.merge(pairs) : Promise.reject(new ConcordError("invalid", baseRefusal))),
     get isBusy() {
       return http.pushesInFlight > 0 || base.basePeers.isWorking || broker?.isBusy === true;
     },
@@ -124,7 +130,7 @@ export function createLinks({ replica, clock, log, isPartitioned = false, ...opt
         moving: (to, exchange, received) => node.moving(to, exchange, received),
         // A peer that uses reverse polls is unreachable, so the server at its address is something else.
         sendToBasePeer(to, message) {
-          if (isPartitioned) unreachable(to, `it is no Concord node, and ${NO_BASE_PROTOCOL}`);
+          if (baseRefusal !== undefined) unreachable(to, `it is no Concord node, and ${baseRefusal}`);
           else if (reversePolling.sideOf(to) !== "peer") base.basePeers.send(to, message);
         },
       });

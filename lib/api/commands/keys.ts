@@ -1,6 +1,6 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
 import { databasePrefix, OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
-import type { Kv, KvValue } from "../../core/interface/kv.ts";
+import type { KvValue } from "../../core/interface/kv.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import {
@@ -89,7 +89,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     keys: NO_KEYS,
     readsAllKeys: true,
     about: "Counts the keys",
-    run: ({ keyspace, database }) => countKeys(keyspace.kv, keyspace, database),
+    run: ({ keyspace, database }) => countKeys(keyspace, database),
   },
   {
     name: "RANDOMKEY",
@@ -272,11 +272,11 @@ function expireCommand(name: string, time: string, unit: string): Command {
   };
 }
 
-export async function countKeys(kv: Kv, keyspace: Keyspace, database: number): Promise<number> {
+export async function countKeys(keyspace: Keyspace, database: number): Promise<number> {
   const between = (): Promise<boolean> => new Promise((resolve) => setImmediate(resolve, true));
   if (!keyspace.storesAll || database !== 0) return (await keyspace.count({ prefix: databasePrefix(database) }, between)).count;
   // The node knows the total of all databases without reading any keys.
-  const { keys } = kv.status();
+  const { keys } = keyspace.kv.status();
   return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);
 }
 

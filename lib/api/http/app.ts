@@ -18,7 +18,7 @@ import { createBodies } from "./exchange/body.ts";
 import { createOperatorRoutes, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
-import { createRingPeerRoutes, ringHeaders } from "./peer/ring.ts";
+import { createRingPeerRoutes } from "./peer/ring.ts";
 import { createRouteMeters } from "./route-meters.ts";
 import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
 import { createJoinRoute } from "./store/join.ts";
@@ -35,6 +35,8 @@ export interface AppDeps extends Omit<OperationDeps, "bodies"> {
   readonly valueBytesMax: number;
   readonly inbox: PeerInbox;
   readonly takePairs: MergePairs;
+  /** The hash of all data in the cluster. */
+  readonly hash: () => string | Promise<string>;
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
@@ -53,7 +55,7 @@ export interface Gate {
 }
 
 export function createApp(deps: AppDeps): Hono<HttpEnv> {
-  const { access, browsers, gate, forwarding, log } = deps;
+  const { access, browsers, gate, ring, log } = deps;
   const enter = createEntry(deps);
   const handlerOf = bindRoutes(deps);
   const afterFirstPings: Middleware = (_c, next) => (gate.isOpen ? next() : gate.opened.then(next));
@@ -66,7 +68,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
     enter(match),
     parseUrl,
     match.route?.waits && afterFirstPings,
-    forwarding && ringHeaders(forwarding, match.route?.path ?? ""),
+    ring.headersOf(match.route?.path ?? ""),
     match.route === undefined ? (c) => rejectUnrouted(c, match) : handlerOf(match.route),
   ]);
   app.onError((error, c) => errorResponse(c, httpErrorOf(error) ?? internalError(error, log)));
@@ -113,11 +115,11 @@ function bindRoutes(deps: AppDeps): (route: Route) => Handler {
   const bodies = createBodies(deps.valueBytesMax);
   const { kv } = keyspace;
   const handlers: Handlers = {
-    store: createStoreRoutes(keyspace, () => ring?.hash() ?? kv.hash(), deps.takePairs, bodies),
+    store: createStoreRoutes(keyspace, deps.hash, deps.takePairs, bodies),
     key: createKeyRoutes(keyspace, bodies),
     join: createJoinRoute(deps.members, bodies),
     peer: createPeerRoute(deps.inbox, bodies),
-    ring: createRingPeerRoutes(ring, deps.forwarding, bodies),
+    ring: createRingPeerRoutes(ring, bodies),
     operator: createOperatorRoutes(kv, deps.health, deps.maintenance, about),
     clientCode: createClientFileRoute("client.js", log),
     clientTypes: createClientFileRoute("client.d.ts", log),

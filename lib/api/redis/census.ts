@@ -52,7 +52,7 @@ export class Census {
     this.#askedMs = performance.now();
     const counts: DatabaseCounts[] = [];
     for (let database = 0; database < DATABASES; database++) {
-      const keys = await countKeys(this.#kv, new Keyspace(this.#kv), database);
+      const keys = await countKeys(new Keyspace(this.#kv), database);
       const { keys: read, expires, ttlMs } = this.#tallyOf(database, keys);
       counts.push({ keys, expires: Math.round((expires * keys) / (read || 1)), meanTtlMs: ttlMs / (expires || 1) });
     }

@@ -10,7 +10,7 @@ import { slotOf, SLOTS, slotsOf } from "../../core/partitions/slots.ts";
 import { MANY, NO_KEYS, optionName } from "../commands/command.ts";
 import { CommandError, OK, type Reply } from "../commands/reply.ts";
 import { unknownCommandMessage } from "../commands/unsupported.ts";
-import type { NodeInfo, Session, SessionCommand } from "./session-types.ts";
+import type { ClusterSupport, SessionCommand } from "./session-types.ts";
 
 interface Shard {
   readonly id: string;
@@ -42,7 +42,7 @@ export const CLUSTER_COMMANDS: readonly SessionCommand[] = [
     count: [0, MANY],
     keys: NO_KEYS,
     about: "Describes which node to ask for each hash slot",
-    run: cluster,
+    run: (session, args) => session.about.cluster.run("CLUSTER", session, args),
   },
   ...["READONLY", "READWRITE", "ASKING"].map((name): SessionCommand => ({
     name,
@@ -50,21 +50,31 @@ export const CLUSTER_COMMANDS: readonly SessionCommand[] = [
     count: [0, 0],
     keys: NO_KEYS,
     about: "Does nothing, because every node answers for every key",
-    run: (session) => ringOf(session, name) && OK,
+    run: (session, args) => session.about.cluster.run(name, session, args),
   })),
 ];
 
-function ringOf({ about }: Session, command: string): NonNullable<NodeInfo["ring"]> {
-  if (about.ring === undefined) throw new CommandError(unknownCommandMessage(command));
-  return about.ring;
+export const STANDALONE: ClusterSupport = {
+  info: { cluster_enabled: 0 },
+  commands: [],
+  run(name) {
+    throw new CommandError(unknownCommandMessage(name));
+  },
+};
+
+export function clusterSupportOf(ring: { routes(localAddress: string | undefined): Promise<RingRoutes> }): ClusterSupport {
+  return {
+    info: { cluster_enabled: 1 },
+    commands: CLUSTER_COMMANDS,
+    run: (name, session, args) => (name === "CLUSTER" ? cluster(() => ring.routes(session.localAddress), args) : OK),
+  };
 }
 
-async function cluster(session: Session, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
-  const ring = ringOf(session, "CLUSTER");
+async function cluster(routes: () => Promise<RingRoutes>, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
   const word = optionName(subcommand);
   if (word === "KEYSLOT" && args.length === 1) return slotOf(args[0]!.toString("latin1"));
   const view = args.length === 0 ? VIEWS.get(word) : undefined;
-  if (view !== undefined) return view(layoutOf(await ring.routes(session.localAddress)));
+  if (view !== undefined) return view(layoutOf(await routes()));
   const advice = "CLUSTER takes SLOTS, SHARDS, NODES, INFO, MYID and KEYSLOT key. To change the cluster, see concord help ring";
   throw new CommandError(`ERR unknown subcommand or wrong number of arguments for '${word.slice(0, 40)}': ${advice}`);
 }

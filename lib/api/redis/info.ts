@@ -85,7 +85,7 @@ const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<F
         `calls=${calls},usec=${microseconds},usec_per_call=${(microseconds / (calls || 1)).toFixed(2)},rejected_calls=${rejected},failed_calls=${failed}`,
       ]),
     ),
-  Cluster: ({ about }) => ({ cluster_enabled: Number(about.ring !== undefined) }),
+  Cluster: ({ about }) => about.cluster.info,
   async Keyspace({ about }) {
     const counts = await about.census.count();
     return Object.fromEntries(

@@ -14,7 +14,7 @@ import { SESSION_COMMANDS } from "./session.ts";
 import { Statistics } from "./statistics.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
-  readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "ring">;
+  readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "cluster">;
   readonly valueBytesMax: number;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
@@ -46,7 +46,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   const { kv } = store.keyspace;
   const startedMs = performance.now();
   const sockets = new Map<Socket, Connection>();
-  const offered = SESSION_COMMANDS.filter((command) => deps.about.ring !== undefined || !CLUSTER_COMMANDS.includes(command));
+  const offered = [...SESSION_COMMANDS.filter((command) => !CLUSTER_COMMANDS.includes(command)), ...deps.about.cluster.commands];
   const about: NodeInfo = {
     ...deps.about,
     uptimeMs: () => performance.now() - startedMs,

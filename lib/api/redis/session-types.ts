@@ -1,5 +1,4 @@
 /** What the commands in session.ts, info.ts and wait.ts see of their connection and their node. */
-import type { RingRoutes } from "../../core/interface/ring-status.ts";
 import type { Command, CommandContext } from "../commands/command.ts";
 import type { Subscriptions } from "../commands/pubsub/channels.ts";
 import type { Protocol, Reply } from "../commands/reply.ts";
@@ -44,8 +43,7 @@ export interface NodeInfo {
   readonly port: number;
   /** False when the data is in memory only. */
   readonly isDurable: boolean;
-  /** Undefined unless the node is partitioned. */
-  readonly ring?: { routes(localAddress: string | undefined): Promise<RingRoutes> } | undefined;
+  readonly cluster: ClusterSupport;
   uptimeMs(): number;
   readonly clientsMax: number;
   clients(): readonly Session[];
@@ -54,6 +52,15 @@ export interface NodeInfo {
   peersUp(): number;
   /** Every command, for COMMAND. */
   readonly commands: ReadonlyMap<string, CommandInfo>;
+}
+
+/** How a node answers Redis Cluster clients (cluster.ts). */
+export interface ClusterSupport {
+  /** The Cluster section of INFO. */
+  readonly info: Readonly<Record<string, number>>;
+  /** What it adds to the reply of COMMAND. */
+  readonly commands: readonly CommandInfo[];
+  run(name: string, session: Session, args: readonly Buffer[]): Reply | Promise<Reply>;
 }
 
 export type CommandInfo = Pick<Command, "name" | "usage" | "count" | "keys" | "about"> & Partial<Pick<Command, "effect" | "keyPositions">>;

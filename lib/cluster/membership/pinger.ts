@@ -64,11 +64,12 @@ export interface PingResult {
 }
 
 export class Pinger {
+  /** Whether the summary in a ping or pong covers the same keys as this node's. */
+  readonly isCompared: (ping: Ping) => boolean;
   readonly #self: Self;
   readonly #options: PingerOptions;
   readonly #membership: Membership;
   readonly #nextExchange: () => number;
-  readonly #isPartitioned: boolean;
   readonly #gossip: GossipView | undefined;
   readonly #unknownNodes = new UnknownNodes();
   #reportedAllUp = false;
@@ -79,13 +80,13 @@ export class Pinger {
     membership: Membership,
     nextExchange: () => number,
     gossip?: GossipView,
-    isPartitioned = false,
+    isCompared: (ping: Ping) => boolean = () => true,
   ) {
     this.#self = self;
     this.#options = options;
     this.#membership = membership;
     this.#nextExchange = nextExchange;
-    this.#isPartitioned = isPartitioned;
+    this.isCompared = isCompared;
     this.#gossip = gossip;
   }
 
@@ -346,11 +347,6 @@ export class Pinger {
       summary,
       extras: { id, reads: NEWEST_MESSAGE, ...(kind === "pong" && { takesDeltas: true, storesMembers: true }) },
     };
-  }
-
-  /** Partitioned nodes hold different keys, so they compare their copies instead (lib/cluster/ring/). */
-  isCompared({ extras }: Ping): boolean {
-    return !this.#isPartitioned && extras?.ring === undefined;
   }
 
   /** Returns true if this node should repair from the peer. */

@@ -17,7 +17,6 @@ import { entryAt, keyFromBytes, keyToBytes, type EntryKey } from "../../core/dat
 import { toKeyOperation, type KeyOperation, type LocalKv } from "../../core/interface/operation.ts";
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import type { Partition } from "../../core/data/placement.ts";
-import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Clock, Storage } from "../../core/ports.ts";
 import { Policies } from "../../core/policy/names.ts";
 import { mergesByParts } from "../../core/policy/stored.ts";
@@ -31,7 +30,7 @@ import { clientKeys, isCoveredBy } from "./collection-keys.ts";
 import { KvCollections, rejectIfDamaged } from "./collection-kv.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { Translator } from "./kv-operations.ts";
-import { partitionedStores, singleStore, type KvStores } from "./kv-stores.ts";
+import { singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
 import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, type ShowOptions } from "./kv-view.ts";
 import type { Node } from "./node.ts";
@@ -42,8 +41,8 @@ import type { ClusterMember, Operation } from "../replica/replica.ts";
 export interface KvDeps {
   readonly node: Node;
   readonly storage: Storage;
-  /** Set on a partitioned node. */
-  readonly partitions?: PartitionStores | undefined;
+  /** By default the replica's only store. */
+  readonly stores?: KvStores | undefined;
   readonly clock: Clock;
   readonly name: string;
   readonly address: string;
@@ -77,7 +76,7 @@ const BACKLOG_FULL = `${WAITING_BYTES_MAX} bytes of writes are already waiting f
 
 export function createKv(deps: KvDeps): NodeKv {
   const { node, clock, valueBytesMax = ENTRY_BYTES_MAX, keepsValuesWhole = false } = deps;
-  const stores = deps.partitions === undefined ? singleStore(node.replica.store, deps.storage) : partitionedStores(deps.partitions);
+  const stores = deps.stores ?? singleStore(node.replica.store, deps.storage);
   const { digestKey, policies = new Policies() } = stores.options;
   const watchers = new Set<{ readonly prefix: string; readonly listener: (event: KvEvent) => void }>();
   const operatorRepairs = createOperatorRepairs(node, deps.later ?? (() => ({ cancel: () => undefined })));

@@ -13,7 +13,7 @@ import { write } from "./write.ts";
 
 export function fullCopyOf(store: Store): PlacementPlan {
   return {
-    isPartitioned: false,
+    peering: { pingsEverybody: false, staysMember: false, isCompared: ({ extras }) => extras?.ring === undefined },
     isNew: () => store.context.isEmpty,
     rotateIncarnation: () => store.rotateIncarnation(),
     create: (node, now) => new FullCopy(store, node, now),

@@ -48,8 +48,8 @@ interface Deps {
   readonly random: Random;
   /** Nothing has ever been written here. */
   readonly isNew: () => boolean;
-  /** In a ring, any node may need any other, so all ping each other, and none is forgotten for being absent. */
-  readonly isPartitioned: boolean;
+  /** See `Peering` in placement.ts. */
+  readonly peering: { readonly pingsEverybody: boolean; readonly staysMember: boolean };
 }
 
 interface PeerReport {
@@ -116,7 +116,7 @@ export class MemberExchange implements GossipView {
     const mayBeCopy = cluster !== "" && cluster !== remembered?.cluster.name && deps.membership.members().length === 0;
     this.#memberList = new MemberList(
       () => deps.self,
-      joins || deps.isPartitioned,
+      joins || deps.peering.staysMember,
       mayBeCopy ? [] : (remembered?.members ?? []),
       now.wallMs,
     );
@@ -350,7 +350,7 @@ export class MemberExchange implements GossipView {
 
   /** Undefined in a full mesh, where every member is a neighbour. */
   get #currentNeighbours(): Neighbours | undefined {
-    if (this.#deps.isPartitioned) return undefined;
+    if (this.#deps.peering.pingsEverybody) return undefined;
     const { hash, ids } = this.#memberList;
     if (this.#neighbours?.hash !== hash) this.#neighbours = { hash, are: neighboursOf(this.#deps.self.id, ids, this.#gossipPeers) };
     return this.#neighbours.are;

@@ -37,7 +37,7 @@ export interface PeerPingsDeps {
   readonly data: () => DataListener;
   readonly options: PingerOptions;
   readonly nextExchange: () => number;
-  readonly isPartitioned: boolean;
+  readonly isCompared: (ping: Ping) => boolean;
 }
 
 export class PeerPings {
@@ -48,7 +48,7 @@ export class PeerPings {
 
   constructor(deps: PeerPingsDeps) {
     this.#deps = deps;
-    this.#pinger = new Pinger(deps.self, deps.options, deps.membership, deps.nextExchange, deps.members, deps.isPartitioned);
+    this.#pinger = new Pinger(deps.self, deps.options, deps.membership, deps.nextExchange, deps.members, deps.isCompared);
   }
 
   /** The name of the message's sender. Nodes of version 0.1.0 only send their address, which may differ from the one known here. */

@@ -24,10 +24,19 @@ export interface PlacementDeps extends CopyDeps {
   readonly pings: PeerPings;
 }
 
+/** What a placement needs from membership. */
+interface Peering {
+  /** Ping all members, however many there are, and not only the neighbours. */
+  readonly pingsEverybody: boolean;
+  /** The others never forget this node for being absent, as if it had joined with `--join`. */
+  readonly staysMember: boolean;
+  /** Whether the summary in this ping or pong covers the same keys as this node's. */
+  readonly isCompared: (ping: Ping) => boolean;
+}
+
 /** A node's data before the replica exists. */
 export interface PlacementPlan {
-  /** A partitioned node pings all members, and is never forgotten for being absent. */
-  readonly isPartitioned: boolean;
+  readonly peering: Peering;
   /** Nothing has ever been written here. */
   isNew(): boolean;
   rotateIncarnation(): void;

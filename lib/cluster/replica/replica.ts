@@ -50,8 +50,8 @@ export class Replica {
 
   /** `data`: a store with all keys, or a ring's copies. `time`: the shared cluster time, if enabled. Every `now` is then based on it. */
   constructor(data: Store | PlacementPlan, options: ReplicaOptions, random: Random, now: Now, time?: ClusterTime) {
-    const plan = "isPartitioned" in data ? data : fullCopyOf(data);
-    const { isPartitioned } = plan;
+    const plan = "peering" in data ? data : fullCopyOf(data);
+    const { peering } = plan;
     const nextExchange = () => (this.#exchange = (this.#exchange + 1) >>> 0);
     // Starts at a random value, so that a late response from before a restart does not match a new request.
     this.#exchange = random.uint32();
@@ -60,11 +60,11 @@ export class Replica {
     const { createMembership = createStaticMembership } = options;
     this.membership = createMembership({ ...options, self: address, instance }, now.wallMs);
     const { self, membership } = this;
-    const members = new MemberExchange({ self, membership, random, isNew: () => plan.isNew(), isPartitioned }, options, now);
+    const members = new MemberExchange({ self, membership, random, isNew: () => plan.isNew(), peering }, options, now);
     this.members = members;
     this.time = new TimeExchange(time, membership, instance);
     const shared = { self, membership, members, options, nextExchange };
-    this.#peers = new PeerPings({ ...shared, isPartitioned, data: () => this.placement });
+    this.#peers = new PeerPings({ ...shared, isCompared: peering.isCompared, data: () => this.placement });
     this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, random }, now);
   }
 

@@ -33,7 +33,7 @@ export class RingLeave {
     const obstacle = this.#obstacle(table, live);
     if (obstacle !== undefined) return [ended(obstacle)];
     [this.#timeoutMs, this.#progressMs] = [timeoutMs, now.monotonicMs];
-    return [{ type: "event", event: { kind: "leave-started", isRing: true } }];
+    return [{ type: "event", event: { kind: "leave-started" } }];
   }
 
   /** Call after the table was edited and the moves were applied. */

@@ -63,7 +63,8 @@ const [PAGE_BYTES_MAX, STEP_ENTRIES_MAX, ANSWER_STEP_MAX] = [256 * 1024, 96, 256
 export function onRing(stores: PartitionStores, options: RingOptions): PlacementPlan {
   const open = () => stores.held().flatMap((partition) => stores.get(partition) ?? []);
   return {
-    isPartitioned: true,
+    // Any node may need any other. Nodes hold different keys, so they compare their copies and not their summaries.
+    peering: { pingsEverybody: true, staysMember: true, isCompared: () => false },
     isNew: () => open().every(({ context }) => context.isEmpty),
     rotateIncarnation: () => open().forEach((store) => store.rotateIncarnation()),
     create: (node, now) => new Ring(stores, options, node, now),

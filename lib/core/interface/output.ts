@@ -130,7 +130,7 @@ export type ReplicaEvent =
   /** The member list or the cluster identity has changed, and should be saved for the next start. */
   | { readonly kind: "members-changed" }
   /** This node has frozen its data, and waits for a receipt. In a ring it has given up its assignments instead. */
-  | { readonly kind: "leave-started"; readonly isRing?: boolean }
+  | { readonly kind: "leave-started" }
   /** `holder`: the member that sent the receipt; missing in a ring, where many do. */
   | { readonly kind: "leave-ended"; readonly result: LeaveResult; readonly holder?: string }
   | { readonly kind: "all-peers-up" }

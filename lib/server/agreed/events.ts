@@ -3,7 +3,7 @@ import type { KeyRouter } from "../../core/interface/remote.ts";
 import type { Agreement } from "./agreement.ts";
 import { PREVIEW, showValue } from "../observability/shown-keys.ts";
 
-export interface AgreedSources {
+interface AgreedSources {
   readonly agreement: Pick<Agreement, "view">;
   readonly router: KeyRouter | undefined;
 }

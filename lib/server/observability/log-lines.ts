@@ -14,10 +14,7 @@ export interface Line {
 
 type EventOf<Kind extends string> = Extract<ReplicaEvent, { readonly kind: Kind }>;
 
-/** The nodes of a ring hold different keys, so they compare partitions and not store hashes. */
-export function lineOf(event: ReplicaEvent, isRing = false): Line | undefined {
-  if (isRing && event.kind === "in-sync") return info(`${event.peer}: the shared partitions match`);
-  if (isRing && event.kind === "differs") return info(`${event.peer}: shared partitions differ, replicating`);
+export function lineOf(event: ReplicaEvent): Line | undefined {
   switch (event.kind) {
     case "peer-up":
     case "peer-down":
@@ -40,7 +37,6 @@ export function lineOf(event: ReplicaEvent, isRing = false): Line | undefined {
         ? undefined
         : warn(`Declared lost, and served as they are: partitions ${event.partitions.join(", ")}`);
     case "leave-started":
-      if (event.isRing === true) return info("Leaving the cluster: each partition is served until other members have taken it over");
       return info("Leaving the cluster: writes are refused while another member takes over the data");
     case "leave-ended":
       return event.result === "left"

@@ -16,7 +16,7 @@ import type { Message } from "../../core/wire/message.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { MessageListener } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
-import { followAgreed, type AgreedPreview, type AgreedSources } from "../agreed/events.ts";
+import type { AgreedPreview } from "../agreed/events.ts";
 import { hashIn, namesOf, summarizeMessage, seenIn } from "./message-summary.ts";
 import { showKeys } from "./shown-keys.ts";
 
@@ -43,8 +43,8 @@ export interface ObserverDeps {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly kv: Pick<NodeKv, "list" | "siblings" | "stores">;
-  /** Undefined without agreement. */
-  readonly agreed?: AgreedSources | undefined;
+  /** Starts following keys that are outside the node's store. It calls `onPoll` whenever they may have changed. */
+  readonly follow?: ((onPoll: () => void) => AgreedPreview) | undefined;
 }
 
 const LOG_LIMITS = { eventsMax: 1_000, bytesMax: 4 * 1024 * 1024 } as const;
@@ -199,7 +199,7 @@ interface StoreEvents {
 
 /** Emits an event whenever the store changes. Rapid changes are coalesced into one event. */
 function createStoreEvents(
-  { kv, agreed }: ObserverDeps,
+  { kv, follow }: ObserverDeps,
   view: DataView,
   add: (name: string, fields: object, keys?: object) => void,
 ): StoreEvents {
@@ -227,7 +227,7 @@ function createStoreEvents(
   return {
     now: (withKeys) => (withKeys ? { ...about(), ...keys() } : about()),
     emitSnapshot() {
-      preview = agreed && followAgreed(agreed, () => this.onChanged([]));
+      preview = follow?.(() => this.onChanged([]));
       add("store", about(), keys());
     },
     onChanged(names) {

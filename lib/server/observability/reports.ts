@@ -16,7 +16,7 @@ import { createCluster } from "./cluster.ts";
 import { EventCounters } from "./counters.ts";
 import { refusedOf } from "./health.ts";
 import { createHistory } from "./history.ts";
-import { lineOf } from "./log-lines.ts";
+import type { Line } from "./log-lines.ts";
 import { createNodeMetrics, type MetricsDeps } from "./metrics.ts";
 
 export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "node" | "clock" | "redis" | "grpc" | "broker"> {
@@ -29,7 +29,7 @@ export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "n
   readonly links: Links;
   readonly access: Pick<NodeAccess, "certificateUntilMs">;
   readonly time: NodeTime;
-  readonly data: { readonly ring?: object | undefined };
+  readonly lineOf: (event: ReplicaEvent) => Line | undefined;
   readonly notReady: () => string | undefined;
 }
 
@@ -42,7 +42,7 @@ export function createReports(deps: ReportsDeps, { folder, merge = [] }: NodeOpt
   const history = createHistory(clock, requests);
   const counters = new EventCounters();
   const logEvent = (event: ReplicaEvent): void => {
-    const line = counters.add(event, performance.now()) ? lineOf(event, deps.data.ring !== undefined) : undefined;
+    const line = counters.add(event, performance.now()) ? deps.lineOf(event) : undefined;
     if (line !== undefined) log.write(line.level, line.text);
   };
   const metrics = createNodeMetrics({

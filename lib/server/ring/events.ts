@@ -1,11 +1,26 @@
-/** What the event stream shows of a partitioned node. Such nodes hold different keys, so they are compared partition by partition. */
+/** What the log and the event stream show of a partitioned node. Such nodes are compared partition by partition. */
 import { keyToBytes } from "../../core/data/layout.ts";
+import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Message } from "../../core/wire/message.ts";
+import { lineOf, type Line } from "../observability/log-lines.ts";
 import type { DataView } from "../observability/observer.ts";
 
 /** Enough to tell two copies apart on a page. */
 const HASH_BYTES = 5;
+
+export function partitionedLineOf(event: ReplicaEvent): Line | undefined {
+  switch (event.kind) {
+    case "in-sync":
+      return { level: "info", text: `${event.peer}: the shared partitions match` };
+    case "differs":
+      return { level: "info", text: `${event.peer}: shared partitions differ, replicating` };
+    case "leave-started":
+      return { level: "info", text: "Leaving the cluster: each partition is served until other members have taken it over" };
+    default:
+      return lineOf(event);
+  }
+}
 
 /** A partitioned node has an identity and a context per copy, which are not shown. */
 export function partitionedView(stores: PartitionStores): DataView {

@@ -29,6 +29,7 @@ import type { DiskStorage } from "../../storage/disk.ts";
 import { EXTENDED_FORMAT, markFormat } from "../../storage/folder.ts";
 import { reservedBytes } from "../../storage/lmdb/reserve.ts";
 import { nextRound } from "../../storage/next-round.ts";
+import type { LinkLimits } from "../links.ts";
 import { linesOfOpening } from "../observability/log-lines.ts";
 import type { NodeOptions } from "../options.ts";
 
@@ -50,6 +51,12 @@ export interface OpenDataDeps {
 }
 
 type DataOptions = Pick<NodeOptions, "copies" | "partitions" | "folder" | "mqtt">;
+
+/** The base protocol assumes all keys on each node, and reverse polls carry no requests of clients. */
+export const RING_LINK_LIMITS: LinkLimits = {
+  neverPolls: true,
+  baseRefusal: "a partitioned cluster does not replicate with stores that speak only the base protocol",
+};
 
 /** A long conversion logs its progress this often. */
 const PROGRESS_EVERY_MS = 2_000;

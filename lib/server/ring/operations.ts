@@ -68,6 +68,7 @@ export class RingOperations implements RingAdmin, NodePart {
     return this.#describe(await this.#census.take());
   }
 
+  /** The hash of all data in the cluster. */
   async hash(): Promise<string> {
     const totalsOf = (nodes: readonly NodeCopies[]) => clusterTotals(nodes, this.#deps.stores.partitions);
     const nodes = await this.#census.take((answered) => totalsOf(answered).missing.length === 0);

@@ -13,6 +13,7 @@ import { partitionOf } from "../../core/partitions/slots.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/node/kv.ts";
+import { partitionedStores } from "../../cluster/node/kv-stores.ts";
 import { Node, type NodeDeps } from "../../cluster/node/node.ts";
 import type { ReversePolling } from "../../cluster/node/reverse-poll.ts";
 import type { Remembered } from "../../core/wire/member-gossip.ts";
@@ -402,7 +403,8 @@ export class Machine implements Receiver {
         onFailure: (error) => this.#onFailure(error),
       },
     );
-    const kv: NodeKv = createKv({ node, storage, partitions, clock, name, address: name, keepsValuesWhole: true });
+    const stores = partitions && partitionedStores(partitions);
+    const kv: NodeKv = createKv({ node, storage, stores, clock, name, address: name, keepsValuesWhole: true });
     this.#running = { node, kv, view, reversePolling, clock };
     if (lostSomething) this.#world.recomputeFates();
     this.#world.log(() => `${name} runs, with ${count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);

@@ -1,5 +1,6 @@
 /** The routes through which the nodes of a partitioned cluster serve each other's clients and operator commands. */
 import type { RingReport, RingRoutes } from "../../../core/interface/ring-status.ts";
+import { ConcordError } from "../../../core/errors.ts";
 import { keyOf, namedHandlers, type HttpContext, type Middleware } from "../exchange/context.ts";
 import { HttpError } from "../exchange/errors.ts";
 import { json, respond } from "../exchange/response.ts";
@@ -8,8 +9,6 @@ import type { Bodies } from "../exchange/body.ts";
 /** Inspects and changes a partitioned cluster. Methods throw or reject with ConcordError. */
 export interface RingAdmin {
   report(): Promise<RingReport>;
-  /** The hash of all data in the cluster. */
-  hash(): Promise<string>;
   setCopies(copies: number): Promise<void>;
   /** Makes the holders serve these partitions with what they have. */
   declareLost(partitions: readonly number[]): Promise<void>;
@@ -33,24 +32,48 @@ export interface RingForwarding {
   answer(body: Uint8Array, hangUp: AbortSignal): Promise<Uint8Array>;
 }
 
+/** What the routes about partitions call. Every node has these routes, so that an unpartitioned one can explain its refusal. */
+export interface RingApi {
+  forClients(): RingServices;
+  forPeers(): RingServices;
+  /** Middleware that adds headers to the responses of a route. */
+  headersOf(path: string): Middleware | undefined;
+}
+
+interface RingServices {
+  readonly admin: RingAdmin;
+  readonly forwarding: RingForwarding;
+}
+
+export function ringApiOf(services: RingServices): RingApi {
+  return { forClients: () => services, forPeers: () => services, headersOf: (path) => ringHeaders(services.forwarding, path) };
+}
+
+const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
+
+export const REFUSING_RING_API: RingApi = {
+  forClients() {
+    throw new ConcordError("invalid", NOT_PARTITIONED);
+  },
+  forPeers() {
+    throw new HttpError(404, NOT_PARTITIONED);
+  },
+  headersOf: () => undefined,
+};
+
 const BINARY = "application/octet-stream";
 
-export const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
-
-export function createRingPeerRoutes(ring: RingAdmin | undefined, forwarded: RingForwarding | undefined, bodies: Bodies) {
-  const peers = (): RingAdmin["forPeers"] => {
-    if (ring === undefined) throw new HttpError(404, NOT_PARTITIONED);
-    return ring.forPeers;
-  };
+export function createRingPeerRoutes(ring: RingApi, bodies: Bodies) {
+  const peers = (): RingAdmin["forPeers"] => ring.forPeers().admin.forPeers;
   return namedHandlers({
     async forward(c) {
       const { incoming, outgoing } = c.env;
-      if (forwarded === undefined) throw new HttpError(404, NOT_PARTITIONED);
+      const { forwarding } = ring.forPeers();
       // A web page cannot send this type to another origin without a preflight.
       if (incoming.headers["content-type"] !== BINARY) throw new HttpError(415, `forwarded requests are sent as ${BINARY}`);
       const hangUp = new AbortController();
       outgoing.once("close", () => void (outgoing.writableEnded || hangUp.abort()));
-      const answer = await forwarded.answer(await bodies.bytes(c, forwarded.bytesMax), hangUp.signal);
+      const answer = await forwarding.answer(await bodies.bytes(c, forwarding.bytesMax), hangUp.signal);
       return respond(c, answer, 200, { "content-type": BINARY });
     },
     copies: (c) => json(c, peers().copies()),
@@ -73,7 +96,7 @@ function numberIn(text = ""): number {
 }
 
 /** Adds the headers with which the client library finds holders (lib/client/sdk/holders.ts). */
-export function ringHeaders(ring: RingForwarding, path: string): Middleware | undefined {
+function ringHeaders(ring: RingForwarding, path: string): Middleware | undefined {
   if (path === "/livez") return addHeader("concord-node", () => ring.nodeId());
   if (!path.startsWith("/v1/kv/")) return undefined;
   return addHeader("concord-forwarded", (c) => (ring.forwards(keyOf(c)) ? "1" : undefined));

@@ -10,7 +10,7 @@ import type { Policies } from "../../../core/policy/names.ts";
 import { keyOf, type Handler, type HttpContext } from "../exchange/context.ts";
 import { HttpError } from "../exchange/errors.ts";
 import type { Bodies } from "../exchange/body.ts";
-import type { RingAdmin, RingForwarding } from "../peer/ring.ts";
+import type { RingApi } from "../peer/ring.ts";
 import type { NodeEvents } from "./node-events.ts";
 
 export interface OperationDeps {
@@ -22,9 +22,7 @@ export interface OperationDeps {
   /** The status of every node, optionally with the history of the last hour. */
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberAdmin;
-  /** Undefined unless the node is partitioned. */
-  readonly ring?: RingAdmin | undefined;
-  readonly forwarding?: RingForwarding | undefined;
+  readonly ring: RingApi;
   /** Aborted when the node begins to stop. Watchers are then disconnected, so that they do not delay the shutdown. */
   readonly stopping: AbortSignal;
 }

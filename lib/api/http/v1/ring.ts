@@ -1,8 +1,6 @@
 /** GET /v1/ring shows who holds which partitions. The other routes change the number of copies, and declare partitions lost. */
 import * as v from "valibot";
-import { ConcordError } from "../../../core/errors.ts";
 import { json } from "../exchange/response.ts";
-import { NOT_PARTITIONED, type RingAdmin } from "../peer/ring.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 
 const described = <T extends v.GenericSchema>(schema: T, text: string) => v.pipe(schema, v.description(text));
@@ -54,7 +52,7 @@ const routes = v.object({
   partitions: described(v.array(v.array(v.number())), "For each partition: the positions of the nodes that serve it, best first."),
 });
 
-function createRoutesOperation({ forwarding }: OperationDeps): Operation {
+function createRoutesOperation({ ring }: OperationDeps): Operation {
   return createOperation({
     summary: "Which node to ask for a key",
     description:
@@ -66,17 +64,14 @@ function createRoutesOperation({ forwarding }: OperationDeps): Operation {
     errorStatuses: [400],
     example: "curl localhost:8001/v1/ring/routes",
     async handle(c) {
-      if (forwarding === undefined) throw new ConcordError("invalid", NOT_PARTITIONED);
+      const { forwarding } = ring.forClients();
       return json(c, await forwarding.routes(c.env.incoming.socket.localAddress));
     },
   });
 }
 
 export function createRingOperations(deps: OperationDeps): Record<"ring" | "ringRoutes" | "ringCopies" | "ringLost", Operation> {
-  const ring = (): RingAdmin => {
-    if (deps.ring === undefined) throw new ConcordError("invalid", NOT_PARTITIONED);
-    return deps.ring;
-  };
+  const admin = () => deps.ring.forClients().admin;
   return {
     ring: createOperation({
       summary: "Who holds which partitions",
@@ -86,7 +81,7 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
       responses: { 200: { description: "The layout, and the running moves.", content: { "application/json": report } } },
       errorStatuses: [400],
       example: "curl localhost:8001/v1/ring",
-      handle: async (c) => json(c, await ring().report()),
+      handle: async (c) => json(c, await admin().report()),
     }),
     ringRoutes: createRoutesOperation(deps),
     ringCopies: createOperation({
@@ -98,7 +93,7 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
       errorStatuses: [400, 503],
       example: "curl -X POST 'localhost:8001/v1/ring/copies?copies=4'",
       async handle(c, { query }) {
-        await ring().setCopies(Number(query.copies));
+        await admin().setCopies(Number(query.copies));
         return json(c, { copies: Number(query.copies) });
       },
     }),
@@ -121,7 +116,7 @@ export function createRingOperations(deps: OperationDeps): Record<"ring" | "ring
       example: "curl -X POST 'localhost:8001/v1/ring/lost?partitions=7,12'",
       async handle(c, { query }) {
         const lost = [...new Set(query.partitions.split(",").map(Number))];
-        await ring().declareLost(lost);
+        await admin().declareLost(lost);
         return json(c, { lost });
       },
     }),
