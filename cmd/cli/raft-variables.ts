@@ -43,11 +43,11 @@ export async function startWithRaftVariables(given: ServeOptions, { env, flags, 
   const folder = !isStore(wanted) && isStore(given.folder) ? given.folder : wanted;
   const warnings =
     folder === wanted ? [] : [`RAFT_DIR is ignored, because this node's data is in ${folder}: move that folder to ${wanted}`];
-  const plain = { ...given, folder, agree: undefined };
+  const withoutEtcd = { ...given, folder, agree: undefined };
   const agreed = withAgreement({ ...given, folder }, bind, target, flags);
   if (flags.agree === undefined && isStore(folder) && !hasMemberFolder(folder)) {
-    const node = await start(plain);
-    if (node.kv.status().keys > 0) return { node, options: plain, warnings: [...warnings, KEEPS_MODE] };
+    const node = await start(withoutEtcd);
+    if (node.kv.status().keys > 0) return { node, options: withoutEtcd, warnings: [...warnings, KEEPS_MODE] };
     await node.stop();
   }
   const mayRepeatId = flags.data === undefined && raftFolder === undefined && target !== undefined && folder !== undefined;

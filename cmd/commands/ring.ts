@@ -115,12 +115,12 @@ function moveCells({ partition, node, way, state, values = 0, valuesExpected }: 
 }
 
 function shortages({ partitions, nodes, copies }: RingReport): (readonly [isBad: boolean, text: string])[] {
-  const seated = nodes.filter((node) => node.partitions.length > 0).length;
+  const holders = nodes.filter((node) => node.partitions.length > 0).length;
   const numbers = (isWanted: (complete: number) => boolean) => partitions.flatMap((one) => (isWanted(one.complete) ? [one.partition] : []));
-  const [none, few] = [numbers((complete) => complete === 0), numbers((complete) => complete > 0 && complete < Math.min(copies, seated))];
+  const [none, few] = [numbers((complete) => complete === 0), numbers((complete) => complete > 0 && complete < Math.min(copies, holders))];
   return [
     ...(none.length > 0 ? [[true, `unavailable, because no complete copy is in reach: ${rangesText(none)}`] as const] : []),
     ...(few.length > 0 ? [[false, `short of copies: ${rangesText(few)}`] as const] : []),
-    ...(seated > 0 && seated < copies ? [[false, `${copies} copies need ${copies} nodes, and the cluster has ${seated}`] as const] : []),
+    ...(holders > 0 && holders < copies ? [[false, `${copies} copies need ${copies} nodes, and the cluster has ${holders}`] as const] : []),
   ];
 }

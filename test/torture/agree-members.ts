@@ -51,7 +51,7 @@ async function growToNine(t: Teardown): Promise<void> {
   const clients = nodes.filter((_, at) => modes[at] === "client");
   assert.equal(clients.length, 2);
   await group.check([...clients, ...nodes]);
-  // A client takes the free seat.
+  // A client becomes a voter.
   const [lost, ...rest] = nodes as [AgreeNode, ...AgreeNode[]];
   await lost.kill();
   await forget(clients[0]!, lost);

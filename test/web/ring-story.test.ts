@@ -46,7 +46,7 @@ test("nodes are compared only in the partitions that both serve", (t) => {
   );
 });
 
-test("overlapping moves are told as seats, transfers and drops", (t) => {
+test("overlapping moves are told as assignments, transfers and drops", (t) => {
   const story = tell(
     clusterOf([copy(0), copy(1)], [copy(0), copy(1)], []),
     report("node3", copy(0, "", "filling"), copy(1, "", "filling")),

@@ -95,7 +95,7 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, ha
     async write(operations, options) {
       const keys = operations.map(({ key }) => key);
       const writeAgreed = () => whenActive(keys, () => etcd.write(operations, options));
-      if (!operations.every(isPlainDelete)) return writeAgreed();
+      if (!operations.every(isUnconditionalDelete)) return writeAgreed();
       if (keys.some(isPending)) await prefixes.sync();
       if (keys.every(isPending)) {
         const { changed, tags, tokens, copies } = await stored.write(operations, options);
@@ -109,7 +109,7 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, ha
   };
 }
 
-function isPlainDelete({ kind, condition }: KeyOperation): boolean {
+function isUnconditionalDelete({ kind, condition }: KeyOperation): boolean {
   return kind === "delete" && condition === undefined;
 }
 

@@ -41,9 +41,9 @@ export function nextGroupChange(situation: GroupSituation): GroupChange | undefi
   }
   const learner = members.find(({ isLearner }) => isLearner);
   if (learner !== undefined) return changeOfLearner(learner, situation);
-  const seat = voters.find(({ name }) => name === own.name);
+  const ownVoter = voters.find(({ name }) => name === own.name);
   const heir = serving.find((member) => reportOf(member)?.isLeaving === false);
-  if (own.isLeaving && heir !== undefined && seat !== undefined && canSpare(seat)) return { kind: "hand-over", member: heir };
+  if (own.isLeaving && heir !== undefined && ownVoter !== undefined && canSpare(ownVoter)) return { kind: "hand-over", member: heir };
   if (voters.length >= VOTERS_MAX) return undefined;
   const [next] = others
     .filter(({ state, isLeaving }) => state === "empty" && !isLeaving)

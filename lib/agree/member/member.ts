@@ -44,7 +44,7 @@ export class EtcdMember implements Backend {
   #isExpected: boolean | undefined;
   #hasKeys: boolean | undefined;
   #evicts: readonly string[] = [];
-  /** Makes the leader remove this member, and keeps it from asking for a new seat. */
+  /** Makes the leader remove this member, and keeps it from asking to join again. */
   isLeaving = false;
 
   constructor(settings: MemberSettings) {
@@ -240,9 +240,9 @@ export class EtcdMember implements Backend {
     if (status.isLearner) return true;
     const { members } = this.#folder.state;
     const others = this.#fellows(nodes);
-    const seat = members.find(({ id, name }) => id === status.header.memberId && name === own.name);
-    if (seat?.peerUrl === own.peerUrl) await this.#folder.save({ peerUrl: own.peerUrl });
-    else if (seat !== undefined) await this.client.memberUpdate(seat.id, [own.peerUrl]);
+    const listed = members.find(({ id, name }) => id === status.header.memberId && name === own.name);
+    if (listed?.peerUrl === own.peerUrl) await this.#folder.save({ peerUrl: own.peerUrl });
+    else if (listed !== undefined) await this.client.memberUpdate(listed.id, [own.peerUrl]);
     if (own.voters >= VOTERS_MAX && others.some(({ state }) => state === "empty")) await this.#runner.openExit();
     const ids = members.map(({ id }) => id);
     this.#upkeep.onStatus(status, ids);

@@ -26,9 +26,9 @@ export type OwnStep =
   /** Start as the learner that the leader has added. */
   | { readonly kind: "join"; readonly members: readonly GroupMember[] }
   | { readonly kind: "run" }
-  /** Set the member's data aside, and ask for a new seat. */
+  /** Set the member's data aside, and ask to join again. */
   | { readonly kind: "discard"; readonly why: string }
-  /** All seats are taken, so use one of these members. */
+  /** The group has all its voters, so use one of these members. */
   | { readonly kind: "relay"; readonly urls: readonly string[] };
 
 /** A leader's member list may be this much older than the own member's. */
@@ -46,7 +46,7 @@ export function nextOwnStep(situation: OwnSituation): OwnStep {
   if (own.state !== "empty") return withData(situation, fellows, members);
   if (situation.isFounding) return { kind: "found" };
   if (own.isLeaving) return wait("it is leaving the cluster");
-  if (members?.some((member) => isSeatFor(member, own)) === true) return { kind: "join", members };
+  if (members?.some((member) => wasAddedFor(member, own)) === true) return { kind: "join", members };
   const urls = fellows.flatMap(({ relay, state }) => (relay !== undefined && state === "serving" ? relay : []));
   if (urls.length > 0 && fellows.some(({ voters }) => voters >= VOTERS_MAX)) return { kind: "relay", urls };
   return wait(members === undefined ? "it has no etcd data, and finds no leader that could add it" : "it is joining the etcd group");
@@ -91,7 +91,7 @@ function withData(situation: OwnSituation, fellows: readonly MemberReport[], mem
   if (fault === "removed") return { kind: "discard", why: "it was removed from the group" };
   if (hasMoved && fellows.some(({ name }) => name === own.name)) return { kind: "discard", why: "it is a copy of another node's" };
   if (members !== undefined && fault === "damaged") return { kind: "discard", why: "etcd cannot read its files" };
-  const isListed = members?.some((member) => member.name === own.name || isSeatFor(member, own));
+  const isListed = members?.some((member) => member.name === own.name || wasAddedFor(member, own));
   if (isListed === false && leaderlessMs > UNLISTED_MS) return { kind: "discard", why: "it is no longer in the group" };
   if (hasMoved && own.voters > 1 && fellows.length === 0 && own.state === "stopped")
     return wait("its etcd member has a new address, and starts once another member's node answers");
@@ -116,7 +116,7 @@ function besideRivals(own: MemberReport, rivals: readonly Peer[]): OwnStep | und
 }
 
 /** A member has no name until it has started. */
-function isSeatFor({ name, isLearner, peerUrl }: GroupMember, own: MemberReport): boolean {
+function wasAddedFor({ name, isLearner, peerUrl }: GroupMember, own: MemberReport): boolean {
   return isLearner && name === "" && peerUrl === own.peerUrl;
 }
 

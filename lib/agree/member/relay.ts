@@ -1,5 +1,5 @@
 /**
- * Lets a node without a seat use another node's member. The node serves the usual client socket itself and forwards each connection, under
+ * Lets a node without a member use that of another node. The node serves the usual client socket itself and forwards each connection, under
  * the members' mutual TLS, to a voter's node, which forwards it to its member's socket.
  */
 import { once } from "node:events";
@@ -22,7 +22,7 @@ export async function openRelayExit(socket: string, tls: MemberTls, host: string
   return { ...relay, port };
 }
 
-/** The end on the node without a seat. */
+/** The end on the node without a member. */
 export async function openRelayEntry(socket: string, tls: MemberTls, url: string): Promise<Relay> {
   const server = createServer();
   const relay = forward(server, "connection", () => connectTls({ ...tls, ...addressIn(url) }));

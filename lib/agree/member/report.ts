@@ -19,7 +19,7 @@ export interface MemberReport {
   readonly group?: Group | undefined;
   /** The number of voters that the node last saw in its group. */
   readonly voters: number;
-  /** `empty`: it has no etcd data and wants a seat. `stopped`: it has data, but etcd is not running. `serving`: its member has a leader. */
+  /** `empty`: it has no etcd data and wants to join. `stopped`: it has data, but etcd is not running. `serving`: its member has a leader. */
   readonly state: "empty" | "stopped" | "running" | "serving";
   readonly isLeaving: boolean;
   /** Only from the sole member of a group that has met another group: whether it holds any agreed key. */
@@ -31,7 +31,7 @@ export interface MemberReport {
   readonly members?: readonly GroupMember[] | undefined;
   /** Ids of members that an operator has forgotten at this node. */
   readonly evicts?: readonly string[] | undefined;
-  /** Where nodes without a seat reach this member (relay.ts). */
+  /** Where nodes without a member reach this one (relay.ts). */
   readonly relay?: string | undefined;
 }
 

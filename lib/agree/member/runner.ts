@@ -121,7 +121,7 @@ export class Runner {
     this.#entry = { ...(await openRelayEntry(this.#settings.folder.socket, this.#tls!.files, url)), url };
   }
 
-  /** Lets nodes without a seat use this member, until it stops. */
+  /** Lets nodes without a member use this one, until it stops. */
   async openExit(): Promise<void> {
     const { folder, listenHost, peerUrl } = this.#settings;
     this.#exit ??= await openRelayExit(folder.socket, this.#tls!.files, listenHost, addressIn(peerUrl).port + PORT_OFFSET);

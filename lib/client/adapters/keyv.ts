@@ -9,7 +9,7 @@
  */
 import { connect } from "../sdk/connect.ts";
 import type { ConnectOptions } from "../sdk/types.ts";
-import { nameOf, readValues, removeAll, removeKeys, writeValues, type Store } from "./shared.ts";
+import { nameOf, readValues, removeAll, removeKeys, writeValues, type AdaptedClient } from "./shared.ts";
 
 export interface KeyvConcordOptions {
   /** Prepended to every key. Default: `"keyv/"`. */
@@ -32,11 +32,11 @@ export class KeyvConcord {
   #keyvs = 0;
   readonly #namespaces = new Set<string | undefined>();
   #namespace: string | undefined;
-  readonly #store: Store;
+  readonly #store: AdaptedClient;
   readonly #prefix: string;
 
   /** Accepts a base URL, the options for `connect`, or an existing connection. */
-  constructor(store: string | ConnectOptions | Store, { prefix = "keyv/" }: KeyvConcordOptions = {}) {
+  constructor(store: string | ConnectOptions | AdaptedClient, { prefix = "keyv/" }: KeyvConcordOptions = {}) {
     this.#store = typeof store === "string" || "nodes" in store ? connect(store) : store;
     this.#prefix = prefix;
     // Keyv 5 enables iteration only for dialects and URLs that it knows. Naming Redis is safe, because Keyv only calls `iterator`.

@@ -2,14 +2,14 @@
 import type { Calls, ManyCalls, PutEntry } from "../sdk/types.ts";
 
 /** The multi-key methods are optional, because an application may pass its own implementation. */
-export type Store = Calls<Record<string, unknown>> & Partial<ManyCalls>;
+export type AdaptedClient = Calls<Record<string, unknown>> & Partial<ManyCalls>;
 
 /** Returns the values in the order of the keys. */
-export async function readValues(store: Store, keys: readonly string[]): Promise<unknown[]> {
+export async function readValues(store: AdaptedClient, keys: readonly string[]): Promise<unknown[]> {
   return store.getMany === undefined ? Promise.all(keys.map((key) => store.get(key))) : store.getMany(keys);
 }
 
-export async function writeValues(store: Store, entries: readonly PutEntry[]): Promise<void> {
+export async function writeValues(store: AdaptedClient, entries: readonly PutEntry[]): Promise<void> {
   if (store.putMany !== undefined) return void (await store.putMany(entries));
   await Promise.all(
     entries.map(({ key, value, ttlMs, contentType }) =>
@@ -22,7 +22,7 @@ export async function writeValues(store: Store, entries: readonly PutEntry[]): P
 const KEYS_MAX = 1_000;
 
 /** Returns how many of the keys existed. */
-export async function removeKeys(store: Store, keys: readonly string[]): Promise<number> {
+export async function removeKeys(store: AdaptedClient, keys: readonly string[]): Promise<number> {
   let removed = 0;
   for (let from = 0; from < keys.length; from += KEYS_MAX) {
     const operations = keys.slice(from, from + KEYS_MAX).map((key) => ({ op: "delete", key }) as const);
@@ -32,7 +32,7 @@ export async function removeKeys(store: Store, keys: readonly string[]): Promise
 }
 
 /** Not atomic: keys written during the call may survive. */
-export async function removeAll(store: Store, prefix: string): Promise<void> {
+export async function removeAll(store: AdaptedClient, prefix: string): Promise<void> {
   let keys: string[] = [];
   for await (const { key } of store.list({ prefix, values: false })) {
     keys.push(key);

@@ -6,9 +6,9 @@
  */
 import { connect } from "../sdk/connect.ts";
 import type { ConnectOptions } from "../sdk/types.ts";
-import { nameOf, readValues, removeAll, type Store } from "./shared.ts";
+import { nameOf, readValues, removeAll, type AdaptedClient } from "./shared.ts";
 
-export type ConcordDriverOptions = (ConnectOptions | { readonly store: Store }) & {
+export type ConcordDriverOptions = (ConnectOptions | { readonly store: AdaptedClient }) & {
   /** Prepended to every key. Default: `"unstorage/"`. */
   readonly prefix?: string;
 };
@@ -29,7 +29,7 @@ function itemOf(value: unknown): Value {
 /** Creates an unstorage driver from the options for `connect`, or from an existing connection passed as `store`. */
 export function concordDriver(options: ConcordDriverOptions) {
   const { prefix = "unstorage/" } = options;
-  const store: Store = "store" in options ? options.store : connect(options);
+  const store: AdaptedClient = "store" in options ? options.store : connect(options);
   const put = async (key: string, value: unknown, contentType: string | undefined, { ttl }: ItemOptions = {}): Promise<void> => {
     const expiry = ttl === undefined ? {} : { ttlMs: ttl * 1000 };
     await store.put(await nameOf(prefix + key), value, { ...expiry, ...(contentType === undefined ? {} : { contentType }) });

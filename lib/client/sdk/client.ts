@@ -294,13 +294,13 @@ function notANodeError({ node, status }: Pick<Reply, "node" | "status">): Client
 
 // Third-party nodes implement only the base protocol, so these functions fall back to it when /v1 returns 404.
 
-type Store = Client["store"];
+type StoreCalls = Client["store"];
 
 function hasNoSuchRoute(error: unknown): boolean {
   return error instanceof ClientError && error.status === 404;
 }
 
-async function readEntry(nodes: Nodes, store: Store, key: string): Promise<ClientEntry | undefined> {
+async function readEntry(nodes: Nodes, store: StoreCalls, key: string): Promise<ClientEntry | undefined> {
   try {
     const found = await store.read(key);
     if (found?.token === "") throw new ClientError("not-a-node", `the server at ${found.node} is not a Concord node`);
@@ -312,7 +312,7 @@ async function readEntry(nodes: Nodes, store: Store, key: string): Promise<Clien
   }
 }
 
-async function deleteKey(nodes: Nodes, store: Store, key: string): Promise<boolean> {
+async function deleteKey(nodes: Nodes, store: StoreCalls, key: string): Promise<boolean> {
   try {
     return await store.delete(key);
   } catch (error) {
@@ -322,7 +322,7 @@ async function deleteKey(nodes: Nodes, store: Store, key: string): Promise<boole
 }
 
 /** A full listing with values is fetched in one response, which is cheaper for the node than pages. */
-async function* listEntries(nodes: Nodes, store: Store, range: RangeOptions): AsyncGenerator<ClientEntry> {
+async function* listEntries(nodes: Nodes, store: StoreCalls, range: RangeOptions): AsyncGenerator<ClientEntry> {
   const isAll = Object.keys(range).every((name) => name === "values");
   try {
     if (isAll && range.values !== false) yield* allEntries(nodes, store);
@@ -334,7 +334,7 @@ async function* listEntries(nodes: Nodes, store: Store, range: RangeOptions): As
 }
 
 /** A node closes a connection that is not read for a while, for example when a pager is waiting. The rest is then fetched in pages. */
-async function* allEntries(nodes: Nodes, store: Store): AsyncGenerator<ClientEntry> {
+async function* allEntries(nodes: Nodes, store: StoreCalls): AsyncGenerator<ClientEntry> {
   let last: string | undefined;
   try {
     for await (const entry of streamEntries(nodes)) {

@@ -11,21 +11,21 @@ import { onAbort, pause } from "./signals.ts";
 import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "./types.ts";
 import { createWatch, isFinal } from "./watch.ts";
 
-type Store = Pick<Calls<Record<string, unknown>>, "read">;
+type ReadCalls = Pick<Calls<Record<string, unknown>>, "read">;
 
 const KEYS_MAX = 100_000;
 
 /** Delay before retrying a failed load. */
 const RETRY_MS = 500;
 
-export function createMirror(nodes: Nodes, store: Store): (options?: MirrorOptions) => Mirror<unknown> {
+export function createMirror(nodes: Nodes, store: ReadCalls): (options?: MirrorOptions) => Mirror<unknown> {
   return (options = {}) => new LiveMap(nodes, store, options);
 }
 
 class LiveMap implements Mirror<unknown> {
   readonly ready: Promise<void>;
   readonly #nodes: Nodes;
-  readonly #store: Store;
+  readonly #store: ReadCalls;
   readonly #prefix: string;
   readonly #contents: Contents;
   readonly #watch: LiveWatch<unknown>;
@@ -35,7 +35,7 @@ class LiveMap implements Mirror<unknown> {
   #wasFilled = false;
   #failure: unknown;
 
-  constructor(nodes: Nodes, store: Store, { prefix = "", signal, keysMax = KEYS_MAX }: MirrorOptions) {
+  constructor(nodes: Nodes, store: ReadCalls, { prefix = "", signal, keysMax = KEYS_MAX }: MirrorOptions) {
     this.#nodes = nodes;
     this.#store = store;
     this.#prefix = prefix;

@@ -158,7 +158,7 @@ function seenAfter({ dot, after }: Change, observed: readonly Dot[] | undefined)
  * Replaces each unexpired value with a copy that has the new expiry time and supersedes only that value. A touch therefore resolves no
  * conflict. It does not change which value is shown either, because a copy keeps the original write time.
  *
- * A plain value whose new dot would make it count twice (such as a number that two nodes touch) is converted to the format of the key's
+ * An unwrapped value whose new dot would make it count twice (such as a number that two nodes touch) is converted to the format of the key's
  * merge policy.
  */
 function applyTouch(store: Store, key: EntryKey, expiresAtMs: number, nowMs: number): Applied | undefined {

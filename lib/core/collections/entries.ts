@@ -80,7 +80,7 @@ export function contentAfter(type: CollectionType, step: Step, held: Siblings, d
   const after = step.after!;
   const isNamed = isHashed(type, step.id);
   const live = additionsIn(held).filter((sibling) => !isExpired(sibling, stamp.ms));
-  const content = numberAfter(type, step, isNamed ? live.map(unwrap) : live, dot, stamp) ?? plainContent(type, after);
+  const content = numberAfter(type, step, isNamed ? live.map(unwrap) : live, dot, stamp) ?? memberContent(type, after);
   return isNamed ? wrap(after.name, content) : content;
 }
 
@@ -88,7 +88,7 @@ export function holdsCounter(siblings: Siblings): boolean {
   return siblings.some((sibling) => unwrap(sibling).contentType === COUNTER_TYPE);
 }
 
-function plainContent(type: CollectionType, { value, score, json }: Held): Stored {
+function memberContent(type: CollectionType, { value, score, json }: Held): Stored {
   if (type === "zset") return { contentType: BYTES_TYPE, value: Buffer.from(String(score)) };
   return json === undefined ? { contentType: BYTES_TYPE, value } : { contentType: "", value: Buffer.from(json, "utf8") };
 }
@@ -97,7 +97,7 @@ function plainContent(type: CollectionType, { value, score, json }: Held): Store
 function numberAfter(type: CollectionType, { change, before, after }: Step, held: Siblings, dot: Dot, stamp: Stamp): Stored | undefined {
   const isIncrement = change.kind === "increment";
   if (!isIncrement && held.every(({ contentType }) => contentType !== COUNTER_TYPE)) return undefined;
-  const text = textOf(plainContent(type, after!));
+  const text = textOf(memberContent(type, after!));
   const number = text.length > 100 ? undefined : decimalOf(text);
   if (number === undefined || !isCountable(number) || (type === "hash" && textOfDecimal(number) !== text)) return undefined;
   const numbers = held.filter((sibling) => sibling.contentType === COUNTER_TYPE || plainNumberIn(sibling) !== undefined);
@@ -113,7 +113,7 @@ function numberAfter(type: CollectionType, { change, before, after }: Step, held
 function startingNumber(type: CollectionType, before: Held | undefined): Siblings {
   if (before?.origin === undefined) return [];
   const { dots, stamp } = before.origin;
-  const content = plainContent(type, { ...before, json: undefined });
+  const content = memberContent(type, { ...before, json: undefined });
   return plainNumberIn(content) === undefined ? [] : [{ ...content, dot: dots[0]!, stamp, expiresAtMs: 0, writer: "", digest: "" }];
 }
 

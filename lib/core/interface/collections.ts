@@ -3,7 +3,7 @@
  *
  * Read: `collectionOf(kv.get(key), policy)` (lib/core/collections/whole.ts). The value's `tag` and `expiresAtMs` are the collection's.
  * Write: `kv.write([{ key, collection: { type, changes } }])`, with a condition if the changes depend on a read. The receipt reports what
- * each change found, so a plain HSET or LPUSH needs no read. A delete, a touch and a write of a value work on a collection as on any key.
+ * each change found, so HSET or LPUSH needs no read. A delete, a touch and a write of a value work on a collection as on any key.
  */
 import { ConcordError } from "../errors.ts";
 

@@ -32,8 +32,8 @@ const LAST_ENTRIES = 8;
 
 /** Whether more pages may be streamed after this response. */
 export function canStream({ wanted, sketch, bytesMax, seen }: RepairRequest, answer: RepairAnswer): boolean {
-  const isPlain = wanted === undefined && sketch === undefined && bytesMax > 0;
-  return isPlain && isPage(answer) && rangesOf(seen) + rangesOf(answer.context.gained) <= RANGES_MAX;
+  const asksForPages = wanted === undefined && sketch === undefined && bytesMax > 0;
+  return asksForPages && isPage(answer) && rangesOf(seen) + rangesOf(answer.context.gained) <= RANGES_MAX;
 }
 
 /** Whether the response contains nothing new except its entries. */
@@ -88,8 +88,8 @@ export class PageSender {
   /** Converts the response to `nextRequest` into the part to send: only its entries, or a full frame. */
   partFor(answer: RepairAnswer): SentPart {
     const { seen } = this.#nextRequest;
-    const isPlain = isPage(answer) && answer.namesDeletions === this.#namesDeletions;
-    const held = isPlain ? absoluteOf(answer.context, seen) : undefined;
+    const isSameKind = isPage(answer) && answer.namesDeletions === this.#namesDeletions;
+    const held = isSameKind ? absoluteOf(answer.context, seen) : undefined;
     // Disk damage may have removed dots from this node's context. End the stream then, or the initiator would mistake them for deleted.
     if (held?.covers(this.#bound) !== true || !held.covers(this.#covered)) return { last: this.#frameOf(answer) };
     if (this.#isCoverageCorrect(answer)) {

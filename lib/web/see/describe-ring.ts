@@ -13,7 +13,7 @@ export function describeInRing(step: Step): Partial<StepDescription> {
         what: `The keys are divided into ${after.nodes.find(({ partitions }) => partitions)?.partitions} partitions. ${agree(after) ? "Their copies agree." : "Some copies differ."}`,
         why: "A ring shows the partitions that a node holds, and how many keys are in them. Write something, or add a node.",
       };
-    case "seat":
+    case "assign":
     case "move":
     case "drop":
       return describeMoves(step);
@@ -37,7 +37,7 @@ function describeMoves({ kind, moves = [], messages }: Step): StepDescription {
   const who = names.length > 3 ? `${names.length} nodes` : listed(names);
   const s = names.length === 1 ? "s" : "";
   const some = plural(moves.length, "partition");
-  if (kind === "seat")
+  if (kind === "assign")
     return { what: `${who} get${s} ${some} to hold.`, why: "A new copy is empty, and serves no client yet. The old holders still do." };
   if (kind === "drop")
     return {

@@ -40,9 +40,9 @@ function stepsOf(rebalance: Rebalance, now: ClusterSnapshot, sources: Story["sou
   const dropped = copiesWhere(base, ({ state }) => state !== "dropping").filter(
     ({ node, partition }) => (copyOf(nodeIn(now, node), partition)?.state ?? "dropping") === "dropping",
   );
-  const seated = withState(base, begun, "filling");
+  const assigned = withState(base, begun, "filling");
   // A node that only gives copies up keeps them, and their keys, until the last step.
-  const arrived = now.nodes.map((node) => (filled.some((move) => move.node === node.name) ? node : (nodeIn(seated, node.name) ?? node)));
+  const arrived = now.nodes.map((node) => (filled.some((move) => move.node === node.name) ? node : (nodeIn(assigned, node.name) ?? node)));
   const moved = withState({ ...now, nodes: arrived }, dropped, "ready");
   const transfers = filled.map((move) => [sources[sourceKey(move)], move.node] as const);
   const receipts = dropped.map(({ node, partition }) => {
@@ -52,8 +52,8 @@ function stepsOf(rebalance: Rebalance, now: ClusterSnapshot, sources: Story["sou
   const stepOf = (kind: StepKind, moves: Move[], before: ClusterSnapshot, after: ClusterSnapshot, messages: Message[]): Step[] =>
     moves.length === 0 ? [] : [{ id: `${id}-${kind}`, kind, data: {}, messages, before, after, rebalance, moves }];
   return [
-    ...stepOf("seat", begun, seated, seated, []),
-    ...stepOf("move", filled, seated, moved, messagesOf(transfers, "data", "partition")),
+    ...stepOf("assign", begun, assigned, assigned, []),
+    ...stepOf("move", filled, assigned, moved, messagesOf(transfers, "data", "partition")),
     ...stepOf("drop", dropped, withState(moved, dropped, "dropping"), now, messagesOf(receipts, "receipt", "receipt")),
   ];
 }

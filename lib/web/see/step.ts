@@ -47,7 +47,7 @@ export type StepKind =
   | "ask"
   | "answer"
   | "same"
-  | "seat"
+  | "assign"
   | "move"
   | "drop"
   | "agreed"

@@ -15,7 +15,7 @@ function report(n: number, more: Partial<MemberReport> = {}): MemberReport {
   return { ...identity, group: GROUP, voters: 3, state: "serving", isLeaving: false, mayFound: true, ...more };
 }
 
-const seat = (n: number, more: Partial<GroupMember> = {}): GroupMember => ({
+const groupMember = (n: number, more: Partial<GroupMember> = {}): GroupMember => ({
   id: `${n}`,
   name: `n${n}-a`,
   peerUrl: urlOf(n),
@@ -96,9 +96,9 @@ test("nodes with different peer lists and late reports found exactly one group",
 
 test("a node joins only as the learner that waits at its address, and otherwise uses a relay", (t) => {
   const own = report(4, { state: "empty" });
-  const members = [seat(1), seat(4, { name: "", isLearner: true })];
+  const members = [groupMember(1), groupMember(4, { name: "", isLearner: true })];
   t.deepEqual(step(own, [peer(report(1, { members }))]), { kind: "join", members });
-  t.is(step(own, [peer(report(1, { members: [seat(1), seat(4)] }))]).kind, "wait");
+  t.is(step(own, [peer(report(1, { members: [groupMember(1), groupMember(4)] }))]).kind, "wait");
   t.is(step(own, [peer(report(1, { members, group: { id: "g2", replaces: [] } }))]).kind, "wait");
   t.is(step({ ...own, isLeaving: true }, [peer(report(1, { members }))]).kind, "wait");
   t.deepEqual(step(own, [peer(report(1, { voters: 7, relay: urlOf(9) }))]), { kind: "relay", urls: [urlOf(9)] });
@@ -108,10 +108,10 @@ test("data is set aside only when the group shows that it lives on without it", 
   const own = report(2, { state: "stopped" });
   const leaderOf = (...members: GroupMember[]) => [peer(report(1, { members }))];
   t.is(step(own, [peer(report(1))], { fault: "damaged" }).kind, "run");
-  t.is(step(own, leaderOf(seat(1), seat(2)), { fault: "damaged" }).kind, "discard");
-  t.is(step(own, leaderOf(seat(1))).kind, "run");
-  t.is(step(own, leaderOf(seat(1), seat(2)), { leaderlessMs: 60_000 }).kind, "run");
-  t.is(step(own, leaderOf(seat(1)), { leaderlessMs: 60_000 }).kind, "discard");
+  t.is(step(own, leaderOf(groupMember(1), groupMember(2)), { fault: "damaged" }).kind, "discard");
+  t.is(step(own, leaderOf(groupMember(1))).kind, "run");
+  t.is(step(own, leaderOf(groupMember(1), groupMember(2)), { leaderlessMs: 60_000 }).kind, "run");
+  t.is(step(own, leaderOf(groupMember(1)), { leaderlessMs: 60_000 }).kind, "discard");
   t.is(step(own, [], { hasMoved: true }).kind, "wait");
   t.is(step(own, [peer(report(1))], { hasMoved: true }).kind, "run");
   t.is(step(own, [peer(report(3, { name: own.name }))], { hasMoved: true }).kind, "discard");
@@ -133,19 +133,19 @@ test("of two groups, only a lone one without keys gives way", (t) => {
 
 test("the leader adds one learner at a time, promotes it, and drops one that is stuck", (t) => {
   const waiting = [2, 3].map((n) => report(n, { state: "empty" }));
-  const unstarted = [seat(1), seat(2, { name: "", isLearner: true })];
-  t.is(change([seat(1)], waiting), "add 2");
+  const unstarted = [groupMember(1), groupMember(2, { name: "", isLearner: true })];
+  t.is(change([groupMember(1)], waiting), "add 2");
   t.is(change(unstarted, waiting), undefined);
   t.is(change(unstarted, waiting, { learnerMs: 11_000 }), "remove 2");
   t.is(change(unstarted, [report(2, { state: "running" })], { learnerMs: 11_000 }), undefined);
-  t.is(change([seat(1)], waiting, { failedUrls: [urlOf(2)] }), "add 3");
-  t.is(change([seat(1), seat(2, { isLearner: true })], [report(2)]), "promote 2");
-  const seven = [1, 2, 3, 4, 5, 6, 7].map((n) => seat(n));
+  t.is(change([groupMember(1)], waiting, { failedUrls: [urlOf(2)] }), "add 3");
+  t.is(change([groupMember(1), groupMember(2, { isLearner: true })], [report(2)]), "promote 2");
+  const seven = [1, 2, 3, 4, 5, 6, 7].map((n) => groupMember(n));
   t.is(change(seven, [report(8, { state: "empty" })]), undefined);
 });
 
 test("a voter is removed only when it leaves, is forgotten, or returns without data", (t) => {
-  const three = [seat(1), seat(2), seat(3)];
+  const three = [groupMember(1), groupMember(2), groupMember(3)];
   t.is(change(three, [report(2)]), undefined);
   t.is(change(three, [report(2)], { goneIds: new Set(["n3"]) }), "remove 3");
   t.is(change(three, [report(2), report(3)], { goneIds: new Set(["n3"]) }), undefined);
@@ -157,20 +157,20 @@ test("a voter is removed only when it leaves, is forgotten, or returns without d
 });
 
 test("a leave never costs the majority", (t) => {
-  const three = [seat(1), seat(2), seat(3)];
+  const three = [groupMember(1), groupMember(2), groupMember(3)];
   const own = report(1, { isLeaving: true });
   t.is(change(three, [report(2), report(3, { isLeaving: true })]), "remove 3");
   t.is(change(three, [report(3, { isLeaving: true })]), undefined);
   t.is(change(three, [report(2), report(3)], { own }), "hand-over 2");
   t.is(change(three, [report(2)], { own }), undefined);
-  t.is(change([seat(1)], [], { own }), undefined);
+  t.is(change([groupMember(1)], [], { own }), undefined);
 });
 
 test("a report that could change etcd's command line is ignored", (t) => {
   const parsed = (member: object) => parseReport(JSON.stringify({ member })).member;
-  t.deepEqual(parsed(report(1, { members: [seat(1)] })), report(1, { members: [seat(1)] }));
+  t.deepEqual(parsed(report(1, { members: [groupMember(1)] })), report(1, { members: [groupMember(1)] }));
   t.is(parsed(report(1, { peerUrl: `${urlOf(1)},x=${urlOf(2)}` })), undefined);
-  t.is(parsed(report(1, { members: [seat(1, { name: "a=b" })] })), undefined);
+  t.is(parsed(report(1, { members: [groupMember(1, { name: "a=b" })] })), undefined);
   for (const text of ["null", "{", '{"member":7}']) t.is(parseReport(text).member, undefined);
 });
 

@@ -105,14 +105,14 @@ function readClock(text: string): VectorClock | undefined {
   return clock.size === 0 || clock.size > CLOCK_ENTRIES_MAX ? undefined : clock;
 }
 
-interface Member {
+interface JsonField {
   /** The original spelling. */
   readonly name: string;
   readonly text: string;
 }
 
 /** Indexed by lower-case name without underscores. */
-function foldedMembers(text: string): Map<string, Member> | undefined {
+function foldedMembers(text: string): Map<string, JsonField> | undefined {
   const members = membersOf(text);
   return members && new Map([...members].map(([name, member]) => [name.toLowerCase().replaceAll("_", ""), { name, text: member }]));
 }

@@ -17,7 +17,7 @@ export interface ReceivedVersion {
   readonly mark: string;
   readonly clock: VectorClock;
   /** Written by Concord with a clock that only holds its timestamp, so it needs no record. */
-  readonly isPlain?: boolean;
+  readonly isImplied?: boolean;
 }
 
 /** The marks of the replaced versions; undefined if the version is already known or obsolete. */
@@ -71,7 +71,7 @@ export class ReceivedVersions {
     if (replaced === undefined) return undefined;
     const versions = this.of(key);
     const remaining = [...versions.filter(({ clock }) => compareClocks(clock, version.clock) === "concurrent"), version];
-    const isWorthKeeping = remaining.some(({ isPlain }) => isPlain !== true);
+    const isWorthKeeping = remaining.some(({ isImplied }) => isImplied !== true);
     if (versions.length > 0 || isWorthKeeping) this.#change(key, isWorthKeeping ? remaining : []);
     return replaced;
   }
@@ -98,8 +98,8 @@ export class ReceivedVersions {
 
 /** Builds the record of a version. `text` is the value as external stores see it; empty for a deletion. */
 export function receivedVersionOf(text: string, clock: VectorClock, writtenNs: bigint): ReceivedVersion {
-  const isPlain = text !== "" && clock.size === 1 && clock.get(OWN_NAME) === writtenNs;
-  return { mark: markOf(text), clock, ...(isPlain && { isPlain }) };
+  const isImplied = text !== "" && clock.size === 1 && clock.get(OWN_NAME) === writtenNs;
+  return { mark: markOf(text), clock, ...(isImplied && { isImplied }) };
 }
 
 /** A short hash that identifies a value. `text` is the value as external stores see it. */

@@ -108,7 +108,7 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
     "Adds a running node to the cluster",
     `localhost:8001/join -d '{"node_id":"node2","address":"localhost:8002"}'`,
     {
-      description: "The node is a member. With --agree, it also has its seat in the etcd group.",
+      description: "The node is a member. With --agree, it is also in the etcd group.",
       schema: v.object({ message: v.string() }),
     },
     {
