@@ -21,7 +21,7 @@ export function storedOf({ text, contentType = "", encoding }: ClientEntry): Sto
   return { contentType, bytes: Buffer.from(JSON.parse(text) as string, encoding === "base64" ? "base64" : "utf8") };
 }
 
-export const PLAIN_TEXT = "text/plain; charset=utf-8";
+const PLAIN_TEXT = "text/plain; charset=utf-8";
 
 /** File signatures, matched as Latin-1. They cover common types, so that a browser can display the value. */
 const SIGNATURES: readonly (readonly [begin: RegExp, contentType: string])[] = [

@@ -116,7 +116,7 @@ function findByDot(siblings: Siblings, take: string): TextOrBytes {
 }
 
 /** One line per sibling, numbered from 1. */
-export function renderSiblings(siblings: Siblings): string {
+function renderSiblings(siblings: Siblings): string {
   const rows = siblings.map(({ dot, writtenAt, time, value, contentType }, i) => {
     const shown = typeof value === "string" ? value : `${contentType}: ${jsonOf({ contentType, bytes: value })}`;
     return [`${i + 1}`, dot, writtenAt, time, printable(shown.length > SHOWN_CHARS_MAX ? `${shown.slice(0, SHOWN_CHARS_MAX)}…` : shown)];

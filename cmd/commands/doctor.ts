@@ -104,7 +104,7 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
 }
 
 /** Returns all findings, the serious ones first. */
-export function findingsOf({ cluster, access }: Examination): Finding[] {
+function findingsOf({ cluster, access }: Examination): Finding[] {
   const nodes = cluster.nodes as readonly Examined[];
   const findings = [...findingsIn(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openAccess(nodes, access)];
   return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];

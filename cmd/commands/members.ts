@@ -95,7 +95,7 @@ async function leaveToEnd(client: Client, name: string | undefined, onProgress: 
   }
 }
 
-export function renderMembers({ cluster, members: rows }: MembersResponse, nowMs: number, output: Output): string {
+function renderMembers({ cluster, members: rows }: MembersResponse, nowMs: number, output: Output): string {
   const paint = createPaint(output);
   const called = cluster.name === undefined ? "" : ` ${printable(cluster.name)}`;
   const heading = ["MEMBER", "ADDRESS", "STATE", "FOR", "DATA", "ID"];

@@ -135,7 +135,7 @@ function keptText({ peer, kept }: RepairReceipt): string {
   return `${peer} has seen ${values} that it no longer has, and cannot prove that they were deleted, so they were kept; --accept-removals removes them`;
 }
 
-export function renderReceipt(receipt: RepairReceipt): string {
+function renderReceipt(receipt: RepairReceipt): string {
   const { kind, why, peer, result, differences, entriesIn, dropped, peerLacks, requests, bytesIn, bytesOut, tookMs } = receipt;
   const lines = [
     `from ${peer} by ${kind}: ${RESULTS[result] ?? result}`,

@@ -19,7 +19,7 @@ import { writeStateFile } from "./state-file.ts";
 export const TIME_FILE = ".concord-time.json";
 
 /** An offset above this is reported. NTP is about a thousand times more accurate. */
-export const CLOCK_OFF_MS = 2_000;
+const CLOCK_OFF_MS = 2_000;
 
 /** A drifting clock is reported again when its offset has changed by this fraction. */
 const REPORT_AGAIN_SHARE = 0.5;
@@ -93,7 +93,7 @@ export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAhead
 }
 
 /** Formats an offset, such as "59 min behind". */
-export function offText(aheadMs: number): string {
+function offText(aheadMs: number): string {
   const seconds = Math.abs(aheadMs) / 1_000;
   const text =
     seconds < 120 ? `${seconds.toFixed(1)} s` : seconds < 7_200 ? `${Math.round(seconds / 60)} min` : `${(seconds / 3_600).toFixed(1)} h`;

@@ -75,7 +75,7 @@ const ENVIRONMENT = /no space left|permission denied|too many open files|already
 const LINE_CHARS_MAX = 300;
 
 /** Finds the reason for an exit in etcd's log. */
-export class ChildOutput {
+class ChildOutput {
   #fatal: string | undefined;
   #last = "";
   #isRemoved = false;

@@ -20,7 +20,7 @@ export interface MemberState {
   readonly members: readonly GroupMember[];
 }
 
-export const AGREE_FOLDER = "agree";
+const AGREE_FOLDER = "agree";
 /** etcd requires a socket's name to look like host:port, and creates it in its working directory. */
 export const SOCKET_NAME = "client:0";
 

@@ -107,7 +107,7 @@ function splitText(json: string, shouldSplit: ShouldSplit): Part[] {
 }
 
 /** Tolerates invalid values, so that one bad record does not change the detected format. */
-export function looseMembersOf(json: string): Members {
+function looseMembersOf(json: string): Members {
   const parts = splitText(json, ({ depth }) => depth === 0);
   return new Map(parts.flatMap(({ name, text }) => (name === undefined ? [] : [[name, text] as const])));
 }

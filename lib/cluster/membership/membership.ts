@@ -69,7 +69,7 @@ export interface MembershipOptions {
 export const LEARNED_MAX = MEMBERS_MAX;
 
 /** The maximum number of addresses per peer. Further addresses are ignored. */
-export const ROUTES_MAX = 8;
+const ROUTES_MAX = 8;
 
 /** A discovered peer is forgotten after ten minutes of silence, which is longer than a restart or an upgrade. */
 export const FORGET_AFTER_MS = 600_000;

@@ -33,7 +33,7 @@ const WAITING_MAX = 100_000;
 export const LOST_AFTER_MS = 5_000;
 
 /** A peer that has not counted its subscribers after this time is left out of the sum. */
-export const COUNT_TIMEOUT_MS = 2_000;
+const COUNT_TIMEOUT_MS = 2_000;
 
 /** The number of senders tracked to detect duplicate messages. */
 const SENDERS_MAX = 256;

@@ -11,7 +11,7 @@ import type { PushPeer } from "../repair/pusher.ts";
 import { Copy, type CopyDeps, type CopyPeers } from "../replica/copy.ts";
 
 /** A member that receives the pushes of one partition. */
-export class PushTarget implements PushPeer {
+class PushTarget implements PushPeer {
   readonly member: ClusterMember;
   readonly address: string;
   /** When its copy last had the same fingerprint as this node's. */

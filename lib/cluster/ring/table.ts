@@ -36,7 +36,7 @@ export interface Table {
 }
 
 export const COPIES_MAX = 255;
-export const TABLE_NODES_MAX = 1_024;
+const TABLE_NODES_MAX = 1_024;
 /** Older removed ids are forgotten. */
 export const REMOVED_MAX = 256;
 
@@ -96,11 +96,6 @@ export function isHolder(table: Table, partition: Partition, id: NodeId): boolea
 /** The partitions that are assigned to the node, in ascending order. */
 export function partitionsOf(table: Table, id: NodeId): Partition[] {
   return allPartitions(table.partitions).filter((partition) => isHolder(table, partition, id));
-}
-
-/** The addresses of a partition's holders. */
-export function addressesOf(table: Table, partition: Partition): string[] {
-  return table.holders[partition]!.map((id) => table.nodes.find((node) => node.id === id)!.address);
 }
 
 /** About one byte per assignment, plus the ids and addresses. */

@@ -52,7 +52,7 @@ export function placeOf(entryKey: EntryKey): Place {
   return { key, part, id: keyFromBytes(rest.slice(1)) };
 }
 
-export function isRemovalMark({ contentType }: Sibling): boolean {
+function isRemovalMark({ contentType }: Sibling): boolean {
   return contentType === REMOVAL_MARK.contentType;
 }
 

@@ -37,7 +37,7 @@ export function bytesOfJson(json: string): Buffer {
 }
 
 /** The name of a set's element. Objects that differ only in the order of their properties are one element. */
-export function nameOfElement(json: string): Buffer {
+function nameOfElement(json: string): Buffer {
   return bytesOfJson(json.startsWith('"') ? json : canonicalPart(json));
 }
 

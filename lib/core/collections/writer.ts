@@ -22,7 +22,7 @@ import { KeyState } from "./state.ts";
 import { rowsIn } from "./stored-members.ts";
 
 /** A deletion removes this many entries in one step, which takes a few milliseconds. */
-export const CLEAR_STEP_ENTRIES = 1_024;
+const CLEAR_STEP_ENTRIES = 1_024;
 const CLEAR_STEP_BYTES = 16 * 1024 * 1024;
 
 /** An entry to push to the peers. */

@@ -8,7 +8,7 @@ import { ROW_HEAD_BYTES, RowPack } from "../rows/row-pack.ts";
 import { PREFIX_BYTES, prefixOf } from "./partition-rows.ts";
 
 /** A damaged row of a partition. `key` has no prefix. */
-export class DamagedPartitionError extends DamagedRecordError {
+class DamagedPartitionError extends DamagedRecordError {
   readonly partition: Partition;
 
   constructor(partition: Partition, key: StorageKey) {

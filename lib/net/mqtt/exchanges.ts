@@ -39,7 +39,7 @@ interface PendingRequest {
 }
 
 /** No response arrived in time. */
-export class ResponseTimeout extends Error {}
+class ResponseTimeout extends Error {}
 
 /** The number of peers for which signing state is kept. */
 const SESSIONS_MAX = 256;

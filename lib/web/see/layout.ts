@@ -40,7 +40,7 @@ const LARGE_LINE = 1.5;
 const BESIDE_NODES_MAX = 8;
 const BESIDE_WIDTH_MIN = 62;
 
-export function hasCardsBeside(nodes: number, width: number): boolean {
+function hasCardsBeside(nodes: number, width: number): boolean {
   return nodes <= BESIDE_NODES_MAX && width >= BESIDE_WIDTH_MIN;
 }
 

@@ -11,7 +11,7 @@ export interface FeedLimits extends EventLogLimits {
   readonly valueBytesMax: number;
 }
 
-export const FEED_LIMITS: FeedLimits = {
+const FEED_LIMITS: FeedLimits = {
   /** Half a minute on a busy node, hours on a quiet one. */
   eventsMax: 16_384,
   /** Memory for watchers that disconnect briefly. */

@@ -7,7 +7,7 @@
 import { appendFileSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 
-export const PENDING_FILE = "concord-mqtt-waiting";
+const PENDING_FILE = "concord-mqtt-waiting";
 
 /** About 10 MB. */
 const KEYS_MAX = 100_000;

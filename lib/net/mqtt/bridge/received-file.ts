@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { replaceFile } from "../../../storage/atomic-file.ts";
 import { ReceivedVersions, type ReceivedVersion } from "./received-versions.ts";
 
-export const RECEIVED_FILE = "concord-mqtt-heard";
+const RECEIVED_FILE = "concord-mqtt-heard";
 
 const FILE_MODE = 0o600;
 

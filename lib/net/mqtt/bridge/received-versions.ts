@@ -24,7 +24,7 @@ export interface ReceivedVersion {
 export type Replaced = ReadonlySet<string> | undefined;
 
 /** About 20 MB. */
-export const RECEIVED_KEYS_MAX = 50_000;
+const RECEIVED_KEYS_MAX = 50_000;
 
 const NONE: readonly ReceivedVersion[] = [];
 
