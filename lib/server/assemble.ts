@@ -37,7 +37,7 @@ import { createAgreedKeys, type AgreedPlan } from "./agreed/keys.ts";
 import { linkToBroker } from "./broker.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
-import { forwardingOf } from "./forwarding/forwarding.ts";
+import { forwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
 import { createLinks } from "./links.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
@@ -51,7 +51,7 @@ import { definedOf, type NodeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
 import { partitionedLineOf, partitionedView } from "./ring/events.ts";
 import { placementOf, RING_LINK_LIMITS, type NodeData } from "./ring/open-data.ts";
-import { ringOperationsOf } from "./ring/operations.ts";
+import { ringOperationsOf, type RingOperations } from "./ring/operations.ts";
 import type { RunningNode } from "./running-node.ts";
 import { shutDown } from "./shutdown.ts";
 
@@ -108,15 +108,13 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
   const clients = { kv: keyspace.kv, keyspace, policies, log, gate, valueBytesMax, stopping, meter: server.meter };
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
-  const cluster = forwarding ? clusterSupportOf(forwarding) : STANDALONE;
+  const { cluster, logLineOf, http } = servicesOf(keyspace, ring, forwarding);
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster };
   const redis = createRedisServer({ ...clients, store: runner.store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
-  const reports = createReports({ ...base, version: VERSION, redis, grpc, broker, notReady, lineOf: ring ? partitionedLineOf : lineOf }, options);
+  const reports = createReports({ ...base, version: VERSION, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
-  const ringApi = ring && forwarding ? ringApiOf({ admin: ring, forwarding }) : REFUSING_RING_API;
-  const hash = () => (ring ?? keyspace.kv).hash();
-  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ring: ringApi, hash, maintenance, members, events: observer });
+  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, maintenance, members, events: observer });
 
   node.listen({
     onEvent: (event) => parts.onEvent(event),
@@ -168,6 +166,14 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
     tick: () => node.tick(),
     stop: () => (stopped ??= shutDown({ shutdown, parts, node, server, links, storage })),
   };
+}
+
+/** What Redis clients, HTTP clients and the log get from a full copy, or from a ring. */
+function servicesOf({ kv }: Keyspace, admin: RingOperations | undefined, forwarding: Forwarding | undefined) {
+  if (admin === undefined || forwarding === undefined)
+    return { cluster: STANDALONE, logLineOf: lineOf, http: { ring: REFUSING_RING_API, hash: () => kv.hash() } };
+  const http = { ring: ringApiOf({ admin, forwarding }), hash: () => admin.hash() };
+  return { cluster: clusterSupportOf(forwarding), logLineOf: partitionedLineOf, http };
 }
 
 /** The longest that clients wait for the first round, unless the peer timeout is shorter. Users tend to retry after this time. */

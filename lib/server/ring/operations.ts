@@ -42,7 +42,7 @@ export function ringOperationsOf(parts: RingNodeParts): RingOperations | undefin
 const CHANGE_MS_MAX = 5_000;
 const POLL_EVERY_MS = 20;
 
-class RingOperations implements RingAdmin, NodePart {
+export class RingOperations implements RingAdmin, NodePart {
   readonly #deps: RingOperationsDeps;
   readonly #census: Census;
   readonly #backups: PartitionCopies;
