@@ -6,12 +6,12 @@ import { Hono } from "hono";
 import { ClientError } from "../lib/client/sdk/connect.ts";
 import { ConcordError } from "../lib/core/errors.ts";
 import { createNode, type EmbeddedNode, type EmbedOptions } from "../lib/server/embedded.ts";
-import { temporaryFolder } from "./e2e/support.ts";
 import { send } from "./support/http.ts";
-import { freePorts, startTestNode, until } from "./support/nodes.ts";
+import { startTestNode, until } from "./support/nodes.ts";
 import { connect, createClient } from "./support/patience.ts";
-import { serveDuring } from "./support/ports.ts";
+import { freePort, freePorts, serveDuring } from "./support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "./support/secrets.ts";
+import { temporaryFolder } from "./support/teardown.ts";
 
 const DRIVEN = {
   log: { silent: true },
@@ -39,7 +39,7 @@ async function serve(t: ExecutionContext, port: number, node: EmbeddedNode): Pro
 }
 
 test("a mounted node and the program each serve their own routes", async (t) => {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const node = await embed(t, { address: `http://localhost:${port}/kv` });
   await serve(t, port, node);
   const url = `http://127.0.0.1:${port}`;
@@ -139,7 +139,7 @@ test("raw and text parsers preserve the body; a body that was consumed and not k
 });
 
 test("health and metrics work under the mount path, and each node counts its own requests", async (t) => {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const node = await embed(t, { address: `http://localhost:${port}/kv` });
   await serve(t, port, node);
   const url = `http://127.0.0.1:${port}`;
@@ -203,15 +203,14 @@ test("two embedded nodes and a standalone node form a cluster", async (t) => {
   // A program's server may come up after its node.
   await Promise.all([serve(t, first, nodes[0]!), serve(t, second, nodes[1]!)]);
   const all = [...nodes, alone];
-  const ticked = all as unknown as Parameters<typeof until>[3];
-  await until(t, "all see each other", () => all.every(({ kv }) => kv.status().peers.every(({ status }) => status === "alive")), ticked);
+  await until("all see each other", () => all.every(({ kv }) => kv.status().peers.every(({ status }) => status === "alive")), all);
   t.deepEqual(
     all.map(({ kv }) => kv.status().peers.length),
     [2, 2, 2],
   );
   await nodes[0]!.kv.write([{ key: "k", value: Buffer.from("1") }]);
   await connect(alone.url).put("from outside", 1);
-  await until(t, "all have converged", () => all.every(({ kv }) => kv.status().keys === 2 && kv.hash() === alone.kv.hash()), ticked);
+  await until("all have converged", () => all.every(({ kv }) => kv.status().keys === 2 && kv.hash() === alone.kv.hash()), all);
   t.deepEqual(
     all.map(({ kv }) => kv.status().keys),
     [2, 2, 2],
@@ -219,16 +218,16 @@ test("two embedded nodes and a standalone node form a cluster", async (t) => {
 });
 
 test("with a cluster key, peers sign their requests through the program's server too", async (t) => {
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const address = `http://localhost:${port}/kv`;
   const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
   const alone = await startTestNode(t, { ...options, peers: [address] });
   const node = await embed(t, { ...options, address, peers: [alone.address] });
   await serve(t, port, node);
-  const all = [node, alone] as unknown as Parameters<typeof until>[3];
-  await until(t, "the two are connected", () => [node, alone].every(({ kv }) => kv.status().peers[0]?.status === "alive"), all);
+  const all = [node, alone];
+  await until("the two are connected", () => [node, alone].every(({ kv }) => kv.status().peers[0]?.status === "alive"), all);
   await alone.kv.write([{ key: "k", value: Buffer.from("1") }]);
-  await until(t, "the write has arrived", () => node.kv.get("k") !== undefined, all);
+  await until("the write has arrived", () => node.kv.get("k") !== undefined, all);
   t.is(await connect({ nodes: [address], token: READ_TOKEN }).get("k"), 1);
   await t.throwsAsync(connect({ nodes: [address], token: READ_TOKEN }).put("k", 2), { code: "not-allowed" });
   await t.throwsAsync(connect(address).get("k"), { code: "no-token" });

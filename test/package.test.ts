@@ -5,7 +5,7 @@ import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
-import { temporaryFolder } from "./e2e/support.ts";
+import { temporaryFolder } from "./support/teardown.ts";
 
 interface Manifest {
   readonly exports: Readonly<Record<string, { readonly require?: { readonly types: string; readonly default: string } }>>;

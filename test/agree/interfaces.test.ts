@@ -13,7 +13,7 @@ async function startBoth(t: ExecutionContext, prefix: string): Promise<readonly 
   const etcd = await startEtcd();
   t.teardown(() => etcd.stop());
   const agreed = await startTestNode(t, { agree: { endpoints: [etcd.url] }, merge: [{ prefix, policy: "agreed" }] });
-  await until(t, "the prefix is active", async () => (await send(agreed.url, "GET", `/v1/kv/${prefix}a`)).status === 404, [agreed]);
+  await until("the prefix is active", async () => (await send(agreed.url, "GET", `/v1/kv/${prefix}a`)).status === 404, [agreed]);
   return [await startTestNode(t), agreed];
 }
 

@@ -2,8 +2,9 @@
  * Replication latency on an idle cluster: the time from a write's response until another node serves it. The write's own latency is shown
  * for comparison; both are mostly one disk sync. The first round is JIT warm-up.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { line } from "./measure.ts";
-import { pause, post, text, type Server } from "./servers.ts";
+import { post, text, type Server } from "./servers.ts";
 
 const WRITES = 500;
 /** Long enough for each write to find the cluster idle. */
@@ -12,7 +13,7 @@ const PAUSE_MS = 25;
 export async function arrivals(here: Server, there: Server): Promise<void> {
   const [writes, latencies]: [number[], number[]] = [[], []];
   for (let i = 0; i < 2 * WRITES; i++) {
-    await pause(PAUSE_MS);
+    await sleep(PAUSE_MS);
     const beganMs = performance.now();
     await post(`${here.url}/store`, JSON.stringify({ key: `arrival${i}`, value: i }));
     const respondedMs = performance.now();

@@ -7,6 +7,7 @@ import { readFileSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 
 const NODES = 5;
 const SETTLE_MS = 12_000;
@@ -57,9 +58,9 @@ async function measure(kind: Kind): Promise<Record<string, string | number>> {
   const folder = await mkdtemp(join(tmpdir(), "concord-serf-"));
   const children = Array.from({ length: NODES }, (_, at) => kind.start(at, folder));
   try {
-    await pause(SETTLE_MS);
+    await sleep(SETTLE_MS);
     const before = loopbackBytes();
-    await pause(QUIET_MS);
+    await sleep(QUIET_MS);
     const bytes = Math.round((loopbackBytes() - before) / (QUIET_MS / 1_000) / NODES);
     const others = children.slice(0, -1);
     const noticed = Promise.all(others.map((child) => waitForOutput(child, down)));
@@ -80,8 +81,4 @@ function waitForOutput({ stdout }: ChildProcess, pattern: RegExp): Promise<void>
 /** Includes the headers of all network layers. */
 function loopbackBytes(): number {
   return Number(/^\s*lo:\s*(\d+)/m.exec(readFileSync("/proc/net/dev", "utf8"))?.[1]);
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

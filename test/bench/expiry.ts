@@ -5,6 +5,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { REPLICA_DEFAULTS } from "../../lib/cluster/config.ts";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
 import type { Storage } from "../../lib/core/ports.ts";
@@ -53,7 +54,7 @@ async function sweep(folder: string, count: number): Promise<void> {
     const endMs = performance.now() + TIMEOUT_MS;
     while (nodes.some(({ node }) => node.replica.store.durable.keyCount !== keys)) {
       if (performance.now() > endMs) throw new Error(`timed out waiting for ${keys} keys`);
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await sleep(5);
     }
   };
   const { kv } = nodes[0]!;

@@ -6,11 +6,12 @@ import { spawn, spawnSync } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { waitFor } from "../support/wait.ts";
 import { arrivals } from "./arrival.ts";
 import { joins } from "./join.ts";
 import { chooseGenerator, FIRST, type Figures, type Generator } from "./load.ts";
 import { line, median } from "./measure.ts";
-import { build, keep, killAll, post, start, startNode, status, stop, takePort, text, until, type Server } from "./servers.ts";
+import { build, keep, killAll, post, start, startNode, status, stop, takePort, text, type Server } from "./servers.ts";
 
 /** A shared machine has slow periods, so many short rounds are more reliable than a few long ones. */
 const ROUNDS = 14;
@@ -78,7 +79,9 @@ async function durableWrites(folder: string, { load }: Generator): Promise<void>
       ),
     ),
   );
-  await until(async () => (await status(cluster[0]!.url)).peers.every((peer) => peer.status === "alive"), "three nodes to see each other");
+  await waitFor("three nodes to see each other", async () =>
+    (await status(cluster[0]!.url)).peers.every((peer) => peer.status === "alive"),
+  );
   await arrivals(cluster[0]!, cluster[2]!);
   report(
     "durable POST",
@@ -106,7 +109,7 @@ async function etcd(folder: string, { load }: Generator): Promise<void> {
   const peers = ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", `default=${peer}`];
   const child = spawn("etcd", ["--data-dir", join(folder, "etcd"), ...clients, ...peers], { stdio: "ignore" });
   keep(child);
-  await until(async () => (await text(`${url}/health`).catch(() => "")).includes("true"), "etcd to be healthy");
+  await waitFor("etcd to be healthy", async () => (await text(`${url}/health`).catch(() => "")).includes("true"));
   const base64 = (of: string) => Buffer.from(of).toString("base64");
   const value = base64(VALUE);
   // With seven digits the key has twelve characters, which is valid base64.

@@ -9,8 +9,9 @@ import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { line, perSecondText } from "./measure.ts";
-import { build, killAll, pause, post, startNode, stop, text, type Server } from "./servers.ts";
+import { build, killAll, post, startNode, stop, text, type Server } from "./servers.ts";
 import type { EventLoopFigures } from "./turns.ts";
 
 export const BULK_KEYS = 1_000_000;
@@ -91,7 +92,7 @@ async function joinOnDisk(what: string, source: Server, folder: string, isInstru
       const sentMs = performance.now();
       await text(`${source.url}/store/key?key=key${(i * 7919) % BULK_KEYS}`);
       latencies.push(performance.now() - sentMs);
-      await pause(READ_EVERY_MS);
+      await sleep(READ_EVERY_MS);
     }
     if (performance.now() - startedMs > TIMEOUT_MS) throw new Error("the empty node has not caught up in two minutes");
   }

@@ -6,7 +6,7 @@ import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
 import { createRandom } from "../support/deterministic.ts";
 import { createClock } from "../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestNode } from "../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../support/driven-nodes.ts";
 
 const SIZES = [3, 9, 30, 100, 200];
 const STEP_MS = 100;
@@ -22,7 +22,7 @@ interface Link {
 const GOOD: Link = { loss: 0, delayMs: 0 };
 
 export class Crowd {
-  readonly nodes = new Map<string, TestNode>();
+  readonly nodes = new Map<string, DrivenNode>();
   readonly clock = createClock();
   readonly random = createRandom(7);
   link: Link = GOOD;
@@ -38,7 +38,7 @@ export class Crowd {
   async add(name: string, peers: readonly string[]): Promise<void> {
     const send = (to: string, message: Message): void => this.#transmit(name, to, message);
     const network = { transport: () => ({ send }), attach: () => undefined } as never;
-    this.nodes.set(name, await createTestNode(name, { clock: this.clock, network, peers, joins: peers.length > 0 }));
+    this.nodes.set(name, await createDrivenNode(name, { clock: this.clock, network, peers, joins: peers.length > 0 }));
   }
 
   /** Runs until the condition holds or the time limit is reached. Returns the elapsed seconds. */

@@ -10,9 +10,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { get } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { keep, startNode, stop, stopAll } from "./nodes.ts";
 import { line } from "./measure.ts";
 import type { LoadOrder, LoadResult } from "./overload-load.ts";
+import { keep, killAll, launch, stop, takePort } from "./servers.ts";
 
 const TIMES = 5;
 const SECONDS = 5;
@@ -24,8 +24,8 @@ const PING_EVERY_MS = 50;
 export async function run(): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), "concord-bench-"));
   try {
-    const node = await startNode([`--data=${join(folder, "node")}`]);
-    const port = Number(new URL(node.url).port);
+    const port = takePort();
+    const node = await launch(["cmd/main.ts", "serve", `--port=${port}`, "--peers=", `--data=${join(folder, "node")}`], { port });
     const peak = (): Promise<LoadResult> => load({ port, rate: null, socketsMax: PEAK_SOCKETS, seconds: SECONDS });
     // JIT warm-up.
     await peak();
@@ -48,7 +48,7 @@ export async function run(): Promise<void> {
     );
     await stop(node);
   } finally {
-    stopAll();
+    killAll();
     await rm(folder, { recursive: true, force: true });
   }
 }

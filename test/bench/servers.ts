@@ -2,6 +2,7 @@
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { Agent, get as httpGet, request } from "node:http";
+import { waitFor } from "../support/wait.ts";
 
 const FIRST_PORT = 18_100;
 
@@ -58,7 +59,7 @@ export async function launch(
   const child = spawn(process.execPath, [...flags, ...script], { stdio: ["ignore", "ignore", "inherit", "ipc"] });
   keep(child);
   const url = `http://127.0.0.1:${port}`;
-  await until(async () => (await text(`${url}${path}`).catch(() => undefined)) !== undefined, `${script.join(" ")} to listen`);
+  await waitFor(`${script.join(" ")} to listen`, async () => (await text(`${url}${path}`).catch(() => undefined)) !== undefined);
   return { url, child };
 }
 
@@ -72,18 +73,6 @@ export async function stop(...servers: readonly Server[]): Promise<void> {
 
 export async function status(url: string): Promise<{ readonly peers: readonly { readonly status: string }[] }> {
   return JSON.parse(await text(`${url}/status`)) as { peers: { status: string }[] };
-}
-
-export async function until(condition: () => Promise<boolean>, what: string, seconds = 30): Promise<void> {
-  for (let i = 0; i < 10 * seconds; i++) {
-    if (await condition()) return;
-    await pause(100);
-  }
-  throw new Error(`waited ${seconds} s for ${what}`);
-}
-
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** Builds the package, so that the benchmark measures the published code. */

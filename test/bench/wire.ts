@@ -4,10 +4,11 @@
  *
  * Protocol bytes are frame bytes without the entries. HTTP headers are shown separately.
  */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { NodeProcess } from "../support/processes.ts";
 import { PINGS, sumOf } from "../support/reading-proxy.ts";
+import type { Teardown } from "../support/teardown.ts";
 import { Wire, type Counted } from "../support/wire.ts";
-import type { TestNode } from "../e2e/support.ts";
-import type { Teardown } from "../e2e/support.ts";
 import { healTogether } from "../support/wire-many.ts";
 import type { EventLoopFigures } from "./turns.ts";
 
@@ -95,7 +96,7 @@ async function warm(wire: Wire): Promise<void> {
 async function inSync(wire: Wire): Promise<void> {
   await wire.inSync();
   const crossings = () => [...wire.toStays.messages, ...wire.toReturns.messages];
-  while (crossings().length < 4) await pause(200);
+  while (crossings().length < 4) await sleep(200);
   const { exchanges, protocolBytes, headerBytes } = sumOf(crossings(), PINGS);
   const each = (bytes: number): string => String(Math.round(bytes / exchanges / 2));
   console.log(columns(["in sync, one ping or pong", "", "", each(protocolBytes), each(protocolBytes + headerBytes), "", "", ""]));
@@ -117,11 +118,11 @@ function printTurns(name: string, { ownP999Ms, ownMaxMs, over20, allMaxMs, gcMax
   console.log(`    ${name}: ${own}; with GC ${allMaxMs.toFixed(1)}, longest GC ${gcMaxMs.toFixed(1)}`);
 }
 
-async function turnsOf(node: TestNode): Promise<EventLoopFigures> {
+async function turnsOf(node: NodeProcess): Promise<EventLoopFigures> {
   const lastReport = (): string | undefined => node.lines.findLast((line) => line.startsWith("turns "));
   const before = lastReport();
   process.kill(node.pid, "SIGUSR2");
-  for (let tries = 0; tries < 500 && lastReport() === before; tries++) await pause(20);
+  for (let tries = 0; tries < 500 && lastReport() === before; tries++) await sleep(20);
   return JSON.parse(lastReport()?.slice("turns ".length) ?? "{}") as EventLoopFigures;
 }
 
@@ -160,8 +161,4 @@ function createScope(): EndingScope {
       for (const step of steps.reverse()) await step();
     },
   };
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -7,9 +7,9 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { PieceWriter } from "../../lib/storage/backup/backup-format.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { serveDuring } from "../support/ports.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { runCommand } from "./terminal.ts";
 
 /** Starts a server that responds with `respond`. Returns its --node flag. */

@@ -1,5 +1,5 @@
 /** Common file types survive a round trip through every combination of write and read interface. */
-import { setTimeout as pause } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { execute } from "../../cmd/commands/console/commands.ts";
 import { remoteBackend, localBackend } from "../../cmd/commands/console/backends.ts";
@@ -116,7 +116,7 @@ async function watchAll(t: ExecutionContext, { node }: Fixture): Promise<Readonl
   });
   while (!watched.has("first")) {
     await touch("first");
-    await pause(20);
+    await sleep(20);
   }
   return watched;
 }
@@ -135,7 +135,7 @@ for (const [way, write] of Object.entries(WRITERS)) {
       const { bytes: file } = await fixture.run(["get", name], { areFiles: true });
       t.deepEqual(file, Buffer.from(bytes), `${name} by get > file`);
       const whole = { contentType: contentType === JSON_TYPE ? "" : contentType, bytes: raw.bytes };
-      while (!watched.has(name)) await pause(10);
+      while (!watched.has(name)) await sleep(10);
       const ways = [...Object.entries(READERS), ["watch", () => Promise.resolve(storedOf(watched.get(name)!))] as const];
       for (const [out, read] of ways) {
         const entry = await read(fixture, name);

@@ -11,13 +11,13 @@ import { importCommand } from "../../cmd/commands/files/import.ts";
 import { ls } from "../../cmd/commands/kv.ts";
 import type { PolicyRule } from "../../lib/core/policy/names.ts";
 import { MEMBER_CHANGES_MAX } from "../../lib/core/interface/collections.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { send } from "../support/http.ts";
 import { entryAt } from "../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { serveDuring } from "../support/ports.ts";
 import { damage } from "../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { runWithStreams, type RunOptions, type Written } from "./terminal.ts";
 
 type Run = (argv: readonly string[], options?: RunOptions) => Promise<Written>;
@@ -225,15 +225,15 @@ test("--from copies strings, hashes, sets and expiry times over the Redis protoc
 test.serial("import and export continue on the next node when one stops", async (t) => {
   const nodes = await startCluster(t, 3);
   const [first, second, third] = nodes as [TestNode, TestNode, TestNode];
-  await until(t, "they see each other", () => nodes.every(({ kv }) => kv.status().peers.every(({ status }) => status === "alive")), nodes);
+  await until("they see each other", () => nodes.every(({ kv }) => kv.status().peers.every(({ status }) => status === "alive")), nodes);
   // More requests than can be in flight, so that some are sent after the first node has stopped.
   const count = 24_000;
   const importing = runAt(nodes.map(({ url }) => url).join(","))(["import", "-"], { stdin: lines(count) });
-  await until(t, "the first keys are stored", () => first.kv.status().keys > 0);
+  await until("the first keys are stored", () => first.kv.status().keys > 0);
   await first.stop();
   const imported = await importing;
   t.is(imported.exitCode, 0, imported.failure);
-  await until(t, "the others have all of it", () => [second, third].every(({ kv }) => kv.status().keys === count), [second, third]);
+  await until("the others have all of it", () => [second, third].every(({ kv }) => kv.status().keys === count), [second, third]);
   let isStopped: Promise<void> | undefined;
   const onOutput = (bytes: Buffer): Promise<void> => (bytes.length < 1_000 ? Promise.resolve() : (isStopped ??= second.stop()));
   const exported = await runAt([second.url, third.url].join())(["export"], { onOutput });
@@ -351,7 +351,7 @@ test("an export from a node that lost a key says so, and --replace does not dele
   for (const node of [damaged, healthy.node]) await node.kv.write(["a", "b", "c"].map((key) => ({ key, value: Buffer.from("1") })));
   damage(storage, entryAt("b"), 50);
   damaged.kv.scrub();
-  await until(t, "the scrub ends", () => damaged.kv.status().scrub.last !== undefined, [damaged]);
+  await until("the scrub ends", () => damaged.kv.status().scrub.last !== undefined, [damaged]);
   const served = await (await fetch(`${damaged.url}/v1/export`)).text();
   t.is(served, '{"key":"a","value":1}\n{"key":"b","waiting":true}\n{"key":"c","value":1}\n', "in key order, so that an export can resume");
   const exported = await runAt(damaged.url)(["export"]);

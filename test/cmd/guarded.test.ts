@@ -63,7 +63,7 @@ test("doctor probes access and reports what to fix", async (t) => {
 
   const [one] = await startCluster(t, 2, { merge: [{ prefix: "a:", policy: "union" }] });
   const lonely = await startTestNode(t, { peers: [one!.address, "http://localhost:1"], name: "lonely" });
-  await until(t, "they know each other", () => lonely.lines.some((line) => line.includes("is up")), [lonely, one!]);
+  await until("they know each other", () => lonely.lines.some((line) => line.includes("is up")), [lonely, one!]);
   const json = JSON.parse((await runCommand(doctor, [`--node=${lonely.url}`, "--json"])).stdout) as {
     readonly nodes: readonly object[];
     readonly looks: readonly { readonly what: string }[];

@@ -8,9 +8,9 @@ import fc from "fast-check";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { NativeWriter } from "../../lib/client/formats/native-format.ts";
 import { inChunks } from "../client/formats/read.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { holdsAsync } from "../support/property.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { runWithStreams } from "./terminal.ts";
 
 type Entries = readonly (readonly [key: string, value: string])[];

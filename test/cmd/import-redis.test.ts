@@ -8,14 +8,14 @@ import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { startTestNode } from "../support/nodes.ts";
-import { freePorts } from "../support/ports.ts";
+import { freePort } from "../support/ports.ts";
 import { needTool } from "../torture/tools.ts";
 import { secretFolder } from "../support/secrets.ts";
 import { runWithStreams } from "./terminal.ts";
 
 test("databases are copied one by one or all together, and unsupported types are reported", async (t) => {
   needTool("redis-server");
-  const [port] = await freePorts(1);
+  const port = await freePort();
   const server = spawn("redis-server", ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--dir", tmpdir()], {
     stdio: "ignore",
   });

@@ -6,14 +6,13 @@ import { lock } from "../../cmd/commands/lock.ts";
 import { why } from "../../cmd/commands/why.ts";
 import { serve } from "../../cmd/commands/serve.ts";
 import { status } from "../../cmd/commands/status.ts";
-import { startNode, type RunningNode } from "../../lib/server/serve.ts";
+import { startTimedNode } from "../support/nodes.ts";
 import { runCommand, type Run, type RunOptions } from "./terminal.ts";
 
 const commands = { put, get, del, ls, status, why, export: exportCommand };
 
 async function start(t: ExecutionContext): Promise<(line: string[], options?: RunOptions) => Promise<Run>> {
-  const node: RunningNode = await startNode({ port: 0, peers: [], log: { silent: true } });
-  t.teardown(() => node.stop());
+  const node = await startTimedNode(t, { log: { silent: true } });
   const env = { CONCORD_NODE: `http://127.0.0.1:${node.port}` };
   return ([name = "", ...argv], options = {}) => runCommand(commands[name as keyof typeof commands], argv, { env, ...options });
 }
@@ -120,8 +119,7 @@ test("no command sends a user's control characters to a terminal", async (t) => 
 });
 
 test("the name of a lock's holder is escaped while a command waits", async (t) => {
-  const node = await startNode({ port: 0, peers: [], log: { silent: true } });
-  t.teardown(() => node.stop());
+  const node = await startTimedNode(t, { log: { silent: true } });
   await runCommand(put, ["job", JSON.stringify({ holder: `ann${ESCAPES}` }), `--node=${node.url}`]);
   let stdout = "";
   const stderr = {

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { LESSONS } from "../../cmd/commands/lesson/course.ts";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
-import { temporaryFolder } from "../e2e/support.ts";
-import { freePorts, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { startCluster, until, type TestNode } from "../support/nodes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { runCommand } from "./terminal.ts";
 
 /** A node's number, a key, and a value with an optional ttl in seconds. Without a value, the key is deleted. */
@@ -108,10 +108,8 @@ const WRONG: readonly WrongSolution[] = [
 ];
 
 async function startPair(t: ExecutionContext): Promise<TestNode[]> {
-  const ports = await freePorts(2);
-  const peers = ports.map((port) => `http://localhost:${port}`);
-  const nodes = await Promise.all(ports.map((port, at) => startTestNode(t, { port, peers, name: `node${at + 1}`, timeoutMs: 60_000 })));
-  await until(t, "they are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
+  const nodes = await startCluster(t, 2, (at) => ({ name: `node${at + 1}`, timeoutMs: 60_000 }));
+  await until("they are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
   return nodes;
 }
 

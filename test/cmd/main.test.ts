@@ -3,9 +3,9 @@ import { spawn } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
-import { startNode } from "../../lib/server/serve.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { startTimedNode } from "../support/nodes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 const concord = [process.execPath, ...MAIN].join(" ");
 
@@ -116,8 +116,7 @@ for (const [argv, line] of rejected) {
 }
 
 test("a closed pipe is not an error: ls | head", async (t) => {
-  const node = await startNode({ port: 0, peers: [], log: { silent: true } });
-  t.teardown(() => node.stop());
+  const node = await startTimedNode(t, { log: { silent: true } });
   const write = (from: number): Promise<unknown> =>
     node.kv.write(Array.from({ length: 5_000 }, (_, i) => ({ key: `key ${from + i} ${"x".repeat(100)}`, value: Buffer.from("1") })));
   for (let from = 0; from < 20_000; from += 5_000) await write(from);
@@ -130,8 +129,7 @@ test("a closed pipe is not an error: ls | head", async (t) => {
 });
 
 test("a missing key is exit code 1, a missing node 3, each in one line", async (t) => {
-  const node = await startNode({ port: 0, peers: [], log: { silent: true } });
-  t.teardown(() => node.stop());
+  const node = await startTimedNode(t, { log: { silent: true } });
   t.deepEqual(await shell(`${concord} get nobody --node=http://127.0.0.1:${node.port}`), {
     code: 1,
     stdout: "",
@@ -143,8 +141,7 @@ test("a missing key is exit code 1, a missing node 3, each in one line", async (
 });
 
 test("JSON without a newline, binary data and an empty file survive a round trip with < and >", async (t) => {
-  const node = await startNode({ port: 0, peers: [], log: { silent: true } });
-  t.teardown(() => node.stop());
+  const node = await startTimedNode(t, { log: { silent: true } });
   const folder = await temporaryFolder(t);
   const files = { json: Buffer.from('{ "a": 1 }'), bytes: Buffer.from([0xff, 0, 0x0a]), empty: Buffer.alloc(0) };
   for (const [name, bytes] of Object.entries(files)) {

@@ -2,10 +2,11 @@
 import test, { type ExecutionContext } from "ava";
 import { renderComparison, repair, repairToEnd } from "../../cmd/commands/repair.ts";
 import type { Comparison, NodeReport, RepairReceipt } from "../../lib/client/sdk/client.ts";
-import { startNode, type RunningNode } from "../../lib/server/serve.ts";
+import type { RunningNode } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
-import { freePorts, until } from "../support/nodes.ts";
+import { startTimedNode, until } from "../support/nodes.ts";
 import { createClient } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
 import { runCommand, type Run } from "./terminal.ts";
 
 interface Pair {
@@ -24,19 +25,17 @@ async function put(node: RunningNode, prefix: string, count: number): Promise<vo
 /** Starts two connected nodes with equal data and no background pings. */
 async function createPair(t: ExecutionContext): Promise<Pair> {
   const [portA, portB] = (await freePorts(2)) as [number, number];
-  const start = async (name: string, port: number, peer: number): Promise<RunningNode> => {
+  const start = (name: string, port: number, peer: number): Promise<RunningNode> => {
     const address = `http://localhost:${peer}`;
     const options = { pingEveryMs: HOUR_MS, timeoutMs: HOUR_MS, createTicker: () => ({ stop: () => undefined }) };
-    const node = await startNode({ name, port, peers: [address], log: { silent: true }, ...options });
-    t.teardown(() => node.stop());
-    return node;
+    return startTimedNode(t, { name, port, peers: [address], log: { silent: true }, ...options });
   };
   const a = await start("a", portA, portB);
   await put(a, "shared", 20);
   const b = await start("b", portB, portA);
-  await until(t, "both hold the same", () => a.kv.hash() === b.kv.hash());
-  await until(t, "a sees b", () => a.kv.status().peers[0]?.status === "alive");
-  await until(t, "b is done", () => b.kv.status().repairingWith === undefined);
+  await until("both hold the same", () => a.kv.hash() === b.kv.hash());
+  await until("a sees b", () => a.kv.status().peers[0]?.status === "alive");
+  await until("b is done", () => b.kv.status().repairingWith === undefined);
   return { a, b, run: (...argv) => runCommand(repair, [`--node=${a.url}`, ...argv], { env: {} }) };
 }
 
@@ -84,7 +83,7 @@ test("an unknown peer and a peer that is down are both reported as errors", asyn
   await b.stop();
   await put(a, "k", 1);
   await a.kv.write([{ key: "pushed", value: Buffer.from("1") }]);
-  await until(t, "a has noticed", () => a.kv.status().peers[0]?.status === "dead");
+  await until("a has noticed", () => a.kv.status().peers[0]?.status === "dead");
   for (const flag of ["--dry-run", "--json"]) {
     const down = await run("--peer=b", flag);
     t.is(down.exitCode, 3);
@@ -100,8 +99,7 @@ test("invalid flags are rejected before any request is sent", async (t) => {
 });
 
 test("POST /repair rejects missing, unknown and invalid parameters", async (t) => {
-  const node = await startNode({ port: 0, peers: [], log: { silent: true } });
-  t.teardown(() => node.stop());
+  const node = await startTimedNode(t, { log: { silent: true } });
   const post = async (query: string): Promise<readonly [number, unknown]> => {
     const { status, json } = await send(node.url, "POST", `/repair${query}`);
     return [status, json?.error];

@@ -2,15 +2,14 @@
 import { spawn } from "node:child_process";
 import test from "ava";
 import { textLine, watch } from "../../cmd/commands/watch.ts";
-import { startNode } from "../../lib/server/serve.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
-import { until } from "../support/nodes.ts";
+import { startTimedNode, until } from "../support/nodes.ts";
 import { runCommand } from "./terminal.ts";
 
 const log = { silent: true };
 
 test("watch prints one line per event, reconnects, and prints reset after a restart", async (t) => {
-  const first = await startNode({ port: 0, peers: [], log });
+  const first = await startTimedNode(t, { log });
   const argv = [...MAIN, "watch", "--prefix=k", `--node=http://127.0.0.1:${first.port}`];
   const child = spawn(process.execPath, argv, { cwd: ROOT, stdio: ["ignore", "pipe", "pipe"] });
   t.teardown(() => child.kill());
@@ -21,7 +20,7 @@ test("watch prints one line per event, reconnects, and prints reset after a rest
   child.stderr.on("data", (chunk: Buffer) => (errors += chunk.toString()));
   json.stdout.on("data", (chunk: Buffer) => (lines += chunk.toString()));
   let tries = 0;
-  await until(t, "both watch", async () => {
+  await until("both watch", async () => {
     await first.kv.write([{ key: "k/try", value: Buffer.from(String(++tries)) }]);
     return text !== "" && lines !== "";
   });
@@ -31,7 +30,7 @@ test("watch prints one line per event, reconnects, and prints reset after a rest
     { key: "k2", value: Buffer.from("hi"), contentType: "text/plain" },
   ]);
   await first.kv.write([{ key: "k2", value: undefined }]);
-  await until(t, "the deletion is printed", () => text.includes("delete") && lines.includes("delete"));
+  await until("the deletion is printed", () => text.includes("delete") && lines.includes("delete"));
   const printed = text.split("\n").filter((line) => !line.includes("k/try"));
   t.deepEqual(printed, ['put     k\\u001b\t{"a":1}', 'put     k2\t"hi"', "delete  k2", ""]);
   const objects = lines
@@ -45,12 +44,11 @@ test("watch prints one line per event, reconnects, and prints reset after a rest
   t.true(lines.includes("1.0"));
 
   await first.stop();
-  const second = await startNode({ port: first.port, peers: [], log });
-  t.teardown(() => second.stop());
-  await until(t, "it is back", () => text.includes("reset"));
+  const second = await startTimedNode(t, { port: first.port, log });
+  await until("it is back", () => text.includes("reset"));
   t.true(errors.includes("connection lost"));
   await second.kv.write([{ key: "k9", value: Buffer.from("9") }]);
-  await until(t, "the watch continues", () => text.includes("k9\t9"));
+  await until("the watch continues", () => text.includes("k9\t9"));
 });
 
 test("a node that cannot be reached is exit code 3", async (t) => {

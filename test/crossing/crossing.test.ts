@@ -17,12 +17,14 @@ import type { ServeOptions } from "../../lib/server/serve.ts";
 import { grpcClient } from "../api/grpc/support.ts";
 import { connectResp, type Resp } from "../api/redis/resp-client.ts";
 import { runWithStreams } from "../cmd/terminal.ts";
-import { temporaryFolder } from "../e2e/support.ts";
-import { externalStore, openBroker, waitFor } from "../net/mqtt/support.ts";
+import { externalStore, openBroker } from "../net/mqtt/support.ts";
 import { startEtcd, type TestEtcd } from "../support/etcd.ts";
 import { send } from "../support/http.ts";
-import { freePorts, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { freePorts } from "../support/ports.ts";
 import { RING, settled } from "../support/rings.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { AGREED_PREFIX, DAY_SECONDS, KINDS, type Kind, type Words } from "./kinds.ts";
 
 /** HTTP, gRPC, watches and MQTT show database 0. */
@@ -42,7 +44,7 @@ function newCluster(): Partial<ServeOptions> {
 
 async function serving(t: ExecutionContext, ...nodes: TestNode[]): Promise<void> {
   for (const { url } of nodes)
-    await until(t, "agreed keys are served", async () => (await send(url, "GET", `/v1/kv/${AGREED_PREFIX}`)).status === 404, nodes);
+    await until("agreed keys are served", async () => (await send(url, "GET", `/v1/kv/${AGREED_PREFIX}`)).status === 404, nodes);
 }
 
 async function start(t: ExecutionContext, options: Partial<ServeOptions> = {}): Promise<TestNode> {
@@ -64,7 +66,7 @@ async function startPair(t: ExecutionContext) {
   const options = await Promise.all(ports.map(async (port) => ({ ...shared, port, folder: await temporaryFolder(t) })));
   const nodes = (await Promise.all(options.map((one) => startTestNode(t, one)))) as [TestNode, TestNode];
   await serving(t, ...nodes);
-  await until(t, "the nodes have met", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+  await until("the nodes have met", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   return { nodes, options };
 }
 
@@ -151,7 +153,7 @@ test.serial("one import on each of two nodes that cannot reach each other", asyn
   const second = await start(t, options[1]);
   await run(t, importCommand, file, `--node=${second.url}`);
   const nodes = [await start(t, options[0]), second] as const;
-  await until(t, "the nodes hold the same", () => nodes[0].kv.hash() === nodes[1].kv.hash(), nodes);
+  await until("the nodes hold the same", () => nodes[0].kv.hash() === nodes[1].kv.hash(), nodes);
   await holdsKinds(t, second);
 });
 
@@ -293,7 +295,7 @@ test.serial("a leave of the node that accepted the writes", async (t) => {
   await writeKinds(t, nodes[0]);
   let hasLeft = false;
   const leaving = run(t, leave, `--node=${nodes[0].url}`).finally(() => (hasLeft = true));
-  await until(t, "the node has left", () => hasLeft, nodes);
+  await until("the node has left", () => hasLeft, nodes);
   await leaving;
   await nodes[0].stop();
   await holdsKinds(t, nodes[1]);
@@ -302,16 +304,16 @@ test.serial("a leave of the node that accepted the writes", async (t) => {
 test.serial("a move of every partition on a ring, with reads through the other node", async (t) => {
   const options = { ...newCluster(), ...RING, copies: 1 };
   const first = await startTestNode(t, { ...options, name: "first" });
-  await settled(t, [first]);
+  await settled([first]);
   await serving(t, first);
   await writeKinds(t, first);
   const second = await startTestNode(t, { ...options, name: "second", peers: [first.url] });
-  await settled(t, [first, second]);
+  await settled([first, second]);
   await serving(t, first, second);
   await holdsKinds(t, first);
   let hasLeft = false;
   const leaving = run(t, leave, `--node=${first.url}`).finally(() => (hasLeft = true));
-  await until(t, "the first node has left", () => hasLeft, [first, second]);
+  await until("the first node has left", () => hasLeft, [first, second]);
   await leaving;
   await first.stop();
   await holdsKinds(t, second);

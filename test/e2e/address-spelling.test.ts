@@ -4,12 +4,16 @@
  */
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
-import { freePorts, sleep, temporaryFolder, TestNode, waitFor } from "./support.ts";
+import { freePorts } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 const RARE_PINGS = { pingfreq: 600, timeout: 900 };
 
-async function readableEverywhere(nodes: readonly TestNode[], from: TestNode, key: string): Promise<void> {
+async function readableEverywhere(nodes: readonly NodeProcess[], from: NodeProcess, key: string): Promise<void> {
   await from.client.put(key, "there");
   await waitFor(
     `the write at ${from.name} to reach all nodes`,
@@ -18,14 +22,14 @@ async function readableEverywhere(nodes: readonly TestNode[], from: TestNode, ke
   );
 }
 
-const peersOf = async (node: TestNode): Promise<string[]> =>
+const peersOf = async (node: NodeProcess): Promise<string[]> =>
   (await node.client.status()).peers.map(({ name, status }) => `${name} ${status}`).sort();
 
 test("a node with several address spellings counts once; writes replicate immediately; a copied node gets a new identity", async (t) => {
   const [a, b, c, d] = (await freePorts(4)) as [number, number, number, number];
   const home = await temporaryFolder(t);
   const named = (name: string, port: number, peers: readonly string[]) =>
-    new TestNode(t, port, { name, folder: join(home, name), peers, ...RARE_PINGS });
+    new NodeProcess(t, port, { name, folder: join(home, name), peers, ...RARE_PINGS });
   const nodes = [
     named("a", a, [`http://127.0.0.1:${a}`, `http://127.0.0.1:${b}`, `http://localhost:${b}`, `http://LOCALHOST:${c}/`]),
     named("b", b, [`http://127.0.0.1:${a}/`, `http://127.0.0.1:${c}`]),
@@ -46,7 +50,7 @@ test("a node with several address spellings counts once; writes replicate immedi
     [],
   );
 
-  const [original] = nodes as [TestNode];
+  const [original] = nodes as [NodeProcess];
   await original.end("SIGTERM");
   await cp(join(home, "a"), join(home, "d"), { recursive: true });
   const copy = named("d", d, [`http://localhost:${a}`, `http://localhost:${b}`, `http://localhost:${c}`]);

@@ -3,8 +3,11 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { TIME_FILE } from "../../lib/server/node-time.ts";
+import { createGatedCluster } from "../support/process-clusters.ts";
+import type { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { createSetClock, type SetClock } from "../torture/clock-wrap.ts";
-import { createCluster, temporaryFolder, waitFor, type TestNode } from "./support.ts";
 
 const HOUR_S = 3_600;
 const SESSION_S = 1_800;
@@ -13,8 +16,8 @@ const LOCK_S = 8;
 const ERROR_S = 5;
 
 test("TTLs stay correct when a node restarts with a clock that is off by an hour", async (t) => {
-  const [clock, { nodes }] = [await setClock(t), await createCluster(t, { count: 2 })];
-  const [first, second] = nodes as [TestNode, TestNode];
+  const [clock, { nodes }] = [await setClock(t), await createGatedCluster(t, { count: 2 })];
+  const [first, second] = nodes as [NodeProcess, NodeProcess];
   await Promise.all([first.start({ wrap: clock.wrap }), second.start()]);
   const session = await put(first, "session", SESSION_S);
   await waitFor("the session to arrive", async () => (await secondsLeft(second, "session")) !== undefined, { nodes });
@@ -54,7 +57,7 @@ async function setClock(t: ExecutionContext): Promise<SetClock> {
 }
 
 /** Simulates a reboot of the machine. */
-async function simulateReboot(node: TestNode): Promise<void> {
+async function simulateReboot(node: NodeProcess): Promise<void> {
   const path = join(node.options.folder!, TIME_FILE);
   const kept = JSON.parse(await readFile(path, "utf8")) as { boot: { id: string } };
   kept.boot.id = "another";
@@ -68,7 +71,7 @@ interface Written {
   readonly latestMs: number;
 }
 
-async function put(node: TestNode, key: string, seconds: number): Promise<Written> {
+async function put(node: NodeProcess, key: string, seconds: number): Promise<Written> {
   const earliestMs = performance.now() + seconds * 1_000;
   const response = await fetch(`${node.url}/v1/kv/${key}?ttl=${seconds}`, { method: "PUT", body: "1" });
   if (!response.ok) throw new Error(await response.text());
@@ -76,7 +79,11 @@ async function put(node: TestNode, key: string, seconds: number): Promise<Writte
 }
 
 /** The bounds are taken before and after each request, so they hold however slow the machine is. */
-async function checkSecondsLeft(t: ExecutionContext, node: TestNode, { key, earliestMs, latestMs }: Written): Promise<number | undefined> {
+async function checkSecondsLeft(
+  t: ExecutionContext,
+  node: NodeProcess,
+  { key, earliestMs, latestMs }: Written,
+): Promise<number | undefined> {
   const most = Math.max(0, latestMs - performance.now()) / 1_000 + ERROR_S;
   const seconds = await secondsLeft(node, key);
   const least = (earliestMs - performance.now()) / 1_000 - ERROR_S;
@@ -85,7 +92,7 @@ async function checkSecondsLeft(t: ExecutionContext, node: TestNode, { key, earl
 }
 
 /** Returns undefined if the key does not exist. */
-async function secondsLeft(node: TestNode, key: string): Promise<number | undefined> {
+async function secondsLeft(node: NodeProcess, key: string): Promise<number | undefined> {
   const response = await fetch(`${node.url}/v1/kv/${key}`).catch(() => undefined);
   await response?.arrayBuffer();
   return response?.status === 200 ? Number(response.headers.get("concord-expires-in")) : undefined;

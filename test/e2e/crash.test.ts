@@ -1,22 +1,14 @@
 /** Crashes and unresponsive peers: kill -9 during writes, a peer that never responds, and a peer that dies during a full repair. */
 import test from "ava";
-import {
-  allUp,
-  contentOf,
-  createCluster,
-  freePorts,
-  pairs,
-  putAll,
-  sameData,
-  startedCluster,
-  temporaryFolder,
-  TestNode,
-  waitFor,
-} from "./support.ts";
+import { freePort } from "../support/ports.ts";
+import { allUp, contentOf, createGatedCluster, pairs, putAll, sameData, startGatedCluster } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 test.serial("every acknowledged write survives kill -9 during writes", async (t) => {
-  const [port = 0] = await freePorts(1);
-  const node = await new TestNode(t, port, { folder: await temporaryFolder(t) }).start();
+  const port = await freePort();
+  const node = await new NodeProcess(t, port, { folder: await temporaryFolder(t) }).start();
   const acknowledged = new Map<string, number>();
   for (let run = 0; run < 3; run++) {
     let writes = 0;
@@ -47,8 +39,8 @@ test.serial("every acknowledged write survives kill -9 during writes", async (t)
 });
 
 test.serial("a peer that accepts connections but never responds is marked down after the timeout", async (t) => {
-  const { nodes, gates } = await startedCluster(t, { count: 2, memory: true, timeout: 2 });
-  const [node, silent] = nodes as [TestNode, TestNode];
+  const { nodes, gates } = await startGatedCluster(t, { count: 2, memory: true, timeout: 2 });
+  const [node, silent] = nodes as [NodeProcess, NodeProcess];
   gates[1]!.hang();
   await node.client.put("written", 1);
   const findDead = async () => (await node.client.status()).peers.find(({ status }) => status === "dead");
@@ -64,7 +56,7 @@ test.serial("a peer that accepts connections but never responds is marked down a
 
 test.serial("a peer that never responds delays neither a write nor the shutdown", async (t) => {
   // Whatever waited for this timeout would outlast the test.
-  const { nodes, gates } = await startedCluster(t, { count: 2, memory: true, timeout: 3_600 });
+  const { nodes, gates } = await startGatedCluster(t, { count: 2, memory: true, timeout: 3_600 });
   const node = nodes[0]!;
   gates[1]!.hang();
   for (let i = 0; i < 20; i++) await node.client.put("written", i);
@@ -73,8 +65,8 @@ test.serial("a peer that never responds delays neither a write nor the shutdown"
 });
 
 test.serial("a peer dies during a full repair: neither side loses data, and the repair completes later", async (t) => {
-  const { nodes, gates } = await createCluster(t, { count: 2 });
-  const [full, empty] = nodes as [TestNode, TestNode];
+  const { nodes, gates } = await createGatedCluster(t, { count: 2 });
+  const [full, empty] = nodes as [NodeProcess, NodeProcess];
   await full.start();
   const entries = pairs("k", 3_000, (i) => `${i} ${"x".repeat(1_000)}`);
   for (let i = 0; i < entries.length; i += 1_000) await putAll(full, entries.slice(i, i + 1_000));

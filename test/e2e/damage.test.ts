@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { MAIN, ROOT } from "../support/launch.ts";
-import { createCluster, plainEnvironment, waitFor, type TestCluster, type TestNode } from "./support.ts";
+import { createGatedCluster, type GatedCluster } from "../support/process-clusters.ts";
+import { plainEnvironment, type NodeProcess } from "../support/processes.ts";
+import { waitFor } from "../support/wait.ts";
 
 const KEYS = 60;
 /** The peer timeout. It is longer than clients wait for the first contact with the peers, so only that wait applies. */
@@ -20,7 +22,7 @@ const valueOf = (i: number): string => `value number ${String(i).padStart(4, "0"
  * Reads a key, and retries while the node reports it as damaged. The node requests the key from its peer before it serves the first client,
  * but on a busy machine that can take too long.
  */
-async function readWhenRepaired(node: TestNode, key: string): Promise<unknown> {
+async function readWhenRepaired(node: NodeProcess, key: string): Promise<unknown> {
   const result = await waitFor(
     `a response for ${key}`,
     () =>
@@ -42,9 +44,9 @@ function countQuarantined(lines: readonly string[]): number {
 }
 
 /** Creates two nodes with the same data, stops the first, and flips a bit in some of its values. */
-async function createDamaged(t: ExecutionContext): Promise<TestCluster> {
-  const cluster = await createCluster(t, { count: 2, timeout: TIMEOUT_S });
-  const [node, peer] = cluster.nodes as [TestNode, TestNode];
+async function createDamaged(t: ExecutionContext): Promise<GatedCluster> {
+  const cluster = await createGatedCluster(t, { count: 2, timeout: TIMEOUT_S });
+  const [node, peer] = cluster.nodes as [NodeProcess, NodeProcess];
   await Promise.all(cluster.nodes.map((each) => each.start()));
   for (let i = 0; i < KEYS; i++) await node.client.put(nameOf(i), valueOf(i));
   await waitFor("equal hashes", async () => (await node.client.hash()) === (await peer.client.hash()), { nodes: cluster.nodes });
@@ -61,7 +63,7 @@ async function createDamaged(t: ExecutionContext): Promise<TestCluster> {
 
 test("corrupt values are detected, never served, and restored from the peer", async (t) => {
   const { nodes } = await createDamaged(t);
-  const [node, peer] = nodes as [TestNode, TestNode];
+  const [node, peer] = nodes as [NodeProcess, NodeProcess];
   await node.start();
   for (let i = 0; i < KEYS; i++) {
     t.is(await readWhenRepaired(node, nameOf(i)), valueOf(i));
@@ -80,8 +82,8 @@ test("corrupt values are detected, never served, and restored from the peer", as
 });
 
 test("the scheduled scrub finds and restores values that are corrupted while the node runs, without any read", async (t) => {
-  const { nodes } = await createCluster(t, { count: 2, timeout: TIMEOUT_S });
-  const [node, peer] = nodes as [TestNode, TestNode];
+  const { nodes } = await createGatedCluster(t, { count: 2, timeout: TIMEOUT_S });
+  const [node, peer] = nodes as [NodeProcess, NodeProcess];
   await Promise.all([node.start(), peer.start()]);
   for (let i = 0; i < KEYS; i++) await node.client.put(nameOf(i), valueOf(i));
   // Restart to flush the WAL. Until then, recent writes are not in the data file and are read from memory.
@@ -122,7 +124,7 @@ test("the scheduled scrub finds and restores values that are corrupted while the
 
 test("if no peer has a lost key, reads of it fail, even after restarts, until it is rewritten or deleted", async (t) => {
   const { nodes } = await createDamaged(t);
-  const [node, peer] = nodes as [TestNode, TestNode];
+  const [node, peer] = nodes as [NodeProcess, NodeProcess];
   await peer.end("SIGTERM");
   await node.start();
   await node.end("SIGKILL");

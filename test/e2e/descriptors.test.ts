@@ -2,7 +2,10 @@
 import { connect } from "node:net";
 import test from "ava";
 import { watchOpenFiles } from "../../lib/net/listener/open-files.ts";
-import { freePorts, temporaryFolder, TestNode, waitFor } from "./support.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 test("the connection limit reserves descriptors for files and peers; the warning is logged at most once a minute", (t) => {
   const warnings: string[] = [];
@@ -32,8 +35,8 @@ test("the connection limit reserves descriptors for files and peers; the warning
 });
 
 test("the node survives more clients than its open-file limit allows", async (t) => {
-  const [port = 0] = await freePorts(1);
-  const node = new TestNode(t, port, { folder: await temporaryFolder(t) });
+  const port = await freePort();
+  const node = new NodeProcess(t, port, { folder: await temporaryFolder(t) });
   await node.start({ wrap: ["sh", "-c", 'ulimit -n 400 && exec "$@"', "sh"] });
   const sockets = Array.from({ length: 600 }, () => connect(port, "127.0.0.1").on("error", () => undefined));
   t.teardown(() => sockets.forEach((socket) => socket.destroy()));

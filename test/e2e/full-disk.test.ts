@@ -8,7 +8,9 @@ import { compact } from "../../cmd/commands/compact.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
-import { freePorts, temporaryFolder, TestNode } from "./support.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_BYTES = 60_000;
@@ -18,8 +20,8 @@ const PER_REQUEST = 10;
 
 testWithSmallDisk("a full disk returns 507 for writes, serves reads and deletions, and accepts large values after deletions", async (t) => {
   const folder = await temporaryFolder(t);
-  const [port = 0] = await freePorts(1);
-  const node = new TestNode(t, port, { folder: join(folder, "data") });
+  const port = await freePort();
+  const node = new NodeProcess(t, port, { folder: join(folder, "data") });
   await mkdir(folder, { recursive: true });
   await node.start({ wrap: withSmallDisk(folder, 16 * MIB) });
   const batch = async (operations: object[]): Promise<number> =>
@@ -68,8 +70,8 @@ for (const fill of ["until 507", "a little"] as const)
     ];
     const otherFile = `/proc/${holder.pid}/root${folder}/other`;
     const takeFreeSpace = () => t.throwsAsync(appendFile(otherFile, Buffer.alloc(24 * MIB)), { code: "ENOSPC" });
-    const [port = 0] = await freePorts(1);
-    const node = await new TestNode(t, port, { folder: join(folder, "data") }).start({ wrap });
+    const port = await freePort();
+    const node = await new NodeProcess(t, port, { folder: join(folder, "data") }).start({ wrap });
     const value = "x".repeat(500);
     const putGroup = async (group: number): Promise<number> => {
       const operations = Array.from({ length: 250 }, (_, i) => ({ op: "put", key: `${group >> 2}/${group}/${i}`, value }));
@@ -97,8 +99,8 @@ for (const fill of ["until 507", "a little"] as const)
 
 testWithSmallDisk("restore reports a full temporary folder, and explains how to choose another", async (t) => {
   const folder = await temporaryFolder(t);
-  const [port = 0] = await freePorts(1);
-  const node = await new TestNode(t, port, {}).start();
+  const port = await freePort();
+  const node = await new NodeProcess(t, port, {}).start();
   await node.client.store.put("a", "1");
   const file = join(await temporaryFolder(t), "a.backup");
   t.is((await runCommand(backup, [file, `--node=${node.url}`])).exitCode, 0);

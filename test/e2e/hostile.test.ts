@@ -3,6 +3,7 @@
  * reason, and its memory grows by at most 64 MiB.
  */
 import { connect } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import test, { type ExecutionContext } from "ava";
 import { decodeSiblings } from "../../lib/core/data/codec.ts";
@@ -15,7 +16,10 @@ import { framed } from "../support/frames.ts";
 import { manyEntries, manyGone, manyIdentities, manyRanges } from "../support/giant-frames.ts";
 import { entryOf, everything, HostilePeer, pushOf, requestOf, siblingOf, type RepairHandler } from "../support/hostile-peer.ts";
 import { ROOT } from "../support/launch.ts";
-import { freePorts, pairs, putAll, sleep, TestNode, waitFor } from "./support.ts";
+import { freePort } from "../support/ports.ts";
+import { pairs, putAll } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MEMORY_MAX_MIB = 64;
 const KEYS = 3_000;
@@ -29,7 +33,7 @@ const MEASURED = [
 ];
 
 interface Setup {
-  readonly node: TestNode;
+  readonly node: NodeProcess;
   readonly peer: HostilePeer;
   /** The dots that the node has issued, by key. */
   readonly dots: ReadonlyMap<string, Dot>;
@@ -44,8 +48,8 @@ interface Setup {
  */
 async function createSetup(t: ExecutionContext, { isMeasured = true } = {}): Promise<Setup> {
   const peer = await HostilePeer.start(t);
-  const [port = 0] = await freePorts(1);
-  const node = await new TestNode(t, port, { peers: [peer.url], timeout: 5 }).start(isMeasured ? { wrap: MEASURED } : {});
+  const port = await freePort();
+  const node = await new NodeProcess(t, port, { peers: [peer.url], timeout: 5 }).start(isMeasured ? { wrap: MEASURED } : {});
   if (isMeasured) await warmUp(node, peer);
   await putAll(node, pairs("k", KEYS));
   const entries: WireEntry[] = [];
@@ -66,7 +70,7 @@ async function createSetup(t: ExecutionContext, { isMeasured = true } = {}): Pro
 }
 
 /** Sends a few seconds of legitimate traffic, so that the runtime's initial allocations are not attributed to an attack. */
-async function warmUp(node: TestNode, peer: HostilePeer): Promise<void> {
+async function warmUp(node: NodeProcess, peer: HostilePeer): Promise<void> {
   const text = "x".repeat(100);
   const entryOfKey = (i: number): WireEntry => entryOf(`k${i}`, [siblingOf(`k${i}`, text, { incarnation: "earlier!", counter: i + 1 })]);
   const entries = Array.from({ length: KEYS }, (_, i) => entryOfKey(i));
@@ -82,7 +86,7 @@ async function warmUp(node: TestNode, peer: HostilePeer): Promise<void> {
 const statusOf = async ({ node }: Setup) => node.client.status();
 
 /** The peak since the previous call. */
-async function peakLiveMib(node: TestNode): Promise<number> {
+async function peakLiveMib(node: NodeProcess): Promise<number> {
   const from = node.lines.length;
   process.kill(node.pid, "SIGUSR2");
   const report = () => node.lines.slice(from).find((line) => line.startsWith("peak live bytes "));

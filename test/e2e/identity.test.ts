@@ -9,9 +9,10 @@ import { status } from "../../cmd/commands/status.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { send } from "../support/http.ts";
-import { freePorts, startTestNode, until, type TestNode } from "../support/nodes.ts";
-import { openGate } from "./gate.ts";
-import { temporaryFolder } from "./support.ts";
+import { startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { openGate } from "../support/gate.ts";
+import { freePorts } from "../support/ports.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 /** Starts nodes by name. A name keeps its port and its folder across restarts. */
 async function createSite(t: ExecutionContext, ...names: string[]) {
@@ -23,7 +24,7 @@ async function createSite(t: ExecutionContext, ...names: string[]) {
     await running.get(name)?.stop();
     running.delete(name);
   };
-  const wait = (what: string, condition: () => unknown) => until(t, what, condition, [...running.values()]);
+  const wait = (what: string, condition: () => unknown) => until(what, condition, [...running.values()]);
   return {
     portOf,
     folderOf,

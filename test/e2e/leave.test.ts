@@ -4,35 +4,27 @@ import test, { type ExecutionContext } from "ava";
 import { leave } from "../../cmd/commands/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { releasedProgram, releases } from "../released/releases.ts";
+import { freePort, freePorts } from "../support/ports.ts";
+import { allUp, contentOf, pairs, putAll, sameData, sameHash, startGatedCluster } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
 import { openSlowLink } from "../support/slow-link.ts";
-import {
-  allUp,
-  contentOf,
-  freePorts,
-  pairs,
-  putAll,
-  sameData,
-  sameHash,
-  startedCluster,
-  temporaryFolder,
-  TestNode,
-  waitFor,
-} from "./support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 /** Seconds. A busy machine must not make a member look dead. */
 const TIMEOUT = 20;
 
-const leaveAt = ({ url }: TestNode) => runCommand(leave, [`--node=${url}`]);
-const put = ({ url }: TestNode, path: string) =>
+const leaveAt = ({ url }: NodeProcess) => runCommand(leave, [`--node=${url}`]);
+const put = ({ url }: NodeProcess, path: string) =>
   fetch(`${url}/v1/kv/${path}`, { method: "PUT", headers: { "content-type": "application/json" }, body: "1" });
-const seesUp = async (node: TestNode) => (await node.status())?.peers.filter(({ status }) => status === "alive").length;
+const seesUp = async (node: NodeProcess) => (await node.status())?.peers.filter(({ status }) => status === "alive").length;
 
 /** Both hold 9,000 keys. `change` is applied to `a` while `b` is stopped; `a` leaves as soon as `b` is back behind a slow link. */
-async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, change: (a: TestNode) => Promise<void>) {
+async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, change: (a: NodeProcess) => Promise<void>) {
   const [folder, [portA = 0, portB = 0]] = await Promise.all([temporaryFolder(t), freePorts(2)]);
   const address = `http://127.0.0.1:${await openSlowLink(t, portA, bytesPerSecond)}`;
-  const b = new TestNode(t, portB, { name: "b", folder: join(folder, "b"), peers: [address], timeout: TIMEOUT });
-  const a = new TestNode(t, portA, { name: "a", folder: join(folder, "a"), peers: [b.url], address, timeout: TIMEOUT });
+  const b = new NodeProcess(t, portB, { name: "b", folder: join(folder, "b"), peers: [address], timeout: TIMEOUT });
+  const a = new NodeProcess(t, portA, { name: "a", folder: join(folder, "a"), peers: [b.url], address, timeout: TIMEOUT });
   await Promise.all([a.start(), b.start()]);
   await allUp([a, b]);
   await putAll(
@@ -75,8 +67,8 @@ test.serial("a node waits for a peer that still holds 3,000 deleted keys", async
 });
 
 test.serial("of the last two live nodes that leave at the same moment, one stays and keeps the write", async (t) => {
-  const { nodes } = await startedCluster(t, { count: 3, timeout: TIMEOUT });
-  const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+  const { nodes } = await startGatedCluster(t, { count: 3, timeout: TIMEOUT });
+  const [a, b, c] = nodes as [NodeProcess, NodeProcess, NodeProcess];
   await c.end("SIGKILL");
   await waitFor("both to see the third as down", async () => (await seesUp(a)) === 1 && (await seesUp(b)) === 1, { nodes });
   t.is((await put(a, "kept?w=2")).status, 200);
@@ -89,14 +81,14 @@ test.serial("of the last two live nodes that leave at the same moment, one stays
 });
 
 test.serial("a node joins and leaves under writes and deletions, and exactly what was acknowledged remains", async (t) => {
-  const [a, b] = (await startedCluster(t, { count: 2, timeout: TIMEOUT })).nodes as [TestNode, TestNode];
-  const c = new TestNode(t, (await freePorts(1))[0]!, { name: "c", folder: await temporaryFolder(t), timeout: TIMEOUT });
+  const [a, b] = (await startGatedCluster(t, { count: 2, timeout: TIMEOUT })).nodes as [NodeProcess, NodeProcess];
+  const c = new NodeProcess(t, await freePort(), { name: "c", folder: await temporaryFolder(t), timeout: TIMEOUT });
   const expected: Record<string, number> = {};
-  const acknowledged = new Map<TestNode, number>();
+  const acknowledged = new Map<NodeProcess, number>();
   let isStopped = false;
   t.teardown(() => void (isStopped = true));
   /** Deletes every third key again. Resolves with the status that ended it. */
-  const keepWriting = async (node: TestNode): Promise<number> => {
+  const keepWriting = async (node: NodeProcess): Promise<number> => {
     for (let i = 0; !isStopped; i++) {
       const isDelete = i % 3 === 2;
       const key = `${node.name}-${isDelete ? i - 1 : i}`;
@@ -124,8 +116,8 @@ test.serial("a node joins and leaves under writes and deletions, and exactly wha
 for (const release of releases) {
   test.serial(`a node whose only peer runs release ${release} stays, and says to upgrade it`, async (t) => {
     const [oldPort = 0, port = 0] = await freePorts(2);
-    const old = new TestNode(t, oldPort, { program: await releasedProgram(t, release), timeout: TIMEOUT });
-    const node = new TestNode(t, port, { peers: [old.url], timeout: TIMEOUT });
+    const old = new NodeProcess(t, oldPort, { program: await releasedProgram(t, release), timeout: TIMEOUT });
+    const node = new NodeProcess(t, port, { peers: [old.url], timeout: TIMEOUT });
     await Promise.all([old.start(), node.start()]);
     await allUp([node]);
     const { exitCode, failure } = await leaveAt(node);

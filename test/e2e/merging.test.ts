@@ -2,13 +2,14 @@
 import test from "ava";
 import type { ClientError, Connection } from "../../lib/client/sdk/connect.ts";
 import { connect } from "../support/patience.ts";
-import { InProcessNode } from "./in-process-node.ts";
-import { allUp, createCluster, sameHash, waitFor } from "./support.ts";
+import { InProcessNode } from "../support/in-process-node.ts";
+import { allUp, createGatedCluster, sameHash } from "../support/process-clusters.ts";
+import { waitFor } from "../support/wait.ts";
 
 const HOUR_MS = 3_600_000;
 
 test("concurrent renewals, deletions, overwrites and set changes merge the same way with and without a partition", async (t) => {
-  const cluster = await createCluster(t, { count: 2, Node: InProcessNode });
+  const cluster = await createGatedCluster(t, { count: 2, Node: InProcessNode });
   const { nodes } = cluster;
   const extra = ["--merge=cart/=union"];
   await Promise.all(nodes.map((node) => node.start({ extra })));
@@ -72,7 +73,7 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
 });
 
 test("a conditional create that got too few copies during a partition succeeds when it is retried", async (t) => {
-  const cluster = await createCluster(t, { count: 2, memory: true, Node: InProcessNode });
+  const cluster = await createGatedCluster(t, { count: 2, memory: true, Node: InProcessNode });
   await Promise.all(cluster.nodes.map((node) => node.start()));
   await allUp(cluster.nodes);
   const store = connect(cluster.nodes[0]!.url);

@@ -2,12 +2,16 @@
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { clusterKeyFile } from "../support/secrets.ts";
-import { openGate, type Gate } from "./gate.ts";
-import { InProcessNode } from "./in-process-node.ts";
-import { freePorts, pairs, putAll, sameData, temporaryFolder, TestNode, waitFor } from "./support.ts";
+import { openGate, type Gate } from "../support/gate.ts";
+import { InProcessNode } from "../support/in-process-node.ts";
+import { freePorts } from "../support/ports.ts";
+import { pairs, putAll, sameData } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 /** The office cannot reach home: nothing listens at home's address. Home reaches the office, through `gate` if one is given. */
-async function officeAndHome(t: ExecutionContext, Node: typeof TestNode, gate?: (port: number) => Promise<string>) {
+async function officeAndHome(t: ExecutionContext, Node: typeof NodeProcess, gate?: (port: number) => Promise<string>) {
   const folder = await temporaryFolder(t);
   const [officePort, homePort, unusedPort] = (await freePorts(3)) as [number, number, number];
   const address = `http://localhost:${unusedPort}`;
@@ -17,7 +21,7 @@ async function officeAndHome(t: ExecutionContext, Node: typeof TestNode, gate?: 
   return { office, home };
 }
 
-async function waitForReversePoll(office: TestNode, home: TestNode): Promise<void> {
+async function waitForReversePoll(office: NodeProcess, home: NodeProcess): Promise<void> {
   const both = async () => (await office.status())?.peers[0]?.connects === "peer" && (await home.status())?.peers[0]?.status === "alive";
   await waitFor("home to poll the office", both, { nodes: [office, home] });
 }
@@ -48,7 +52,7 @@ for (const isSigned of [false, true]) {
 
 test("a laptop that slept and lost its connections catches up", async (t) => {
   let gate: Gate | undefined;
-  const { office, home } = await officeAndHome(t, TestNode, async (port) => (gate = await openGate(t, port)).url);
+  const { office, home } = await officeAndHome(t, NodeProcess, async (port) => (gate = await openGate(t, port)).url);
   await Promise.all([office.start(), home.start()]);
   await waitForReversePoll(office, home);
   process.kill(home.pid, "SIGSTOP");

@@ -7,19 +7,23 @@ import { join } from "node:path";
 import test from "ava";
 import { listenForStop } from "../../cmd/cli/signals.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { freePort, freePorts } from "../support/ports.ts";
+import { contentOf, pairs, putAll, startGatedCluster } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
-import { contentOf, freePorts, putAll, pairs, startedCluster, temporaryFolder, TestNode, waitFor } from "./support.ts";
 
 needTool("script");
 
-const isStored = (node: TestNode, key: string) => waitFor(`the write of ${key}`, () => node.client.get(key), { nodes: [node] });
-const isStopping = (node: TestNode) => waitFor("the stop to begin", async () => (await node.status()) === undefined, { nodes: [node] });
+const isStored = (node: NodeProcess, key: string) => waitFor(`the write of ${key}`, () => node.client.get(key), { nodes: [node] });
+const isStopping = (node: NodeProcess) => waitFor("the stop to begin", async () => (await node.status()) === undefined, { nodes: [node] });
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   test.serial(`${signal}: acknowledged writes survive, new writes are rejected, exit code 0`, async (t) => {
-    const [port = 0] = await freePorts(1);
+    const port = await freePort();
     const folder = await temporaryFolder(t);
-    const node = await new TestNode(t, port, { folder }).start();
+    const node = await new NodeProcess(t, port, { folder }).start();
     const pidFile = join(folder, "concord-pid");
     const hasPidFile = (): boolean => existsSync(pidFile) && readFileSync(pidFile, "utf8") === `${node.pid}\n`;
     t.true(await waitFor("the pid file", hasPidFile, { nodes: [node] }));
@@ -53,7 +57,7 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
 
 test.serial("closing its terminal stops a node cleanly; a node without a terminal ignores SIGHUP", async (t) => {
   const [port = 0, other = 0] = await freePorts(2);
-  const background = await new TestNode(t, port, {}).start();
+  const background = await new NodeProcess(t, port, {}).start();
   process.kill(background.pid, "SIGHUP");
   await background.client.put("still", "here");
   t.is(await background.client.get("still"), "here");
@@ -73,8 +77,8 @@ test.serial("closing its terminal stops a node cleanly; a node without a termina
 });
 
 test.serial("a stopping node finishes requests in progress, and returns 503 for a request whose body arrives later", async (t) => {
-  const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
-  const [node, peer] = nodes as [TestNode, TestNode];
+  const { nodes } = await startGatedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
+  const [node, peer] = nodes as [NodeProcess, NodeProcess];
   // Pause the peer, so that the write waits for its second copy.
   process.kill(peer.pid, "SIGSTOP");
   const waiting = fetch(`${node.url}/store?w=2`, { method: "POST", body: '{"key":"waits","value":1}' });
@@ -102,8 +106,8 @@ test.serial("a stopping node finishes requests in progress, and returns 503 for 
 });
 
 test.serial("a second signal, some time after the first, forces an immediate stop", async (t) => {
-  const { nodes } = await startedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
-  const [node, peer] = nodes as [TestNode, TestNode];
+  const { nodes } = await startGatedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
+  const [node, peer] = nodes as [NodeProcess, NodeProcess];
   process.kill(peer.pid, "SIGSTOP");
   const waiting = fetch(`${node.url}/store?w=2`, { method: "POST", body: '{"key":"waits","value":1}' }).catch(() => undefined);
   await isStored(node, "waits");
@@ -124,8 +128,8 @@ test.serial("two signals at once count as one", async (t) => {
 });
 
 test.serial("a client that stops reading, or never finishes its request, does not block the shutdown", async (t) => {
-  const [port = 0] = await freePorts(1);
-  const node = await new TestNode(t, port, {}).start();
+  const port = await freePort();
+  const node = await new NodeProcess(t, port, {}).start();
   await putAll(
     node,
     pairs("k", 500, () => "x".repeat(5_000)),
@@ -142,8 +146,8 @@ test.serial("a client that stops reading, or never finishes its request, does no
 });
 
 test.serial("a failing disk: writes are rejected, acknowledged writes survive, the last line gives the reason, exit code 4", async (t) => {
-  const [port = 0] = await freePorts(1);
-  const node = new TestNode(t, port, { folder: await temporaryFolder(t) });
+  const port = await freePort();
+  const node = new NodeProcess(t, port, { folder: await temporaryFolder(t) });
   // A file size limit of 4 MiB simulates a full disk.
   await node.start({ wrap: ["sh", "-c", 'ulimit -f 8192 && exec "$@"', "sh"] });
   const acknowledged: string[] = [];
@@ -173,14 +177,14 @@ test.serial("a failing disk: writes are rejected, acknowledged writes survive, t
 test.serial("a folder in use is reported in one line with exit code 4, and a port in use with exit code 2", async (t) => {
   const [port = 0, other = 0] = await freePorts(2);
   const folder = await temporaryFolder(t);
-  await new TestNode(t, port, { folder }).start();
-  const sameFolder = new TestNode(t, other, { folder });
+  await new NodeProcess(t, port, { folder }).start();
+  const sameFolder = new NodeProcess(t, other, { folder });
   await sameFolder.launch();
   t.deepEqual(await sameFolder.exited, { code: 4, signal: null });
   t.deepEqual(sameFolder.lines.length, 1, sameFolder.lines.join("\n"));
   t.regex(sameFolder.lines[0] ?? "", /^concord serve: .* is already open in process \d+/);
 
-  const samePort = new TestNode(t, port, {});
+  const samePort = new NodeProcess(t, port, {});
   await samePort.launch();
   t.deepEqual(await samePort.exited, { code: 2, signal: null });
   t.deepEqual(samePort.lines, [

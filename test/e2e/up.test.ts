@@ -9,8 +9,11 @@ import { readEvents } from "../../lib/client/sdk/watch.ts";
 import { send } from "../support/http.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { createClient } from "../support/patience.ts";
+import { freeRange } from "../support/ports.ts";
 import { clusterKeyFile } from "../support/secrets.ts";
-import { freeRange, keepLines, plainEnvironment, temporaryFolder, waitFor, type Exit } from "./support.ts";
+import { keepLines, plainEnvironment, type Exit } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 interface Up {
   readonly child: ChildProcess;

@@ -3,11 +3,12 @@
  * run are asserted. The number of pings and whether the first sketch decodes depend on chance: test/cluster/repair/sketches.test.ts checks
  * the sketch sizes with seeded dots, and `npm run bench -- wire` measures the totals.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import { PINGS } from "../support/reading-proxy.ts";
 import { healTogether } from "../support/wire-many.ts";
 import { Wire, type Counted } from "../support/wire.ts";
-import { InProcessNode } from "./in-process-node.ts";
+import { InProcessNode } from "../support/in-process-node.ts";
 
 /** Enough for several pages. */
 const KEYS = 10_000;
@@ -44,7 +45,7 @@ test.serial(
     checkReceipt(everything, t.is.bind(t));
 
     await wire.inSync();
-    while (wire.toStays.messages.length + wire.toReturns.messages.length < 2) await new Promise((resolve) => setTimeout(resolve, 100));
+    while (wire.toStays.messages.length + wire.toReturns.messages.length < 2) await sleep(100);
     for (const crossing of [...wire.toStays.messages, ...wire.toReturns.messages]) {
       t.true((PINGS as readonly string[]).includes(crossing.kind));
       t.true(crossing.protocolBytes <= 180, `${crossing.protocolBytes} bytes`);

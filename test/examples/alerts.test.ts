@@ -6,12 +6,12 @@ import { promisify } from "node:util";
 import test from "ava";
 import { Agent, request } from "undici";
 import type { RunningNode } from "../../lib/server/serve.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { ROOT } from "../support/launch.ts";
 import { startTestNode, until } from "../support/nodes.ts";
 import { startRing } from "../support/rings.ts";
 import { certificatesFor } from "../support/secrets.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { needTool } from "../torture/tools.ts";
 import { readText } from "./test-lesson.ts";
 
@@ -77,7 +77,7 @@ test("each alert is silent on healthy nodes, and fires alone on its fault", asyn
   };
   const nodes = [secured, bare, member!];
   await Promise.all(nodes.map(({ ready }) => ready));
-  await until(t, "all copies", async () => (await scrape(member!)).includes("\nconcord_ring_partitions_short 0\n"));
+  await until("all copies", async () => (await scrape(member!)).includes("\nconcord_ring_partitions_short 0\n"));
   const texts = await Promise.all(nodes.map(scrape));
   t.notRegex(texts[1]!, /^concord_(?:certificate_expiry_timestamp_seconds|disk_free_bytes) /m);
   t.notRegex(texts[2]!, /^concord_agree_(?:quota_bytes|restarts_total) /m, "an external etcd has neither");

@@ -6,6 +6,7 @@ import { spawn, type ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { stripVTControlCharacters } from "node:util";
 import { IS_COMPILED, ROOT } from "../support/launch.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
@@ -101,7 +102,7 @@ async function runCommand(command: string, folder: string, env: NodeJS.ProcessEn
   const child = spawnShell(command, folder, env);
   const text = collect(child);
   const ended = new Promise<boolean>((resolve) => child.once("close", () => resolve(true)));
-  const inTime = await Promise.race([ended, pause(PATIENCE_MS)]);
+  const inTime = await Promise.race([ended, sleep(PATIENCE_MS, undefined, { ref: false })]);
   if (inTime === true) return linesOf(text());
   signalGroup(child, "SIGKILL");
   throw new Error(`the command timed out after ${PATIENCE_MS / 1000} s: ${command}\n${text()}`);
@@ -116,7 +117,7 @@ function openTerminal(child: ChildProcess): Terminal {
     },
     async interrupt() {
       signalGroup(child, "SIGINT");
-      if ((await Promise.race([ended, pause(PATIENCE_MS)])) === true) return;
+      if ((await Promise.race([ended, sleep(PATIENCE_MS, undefined, { ref: false })])) === true) return;
       signalGroup(child, "SIGKILL");
       await ended;
     },
@@ -159,8 +160,4 @@ async function reservePorts(): Promise<Ports> {
     if (others.every((other) => other !== undefined)) return { first: before + 2, release: () => void held.close() };
     held.close();
   }
-}
-
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms).unref());
 }

@@ -5,9 +5,12 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
-import { freePorts, plainEnvironment, temporaryFolder, waitFor } from "../e2e/support.ts";
+import { plainEnvironment } from "../support/processes.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { createClient } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { readText } from "./test-lesson.ts";
 
 const [COMPOSE, IMAGE, PAGE] = ["compose.yaml", "Containerfile", "README.md"].map((name) => readText(`examples/containers/${name}`)) as [

@@ -2,10 +2,10 @@
 import { chmodSync, readFileSync } from "node:fs";
 import test from "ava";
 import type { RingReport } from "../../lib/core/interface/ring-status.ts";
-import { waitFor } from "../e2e/support.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { freePorts } from "../support/ports.ts";
 import { certificatesFor, secretFile } from "../support/secrets.ts";
+import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 import { DONE, EXAMPLES, examplesIn, Scene } from "./manual.ts";
 

@@ -2,8 +2,9 @@
  * Runs a lesson's steps in order and checks each one. Replication is asynchronous, so a read-only block is polled for some seconds until
  * its output matches. A block that writes runs once.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { PATIENCE_MS } from "../support/patience.ts";
-import { pause, type Clone, type Terminal } from "./clone.ts";
+import type { Clone, Terminal } from "./clone.ts";
 import { Translation } from "./compare.ts";
 import type { Step } from "./lesson.ts";
 
@@ -68,7 +69,7 @@ async function runCommands(
     for (const command of commands) printed.push(...(await clone.run(command)));
     if (translation.areSame(expected, printed)) return undefined;
     if (performance.now() >= untilMs) return printed;
-    await pause(pauseMs);
+    await sleep(pauseMs);
   }
 }
 
@@ -92,6 +93,6 @@ async function findLines(expected: readonly string[], window: Window, translatio
       return undefined;
     }
     if (performance.now() >= untilMs) return lines.slice(window.seen);
-    await pause(POLL_EVERY_MS);
+    await sleep(POLL_EVERY_MS);
   }
 }

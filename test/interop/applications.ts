@@ -4,9 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { RunningNode } from "../../lib/server/serve.ts";
 import { freePorts } from "../support/ports.ts";
+import { waitFor } from "../support/wait.ts";
 import { useBeeQueue, useSocketIo } from "./applications/libraries.ts";
 import { PYTHON, useCelery, useExporter, useLimits, useSidekiq } from "./applications/programs.ts";
-import { runChecks, startServer, waitFor, type Section } from "./section.ts";
+import { runChecks, startServer, type Section } from "./section.ts";
 
 type Use = (first: RunningNode, second: RunningNode) => Promise<void>;
 

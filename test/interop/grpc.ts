@@ -5,8 +5,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { ServeOptions } from "../../lib/server/serve.ts";
-import type { Teardown } from "../e2e/support.ts";
 import { certificatesFor, clusterKeyFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
+import type { Teardown } from "../support/teardown.ts";
 import { runChecks, startServer, type Check, type Section } from "./section.ts";
 
 const PROTO = fileURLToPath(new URL("../../lib/grpc/proto/", import.meta.url));

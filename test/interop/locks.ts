@@ -1,11 +1,11 @@
 /** Lock libraries for Redis, unchanged, with each client on another node of a cluster whose keys under lock: are agreed. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { Redis } from "ioredis";
-import { sleep } from "../e2e/support.ts";
 import { AgreeGroup, type AgreeNode } from "../support/agree-group.ts";
-import { withTeardown } from "../torture/cluster.ts";
+import { withTeardown } from "../support/teardown.ts";
 import { load, runChecks, type Section } from "./section.ts";
 
 export const section: Section = {

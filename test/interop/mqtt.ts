@@ -7,8 +7,12 @@ import assert from "node:assert/strict";
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { freePorts, keepLines, sameData, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { freePort, freePorts } from "../support/ports.ts";
+import { sameData } from "../support/process-clusters.ts";
+import { keepLines, NodeProcess } from "../support/processes.ts";
 import { certificatesFor } from "../support/secrets.ts";
+import { temporaryFolder, type Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import type { Section } from "./section.ts";
 
 const TOPIC = "kvstore/replication";
@@ -110,7 +114,7 @@ export const checks: Readonly<Record<string, Check>> = {
 };
 
 async function openMosquitto(t: Teardown, lines: readonly string[] = ["allow_anonymous true"]): Promise<Mosquitto> {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const folder = await temporaryFolder(t);
   await mkdir(join(folder, "data"));
   const config = join(folder, "mosquitto.conf");
@@ -169,10 +173,10 @@ async function endOf(child: ChildProcess): Promise<void> {
 
 let started = 0;
 
-async function startNodes(t: Teardown, count: number, ...extra: readonly string[]): Promise<TestNode[]> {
+async function startNodes(t: Teardown, count: number, ...extra: readonly string[]): Promise<NodeProcess[]> {
   const home = await temporaryFolder(t);
   const ports = await freePorts(count);
-  const nodes = ports.map((port) => new TestNode(t, port, { name: `node${++started}`, folder: join(home, String(port)) }));
+  const nodes = ports.map((port) => new NodeProcess(t, port, { name: `node${++started}`, folder: join(home, String(port)) }));
   await Promise.all(nodes.map((node) => node.start({ extra })));
   return nodes;
 }

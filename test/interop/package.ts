@@ -8,8 +8,10 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { delimiter, dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
-import { freePorts, plainEnvironment, temporaryFolder, type Teardown } from "../e2e/support.ts";
+import { plainEnvironment } from "../support/processes.ts";
 import { ROOT } from "../support/launch.ts";
+import { freePorts } from "../support/ports.ts";
+import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { FETCHED, runChecks, type Check, type Section } from "./section.ts";
 
 const OTHER_MAJOR = parseInt(process.versions.node) >= 24 ? 20 : 24;

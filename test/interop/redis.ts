@@ -4,10 +4,11 @@
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Redis } from "ioredis";
 import type * as NodeRedisModule from "redis";
 import type { RunningNode } from "../../lib/server/serve.ts";
-import { freePorts } from "../support/nodes.ts";
+import { freePort } from "../support/ports.ts";
 import { load, runChecks, runProgram, startServer, type Check, type Section } from "./section.ts";
 
 export const section: Section = {
@@ -119,17 +120,16 @@ WAIT 0 10
 `;
 
 async function compareWithRedis(port: number): Promise<void> {
-  const [redisPort] = await freePorts(1);
+  const redisPort = await freePort();
   const redis = spawn("redis-server", ["--port", String(redisPort), "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"], {
     stdio: "ignore",
   });
   const ask = (to: number, lines: string): Promise<string> =>
     runProgram("redis-cli", ["-h", "127.0.0.1", "-p", String(to)], { input: lines });
   try {
-    for (let tries = 0; tries < 100 && (await ask(redisPort!, "PING\n")) !== "PONG\n"; tries++)
-      await new Promise((resolve) => setTimeout(resolve, 50));
+    for (let tries = 0; tries < 100 && (await ask(redisPort, "PING\n")) !== "PONG\n"; tries++) await sleep(50);
     const lines = SAID.trim().split("\n");
-    const [ours, theirs] = [await ask(port, SAID), await ask(redisPort!, SAID)].map((text) => text.split("\n"));
+    const [ours, theirs] = [await ask(port, SAID), await ask(redisPort, SAID)].map((text) => text.split("\n"));
     const other = theirs!.findIndex((line, i) => line !== ours![i]);
     assert.equal(ours![other], theirs![other], `after ${lines.length} commands, line ${other + 1} of the replies`);
   } finally {

@@ -9,7 +9,6 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
 import { needPackage } from "../torture/tools.ts";
@@ -59,11 +58,11 @@ export function startServer(options: Partial<ServeOptions> = {}): Promise<Runnin
 }
 
 /** Only catches a hang: a busy machine is many times slower than an idle one. */
-const HANG_MS = 60_000;
+const HANG_MS = 180_000;
 
 /** Asynchronous, because the node runs in this process. On failure, rejects with the end of the program's stderr. */
 export async function runProgram(program: string, args: readonly string[], { input = "", env = process.env } = {}): Promise<string> {
-  const child = spawn(program, args, { timeout: 3 * HANG_MS, env });
+  const child = spawn(program, args, { timeout: HANG_MS, env });
   const text = async (stream: AsyncIterable<Buffer>): Promise<string> => {
     const parts: Buffer[] = [];
     for await (const part of stream) parts.push(part);
@@ -74,15 +73,6 @@ export async function runProgram(program: string, args: readonly string[], { inp
   const [stdout, stderr, code] = await Promise.all([text(child.stdout), text(child.stderr), ended]);
   assert.equal(code, 0, stderr.trim().split("\n").slice(-3).join(" "));
   return stdout;
-}
-
-/** Polls until `read` returns something other than false or undefined. */
-export async function waitFor<T>(what: string, read: () => T | false | undefined | Promise<T | false | undefined>): Promise<T> {
-  for (const endMs = performance.now() + HANG_MS; performance.now() < endMs; await pause(100)) {
-    const found = await read();
-    if (found !== false && found !== undefined) return found;
-  }
-  throw new Error(`timed out waiting for ${what}`);
 }
 
 export interface Check {

@@ -11,8 +11,8 @@ test("HTTP responses are compatible with those of every release", async (t) => {
   const alone = await startTestNode(t);
   const guarded = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [paired, peer] = await startCluster(t, 2);
-  await until(t, "both are up", () => paired!.kv.status().peers.every((other) => other.inSync), [paired!, peer!]);
-  await until(t, "a cluster id", () => hasClusterId(paired!.url), [paired!, peer!]);
+  await until("both are up", () => paired!.kv.status().peers.every((other) => other.inSync), [paired!, peer!]);
+  await until("a cluster id", () => hasClusterId(paired!.url), [paired!, peer!]);
   const seen = await requestAll({ alone: alone.url, guarded: guarded.url, paired: paired!.url, peer: peer!.address });
   const lost = releases.flatMap((release) => losses(readRecorded(release, "answers.json"), seen));
   t.deepEqual(unintended(lost, "."), []);

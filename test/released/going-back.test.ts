@@ -9,26 +9,30 @@ import { restore } from "../../cmd/commands/restore.ts";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { InProcessNode } from "../e2e/in-process-node.ts";
-import { allUp, freePorts, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
+import { InProcessNode } from "../support/in-process-node.ts";
 import { send } from "../support/http.ts";
+import { freePort, freePorts } from "../support/ports.ts";
+import { allUp, sameHash } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { releasedProgram, unpacked } from "./releases.ts";
 
 /** 0.1.0 and 0.2.0, which store a hash as one value. */
 const [FIRST, SECOND] = ["17e3524", "6da7df4"];
 const THIRD = "6f2023e";
 
-const run = ({ url }: TestNode, command: string): Promise<string> => runRemoteCommand({ url }, command);
+const run = ({ url }: NodeProcess, command: string): Promise<string> => runRemoteCommand({ url }, command);
 
-async function writeToDatabase({ port }: TestNode): Promise<void> {
+async function writeToDatabase({ port }: NodeProcess): Promise<void> {
   const redis = new Redis({ host: "127.0.0.1", port, db: 3 });
   await redis.set("k", "v").finally(() => redis.disconnect());
 }
 
 /** Runs 0.2.0 or the current version, on one folder and port. */
 interface Machine {
-  readonly old: TestNode;
-  readonly today: TestNode;
+  readonly old: NodeProcess;
+  readonly today: NodeProcess;
 }
 
 async function machines(t: ExecutionContext, count: number): Promise<Machine[]> {
@@ -36,12 +40,12 @@ async function machines(t: ExecutionContext, count: number): Promise<Machine[]> 
   const peers = count === 1 ? [] : ports.map((port) => `http://localhost:${port}`);
   return ports.map((port, at) => {
     const options = { name: `node${at}`, folder: join(home, `node${at}`), peers };
-    return { old: new TestNode(t, port, { ...options, program }), today: new InProcessNode(t, port, options) };
+    return { old: new NodeProcess(t, port, { ...options, program }), today: new InProcessNode(t, port, options) };
   });
 }
 
 async function expectRefusal(t: ExecutionContext, release: string, folder: string): Promise<void> {
-  const old = new TestNode(t, (await freePorts(1))[0]!, { folder, program: await releasedProgram(t, release) });
+  const old = new NodeProcess(t, await freePort(), { folder, program: await releasedProgram(t, release) });
   await old.launch();
   const isServing = async () => (await old.status()) !== undefined;
   await waitFor("the release to start or to refuse", async () => old.lines.some((line) => line.includes("newer")) || isServing());
@@ -64,7 +68,7 @@ test.serial("0.2.0 opens a folder again until it holds a collection's member", a
 
 test.serial("0.2.0 refuses the folder of a node that only received members, and one that is restored from its backup", async (t) => {
   const nodes = await Promise.all((await machines(t, 2)).map(({ today }) => today.start()));
-  const [writer, follower] = nodes as [TestNode, TestNode];
+  const [writer, follower] = nodes as [NodeProcess, NodeProcess];
   await allUp(nodes);
   await run(writer, "RPUSH list a");
   await sameHash(nodes);
@@ -79,7 +83,7 @@ test.serial("0.2.0 refuses the folder of a node that only received members, and 
 
 test.serial("0.2.0 refuses a folder with collections of 0.3.0, once today's version has opened it", async (t) => {
   const folder = join(await unpacked(t, THIRD, "unpartitioned.br"), "node0");
-  await (await new InProcessNode(t, (await freePorts(1))[0]!, { folder }).start()).end();
+  await (await new InProcessNode(t, await freePort(), { folder }).start()).end();
   await expectRefusal(t, SECOND, folder);
 });
 

@@ -2,10 +2,14 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { allDown, allUp, freePorts, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
-import { openGate } from "../e2e/gate.ts";
+import { openGate } from "../support/gate.ts";
 import { send } from "../support/http.ts";
+import { freePorts } from "../support/ports.ts";
+import { allDown, allUp, sameHash } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { MERGE, readData, writeData } from "./data.ts";
 import { releasedProgram, releases } from "./releases.ts";
 
@@ -20,12 +24,12 @@ async function pair(t: ExecutionContext, release: string) {
   const [old, today] = ports.map((port, i) => {
     const name = i === 0 ? "old" : "today";
     const options = { name, folder: join(home, name), address: gates[i]!.url, peers: [gates[1 - i]!.url] };
-    return new TestNode(t, port, i === 0 ? { ...options, program } : options);
-  }) as [TestNode, TestNode];
+    return new NodeProcess(t, port, i === 0 ? { ...options, program } : options);
+  }) as [NodeProcess, NodeProcess];
   return { old, today, nodes: [old, today], gates };
 }
 
-async function agree(t: ExecutionContext, nodes: readonly TestNode[]): Promise<void> {
+async function agree(t: ExecutionContext, nodes: readonly NodeProcess[]): Promise<void> {
   await sameHash(nodes);
   const [one, other] = await Promise.all(nodes.map((node) => readData(node.url)));
   t.deepEqual(one, other);

@@ -6,8 +6,10 @@ import test, { type ExecutionContext } from "ava";
 import { restore } from "../../cmd/commands/restore.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { temporaryFolder, waitFor, type TestNode } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
+import type { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { readKinds, writeKinds, type KindReplies } from "./kinds.ts";
 import { ModeCluster, MODES, RECORDED_NODES, type Mode } from "./modes.ts";
 import { readRecorded, releasedProgram, releasesWith, unpacked } from "./releases.ts";
@@ -15,7 +17,7 @@ import { readRecorded, releasedProgram, releasesWith, unpacked } from "./release
 type Recorded = Record<Mode, { readonly ports: readonly number[]; readonly read: KindReplies }>;
 
 /** Waits for replication. A lasting difference fails the assertion, which shows it. */
-async function expectKinds(t: ExecutionContext, nodes: readonly TestNode[], mark: string, expected: KindReplies): Promise<void> {
+async function expectKinds(t: ExecutionContext, nodes: readonly NodeProcess[], mark: string, expected: KindReplies): Promise<void> {
   for (const { url, name } of nodes) {
     const isEqual = async () => isDeepStrictEqual(await readKinds(url, mark).catch(() => undefined), expected);
     await waitFor(`${mark} to reach ${name}`, isEqual).catch(() => undefined);

@@ -1,9 +1,12 @@
 /** Clusters in the three modes, whose nodes run a release or the current version. */
 import { join } from "node:path";
 import type { MemberView } from "../../lib/index.ts";
-import { InProcessNode } from "../e2e/in-process-node.ts";
-import { freePorts, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { InProcessNode } from "../support/in-process-node.ts";
 import { send } from "../support/http.ts";
+import { freePorts } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import type { Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 export const MODES = ["unpartitioned", "ring", "agreed"] as const;
 export type Mode = (typeof MODES)[number];
@@ -12,7 +15,7 @@ export type Mode = (typeof MODES)[number];
 export const RECORDED_NODES: Readonly<Record<Mode, number>> = { unpartitioned: 1, ring: 3, agreed: 1 };
 
 export class ModeCluster {
-  readonly nodes: TestNode[] = [];
+  readonly nodes: NodeProcess[] = [];
   readonly #t: Teardown;
   readonly #mode: Mode;
   readonly #home: string;
@@ -49,7 +52,8 @@ export class ModeCluster {
     const peers = this.ports.length === 1 ? [] : this.ports.map((port) => `http://localhost:${port}`);
     const options = { name: `node${at}`, folder: join(this.#home, `node${at}`), peers, timeout: 15 };
     const port = this.ports[at]!;
-    const node = program === undefined ? new InProcessNode(this.#t, port, options) : new TestNode(this.#t, port, { ...options, program });
+    const node =
+      program === undefined ? new InProcessNode(this.#t, port, options) : new NodeProcess(this.#t, port, { ...options, program });
     this.nodes[at] = node;
     this.#t.teardown(() => node.end("SIGTERM").then(() => undefined));
     const flags = {

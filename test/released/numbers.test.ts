@@ -1,18 +1,21 @@
 /** A released node and a current node agree on counters and TTLs. */
 import test from "ava";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
-import { allUp, createCluster, sameHash, TestNode, waitFor, type NodeOptions, type Teardown } from "../e2e/support.ts";
+import { allUp, createGatedCluster, sameHash } from "../support/process-clusters.ts";
+import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
+import type { Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { releasedProgram, releases } from "./releases.ts";
 
 for (const release of releases)
   test.serial(`${release} and today: resets, increments and TTLs merge identically on both`, async (t) => {
     const program = await releasedProgram(t, release);
-    class FirstReleased extends TestNode {
-      constructor(teardown: Teardown, port: number, options: NodeOptions) {
+    class FirstReleased extends NodeProcess {
+      constructor(teardown: Teardown, port: number, options: ProcessOptions) {
         super(teardown, port, options.name === "node1" ? { ...options, program } : options);
       }
     }
-    const cluster = await createCluster(t, { count: 2, Node: FirstReleased });
+    const cluster = await createGatedCluster(t, { count: 2, Node: FirstReleased });
     const { nodes } = cluster;
     await Promise.all(nodes.map((node) => node.start()));
     await allUp(nodes);

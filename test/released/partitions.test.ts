@@ -4,9 +4,11 @@ import { join } from "node:path";
 import test from "ava";
 import { readMerge } from "../../cmd/cli/settings.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
-import { freePorts, temporaryFolder, TestNode } from "../e2e/support.ts";
 import { startTestNode } from "../support/nodes.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
 import { hashAt } from "../support/rings.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
 import { readRecorded, releasedProgram, releases, releasesWith, unpacked } from "./releases.ts";
 
@@ -34,7 +36,7 @@ for (const release of releases) {
   test(`${release} refuses a partitioned folder`, async (t) => {
     const folder = await temporaryFolder(t);
     await (await startTestNode(t, { folder, copies: 3 })).stop();
-    const old = new TestNode(t, (await freePorts(1))[0]!, { folder, program: await releasedProgram(t, release) });
+    const old = new NodeProcess(t, await freePort(), { folder, program: await releasedProgram(t, release) });
     await old.launch();
     t.not((await old.exited).code, 0);
     t.regex(old.lines.join("\n"), /newer Concord \(storage format 4/);

@@ -14,20 +14,13 @@ import { BALLAST_FILE } from "../../lib/storage/ballast.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
-import {
-  allUp,
-  freePorts,
-  pairs,
-  plainEnvironment,
-  putAll,
-  sameHash,
-  TestNode,
-  waitFor,
-  type NodeOptions,
-  type Teardown,
-} from "../e2e/support.ts";
+import { NodeProcess, plainEnvironment, type ProcessOptions } from "../support/processes.ts";
 import { ROOT } from "../support/launch.ts";
+import { freePort } from "../support/ports.ts";
+import { allUp, pairs, putAll, sameHash } from "../support/process-clusters.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
+import type { Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { requestAll, hasClusterId } from "./answers.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { MERGE, readData, writeData } from "./data.ts";
@@ -105,10 +98,10 @@ async function bundle(source: string): Promise<Files> {
   ]);
 }
 
-async function startOnNewFolder(program: readonly string[]): Promise<{ node: TestNode; folder: string }> {
+async function startOnNewFolder(program: readonly string[]): Promise<{ node: NodeProcess; folder: string }> {
   const folder = join(await temporary(), "data");
-  const [port = 0] = await freePorts(1);
-  const node = new TestNode(t, port, { name: "released", folder, program });
+  const port = await freePort();
+  const node = new NodeProcess(t, port, { name: "released", folder, program });
   await node.start({ extra: [`--merge=${MERGE}`] });
   return { node, folder };
 }
@@ -179,9 +172,9 @@ function run(program: readonly string[], ...argv: string[]): string {
 }
 
 async function responsesOf(program: readonly string[], name: string): Promise<Record<string, RecordedResponse>> {
-  const start = async (options: NodeOptions, extra: readonly string[] = []): Promise<TestNode> => {
-    const [port = 0] = await freePorts(1);
-    const node = new TestNode(t, port, { program, ...options });
+  const start = async (options: ProcessOptions, extra: readonly string[] = []): Promise<NodeProcess> => {
+    const port = await freePort();
+    const node = new NodeProcess(t, port, { program, ...options });
     await node.launch({ extra });
     const isReady = () =>
       fetch(`${node.url}/readyz`).then(

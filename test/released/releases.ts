@@ -22,8 +22,8 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
 import { join } from "node:path";
-import { temporaryFolder, type Teardown } from "../e2e/support.ts";
 import { ROOT } from "../support/launch.ts";
+import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { unpack, writeFiles } from "./pack.ts";
 
 export const RELEASED = join(ROOT, "test/released");

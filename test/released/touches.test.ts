@@ -1,7 +1,10 @@
 /** Released nodes can read and store the touches that current nodes write. */
 import test from "ava";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
-import { allUp, freePorts, sameHash, TestNode, waitFor } from "../e2e/support.ts";
+import { freePorts } from "../support/ports.ts";
+import { allUp, sameHash } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { waitFor } from "../support/wait.ts";
 import { releasedProgram, releases } from "./releases.ts";
 
 for (const release of releases)
@@ -9,8 +12,8 @@ for (const release of releases)
     const program = await releasedProgram(t, release);
     const [first = 0, second = 0] = await freePorts(2);
     const urls = [first, second].map((port) => `http://127.0.0.1:${port}`) as [string, string];
-    const old = new TestNode(t, first, { name: "old", peers: [urls[1]], program });
-    const today = new TestNode(t, second, { name: "today", peers: [urls[0]] });
+    const old = new NodeProcess(t, first, { name: "old", peers: [urls[1]], program });
+    const today = new NodeProcess(t, second, { name: "today", peers: [urls[0]] });
     const nodes = [old, today];
     await Promise.all(nodes.map((node) => node.start({ extra: ["--merge=cart/=union"] })));
     await allUp(nodes);

@@ -2,8 +2,12 @@
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { InProcessNode } from "../e2e/in-process-node.ts";
-import { contentOf, freePorts, putAll, sameData, sameHash, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
+import { InProcessNode } from "../support/in-process-node.ts";
+import { freePort, freePorts } from "../support/ports.ts";
+import { contentOf, putAll, sameData, sameHash } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { releasedProgram, releases, releasesWith } from "./releases.ts";
 
@@ -19,7 +23,7 @@ const PARTLY_NAMED: Layout = ([seed]) => [
   { extra: [`--join=${seed}`] },
 ];
 
-const allMet = (nodes: readonly TestNode[]) =>
+const allMet = (nodes: readonly NodeProcess[]) =>
   waitFor(
     "every node to see the two others",
     async () => {
@@ -33,7 +37,7 @@ async function formCluster(t: ExecutionContext, release: string, layout: Layout)
   const [program, home, ports] = await Promise.all([releasedProgram(t, release), temporaryFolder(t), freePorts(3)]);
   const flags = layout(ports.map((port) => `http://localhost:${port}`));
   const optionsOf = (i: number) => ({ name: `node${i}`, folder: join(home, `node${i}`), peers: flags[i]!.peers ?? [] });
-  const nodes = ports.map((port, i) => new TestNode(t, port, { ...optionsOf(i), program }));
+  const nodes = ports.map((port, i) => new NodeProcess(t, port, { ...optionsOf(i), program }));
   await Promise.all(nodes.map((node, i) => node.start(flags[i])));
   await putAll(nodes[0]!, [{ key: "before", value: 1 }]);
   await sameData(nodes, 1);
@@ -72,8 +76,8 @@ for (const release of sinceSecond) {
   test.serial(`${release} and today: both change each other's hashes, sets and counters`, async (t) => {
     const { nodes, upgrade } = await formCluster(t, release, LISTED);
     await upgrade(1);
-    const [old, today] = nodes as [TestNode, TestNode];
-    const alone = await new InProcessNode(t, (await freePorts(1))[0]!, {}).start();
+    const [old, today] = nodes as [NodeProcess, NodeProcess];
+    const alone = await new InProcessNode(t, await freePort(), {}).start();
     for (const [node, mark, before] of [
       [old, "a", undefined],
       [today, "b", "a"],
@@ -88,7 +92,7 @@ for (const release of sinceSecond) {
 
   test.serial(`${release}: its cluster exchanges nothing with a named copy of a folder, or with a node that joins elsewhere`, async (t) => {
     const { nodes, home } = await formCluster(t, release, LISTED);
-    const [old, , dead] = nodes as [TestNode, TestNode, TestNode];
+    const [old, , dead] = nodes as [NodeProcess, NodeProcess, NodeProcess];
     const [copyPort = 0, targetPort = 0] = await freePorts(2);
     await dead.end("SIGTERM");
     await cp(dead.options.folder!, join(home, "copy"), { recursive: true });

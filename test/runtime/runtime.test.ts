@@ -1,16 +1,16 @@
 /** The system clock, random numbers, cron and the log. */
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { getTasks } from "node-cron";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
 import { createCronSchedule, patternsOf, createCronTicker, isCronExpression } from "../../lib/runtime/cron.ts";
 import { createLog } from "../../lib/runtime/log.ts";
 import { createSystemRandom } from "../../lib/runtime/random.ts";
-import { pause } from "../support/nodes.ts";
 
 test("clock: returns the wall time and a monotonic time", async (t) => {
   const clock = createSystemClock();
   const before = clock.now();
-  await pause(20);
+  await sleep(20);
   const after = clock.now();
   t.true(Math.abs(before.wallMs - Date.now()) < 5_000);
   t.true(after.monotonicMs - before.monotonicMs >= 10);
@@ -37,7 +37,7 @@ function countTicks(t: ExecutionContext, start: (tick: () => void) => { stop(): 
     /** Resolves after this many further ticks. */
     async more(count: number): Promise<void> {
       const wanted = ticks + count;
-      while (ticks < wanted) await pause(20);
+      while (ticks < wanted) await sleep(20);
     },
   };
 }
@@ -66,7 +66,7 @@ test("cron: ticks about once a second until it is stopped", async (t) => {
   t.true(performance.now() - firstMs > 900, `three more in ${performance.now() - firstMs} ms`);
   counted.stop();
   const stoppedAt = counted.ticks;
-  await pause(SILENCE_MS);
+  await sleep(SILENCE_MS);
   t.is(counted.ticks, stoppedAt);
 });
 
@@ -179,6 +179,6 @@ test("cron schedule: fires at the scheduled times until it is stopped", async (t
   await counted.more(2);
   counted.stop();
   const stoppedAt = counted.ticks;
-  await pause(SILENCE_MS);
+  await sleep(SILENCE_MS);
   t.is(counted.ticks, stoppedAt);
 });

@@ -2,13 +2,15 @@
 import { appendFile, chmod, readFile, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { send } from "../support/http.ts";
-import { freePorts, pause, startCluster, startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
+import { startCluster, startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
 import { createClient } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
@@ -16,21 +18,21 @@ const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {})
 
 const allUp = (nodes: readonly TestNode[]) => () => nodes.every(({ lines }) => lines.includes("All peers are up"));
 const logged = (node: TestNode, line: RegExp) => async () => {
-  await pause(200);
+  await sleep(200);
   return node.lines.some((each) => line.test(each));
 };
 
 test("three nodes with the same key replicate a write, also with ?w=3", async (t) => {
   const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
   const nodes = await startCluster(t, 3, options);
-  await until(t, "all are up", allUp(nodes), nodes);
+  await until("all are up", allUp(nodes), nodes);
   const client = createClient({ node: nodes[0]!.url, token: WRITE_TOKEN });
   t.teardown(() => client.close());
   await client.put("hello", "world");
   const headers = { authorization: `Bearer ${WRITE_TOKEN}` };
   const { json } = await send(nodes[1]!.url, "POST", "/store?w=3", { body: '{"key":"k","value":2}', headers });
   t.is(json.copies, 3);
-  for (const node of nodes) await until(t, "the write has arrived", () => node.kv.get("hello") !== undefined, nodes);
+  for (const node of nodes) await until("the write has arrived", () => node.kv.get("hello") !== undefined, nodes);
   const reader = createClient({ node: nodes[2]!.url, token: READ_TOKEN });
   t.teardown(() => reader.close());
   t.is(await reader.get("hello"), "world");
@@ -54,7 +56,7 @@ async function meeting(
   await a.kv.write([{ key: "secret", value: Buffer.from("1") }]);
   const judged = (node: TestNode) =>
     node.lines.filter((line) => /^Peer .* is /.test(line) && !line.includes("connection refused")).length > 0;
-  await until(t, "they have met", () => judged(a) && judged(b), [a, b]);
+  await until("they have met", () => judged(a) && judged(b), [a, b]);
   t.is(b.kv.get("secret"), undefined);
   const lineOf = (node: TestNode): string =>
     node.lines.filter((line) => /^Peer .* is /.test(line) && !line.includes("refused")).at(-1) ?? "";
@@ -82,7 +84,7 @@ test("a node with a key rejects a base-protocol node", async (t) => {
   t.teardown(() => base.closeAllConnections());
   const url = `http://localhost:${(base.address() as AddressInfo).port}`;
   const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), peers: [url] });
-  await until(t, "the rejection is logged", () => node.lines.length > 0, [node]);
+  await until("the rejection is logged", () => node.lines.length > 0, [node]);
   t.deepEqual(node.lines, [
     `Peer ${url} is down: it answered 404, not signed with the cluster key: it belongs to another cluster, or runs without the key`,
   ]);
@@ -95,11 +97,11 @@ test("the key can be rotated while the nodes run", async (t) => {
   const ports = await freePorts(2);
   const peers = ports.map((port) => `http://localhost:${port}`);
   const nodes = await Promise.all(ports.map((port, i) => startTestNode(t, { port, peers, clusterKeyFile: files[i] })));
-  await until(t, "both are up", allUp(nodes), nodes);
+  await until("both are up", allUp(nodes), nodes);
   for (const [i, text] of [`${old}\n${young}\n`, `${young}\n${old}\n`, `${young}\n`].entries()) {
     for (const file of files) await writeFile(file, text);
     const hasReloaded = (node: TestNode) => node.lines.filter((line) => line === "the cluster key has changed and was reloaded").length > i;
-    await until(t, "the key is reloaded", async () => (await pause(200), nodes.every(hasReloaded)), nodes);
+    await until("the key is reloaded", async () => (await sleep(200), nodes.every(hasReloaded)), nodes);
   }
   // On a busy machine, a node may time out for an unrelated reason.
   t.deepEqual(
@@ -107,7 +109,7 @@ test("the key can be rotated while the nodes run", async (t) => {
     [],
   );
   const third = await startTestNode(t, { peers, clusterKeyFile: await secretFile(t, `${young}\n`) });
-  await until(t, "a node with the new key is admitted", () => third.lines.includes("All peers are up"), [...nodes, third]);
+  await until("a node with the new key is admitted", () => third.lines.includes("All peers are up"), [...nodes, third]);
 });
 
 test("tokens are reloaded at run time, and an invalid file is logged once and ignored", async (t) => {
@@ -117,14 +119,14 @@ test("tokens are reloaded at run time, and an invalid file is logged once and ig
     (await send(node.url, "GET", "/store", { headers: { authorization: `Bearer ${token}` } })).status;
   t.is(await statusFor("a-token-of-tomorrow"), 401);
   await appendFile(file, "ro a-token-of-tomorrow\n");
-  await until(t, "the tokens are reloaded", logged(node, /^the token file has changed and was reloaded$/));
+  await until("the tokens are reloaded", logged(node, /^the token file has changed and was reloaded$/));
   t.is(await statusFor("a-token-of-tomorrow"), 200);
   await chmod(file, 0o666);
-  await until(t, "the invalid file is logged", logged(node, /other users: run chmod 600 .*; the token file was not reloaded$/));
+  await until("the invalid file is logged", logged(node, /other users: run chmod 600 .*; the token file was not reloaded$/));
   const { json } = await send(node.url, "GET", "/status", { headers: { authorization: `Bearer ${READ_TOKEN}` } });
   t.regex(json.attention[0], /the token file was not reloaded$/);
   t.is(await statusFor("a-token-of-tomorrow"), 200);
-  await pause(5_000);
+  await sleep(5_000);
   t.is(node.lines.filter((line) => line.includes("was not reloaded")).length, 1);
 });
 
@@ -146,13 +148,13 @@ test("revoking a token also closes its open streams and subscriptions", async (t
   let received = "";
   redis.on("data", (chunk: Buffer) => (received += chunk.toString()));
   redis.write(`*2\r\n$4\r\nAUTH\r\n$${READ_TOKEN.length}\r\n${READ_TOKEN}\r\n*2\r\n$9\r\nSUBSCRIBE\r\n$4\r\nnews\r\n`);
-  await until(t, "the client is subscribed", async () => (await pause(50), received.includes("subscribe")));
+  await until("the client is subscribed", async () => (await sleep(50), received.includes("subscribe")));
   await writeFile(file, `rw ${WRITE_TOKEN}\n`);
-  await until(t, "the reader is rejected", async () => (await pause(100), !reader.isOpen && redis.closed));
+  await until("the reader is rejected", async () => (await sleep(100), !reader.isOpen && redis.closed));
   t.regex(received, /-NOAUTH the token has been revoked\r\n$/);
   t.true(writer.isOpen);
   await writeFile(file, "none\n");
-  await until(t, "the writer is rejected", async () => (await pause(100), !writer.isOpen));
+  await until("the writer is rejected", async () => (await sleep(100), !writer.isOpen));
 });
 
 test("the cluster key cannot be used as a client token", async (t) => {
@@ -189,7 +191,7 @@ test("no secret appears in a log line, a response or an error", async (t) => {
   const all: string[] = [];
   const log = { write: (_level: string, line: string) => void all.push(line) };
   const node = await startTestNode(t, { clusterKeyFile: key, tokenFile: tokens, peers: [other.address], log });
-  await until(t, "they have refused each other", () => all.some((line) => line.includes("does not know this node's cluster key")), [
+  await until("they have refused each other", () => all.some((line) => line.includes("does not know this node's cluster key")), [
     node,
     other,
   ]);

@@ -8,7 +8,8 @@ import { backupNames, createBackups } from "../../lib/server/maintenance/backups
 import { createCompactions } from "../../lib/server/maintenance/compactions.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { withCopies } from "../../lib/storage/backup/online-copy.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 const HOUR_MS = 3_600_000;
 const MIB = 2 ** 20;
@@ -29,10 +30,6 @@ function createFixture() {
   };
 }
 
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await new Promise((resolve) => setTimeout(resolve, 5));
-}
-
 test("a node makes a backup when one is due, also after a restart, and keeps the newest", async (t) => {
   const folder = join(await temporaryFolder(t), "backups");
   const { common, lines, pass } = createFixture();
@@ -43,7 +40,7 @@ test("a node makes a backup when one is due, also after a restart, and keeps the
     // The first tick after startup only determines when the next backup is due.
     for (let i = 0; i < 2; i++) {
       backups.onTick();
-      await until(() => backups.view()?.running === false);
+      await waitFor("the backup to end", () => backups.view()?.running === false);
     }
     return readdir(folder).catch(() => []);
   };
@@ -72,7 +69,7 @@ test("a failed backup is reported, deletes no older backup, and is retried", asy
   const backups = createBackups({ ...options, plan: { folder, everyMs: HOUR_MS, keep: 1 } });
   const tick = async (): Promise<void> => {
     backups.onTick();
-    await until(() => backups.view()?.running === false);
+    await waitFor("the backup to end", () => backups.view()?.running === false);
   };
   await tick();
   await tick();
@@ -121,7 +118,7 @@ test("a large, mostly empty file is compacted automatically, with a delay after 
   const tick = async (ms: number): Promise<string[]> => {
     pass(ms);
     compactions.onTick();
-    await until(() => compactions.view()?.running === undefined);
+    await waitFor("the compaction to end", () => compactions.view()?.running === undefined);
     return calls.splice(0);
   };
   t.deepEqual(await tick(HOUR_MS), [], "the file is too small");

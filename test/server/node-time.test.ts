@@ -7,7 +7,7 @@ import type { Clock, Log } from "../../lib/core/ports.ts";
 import { readBoot } from "../../lib/runtime/boot.ts";
 import { createSystemClock } from "../../lib/runtime/clock.ts";
 import { createClockLines, openNodeTime, TIME_FILE } from "../../lib/server/node-time.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 const HOUR_MS = 3_600_000;
 

@@ -4,7 +4,8 @@ import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
-import { freePorts, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { freePorts } from "../support/ports.ts";
 import { certificatesFor, clusterKeyFile } from "../support/secrets.ts";
 
 interface Proxy {
@@ -82,9 +83,9 @@ const put = (node: TestNode, key: string) => node.kv.write([{ key, value: Buffer
 test("reverse polls work with TLS and a cluster key", async (t) => {
   const tls = (await certificatesFor(t, ["localhost"])).paths("localhost");
   const { office, home } = await startPair(t, { tls, clusterKeyFile: await clusterKeyFile(t) });
-  await until(t, "the office is polled", isReversePolled(office), [office, home]);
+  await until("the office is polled", isReversePolled(office), [office, home]);
   await put(office, "k");
-  await until(t, "home has the write", () => home.kv.get("k") !== undefined);
+  await until("home has the write", () => home.kv.get("k") !== undefined);
   t.is(home.kv.status().peers[0]?.connects, "this-node");
 });
 
@@ -100,39 +101,39 @@ test("reverse polls work between two machines that both advertise localhost", as
       .status()
       .peers.filter(({ status, connects }) => status === "alive" && connects === "peer")
       .map(({ name }) => name);
-  await until(t, "both nodes poll the office", () => names().sort().join() === "one,two", [office, ...homes]);
+  await until("both nodes poll the office", () => names().sort().join() === "one,two", [office, ...homes]);
   await put(office, "k");
-  await until(t, "both nodes have the write", () => homes.every((home) => home.kv.get("k") !== undefined));
+  await until("both nodes have the write", () => homes.every((home) => home.kv.get("k") !== undefined));
   await put(homes[0]!, "l");
-  await until(t, "each node has the other's write", () => homes[1]!.kv.get("l") !== undefined, [office, ...homes]);
+  await until("each node has the other's write", () => homes[1]!.kv.get("l") !== undefined, [office, ...homes]);
   t.is(office.kv.status().peers.length, 2);
 });
 
 test("behind a reverse proxy, each poll is answered before the proxy's idle timeout", async (t) => {
   const { office, home, proxy } = await startPair(t, {}, 10_000);
-  await until(t, "the office is polled", isReversePolled(office), [office, home]);
+  await until("the office is polled", isReversePolled(office), [office, home]);
   const { answered } = proxy!;
-  await until(t, "one poll has expired and another is waiting", () => proxy!.answered > answered && proxy!.waiting === 1);
+  await until("one poll has expired and another is waiting", () => proxy!.answered > answered && proxy!.waiting === 1);
   t.is(proxy!.cut, 0);
   const long = /duration_seconds_bucket\{route="POST \/peer",le="(?:5|\+Inf)"\} (\d+)/g;
   const counts = [...(await (await fetch(`${office.url}/metrics`)).text()).matchAll(long)].map(([, count]) => count);
   t.is(counts.length, 2);
   t.is(counts[0], counts[1], "the wait of a long poll does not count as latency");
   await put(office, "k");
-  await until(t, "home has the write", () => home.kv.get("k") !== undefined);
+  await until("home has the write", () => home.kv.get("k") !== undefined);
 });
 
 test("a response forged by a man in the middle is rejected", async (t) => {
   const { office, home, proxy } = await startPair(t, { clusterKeyFile: await clusterKeyFile(t) }, 10_000);
-  await until(t, "the office is polled", isReversePolled(office), [office, home]);
+  await until("the office is polled", isReversePolled(office), [office, home]);
   const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
   const { address } = home;
   proxy!.forged = encodeFrame({ kind: "ping", exchange: 1, name: "mallory", address, instance: "mmmmmmmm", summary });
   const { answered } = proxy!;
   await put(office, "k");
-  await until(t, "the push was modified in transit", () => proxy!.answered > answered);
+  await until("the push was modified in transit", () => proxy!.answered > answered);
   t.is(home.kv.get("k"), undefined);
   t.false(home.kv.status().peers.some(({ name }) => name === "mallory"));
   proxy!.forged = undefined;
-  await until(t, "home has the write", () => home.kv.get("k") !== undefined, [office, home]);
+  await until("home has the write", () => home.kv.get("k") !== undefined, [office, home]);
 });

@@ -2,14 +2,16 @@
 import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { startNode } from "../../lib/server/serve.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { send } from "../support/http.ts";
-import { freePorts, pause, startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { freePort, freePorts } from "../support/ports.ts";
 import { clusterKeyFile } from "../support/secrets.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 const put = (node: TestNode, key: string, value: unknown, query = "") =>
   send(node.url, "POST", `/store${query}`, { body: JSON.stringify({ key, value }) });
@@ -18,12 +20,12 @@ const agree = (nodes: readonly TestNode[]) => () => new Set(nodes.map((node) => 
 
 test("a write to one of three nodes can be read from all", async (t) => {
   const nodes = await startCluster(t, 3);
-  await until(t, "all are up", () => nodes.every(({ lines }) => lines.includes("All peers are up")), nodes);
+  await until("all are up", () => nodes.every(({ lines }) => lines.includes("All peers are up")), nodes);
   const { status, json } = await put(nodes[0]!, "hello", "world", "?w=3");
   t.deepEqual([status, json.copies], [200, 3]);
   for (const node of nodes) t.is(await read(node, "hello"), "world");
   t.is((await send(nodes[1]!.url, "DELETE", "/store/key?key=hello")).status, 200);
-  await until(t, "the deletion is everywhere", () => nodes.every((node) => node.kv.get("hello") === undefined));
+  await until("the deletion is everywhere", () => nodes.every((node) => node.kv.get("hello") === undefined));
   t.true(agree(nodes)());
 });
 
@@ -34,7 +36,7 @@ test("peers and clients can have separate ports, and each is rejected on the oth
   const nodes = await Promise.all(ports.map((peerPort) => startTestNode(t, { peerPort, peers, clusterKeyFile: clusterKey })));
   const [one, two] = nodes as [TestNode, TestNode];
   t.deepEqual([one.address, one.url], [peers[0], `http://127.0.0.1:${one.port}`]);
-  await until(t, "they are up", () => nodes.every(({ lines }) => lines.includes("All peers are up")), nodes);
+  await until("they are up", () => nodes.every(({ lines }) => lines.includes("All peers are up")), nodes);
   t.is((await send(one.url, "POST", "/store?w=2", { body: '{"key":"k","value":1}' })).status, 200);
   t.is((await send(two.url, "GET", "/store/key?key=k")).json.value, 1);
   const atPeers = await send(peers[0]!, "GET", "/store/key?key=k");
@@ -61,8 +63,8 @@ test.serial("a node that was down is repaired, and none of its writes are lost",
     b.lines.join("\n"),
     /repaired by full \(this node holds nothing yet\): 1 difference, 1 entry, \d+ bytes, in 1 request and \d+ ms/,
   );
-  await until(t, "a sees b", () => a.lines.includes(`Peer ${urlB} is up`), [a, b]);
-  await until(t, "both agree", () => a.lines.includes(`${urlB}: store hashes match, no replication needed`), [a, b]);
+  await until("a sees b", () => a.lines.includes(`Peer ${urlB} is up`), [a, b]);
+  await until("both agree", () => a.lines.includes(`${urlB}: store hashes match, no replication needed`), [a, b]);
   t.is(a.lines.filter((line) => line === "All peers are up").length, 1);
 });
 
@@ -97,7 +99,7 @@ test("a client does not wait forever for a silent peer", async (t) => {
 });
 
 test("a request that arrives during startup is answered", async (t) => {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const starting = startTestNode(t, { port });
   let answer: Awaited<ReturnType<typeof send>> | undefined;
   for (let i = 0; i < 200 && answer === undefined; i++) {
@@ -162,11 +164,11 @@ test("stopping finishes pending writes and rejects new ones", async (t) => {
   let writes = 0;
   const storage = {
     ...memory,
-    write: (batch: Parameters<typeof memory.write>[0]) => (writes++, pause(300).then(() => memory.write(batch))),
+    write: (batch: Parameters<typeof memory.write>[0]) => (writes++, sleep(300).then(() => memory.write(batch))),
   };
   const node = await startTestNode(t, { storage });
   const inFlight = put(node, "a", 1);
-  await until(t, "the write is in flight to the disk", () => writes > 0);
+  await until("the write is in flight to the disk", () => writes > 0);
   const stopping = node.stop();
   await t.throwsAsync(node.kv.write([{ key: "b", value: Buffer.from("1") }]), { message: /this node is stopping/ });
   t.is((await inFlight).status, 200);
@@ -176,7 +178,7 @@ test("stopping finishes pending writes and rejects new ones", async (t) => {
 
 test("stopping pushes the last writes to the peers", async (t) => {
   const [a, b] = (await startCluster(t, 2)) as [TestNode, TestNode];
-  await until(t, "both are up", () => [a, b].every(({ lines }) => lines.includes("All peers are up")), [a, b]);
+  await until("both are up", () => [a, b].every(({ lines }) => lines.includes("All peers are up")), [a, b]);
   const writes = Array.from({ length: 200 }, (_, i) => a.kv.write([{ key: `k${i}`, value: Buffer.from("1") }]));
   await Promise.all(writes);
   await a.stop();

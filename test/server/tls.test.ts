@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { copyFile, writeFile } from "node:fs/promises";
 import { createServer, request, type RequestOptions } from "node:https";
 import { connect as connectPlain, type AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type TLSSocket } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { readTlsFiles } from "../../lib/net/auth/tls-files.ts";
@@ -12,8 +13,9 @@ import type { Message, Ping } from "../../lib/core/wire/message.ts";
 import { createHttpTransport } from "../../lib/net/transport/http.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { send, sendRaw } from "../support/http.ts";
-import { freePorts, pause, startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
+import { startTestNode as startNode, until, type TestNode } from "../support/nodes.ts";
 import { createClient } from "../support/patience.ts";
+import { freePort, freePorts } from "../support/ports.ts";
 import { certificatesFor, clusterKeyFile, type Certificates } from "../support/secrets.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
@@ -161,11 +163,11 @@ test("two nodes with TLS and a key replicate, and a client with the CA can read 
   const peers = ports.map((port) => `https://localhost:${port}`);
   const options = { peers, clusterKeyFile: key, tls: good.paths("localhost") };
   const nodes = await Promise.all(ports.map((port) => startTestNode(t, { ...options, port })));
-  await until(t, "all are up", () => nodes.every(({ lines }) => lines.includes("All peers are up")), nodes);
+  await until("all are up", () => nodes.every(({ lines }) => lines.includes("All peers are up")), nodes);
   const client = createClient({ node: peers[0]!, ca: peerOf(good).ca });
   t.teardown(() => client.close());
   await client.put("hello", "world");
-  await until(t, "the other node has the write", () => nodes[1]!.kv.get("hello") !== undefined, nodes);
+  await until("the other node has the write", () => nodes[1]!.kv.get("hello") !== undefined, nodes);
   const { access } = (await client.status()) as unknown as { access: Record<string, unknown> };
   t.like(access, { clusterKeys: 1, clients: "this machine", refused: 0 });
   t.regex(String(access["certificateUntil"]), /^20\d\d-\d\d-\d\dT/);
@@ -188,7 +190,7 @@ test("with a key, a peer without a certificate gets an error that says so", asyn
   // This peer trusts the node, but presents a certificate from another CA.
   await copyFile(good.paths("localhost").ca, other.paths("localhost").ca);
   const peer = await startTestNode(t, { clusterKeyFile: key, tls: other.paths("localhost"), peers: [node.address] });
-  await until(t, "the rejection is logged", () => peer.lines.length > 1, [peer]);
+  await until("the rejection is logged", () => peer.lines.length > 1, [peer]);
   t.is(peer.lines[0], "peers will reject this node's certificate: it is not signed by the CA");
   t.regex(
     peer.lines[1] ?? "",
@@ -200,7 +202,7 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
   const good = await certificatesFor(t, ["localhost"], { days: 5 });
   const renewed = await certificatesFor(t, ["localhost"], { ca: good, days: 300 });
   const paths = good.paths("localhost");
-  const port = (await freePorts(1))[0]!;
+  const port = await freePort();
   const node = await startTestNode(t, { tls: paths, port });
   const peer = await startTestNode(t, { tls: paths, peers: [`https://localhost:${port}`] });
   t.true(node.lines.includes("this node's certificate expires in 4 days; renew it with concord certs"));
@@ -216,11 +218,10 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
 
   await writeFile(paths.cert, "no certificate\n");
   const logged = (line: RegExp) => async () => {
-    await pause(300);
+    await sleep(300);
     return node.lines.some((each) => line.test(each));
   };
   await until(
-    t,
     "the invalid files are logged",
     logged(/are not a matching certificate and key in PEM format: .*; the certificate was not reloaded/),
   );
@@ -233,7 +234,6 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
     const { cert, key } = bad.paths("localhost");
     await Promise.all([copyFile(cert, paths.cert), copyFile(key, paths.key)]);
     await until(
-      t,
       "it says so",
       logged(new RegExp(`^peers would reject the certificate in .*: .*${why.source}.*; the certificate was not reloaded$`)),
     );
@@ -242,10 +242,10 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
 
   await copyFile(renewed.paths("localhost").cert, paths.cert);
   await copyFile(renewed.paths("localhost").key, paths.key);
-  await until(t, "the certificate is reloaded", logged(/^the certificate has changed and was reloaded$/));
+  await until("the certificate is reloaded", logged(/^the certificate has changed and was reloaded$/));
   t.not(await serialOf(), before);
   t.is(node.lines.filter((line) => line.includes("was not reloaded")).length, 3, "logged once per change, not on every poll");
-  await until(t, "the peer keeps running", () => peer.lines.includes("All peers are up"), [peer, node]);
+  await until("the peer keeps running", () => peer.lines.includes("All peers are up"), [peer, node]);
 });
 
 test("startup rejects a key that does not match the certificate, and missing files", async (t) => {

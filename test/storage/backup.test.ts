@@ -13,7 +13,7 @@ import { restoreBackup } from "../../lib/storage/backup/restore.ts";
 import { withCopies, type CopiedStorage } from "../../lib/storage/backup/online-copy.ts";
 import { writeWholeFile } from "../../lib/storage/atomic-file.ts";
 import { put, remove, rowsOf, text } from "../contract/storage-engine.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 const never = new AbortController().signal;
 

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { put, text } from "../contract/storage-engine.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { testOnLinux } from "../support/conditions.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 const never = new AbortController().signal;
 

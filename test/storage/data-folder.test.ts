@@ -9,8 +9,8 @@ import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { put, rowsOf, text } from "../contract/storage-engine.ts";
 import { testStorage } from "../contract/storage.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { hexOf } from "../support/bytes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { burstBatch, countedBatch } from "./child.ts";
 import { fillUnderLimit, folderEngine, startChild } from "./disk.ts";
 

@@ -9,9 +9,9 @@ import type { ErrorCode } from "../../lib/core/errors.ts";
 import type { Storage } from "../../lib/core/ports.ts";
 import type { FullDiskReport } from "../contract/full-disk.ts";
 import type { StorageEngine } from "../contract/storage-engine.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { withSmallDisk } from "../support/conditions.ts";
 import { scriptOf } from "../support/launch.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { OPEN, type ChildLine, type DiskEngine } from "./child.ts";
 
 const CHILD = [process.execPath, ...scriptOf("test/storage/engine-child.ts")];

@@ -5,7 +5,7 @@ import test from "ava";
 import { Prng } from "../../lib/sim/prng.ts";
 import { readFreePages } from "../../lib/storage/lmdb/free-pages.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 for (const seed of [1, 2, 3]) {
   test(`a value reuses free pages without growing the file: seed ${seed}`, async (t) => {

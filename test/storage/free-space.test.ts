@@ -6,7 +6,7 @@ import { open } from "lmdb";
 import { spaceOf } from "../../lib/storage/disk-space.ts";
 import { pageBytesOf } from "../../lib/storage/lmdb/free-pages.ts";
 import { checkFreeSpace, createAdmission, estimateGrowth, hasFreeSpace } from "../../lib/storage/lmdb/free-space.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 test("when the disk is gone, checkFreeSpace throws and hasFreeSpace does not", async (t) => {
   const folder = await temporaryFolder(t);

@@ -4,7 +4,7 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { syncFile, syncFolder } from "../../lib/storage/fsync.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 test("a file and its folder can be flushed, and a missing one is an error", async (t) => {
   const folder = await temporaryFolder(t);

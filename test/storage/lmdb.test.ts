@@ -4,7 +4,7 @@ import { join } from "node:path";
 import test from "ava";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { testStorage } from "../contract/storage.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { fillUnderLimit, folderEngine } from "./disk.ts";
 
 testStorage(folderEngine("lmdb", "lmdb"));

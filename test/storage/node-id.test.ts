@@ -3,8 +3,8 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { NODE_ID_FILE, readNodeId, writeNodeId } from "../../lib/storage/node-id.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { createRandom } from "../support/deterministic.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 test("a folder keeps its node id until a new one is written", async (t) => {
   const folder = await temporaryFolder(t);

@@ -5,7 +5,7 @@ import test from "ava";
 import { Prng } from "../../lib/sim/prng.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
 import { checkPages } from "../../lib/storage/lmdb/page-check.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { startChild } from "./disk.ts";
 
 const FOREVER_MS = 1e9;

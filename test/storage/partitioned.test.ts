@@ -12,9 +12,9 @@ import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { put as row } from "../contract/storage-engine.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { createPartitions, keysUpTo, persist, put, reopen } from "../support/partitions.ts";
 import { rowsOf } from "../support/stores.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 test("the WAL replays a drop, and a new copy of the same partition", async (t) => {
   const [folder, crashed] = [await temporaryFolder(t), await temporaryFolder(t)];

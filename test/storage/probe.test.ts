@@ -4,8 +4,8 @@ import { join } from "node:path";
 import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { openLmdbStorage } from "../../lib/storage/lmdb/lmdb.ts";
-import { temporaryFolder } from "../e2e/support.ts";
 import { hexOf } from "../support/bytes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 const PAGE_BYTES = 4_096;
 const WAY_OUT =

@@ -5,6 +5,7 @@
  * must be present, followed by at most a prefix of the other batches, each complete.
  */
 import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import fc from "fast-check";
 import { indexAt } from "../../lib/core/data/layout.ts";
@@ -395,7 +396,7 @@ test("a burst outlasts its time limit while the previous checkpoint runs, so wri
   for (let batch = 0; batch < 10; batch++) {
     await storage.write(newRows(batch));
     // Timers fire in order, so the burst's has fired too.
-    await new Promise((resolve) => setTimeout(resolve, 2));
+    await sleep(2);
   }
   t.deepEqual(rowsOf(disk.tree, "k", "l"), []);
   release();

@@ -2,13 +2,15 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { AgreementView } from "../../lib/core/interface/status.ts";
-import { freePorts, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { needTool } from "../torture/tools.ts";
-import { isFree } from "./ports.ts";
+import { freePorts, isFree } from "./ports.ts";
+import { NodeProcess } from "./processes.ts";
+import { temporaryFolder, type Teardown } from "./teardown.ts";
+import { waitFor } from "./wait.ts";
 
 needTool("etcd");
 
-export class AgreeNode extends TestNode {
+export class AgreeNode extends NodeProcess {
   /** The port of its etcd member. */
   etcdPort = 0;
   /** Used at every start. */

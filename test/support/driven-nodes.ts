@@ -86,7 +86,7 @@ function seedOf(name: string): number {
   return [...name].reduce((seed, char) => (seed * 31 + char.charCodeAt(0)) >>> 0, 0);
 }
 
-export interface TestNode {
+export interface DrivenNode {
   readonly node: Node;
   readonly kv: NodeKv;
   readonly storage: Storage;
@@ -97,7 +97,7 @@ export interface TestNode {
   readonly failures: Error[];
 }
 
-export interface TestNodeOptions extends TestReplicaOptions {
+export interface DrivenNodeOptions extends TestReplicaOptions {
   readonly storage?: Storage;
   readonly clock?: ManualClock;
   /** Without a network, sent messages are only recorded. */
@@ -108,11 +108,11 @@ export interface TestNodeOptions extends TestReplicaOptions {
   readonly merge?: readonly string[];
 }
 
-export async function createTestNode(name: string, options: TestNodeOptions = {}): Promise<TestNode> {
+export async function createDrivenNode(name: string, options: DrivenNodeOptions = {}): Promise<DrivenNode> {
   const { storage = createMemoryStorage(), clock = createClock(), network, onWatcherError, timing = {}, merge = [], ...rest } = options;
   const opened = await openTestStore(name, { storage: storage as MemoryStorage, policies: policiesOf(merge) });
   const replica = replicaOn(opened, name, rest, clock.now());
-  const [sent, events, changed, failures]: [TestNode["sent"], ReplicaEvent[], string[], Error[]] = [[], [], [], []];
+  const [sent, events, changed, failures]: [DrivenNode["sent"], ReplicaEvent[], string[], Error[]] = [[], [], [], []];
   const carrier = network?.transport(name);
   const transport = {
     send(to: string, message: Message): void {
@@ -148,13 +148,13 @@ export function policiesOf(merge: readonly string[]): Policies {
 }
 
 /** Connected nodes on one in-memory network. `tick` advances the clock and ticks all of them. */
-export async function createCluster(
+export async function createDrivenCluster(
   names: readonly string[],
-  options: TestReplicaOptions & Pick<TestNodeOptions, "merge"> = {},
-): Promise<{ readonly nodes: TestNode[]; readonly network: MemoryNetwork; readonly tick: (ms?: number) => Promise<void> }> {
+  options: TestReplicaOptions & Pick<DrivenNodeOptions, "merge"> = {},
+): Promise<{ readonly nodes: DrivenNode[]; readonly network: MemoryNetwork; readonly tick: (ms?: number) => Promise<void> }> {
   const [clock, network] = [createClock(), createMemoryNetwork()];
-  const nodes: TestNode[] = [];
-  for (const name of names) nodes.push(await createTestNode(name, { peers: names, clock, network, ...options }));
+  const nodes: DrivenNode[] = [];
+  for (const name of names) nodes.push(await createDrivenNode(name, { peers: names, clock, network, ...options }));
   const tick = async (ms = 1000): Promise<void> => {
     clock.advance(ms);
     for (const { node } of nodes) node.tick();
@@ -198,7 +198,7 @@ export function watched<T>(promise: Promise<T>): { value?: T } {
 }
 
 /** Makes the peer reply to a ping, so that the node pushes writes to it. */
-export function meet(held: TestNode, peer: string): void {
+export function meet(held: DrivenNode, peer: string): void {
   held.node.tick();
   const { message } = held.sent.at(-1)!;
   held.node.receive(peer, {

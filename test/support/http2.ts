@@ -1,8 +1,8 @@
 /** An HTTP/2 client that sends several requests on one connection. */
 import { once } from "node:events";
 import { connect, type ClientHttp2Session, type ClientHttp2Stream, type IncomingHttpHeaders } from "node:http2";
-import type { Teardown } from "../e2e/support.ts";
 import type { TestResponse, TestRequestOptions } from "./http.ts";
+import type { Teardown } from "./teardown.ts";
 
 export interface Http2Client {
   readonly session: ClientHttp2Session;

@@ -1,15 +1,16 @@
 /**
- * Ports for in-process nodes. Nodes keep pinging a stopped peer, so if another test reused its port, the two clusters would merge. Each
+ * Ports for nodes and servers. Nodes keep pinging a stopped peer, so if another test reused its port, the two clusters would merge. Each
  * test process therefore cycles through its own block of ports.
  */
 import { once } from "node:events";
 import { createServer, type AddressInfo, type Server } from "node:net";
-import type { ExecutionContext } from "ava";
+import type { Teardown } from "./teardown.ts";
+import { waitFor } from "./wait.ts";
 
-/** Below the ports of the benchmarks, of test/e2e/support.ts, and the ephemeral range. */
-const FIRST_PORT = 10_000;
+/** Above the ports that `fetch` blocks. Below those of the benchmarks, and the ephemeral ones that outgoing connections take. */
+const FIRST_PORT = 10_500;
 const BLOCK_PORTS = 500;
-const BLOCKS = 16;
+const BLOCKS = 15;
 
 let block: Promise<number> | undefined;
 let taken = 0;
@@ -26,11 +27,20 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
+export async function freePort(): Promise<number> {
+  return (await freePorts(1))[0]!;
+}
+
+/** The first of `count` consecutive free ports. */
+export function freeRange(count: number): Promise<number> {
+  return waitFor("consecutive free ports", async () => {
+    const ports = await freePorts(count);
+    return ports.every((port, at) => port === ports[0]! + at) && ports[0];
+  });
+}
+
 /** Starts a server on a free port of loopback until the test ends. Resolves with the port. */
-export async function serveDuring(
-  t: Pick<ExecutionContext, "teardown">,
-  server: Server & { closeAllConnections?(): void },
-): Promise<number> {
+export async function serveDuring(t: Teardown, server: Server & { closeAllConnections?(): void }): Promise<number> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.teardown(() => server.close().closeAllConnections?.());
   return (server.address() as AddressInfo).port;

@@ -4,8 +4,7 @@ import { join } from "node:path";
 import { fillCertificateFolder, OWN_NAMES } from "../../lib/net/auth/certificate-folder.ts";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import type { TlsPaths } from "../../lib/net/auth/tls-files.ts";
-import type { Teardown } from "../e2e/support.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder, type Teardown } from "./teardown.ts";
 
 export const READ_TOKEN = "a-token-that-may-read";
 export const WRITE_TOKEN = "a-token-that-may-write";

@@ -1,7 +1,11 @@
 /** Measures how often each entry is sent when several real nodes restart at the same time. */
 import { join } from "node:path";
-import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { freePorts } from "./ports.ts";
+import { allUp, putAll, sameHash } from "./process-clusters.ts";
+import { NodeProcess } from "./processes.ts";
 import { openReadingProxy, sumOf, type ReadingProxy } from "./reading-proxy.ts";
+import { temporaryFolder, type Teardown } from "./teardown.ts";
+import { waitFor } from "./wait.ts";
 
 export interface ManyOptions {
   readonly nodes: number;
@@ -11,7 +15,7 @@ export interface ManyOptions {
   /** The number of keys written during the outage, spread over the remaining nodes. */
   readonly changed: number;
   /** The node implementation. Default: child processes. */
-  readonly Node?: typeof TestNode;
+  readonly Node?: typeof NodeProcess;
 }
 
 export interface Streamed {
@@ -21,7 +25,7 @@ export interface Streamed {
   readonly allBytes: number;
 }
 
-export async function healTogether(t: Teardown, { nodes: count, away, keys, changed, Node = TestNode }: ManyOptions): Promise<Streamed> {
+export async function healTogether(t: Teardown, { nodes: count, away, keys, changed, Node = NodeProcess }: ManyOptions): Promise<Streamed> {
   const ports = await freePorts(count);
   const proxies: ReadingProxy[] = [];
   for (const port of ports) proxies.push(await openReadingProxy(port));
@@ -49,7 +53,7 @@ export async function healTogether(t: Teardown, { nodes: count, away, keys, chan
   for (const [i, node] of kept.entries()) await putAll(node, pairs(Math.min(share, changed - i * share), i * share, "changed"));
   await sameHash(kept);
   // A repair among the remaining nodes may have raced with a push. Wait for it, so that its traffic is not counted.
-  const isQuiet = async (node: TestNode): Promise<boolean> => {
+  const isQuiet = async (node: NodeProcess): Promise<boolean> => {
     const { repairingWith, peers } = await node.client.status();
     return repairingWith === undefined && peers.every(({ status, inSync }) => status === "dead" || inSync === true);
   };

@@ -7,8 +7,12 @@ import { join } from "node:path";
 import { META } from "../../lib/core/data/layout.ts";
 import type { RepairReceipt } from "../../lib/core/interface/output.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { allUp, freePorts, putAll, sameHash, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { freePorts } from "./ports.ts";
+import { allUp, putAll, sameHash } from "./process-clusters.ts";
+import { NodeProcess } from "./processes.ts";
 import { openReadingProxy, PINGS, REPAIR, sumOf, type ReadingProxy, type WireMessage, type Sums } from "./reading-proxy.ts";
+import { temporaryFolder, type Teardown } from "./teardown.ts";
+import { waitFor } from "./wait.ts";
 
 export interface Counted {
   /** All bytes in both directions, from reconnection until the hashes match. */
@@ -39,18 +43,18 @@ export interface WireOptions {
   /** The prefix for the nodes' command line. */
   readonly wrap?: readonly string[];
   /** The node implementation. Default: child processes. */
-  readonly Node?: typeof TestNode;
+  readonly Node?: typeof NodeProcess;
 }
 
-async function alone(node: TestNode): Promise<void> {
+async function alone(node: NodeProcess): Promise<void> {
   await waitFor(`${node.name} to report its peer as dead`, async () => (await node.status())?.peers[0]?.status === "dead", {
     nodes: [node],
   });
 }
 
 export class Wire {
-  readonly stays: TestNode;
-  readonly returns: TestNode;
+  readonly stays: NodeProcess;
+  readonly returns: NodeProcess;
   readonly toStays: ReadingProxy;
   readonly toReturns: ReadingProxy;
   readonly #home: string;
@@ -58,7 +62,7 @@ export class Wire {
   #writes = 0;
 
   private constructor(
-    nodes: readonly [TestNode, TestNode],
+    nodes: readonly [NodeProcess, NodeProcess],
     proxies: readonly [ReadingProxy, ReadingProxy],
     home: string,
     wrap: readonly string[],
@@ -73,13 +77,13 @@ export class Wire {
   static async create(
     t: Teardown,
     keys: number,
-    { again = 0, memory = false, wrap = [], Node = TestNode }: WireOptions = {},
+    { again = 0, memory = false, wrap = [], Node = NodeProcess }: WireOptions = {},
   ): Promise<Wire> {
     const ports = (await freePorts(2)) as [number, number];
     const proxies = [await openReadingProxy(ports[0]), await openReadingProxy(ports[1])] as const;
     for (const proxy of proxies) t.teardown(() => proxy.close());
     const home = await temporaryFolder(t);
-    const node = (i: 0 | 1, name: string): TestNode =>
+    const node = (i: 0 | 1, name: string): NodeProcess =>
       new Node(t, ports[i], {
         name,
         folder: memory ? undefined : join(home, name),
@@ -108,7 +112,7 @@ export class Wire {
     return wire;
   }
 
-  async start(node: TestNode): Promise<void> {
+  async start(node: NodeProcess): Promise<void> {
     await node.start({ wrap: this.#wrap });
   }
 
@@ -171,7 +175,7 @@ export class Wire {
   /** Waits until both nodes report that they are in sync, so that only pings follow. */
   async inSync(): Promise<void> {
     const nodes = [this.stays, this.returns];
-    const knows = async (node: TestNode): Promise<boolean> => (await node.status())?.peers[0]?.inSync === true;
+    const knows = async (node: NodeProcess): Promise<boolean> => (await node.status())?.peers[0]?.inSync === true;
     await waitFor("both nodes to report that they are in sync", async () => (await Promise.all(nodes.map(knows))).every(Boolean), {
       nodes,
       withinMs: 60_000,

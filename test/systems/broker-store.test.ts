@@ -1,9 +1,9 @@
 /** The store with gRPC for clients and an MQTT broker between its nodes. */
 import test from "ava";
 import { grpcClient } from "../api/grpc/support.ts";
-import { waitFor } from "../e2e/support.ts";
 import { entry, externalStore, openBroker } from "../net/mqtt/support.ts";
-import { freePorts } from "../support/ports.ts";
+import { freePort } from "../support/ports.ts";
+import { waitFor } from "../support/wait.ts";
 import { openShell } from "./shell.ts";
 
 interface Versions {
@@ -15,7 +15,7 @@ test("writes reach another store, a late joiner, and a node that was cut off by 
   const broker = await openBroker(t);
   const other = await externalStore(t, broker.url);
   const launch = async (id: string) => {
-    const [port] = (await freePorts(1)) as [number];
+    const port = await freePort();
     await start(`CONCORD_PINGFREQ=1 concord --port=${port} --id=${id} --mqtt ${broker.url}`).prints("listens on");
     const { call } = grpcClient(t, port, "kvstore.proto", "kvstore.KvStore");
     const get = (key: string) => call("Get", { key }) as Promise<Versions>;

@@ -2,7 +2,9 @@
 import { join } from "node:path";
 import test from "ava";
 import { startNode } from "../../lib/server/serve.ts";
-import { freeRange, waitFor } from "../e2e/support.ts";
+import { startTimedNode } from "../support/nodes.ts";
+import { freeRange } from "../support/ports.ts";
+import { waitFor } from "../support/wait.ts";
 import { openShell, type Started } from "./shell.ts";
 
 /** Repeats a command that only reads, until the console gives this reply. */
@@ -40,8 +42,7 @@ test("consoles keep their values, find each other without a flag, and merge what
   const [two, three] = [start(command(2)), start(`${command(3)} --cli-only`)] as const;
   await one.prints(`Peer http://localhost:${first + 1} is up`);
   for (const node of [one, two, three]) await replies(node, "get chave", "Value: outro, VectorClock: map[node1:1 node2:1]");
-  const four = await startNode({ port: first + 3, name: "node4", peers: [`http://localhost:${first}`], log: { silent: true } });
-  t.teardown(() => four.stop());
+  await startTimedNode(t, { port: first + 3, name: "node4", peers: [`http://localhost:${first}`], log: { silent: true } });
   await replies(three, "nodes", "Node: node4, Status: alive");
   await replies(one, "help", /^\s*nodes /);
   two.type("quit\n");

@@ -8,7 +8,7 @@ import { unusedVariableLines } from "../../cmd/cli/seed-variables.ts";
 import { findNeighbours, FIRST_PORT } from "../../cmd/commands/console/neighbours.ts";
 import { readOptions, SERVE_ARGS, SERVE_RULES } from "../../cmd/commands/serve.ts";
 import { runWithStreams } from "../cmd/terminal.ts";
-import { temporaryFolder } from "../e2e/support.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 
 /** Parses the settings as `concord serve` does, without starting a node. */
 async function settingsOf(variables: string, ...argv: string[]) {

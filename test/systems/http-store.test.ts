@@ -1,7 +1,7 @@
 /** The HTTP store that pings its peers: the base protocol. */
 import test from "ava";
-import { waitFor } from "../e2e/support.ts";
 import { freePorts } from "../support/ports.ts";
+import { waitFor } from "../support/wait.ts";
 import { openShell } from "./shell.ts";
 
 const JSON_HEADER = "-H 'Content-Type: application/json'";

@@ -2,8 +2,8 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import test from "ava";
-import { waitFor } from "../e2e/support.ts";
 import { freePorts, isFree } from "../support/ports.ts";
+import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 import { openShell } from "./shell.ts";
 

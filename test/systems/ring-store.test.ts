@@ -6,8 +6,8 @@ import { credentials } from "@grpc/grpc-js";
 import test from "ava";
 import type { RingReport } from "../../lib/core/interface/ring-status.ts";
 import { grpcClient } from "../api/grpc/support.ts";
-import { waitFor } from "../e2e/support.ts";
 import { freePorts } from "../support/ports.ts";
+import { waitFor } from "../support/wait.ts";
 import { openShell } from "./shell.ts";
 
 const SETTINGS = "cleanup_interval=10s heartbeat_interval=1s gossip_peer_count=2 v_node_count=3 message_timeout=30s";

@@ -6,8 +6,10 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import type { ExecutionContext } from "ava";
-import { keepLines, plainEnvironment, temporaryFolder, waitFor } from "../e2e/support.ts";
+import { keepLines, plainEnvironment } from "../support/processes.ts";
 import { LOADER, MAIN, ROOT } from "../support/launch.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 
 needTool("curl");

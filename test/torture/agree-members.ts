@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { cp, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import { startNode } from "../../lib/server/serve.ts";
-import { freePorts, sleep, temporaryFolder, waitFor, type Teardown } from "../e2e/support.ts";
 import { AgreeGroup, type AgreeNode } from "../support/agree-group.ts";
+import { freePort } from "../support/ports.ts";
 import { secretFile } from "../support/secrets.ts";
-import { withTeardown } from "./cluster.ts";
+import { temporaryFolder, withTeardown, type Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { needTool } from "./tools.ts";
 
 type Log = (line: string) => void;
@@ -142,7 +144,7 @@ async function disturbFolders(t: Teardown): Promise<void> {
   assert.match(first.lines.join("\n"), /moved its etcd data to .* because etcd cannot read its files/);
 
   await second.kill();
-  second.etcdPort = (await freePorts(1))[0]!;
+  second.etcdPort = await freePort();
   await second.start();
   const url = `https://127.0.0.1:${second.etcdPort}`;
   await waitFor("the new address", async () => urlsOf((await group.settled(nodes)).members).includes(url), { nodes });

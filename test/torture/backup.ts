@@ -6,6 +6,7 @@
  */
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { DEFAULT_DIGEST_KEY } from "../../lib/core/data/digest.ts";
 import { keyToBytes } from "../../lib/core/data/layout.ts";
 import { Policies } from "../../lib/core/policy/names.ts";
@@ -16,9 +17,11 @@ import { piecesIn } from "../../lib/storage/backup/backup-format.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { restoreBackup } from "../../lib/storage/backup/restore.ts";
 import { writeWholeFile } from "../../lib/storage/atomic-file.ts";
-import { freePorts, sleep, temporaryFolder, TestNode, waitFor } from "../e2e/support.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder, withTeardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { tryRequest } from "./clients.ts";
-import { withTeardown } from "./cluster.ts";
 import { progressOf } from "./progress.ts";
 
 export interface BackupFigures {
@@ -55,9 +58,9 @@ export async function run(
   const figures: BackupFigures = { kept: true, backups: 0, kills: 0, compactions: 0, acknowledged: 0, checked: 0, broken: [] };
   let [bytes, ms, largest] = [0, 0, 0];
   await withTeardown(async (t) => {
-    const [port = 0] = await freePorts(1);
+    const port = await freePort();
     const home = await temporaryFolder(t);
-    const node = new TestNode(t, port, { name: "node1", folder: join(home, "data") });
+    const node = new NodeProcess(t, port, { name: "node1", folder: join(home, "data") });
     await node.start();
     const histories = new Map<string, History>();
     const state = { stopped: false, bytes: 0 };
@@ -90,7 +93,7 @@ export async function run(
 }
 
 interface Round {
-  readonly node: TestNode;
+  readonly node: NodeProcess;
   readonly home: string;
   readonly histories: ReadonlyMap<string, History>;
   readonly seed: number;
@@ -139,7 +142,7 @@ async function playRound({ node, home, histories, seed, figures }: Round): Promi
 }
 
 /** Does the same as `concord backup`. */
-async function takeBackup(node: TestNode, file: string): Promise<void> {
+async function takeBackup(node: NodeProcess, file: string): Promise<void> {
   const pieces = async function* (): AsyncGenerator<Uint8Array> {
     for await (const { bytes } of piecesIn(node.client.backup({ signal: new AbortController().signal }))) yield bytes;
   };
@@ -187,7 +190,7 @@ async function checkRestored(
 
 /** Checks that a killed node still has every acknowledged write. */
 async function checkAfterKill(
-  node: TestNode,
+  node: NodeProcess,
   histories: ReadonlyMap<string, History>,
   before: ReadonlyMap<string, number>,
 ): Promise<string | undefined> {
@@ -200,7 +203,7 @@ async function checkAfterKill(
 }
 
 interface Writing {
-  readonly node: TestNode;
+  readonly node: NodeProcess;
   readonly histories: Map<string, History>;
   readonly state: { readonly stopped: boolean; bytes: number };
   readonly thinkMs: number;

@@ -3,7 +3,8 @@
  * After each round the cluster converges and is checked against the ledger (ledger.ts).
  */
 import { writeFile } from "node:fs/promises";
-import { agreedContents, contentsAt, startTortureCluster, withTeardown, type TortureCluster } from "./cluster.ts";
+import { withTeardown } from "../support/teardown.ts";
+import { agreedContents, contentsAt, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { startClients, type ClientsOptions } from "./clients.ts";
 import { faultOf, type FaultKind } from "./faults.ts";
 import type { Ledger } from "./ledger.ts";

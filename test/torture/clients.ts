@@ -5,6 +5,7 @@
  * conflict.
  */
 import { Agent, request } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../lib/sim/prng.ts";
 import type { Ledger, Outcome, Write } from "./ledger.ts";
 
@@ -75,7 +76,7 @@ async function work(client: Client, state: { readonly stopped: boolean }): Promi
     if (kind < 6) await readAndWrite(client, node, key, value);
     else if (kind < 8) await writeBlindly(client, node, key, value);
     else await writeNew(client, node, `${prefix}${client.name}/new${step}`, value);
-    await new Promise((resolve) => setTimeout(resolve, prng.below(2 * thinkMs)));
+    await sleep(prng.below(2 * thinkMs));
   }
 }
 

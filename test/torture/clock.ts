@@ -3,11 +3,13 @@
  * pinging, lose no write, and converge.
  */
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../lib/sim/prng.ts";
-import { sleep, temporaryFolder, waitFor } from "../e2e/support.ts";
+import { temporaryFolder, withTeardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { startClients } from "./clients.ts";
 import { createSetClock, type SetClock } from "./clock-wrap.ts";
-import { agreedContents, startTortureCluster, withTeardown, type TortureCluster } from "./cluster.ts";
+import { agreedContents, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { Ledger } from "./ledger.ts";
 import { progressOf } from "./progress.ts";
 

@@ -1,13 +1,17 @@
 /** Three real nodes for the torture suites. Peers reach each node through a fault-injecting proxy. */
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder, type Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { readKey, type Shown } from "./clients.ts";
 import { openFaultyProxy, type FaultyProxy } from "./faulty-proxy.ts";
 
 export interface TortureCluster {
-  readonly nodes: readonly TestNode[];
+  readonly nodes: readonly NodeProcess[];
   readonly proxies: readonly FaultyProxy[];
   /** The URLs for clients. They bypass the proxies, so that faults only affect replication. */
   readonly urls: readonly string[];
@@ -21,20 +25,10 @@ export async function startTortureCluster(t: Teardown, wrap: (node: number) => r
   const proxies = await Promise.all(ports.map((port) => openFaultyProxy(t, port)));
   const nodes = ports.map((port, i) => {
     const peers = proxies.filter((_, other) => other !== i).map(({ url }) => url);
-    return new TestNode(t, port, { name: `node${i}`, folder: join(home, `node${i}`), peers, address: proxies[i]!.url });
+    return new NodeProcess(t, port, { name: `node${i}`, folder: join(home, `node${i}`), peers, address: proxies[i]!.url });
   });
   await Promise.all(nodes.map((node, i) => node.start({ wrap: wrap(i) })));
   return { nodes, proxies, urls: nodes.map(({ url }) => url.replace("localhost", "127.0.0.1")) };
-}
-
-/** Runs `body`, and then its teardown steps even if it throws. */
-export async function withTeardown<T>(body: (t: Teardown) => Promise<T>): Promise<T> {
-  const steps: (() => unknown)[] = [];
-  try {
-    return await body({ teardown: (step: () => unknown) => void steps.push(step) });
-  } finally {
-    for (const step of steps.reverse()) await step();
-  }
 }
 
 /** Resolves when all nodes have the same hash and the same values for these keys. */

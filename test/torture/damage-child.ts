@@ -3,6 +3,7 @@
  * because a corrupt LMDB file can crash its reader.
  */
 import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { contentsOf } from "./damage-data.ts";
@@ -76,7 +77,7 @@ async function checkRepaired(node: RunningNode, expected: DamageTask["expected"]
   let differing: string | undefined = "not checked yet";
   for (const endMs = performance.now() + REPAIR_WITHIN_MS; performance.now() < endMs && differing !== undefined;) {
     node.tick();
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await sleep(20);
     differing = difference(node.kv, wanted);
   }
   if (differing !== undefined) wrong.push(`with its peer: ${differing}`);

@@ -8,6 +8,7 @@ import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { startNode, type RunningNode } from "../../lib/server/serve.ts";
+import { until } from "../support/nodes.ts";
 import { LineChild } from "./child.ts";
 import type { DamageReport, DamageTask } from "./damage-child.ts";
 import { contentsOf, fill } from "./damage-data.ts";
@@ -78,11 +79,7 @@ async function startPeer(folder: string): Promise<RunningNode> {
   const peer = await startNode({ ...common, name: "b", peers: [] });
   const node = await startNode({ ...common, name: "a", folder, peers: [peer.address] });
   await fill(node.kv);
-  for (let polls = 0; peer.kv.hash() !== node.kv.hash(); polls++) {
-    if (polls > 500) throw new Error("the two nodes did not converge");
-    node.tick();
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
+  await until("the two nodes to converge", () => peer.kv.hash() === node.kv.hash(), [node]);
   await node.stop();
   return peer;
 }

@@ -8,11 +8,14 @@
 import { spawnSync } from "node:child_process";
 import { cp, mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { freePorts, sleep, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 import { PATIENCE_MS } from "../support/patience.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder, withTeardown, type Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { tryRequest } from "./clients.ts";
 import { LineChild } from "./child.ts";
-import { withTeardown } from "./cluster.ts";
 import { diskFault, type DiskFault } from "./disk-faults.ts";
 import type { ImageReport, ImageTask } from "./power-child.ts";
 import { progressOf } from "./progress.ts";
@@ -96,7 +99,7 @@ async function playFailing(t: Teardown, fault: DiskFault, fixture: Fixture): Pro
 }
 
 /** The node must exit by itself. */
-async function checkExit(node: TestNode, acknowledged: readonly string[], figures: DiskFigures): Promise<string | undefined> {
+async function checkExit(node: NodeProcess, acknowledged: readonly string[], figures: DiskFigures): Promise<string | undefined> {
   const exit = await Promise.race([node.exited, sleep(PATIENCE_MS)]);
   if (exit === undefined) return `the node is still running; its last line: ${node.lines.at(-1) ?? "none"}`;
   if (exit.code !== 4) return `exit code ${exit.code}, ${exit.signal}: ${node.lines.slice(-5).join(" / ")}`;
@@ -155,7 +158,7 @@ async function playFull(t: Teardown, fixture: Fixture, log: (line: string) => vo
 /**
  * On a full disk, reads and deletes must work, and deletes must free space for a large value. Removes the deleted keys from `acknowledged`.
  */
-async function checkFullDisk(node: TestNode, acknowledged: string[]): Promise<string | undefined> {
+async function checkFullDisk(node: NodeProcess, acknowledged: string[]): Promise<string | undefined> {
   const isThere = await tryRequest(`${node.url}/store/key?key=${acknowledged[0]}`, "GET", {}, undefined, PATIENCE_MS);
   if (isThere?.status !== 200) return "a node whose disk is full does not answer a read";
   while (acknowledged.length > 3) {
@@ -169,12 +172,12 @@ async function checkFullDisk(node: TestNode, acknowledged: string[]): Promise<st
 }
 
 /** `filled`: a folder to copy as the initial data. */
-async function prepare(t: Teardown, filled: string | undefined): Promise<{ readonly node: TestNode; readonly trace: string }> {
+async function prepare(t: Teardown, filled: string | undefined): Promise<{ readonly node: NodeProcess; readonly trace: string }> {
   const home = await temporaryFolder(t);
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const folder = join(home, "data");
   if (filled !== undefined) await cp(filled, folder, { recursive: true });
-  return { node: new TestNode(t, port, { name: "node", folder }), trace: join(home, "trace") };
+  return { node: new NodeProcess(t, port, { name: "node", folder }), trace: join(home, "trace") };
 }
 
 async function fillFolder(t: Teardown): Promise<string> {
@@ -185,7 +188,7 @@ async function fillFolder(t: Teardown): Promise<string> {
   return node.options.folder!;
 }
 
-async function writeUntilItStops(node: TestNode, writes = WRITES): Promise<string[]> {
+async function writeUntilItStops(node: NodeProcess, writes = WRITES): Promise<string[]> {
   let hasExited = false;
   void node.exited.then(() => (hasExited = true));
   await waitFor("the node to answer or to end", async () => hasExited || (await tryRequest(`${node.url}/ping`, "GET", {})) !== undefined, {
@@ -200,7 +203,7 @@ async function writeUntilItStops(node: TestNode, writes = WRITES): Promise<strin
   return acknowledged;
 }
 
-async function write(node: TestNode, key: string): Promise<boolean> {
+async function write(node: NodeProcess, key: string): Promise<boolean> {
   const response = await tryRequest(`${node.url}/store`, "POST", {}, JSON.stringify({ key, value: valueOf(key) }), PATIENCE_MS);
   return response?.status === 200;
 }
@@ -212,7 +215,7 @@ function valueOf(key: string): string {
 
 /** Restarts the node on a healthy disk and checks the acknowledged writes. */
 async function checkAcknowledged(
-  node: TestNode,
+  node: NodeProcess,
   acknowledged: readonly string[],
   { checker, figures }: Fixture,
 ): Promise<string | undefined> {

@@ -1,6 +1,6 @@
 /** Derives one cluster fault from a seed. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../lib/sim/prng.ts";
-import { sleep } from "../e2e/support.ts";
 import type { TortureCluster } from "./cluster.ts";
 import type { NetworkFault } from "./faulty-proxy.ts";
 

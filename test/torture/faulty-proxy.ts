@@ -5,7 +5,8 @@
  */
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
-import type { Teardown } from "../e2e/support.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Teardown } from "../support/teardown.ts";
 
 export type NetworkFault =
   | { readonly kind: "reset" }
@@ -92,17 +93,13 @@ function createPipe(to: Socket): (chunk: Buffer, fault: NetworkFault | undefined
     if (waiting === 0 && fault?.kind !== "delay" && fault?.kind !== "trickle") return void to.write(chunk);
     waiting++;
     last = last.then(async () => {
-      if (fault?.kind === "delay") await pause(fault.delayMs);
+      if (fault?.kind === "delay") await sleep(fault.delayMs);
       const pieceBytes = fault?.kind === "trickle" ? fault.bytesPerInterval : chunk.length;
       for (let at = 0; at < chunk.length && !to.destroyed; at += pieceBytes) {
-        if (at > 0) await pause(INTERVAL_MS);
+        if (at > 0) await sleep(INTERVAL_MS);
         to.write(chunk.subarray(at, at + pieceBytes));
       }
       waiting--;
     });
   };
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

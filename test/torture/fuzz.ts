@@ -3,11 +3,12 @@
  * change the store's hash.
  */
 import { connect } from "node:net";
-import { freePorts, TestNode } from "../e2e/support.ts";
 import { scriptOf } from "../support/launch.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { withTeardown } from "../support/teardown.ts";
 import { tryRequest } from "./clients.ts";
-import { withTeardown } from "./cluster.ts";
 import { fuzzInput } from "./fuzz-inputs.ts";
 import { progressOf } from "./progress.ts";
 
@@ -42,7 +43,7 @@ export async function run(from: number, count: number, log: (line: string) => vo
   await withTeardown(async (t) => {
     const ports = await freePorts(LANES);
     await Promise.all(
-      ports.map(async (port) => playLane(await new TestNode(t, port, { name: "node", program: PROGRAM }).start(), nextSeed, figures)),
+      ports.map(async (port) => playLane(await new NodeProcess(t, port, { name: "node", program: PROGRAM }).start(), nextSeed, figures)),
     );
   });
   figures.kept = figures.broken.length === 0;
@@ -56,7 +57,7 @@ export async function run(from: number, count: number, log: (line: string) => vo
 }
 
 /** A seed reproduces the input, but not the contents of the store at that time. */
-async function playLane(node: TestNode, nextSeed: () => number | undefined, figures: FuzzFigures): Promise<void> {
+async function playLane(node: NodeProcess, nextSeed: () => number | undefined, figures: FuzzFigures): Promise<void> {
   for (const key of ["k0", "k1", "k2"]) await node.client.put(key, `value of ${key}`);
   let hash = await hashOf(node);
   for (let seed = nextSeed(); seed !== undefined; seed = nextSeed()) {
@@ -106,7 +107,7 @@ function exchange(port: number, bytes: Buffer): Promise<string[]> {
 }
 
 /** Writes are applied in order. Rewriting a constant value therefore waits for any write that is pending after its client disconnected. */
-async function hashOf(node: TestNode): Promise<string | undefined> {
+async function hashOf(node: NodeProcess): Promise<string | undefined> {
   await tryRequest(`${node.url}/v1/kv/barrier`, "PUT", {}, "0", PATIENCE_MS);
   const response = await tryRequest(`${node.url}/store/hash`, "GET", {}, undefined, PATIENCE_MS);
   return response?.status === 200 ? (JSON.parse(response.text) as { readonly hash: string }).hash : undefined;

@@ -5,9 +5,11 @@
 import { mkdir, realpath, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { Prng } from "../../lib/sim/prng.ts";
-import { freePorts, temporaryFolder, TestNode, waitFor, type Teardown } from "../e2e/support.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder, withTeardown, type Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { LineChild } from "./child.ts";
-import { withTeardown } from "./cluster.ts";
 import type { ImageReport, ImageTask } from "./power-child.ts";
 import { imageAt, type Image } from "./power-image.ts";
 import { writeLoad, type Load } from "./power-load.ts";
@@ -71,8 +73,8 @@ async function recordNode(t: Teardown, seed: number): Promise<Recording> {
   const folder = await realpath(await temporaryFolder(t));
   const trace = join(folder, "trace");
   const data = join(folder, "data");
-  const [port = 0] = await freePorts(1);
-  const node = new TestNode(t, port, { name: "node", folder: data });
+  const port = await freePort();
+  const node = new NodeProcess(t, port, { name: "node", folder: data });
   const wrap = ["strace", "-D", "-f", "-y", "-xx", "--seccomp-bpf", "-s", "100000000", "-e", `trace=${TRACED}`, "-e", "signal=none"];
   await node.start({ wrap: [...wrap, "-o", trace] });
   // The compaction replaces the data file during the load.
@@ -87,7 +89,7 @@ async function recordNode(t: Teardown, seed: number): Promise<Recording> {
   return { ...load, events };
 }
 
-async function compactToEnd({ client }: TestNode): Promise<void> {
+async function compactToEnd({ client }: NodeProcess): Promise<void> {
   await client.compact();
   await waitFor("the compaction", async () => {
     const { last } = (await client.status()).compaction ?? {};

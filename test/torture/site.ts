@@ -7,11 +7,12 @@ import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { ROOT } from "../support/launch.ts";
+import { waitFor } from "../support/wait.ts";
 
 export const NET = "10.77.0";
 const UNUSED_MAC = "02:00:00:00:00:99";
-const WAIT_MS = 120_000;
 
 interface Row {
   readonly name: string;
@@ -46,7 +47,7 @@ export class Site {
     ip(`addr add ${NET}.254/24 dev bridge0`);
     ip("link set bridge0 up");
     const machines = Array.from({ length: count }, (_, at) => new Machine(at + 1, folder));
-    await new Promise((resolve) => setTimeout(resolve, 300));
+    await sleep(300);
     for (const machine of machines) machine.plug();
     return new Site(machines);
   }
@@ -75,11 +76,7 @@ export class Site {
   }
 
   async until(what: string, condition: () => Promise<unknown>): Promise<void> {
-    const untilMs = performance.now() + WAIT_MS;
-    while (!(await condition())) {
-      if (performance.now() > untilMs) throw new Error(`waited ${WAIT_MS / 1_000} s until ${what}`);
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
+    await waitFor(what, async () => Boolean(await condition()));
   }
 }
 

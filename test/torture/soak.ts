@@ -2,9 +2,10 @@
  * A long run of three nodes with overwrites, deletes and a fault every 30 seconds. Each round ends by deleting all its keys. One node is
  * never killed; its memory, file descriptors and data file must not keep growing.
  */
-import { sleep } from "../e2e/support.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import { withTeardown } from "../support/teardown.ts";
 import { tryRequest, startClients, type ClientsOptions } from "./clients.ts";
-import { agreedContents, startTortureCluster, withTeardown, type TortureCluster } from "./cluster.ts";
+import { agreedContents, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { faultOf } from "./faults.ts";
 import { Ledger } from "./ledger.ts";
 import { lastOf, sampleOf, slopeOf, type Sample } from "./slopes.ts";

@@ -7,11 +7,13 @@ import test, { type ExecutionContext } from "ava";
 import type { Page } from "playwright-core";
 import type { NodeStatus } from "../../lib/client/sdk/client.ts";
 import { createNode } from "../../lib/index.ts";
-import { freeRange, keepLines, plainEnvironment, waitFor } from "../e2e/support.ts";
+import { keepLines, plainEnvironment } from "../support/processes.ts";
 import { openPage } from "../support/browser.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { freeRange } from "../support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../support/secrets.ts";
+import { waitFor } from "../support/wait.ts";
 import { findVisualFaults } from "./visual-faults.ts";
 
 const BOLD = "<b>bold<img src=x onerror=alert(3)>";
@@ -239,7 +241,7 @@ test.serial("with 100,000 keys, the keyboard reaches the last one and only visib
   for (let times = 0; times < 5; times++) {
     const before = await page.getByRole("treeitem").last().getAttribute("id");
     await page.keyboard.press("End");
-    await until(t, "more is read", async () => (await page.getByRole("treeitem").last().getAttribute("id")) !== before);
+    await until("more is read", async () => (await page.getByRole("treeitem").last().getAttribute("id")) !== before);
   }
   t.true((await page.getByRole("treeitem").count()) < 100);
   await page.getByLabel("Key begins with").fill("k09999");
@@ -270,8 +272,8 @@ test.serial("the Run view shows cluster health, findings and repairs", async (t)
   const [node1, , node3] = nodes;
   const { page, faults } = await openPage(t, node1.url);
   const verdict = page.locator(".verdict");
-  const peersAre = (is: string): Promise<void> => until(t, `a peer is ${is}`, async () => (await peersOf(node1)).includes(is), nodes);
-  await until(t, "they agree", async () => (await peersOf(node1)).every((is) => is === "alive, same"), nodes);
+  const peersAre = (is: string): Promise<void> => until(`a peer is ${is}`, async () => (await peersOf(node1)).includes(is), nodes);
+  await until("they agree", async () => (await peersOf(node1)).every((is) => is === "alive, same"), nodes);
   await verdict.getByText("All three nodes are up. They hold the same data.").waitFor();
   await page.getByText("✓ No problems found.").waitFor();
   t.deepEqual(await findVisualFaults(page), []);
@@ -284,7 +286,7 @@ test.serial("the Run view shows cluster health, findings and repairs", async (t)
   await page.getByText("Connection refused. Start it again. It will catch up automatically.").waitFor();
   const port = Number(new URL(node3.url).port);
   const again = await startTestNode(t, { port, peers: [node1.url], address: node3.address });
-  await until(t, "it has what it missed", () => again.kv.get("a") !== undefined, [again]);
+  await until("it has what it missed", () => again.kv.get("a") !== undefined, [again]);
   const repair = page.getByRole("region", { name: "Repairs" }).getByRole("row").filter({ hasText: "the node had just started" });
   await repair.first().waitFor();
   t.is(await repair.first().locator('[data-name="received"]').textContent(), "1");
@@ -310,9 +312,9 @@ test.serial("the page lists the keys on which two nodes differ", async (t) => {
   const [one, other] = (await startCluster(t, 2, { tuning })) as [TestNode, TestNode];
   const { page, faults } = await openPage(t, one.url);
   const verdict = page.locator(".verdict");
-  await until(t, "they agree", async () => (await verdict.textContent())!.includes("Both hold the same data."), [one, other]);
+  await until("they agree", async () => (await verdict.textContent())!.includes("Both hold the same data."), [one, other]);
   await write(one, { "only/here": 1, pushed: 2 });
-  await until(t, "the push has come", () => other.kv.get("pushed") !== undefined);
+  await until("the push has come", () => other.kv.get("pushed") !== undefined);
   one.tick();
   await verdict.getByText(/has been out of sync with/).waitFor();
   await button(page, "Show differences").click();

@@ -11,11 +11,11 @@ import { button, openStage, PHONE, showLatest } from "./open-stage.ts";
 const headline = (page: Page) => page.locator(".say p").first().innerText();
 
 test.serial("a ring: a key goes to its holders, and partitions travel to an added node", async (t) => {
-  const { page, faults, nodes } = await openStage(t, 5, { ...RING, copies: 3, partitions: 16 }, (all) => settled(t, all));
-  await showLatest(t, page, '.strip[aria-label$=" ready"]', 5, nodes);
+  const { page, faults, nodes } = await openStage(t, 5, { ...RING, copies: 3, partitions: 16 }, (all) => settled(all));
+  await showLatest(page, '.strip[aria-label$=" ready"]', 5, nodes);
   await writeAtHolders(nodes, ["apple"], "7");
-  await showLatest(t, page, '.node:has-text("apple")', 3, nodes);
-  await showLatest(t, page, ".message.data", 2);
+  await showLatest(page, '.node:has-text("apple")', 3, nodes);
+  await showLatest(page, ".message.data", 2);
   const holders = await page.locator('.node:has-text("apple") h2').allTextContents();
   t.regex(await page.locator(".say").innerText(), new RegExp(`writes apple = 7[^]*partition \\d+, held by ${holders.join(".*")}\\.`));
   t.is(await page.locator(".link.equal").count(), 10, "nodes with other partitions do not differ");
@@ -27,9 +27,9 @@ test.serial("a ring: a key goes to its holders, and partitions travel to an adde
     "1",
   );
   await button(page, "Add a node").click();
-  await until(t, "the sixth node", () => nodes.length === 6, nodes);
-  await settled(t, nodes);
-  await showLatest(t, page, '.strip[aria-label="Partitions: 8 ready"]', 6, nodes);
+  await until("the sixth node", () => nodes.length === 6, nodes);
+  await settled(nodes);
+  await showLatest(page, '.strip[aria-label="Partitions: 8 ready"]', 6, nodes);
   const { nodes: reported } = await ringReport(nodes[0]!);
   const held = reported.toSorted((a, b) => a.name.localeCompare(b.name)).map(({ keysHere }) => String(keysHere));
   t.deepEqual(await page.locator(".ring text:first-of-type").allTextContents(), held);
@@ -56,30 +56,29 @@ test.serial("a ring: a key goes to its holders, and partitions travel to an adde
 test.serial("agreed keys: the leader and the keys are marked, and the loss of the majority shows", async (t) => {
   needTool("etcd");
   const { page, faults, nodes } = await openStage(t, 3, { agree: { port: 0 }, merge: [{ prefix: "lock:", policy: "agreed" }] }, (all) =>
-    until(t, "three voters", async () => (await send(all[0]!.url, "GET", "/status")).json.agreement?.voters === 3, all),
+    until("three voters", async () => (await send(all[0]!.url, "GET", "/status")).json.agreement?.voters === 3, all),
   );
   await until(
-    t,
     "the write",
     async () =>
       (await send(nodes[0]!.url, "PUT", "/v1/kv/lock:a", { body: "1", headers: { "content-type": "application/json" } })).status === 200,
     nodes,
   );
-  await showLatest(t, page, '.node li:has(.agreed):has-text("lock:a")', 3, nodes);
-  await showLatest(t, page, ".tag.leader", 1, nodes);
-  await showLatest(t, page, '.legend li:has-text("needs a majority: 2 of 3")', 1, nodes);
+  await showLatest(page, '.node li:has(.agreed):has-text("lock:a")', 3, nodes);
+  await showLatest(page, ".tag.leader", 1, nodes);
+  await showLatest(page, '.legend li:has-text("needs a majority: 2 of 3")', 1, nodes);
   t.deepEqual(await findCovered(page, true), []);
 
   const leader = () => page.locator(".node:has(.tag.leader) h2").innerText();
   const first = await leader();
   await button(page, `Stop ${first}`).click();
   const running = nodes.filter(({ name }) => name !== first);
-  await showLatest(t, page, `.node:not([aria-label="${first}"]) .tag.leader`, 1, running);
+  await showLatest(page, `.node:not([aria-label="${first}"]) .tag.leader`, 1, running);
   const second = await leader();
   await button(page, `Stop ${second}`).click();
   const last = running.filter(({ name }) => name !== second);
-  await showLatest(t, page, '.tag:has-text("no majority")', 1, last);
-  await showLatest(t, page, ".tag.leader", 0, last);
+  await showLatest(page, '.tag:has-text("no majority")', 1, last);
+  await showLatest(page, ".tag.leader", 0, last);
   t.deepEqual(await findCovered(page, true), []);
   t.deepEqual(faults, []);
 });

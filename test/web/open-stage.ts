@@ -6,7 +6,8 @@ import { startPageServer } from "../../cmd/commands/up/server.ts";
 import { createSupervisor } from "../../cmd/commands/up/supervisor.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { openPage } from "../support/browser.ts";
-import { freePorts, startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { freePorts } from "../support/ports.ts";
 
 export const [PROJECTOR, PHONE] = [
   { width: 1280, height: 720 },
@@ -47,7 +48,7 @@ export async function openStage(
   });
   const server = await startPageServer(supervisor, 0, t.log);
   t.teardown(() => server.close());
-  await until(t, "all are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
+  await until("all are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
   await whenReady?.(nodes);
   const opened = await openPage(t, server.url);
   await opened.page.setViewportSize(PROJECTOR);
@@ -58,16 +59,10 @@ export async function openStage(
 export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
 
 /** Skips the slow playback until the elements are there. Meanwhile it ticks the given nodes. */
-export function showLatest(
-  t: ExecutionContext,
-  page: Page,
-  selector: string,
-  count: number,
-  nodes: readonly TestNode[] = [],
-): Promise<void> {
+export function showLatest(page: Page, selector: string, count: number, nodes: readonly TestNode[] = []): Promise<void> {
   const isShown = async (): Promise<boolean> => {
     await page.getByRole("slider").press("End");
     return (await page.locator(selector).count()) === count;
   };
-  return until(t, `${count} of ${selector}`, isShown, nodes);
+  return until(`${count} of ${selector}`, isShown, nodes);
 }

@@ -2,9 +2,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Page } from "playwright-core";
-import { freeRange, keepLines, plainEnvironment, waitFor } from "../e2e/support.ts";
+import { keepLines, plainEnvironment } from "../support/processes.ts";
 import { openBrowser } from "../support/browser.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { freeRange } from "../support/ports.ts";
+import { waitFor } from "../support/wait.ts";
 
 const PICTURE = `${ROOT}/lib/web/see.png`;
 

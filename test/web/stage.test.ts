@@ -16,19 +16,19 @@ for (const count of [3, 5, 7]) {
     const { page, faults, nodes } = await openStage(t, count);
     const { kv } = nodes[0]!;
     await button(page, "Write").click();
-    await showLatest(t, page, ".message.data:visible", count - 1);
+    await showLatest(page, ".message.data:visible", count - 1);
     t.deepEqual(await findCovered(page, true), [], "a write");
 
     const value = Buffer.from('"a value that is too long for a card"');
     const { token } = kv.get("apple")!;
     await kv.write(Array.from({ length: 10 }, (_, i) => ({ key: `a-key-with-a-long-name-${i}`, value })));
-    await showLatest(t, page, '.node:has-text("more keys")', count);
+    await showLatest(page, '.node:has-text("more keys")', count);
     for (const text of ["8", "9"]) await kv.write([{ key: "apple", value: Buffer.from(text), token }]);
-    await showLatest(t, page, ".node .conflict", count);
+    await showLatest(page, ".node .conflict", count);
     t.deepEqual(await findCovered(page, true), [], "a conflict among eleven keys");
 
     await button(page, "Isolate node1").click();
-    await showLatest(t, page, ".link.cut .cross", count - 1);
+    await showLatest(page, ".link.cut .cross", count - 1);
     t.is(await page.locator(".say p").first().textContent(), "node1 is cut off from all other nodes.");
     t.deepEqual(await page.locator(".node.cut-off h2").allTextContents(), ["node1"]);
     await page.getByLabel("Quiz").check();
@@ -39,9 +39,9 @@ for (const count of [3, 5, 7]) {
     await page.reload();
     await page.setViewportSize(PHONE);
     await button(page, "Rejoin node1").click();
-    await showLatest(t, page, ".link.cut", 0);
+    await showLatest(page, ".link.cut", 0);
     await button(page, "Write").click();
-    await showLatest(t, page, ".message.data", count - 1);
+    await showLatest(page, ".message.data", count - 1);
     t.deepEqual(await findCovered(page, false), [], "a phone");
     const formEnd = await page.evaluate<number>('document.querySelector(".write").getBoundingClientRect().bottom + scrollY');
     t.true(formEnd < PHONE.height, "the form and the links are on the first screen");
@@ -52,7 +52,7 @@ for (const count of [3, 5, 7]) {
 test.serial("a write travels far, and covers nothing on its way", async (t) => {
   const { page, faults } = await openStage(t, 3);
   await button(page, "Write").click();
-  await showLatest(t, page, ".message.data", 2);
+  await showLatest(page, ".message.data", 2);
   await page.evaluate(freezeAt(0));
   await page.emulateMedia({ reducedMotion: "no-preference" });
   const positions: { readonly x: number }[][] = [];

@@ -24,7 +24,7 @@ const fresh = (): Partial<ServeOptions> => ({
 });
 
 const untilActive = (t: ExecutionContext, node: RunningNode): Promise<void> =>
-  until(t, "the prefixes", async () => (await node.command("EXISTS lock:a name:a")) === "(integer) 0", [node]);
+  until("the prefixes", async () => (await node.command("EXISTS lock:a name:a")) === "(integer) 0", [node]);
 
 /** The nodes are no peers, so only etcd can carry a key from one to the other. */
 async function startTwo(t: ExecutionContext): Promise<[TestNode, TestNode]> {
@@ -154,7 +154,7 @@ test.serial("the MQTT bridge neither publishes nor accepts agreed keys", async (
     ["plain"],
   );
   for (const key of ["lock:a", "lock:b", "last"]) await other.publish(entry(key, { value: "theirs", clock: { go: 1 } }));
-  await until(t, "the last message", () => node.kv.get("last"));
+  await until("the last message", () => node.kv.get("last"));
   t.is(await node.command("MGET lock:a lock:b"), '1) "mine"\n2) (nil)');
   t.is(node.kv.status().keys, 2);
 });

@@ -13,7 +13,8 @@ import type { KvEvent, KvListing, KvOperation, KvRangeOptions } from "../../../l
 import { createNode } from "../../../lib/server/embedded.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { eventually, startLossyProxy } from "./support.ts";
+import { waitFor } from "../../support/wait.ts";
+import { startLossyProxy } from "./support.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -46,7 +47,7 @@ test.serial("leases of replaced, deleted and rejected values are freed", async (
   const condition = { kind: "matching", tags: [(await valueOf(kv, "a"))!.tag] } as const;
   await kv.write([put("a", "2"), remove("b")]);
   await t.throwsAsync(kv.write([put("a", "3", { ttlMs: 600_000, condition })]), { code: "condition-failed" });
-  await eventually(async () => (await leaseCount()) === 0);
+  await waitFor("the leases to end", async () => (await leaseCount()) === 0);
 });
 
 test.serial("bytes and content types come back unchanged, and namespaces are separate", async (t) => {
@@ -124,7 +125,7 @@ test.serial("a key ends after its TTL, which increments keep and a touch changes
   await kv.write([remove("n", { touch: true })]);
   t.is((await valueOf(skewed, "n"))!.expiresInMs, undefined);
   await kv.write([remove("n", { touch: true, ttlMs: 50 })]);
-  await eventually(async () => (await valueOf(skewed, "n")) === undefined);
+  await waitFor("the key to expire", async () => (await valueOf(skewed, "n")) === undefined);
 });
 
 test.serial("a key ends although its writer is gone", async (t) => {
@@ -132,7 +133,7 @@ test.serial("a key ends although its writer is gone", async (t) => {
   const [writer, reader] = [open(), open()];
   await writer.write([put("k", "1", { ttlMs: 500 })]);
   writer.close();
-  await t.notThrowsAsync(eventually(async () => (await valueOf(reader, "k")) === undefined));
+  await t.notThrowsAsync(waitFor("the key to expire", async () => (await valueOf(reader, "k")) === undefined));
 });
 
 test("the lease bounds the remaining time, and the clock only refines it", (t) => {
@@ -243,18 +244,18 @@ test.serial("a watch tells deletion from expiry, resumes after a break, and repo
   watching.watch("w", { onEvent: ({ kind, key }: KvEvent) => seen.push(`${kind} ${key}`), onGap: () => seen.push("gap") });
   for (const one of [put("other", "1"), put("w1", "1", { ttlMs: 600_000 }), remove("w1"), put("w2", "1", { ttlMs: 20 })])
     await kv.write([one]);
-  await eventually(() => seen.length === 4);
+  await waitFor("four events", () => seen.length === 4);
   proxy.cut();
   await kv.write([put("w3", "1")]);
   proxy.heal();
-  await eventually(() => seen.length === 5);
+  await waitFor("five events", () => seen.length === 5);
   proxy.cut();
   for (const key of ["w4", "w5"]) await kv.write([put(key, "1")]);
   await etcd.client.compact(kv.backend.link.header!.revision);
   proxy.heal();
-  await eventually(() => seen.length === 6);
+  await waitFor("six events", () => seen.length === 6);
   await kv.write([put("w6", "1")]);
-  await eventually(() => seen.length === 7);
+  await waitFor("seven events", () => seen.length === 7);
   t.deepEqual(seen, ["put w1", "delete w1", "put w2", "expire w2", "put w3", "gap", "put w6"]);
 });
 
@@ -268,5 +269,5 @@ test.serial("while etcd is halted every call is refused and names who is missing
   for (const call of [() => kv.read(["k"]), () => kv.list({ limit: 1 }), () => kv.write([put("k", "2")])])
     await t.throwsAsync(call, refusal);
   etcd.signal("SIGCONT");
-  await eventually(async () => (await textOf(kv, "k").catch(() => undefined)) === "1");
+  await waitFor("the key to be readable", async () => (await textOf(kv, "k").catch(() => undefined)) === "1");
 });

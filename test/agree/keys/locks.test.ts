@@ -5,12 +5,13 @@ import { once } from "node:events";
 import test, { type ExecutionContext } from "ava";
 
 import type { RunningNode } from "../../../lib/server/serve.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { MAIN } from "../../support/launch.ts";
 import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
-import { eventually, startLossyProxy } from "./support.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
+import { startLossyProxy } from "./support.ts";
 
 let etcd: TestEtcd;
 test.before(async () => void (etcd = await startEtcd()));
@@ -21,7 +22,7 @@ const LONG = { ttlMs: 600_000 };
 async function cluster(t: ExecutionContext, count: number): Promise<RunningNode[]> {
   const agree = { endpoints: [etcd.url], namespace: `${randomUUID()}/` };
   const nodes = await startCluster(t, count, { agree, merge: [{ prefix: "lock:", policy: "agreed" }] });
-  for (const node of nodes) await until(t, "agreed keys are served", async () => (await node.command("GET lock:a")) === "(nil)", nodes);
+  for (const node of nodes) await until("agreed keys are served", async () => (await node.command("GET lock:a")) === "(nil)", nodes);
   return nodes;
 }
 
@@ -96,7 +97,7 @@ test.serial("a waiter whose lease expires before it learns of its grant goes on 
     ttlMs: 2_000,
     onWait: ({ code }) => reasons.push(code),
   });
-  await eventually(() => reasons.includes("condition-failed"));
+  await waitFor("a failed condition", () => reasons.includes("condition-failed"));
   const other = (await delay) as Awaited<typeof waiter>;
   await other.release();
   const lock = await waiter;
@@ -110,7 +111,7 @@ test.serial("a lock outlasts a restart of etcd and the loss of its node", async 
   t.teardown(() => lock.release());
   await Promise.all([first.stop(), etcd.kill()]);
   await etcd.start();
-  await eventually(async () => (await second.command("EXISTS lock:a")) === "(integer) 1");
+  await waitFor("the lock to be taken", async () => (await second.command("EXISTS lock:a")) === "(integer) 1");
   await t.throwsAsync(connect(second.url).lock("lock:a", { waitMs: 0 }), { code: "condition-failed" });
   t.true(await lock.release());
   t.is(await second.command("GET lock:a"), "(nil)");
@@ -138,7 +139,7 @@ test.serial("concord lock passes the fencing number and the exit code, and stops
   t.is(await node!.command("GET lock:a"), "(nil)");
 
   const paused = command(t, "lock:a", at, "--ttl=4", "--", "sh", "-c", "echo started; sleep 120; echo late");
-  await eventually(() => paused.output.includes("started"));
+  await waitFor("the command to start", () => paused.output.includes("started"));
   paused.child.kill("SIGSTOP");
   const next = await connect(node!.url).lock("lock:a", LONG);
   paused.child.kill("SIGCONT");
@@ -153,9 +154,12 @@ test.serial("concord lock passes the fencing number and the exit code, and stops
 test.serial("a held lock is renewed, and its signal aborts when the key is deleted", async (t) => {
   const [node] = await cluster(t, 1);
   const lock = await connect(node!.url).lock("lock:a", { ttlMs: 6_000 });
-  await eventually(async () => lock.signal.aborted || (await node!.command("GET lock:a")).includes("fence"));
+  await waitFor(
+    "the lock to be lost or written again",
+    async () => lock.signal.aborted || (await node!.command("GET lock:a")).includes("fence"),
+  );
   t.false(lock.signal.aborted);
   await node!.command("DEL lock:a");
-  await eventually(() => lock.signal.aborted);
+  await waitFor("the lock to be lost", () => lock.signal.aborted);
   t.false(await lock.release());
 });

@@ -1,6 +1,5 @@
 import { randomUUID } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import test, { type ExecutionContext } from "ava";
@@ -12,9 +11,11 @@ import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
 import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
-import { freePorts, startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { connect, createClient } from "../../support/patience.ts";
+import { freePort, freePorts } from "../../support/ports.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 import { startLossyProxy } from "./support.ts";
 
 let etcd: TestEtcd;
@@ -23,12 +24,6 @@ test.after.always(() => etcd.stop());
 
 const merge = [{ prefix: "lock:", policy: "agreed" }] as const;
 const freshEtcd = (): Partial<ServeOptions> => ({ agree: { endpoints: [etcd.url], namespace: `${randomUUID()}/` } });
-
-function folderFor(t: ExecutionContext): string {
-  const folder = mkdtempSync(join(tmpdir(), "concord-agreed-"));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-  return folder;
-}
 
 async function call(node: RunningNode, method: string, path: string, body?: string): Promise<{ status: number; text: string }> {
   const response = await fetch(node.url + path, { method, body: body ?? null, headers: { "content-type": "application/json" } });
@@ -39,7 +34,7 @@ const textAt = async (node: RunningNode, key: string): Promise<string> => (await
 
 function untilActive(t: ExecutionContext, nodes: readonly RunningNode[]): Promise<void> {
   const isActive = async (node: RunningNode) => (await call(node, "GET", "/status")).text.includes('{"prefix":"lock:","state":"active"}');
-  return until(t, "the prefix is active", async () => (await Promise.all(nodes.map(isActive))).every(Boolean), nodes);
+  return until("the prefix is active", async () => (await Promise.all(nodes.map(isActive))).every(Boolean), nodes);
 }
 
 test.serial("races between nodes have one winner through every interface, and no node stores the keys itself", async (t) => {
@@ -51,14 +46,14 @@ test.serial("races between nodes have one winner through every interface, and no
   t.deepEqual(await race((node) => node.command("INCR lock:n")), ["(integer) 1", "(integer) 2", "(integer) 3"]);
   t.deepEqual(await race(async (node) => (await call(node, "POST", "/key", '{"lock:k":"v"}')).status), ["200", "409", "409"]);
   await call(nodes[0]!, "POST", "/replicate", '[{"key":"lock:n","value":99},{"key":"plain","value":1}]');
-  await until(t, "the other pair is stored", () => nodes[0]!.kv.get("plain"));
+  await until("the other pair is stored", () => nodes[0]!.kv.get("plain"));
   t.is(await textAt(nodes[1]!, "lock:n"), "3");
   for (const key of ["lock:n", inDatabase(2, "lock:n")]) t.throws(() => nodes[0]!.kv.get(key), { code: "elsewhere" });
   for (const node of nodes) t.deepEqual(node.kv.list({ prefix: "lock:", limit: 9 }).entries, []);
 });
 
 test.serial("a node without the rule learns the prefix, remembers it, and does not start without --agree again", async (t) => {
-  const [shared, folder] = [freshEtcd(), folderFor(t)];
+  const [shared, folder] = [freshEtcd(), await temporaryFolder(t)];
   const first = await startTestNode(t, { ...shared, merge });
   await untilActive(t, [first]);
   await call(first, "PUT", "/v1/kv/lock:a", "1");
@@ -70,14 +65,14 @@ test.serial("a node without the rule learns the prefix, remembers it, and does n
   const third = await startTestNode(t, { join: [first.address] });
   let failure: Error | undefined;
   void third.failed.then((error) => (failure = error));
-  await until(t, "a newcomer without --agree stops", () => failure, [first, third]);
+  await until("a newcomer without --agree stops", () => failure, [first, third]);
   t.regex(failure!.message, /"lock:" in etcd, and this node would not/);
 });
 
 test.serial("a new node serves no key until it has learnt the prefixes, also after a restart and beside another new node", async (t) => {
-  const [shared, folder, proxy] = [freshEtcd(), folderFor(t), await startLossyProxy(t, etcd.url)];
-  const [port] = await freePorts(1);
-  const old = { ...shared, merge, port: port!, folder: folderFor(t) };
+  const [shared, folder, proxy] = [freshEtcd(), await temporaryFolder(t), await startLossyProxy(t, etcd.url)];
+  const port = await freePort();
+  const old = { ...shared, merge, port, folder: await temporaryFolder(t) };
   const holder = await startTestNode(t, old);
   await untilActive(t, [holder]);
   t.is(await holder.command("SET lock:job A NX PX 900000"), "OK");
@@ -99,7 +94,7 @@ test.serial("a new node serves no key until it has learnt the prefixes, also aft
   t.is((await call(node, "PUT", "/v1/locks/lock:job?holder=B&ttl=9")).status, 503);
 
   const back = await startTestNode(t, old);
-  await until(t, "a peer has sent the list", async () => (await node.command("SET plain 1")) === "OK", [node, other, back]);
+  await until("a peer has sent the list", async () => (await node.command("SET plain 1")) === "OK", [node, other, back]);
   t.regex(await node.command("SET lock:job B NX"), /CLUSTERDOWN/);
   proxy.heal();
   await untilActive(t, [node]);
@@ -131,24 +126,24 @@ test.serial("a watch says when its node has lost etcd, and the client moves on; 
   t.teardown(() => watch.close());
 
   proxy.cut();
-  await until(t, "the client has moved", () => seen.includes("reset"));
+  await until("the client has moved", () => seen.includes("reset"));
   t.is(watch.node, healthy.url);
   await healthy.command("SET lock:a 1");
-  await until(t, "the change", () => seen.includes("put"));
+  await until("the change", () => seen.includes("put"));
   const late = await read("");
-  await until(t, "a new reader is told too", () => late.text.includes("event: unavailable"));
+  await until("a new reader is told too", () => late.text.includes("event: unavailable"));
   proxy.heal();
-  await until(t, "the delayed change", () => agreed.text.includes("event: put"));
+  await until("the delayed change", () => agreed.text.includes("event: put"));
   t.regex(agreed.text, /event: unavailable\ndata: \{"why":"agreed keys are unavailable[^]*event: available[^]*event: put/);
   t.notRegex(ordinary.text, /event:/);
 
   await healthy.command("SET plain 1");
   const isCounted = async () => /^keys +2, of which 1 agreed$/m.test((await runCommand(status, [`--node=${healthy.url}`])).stdout);
-  await until(t, "the count", isCounted);
+  await until("the count", isCounted);
 });
 
 test.serial("existing keys keep a prefix pending until they are exported and deleted, and can then be imported", async (t) => {
-  const folder = folderFor(t);
+  const folder = await temporaryFolder(t);
   const before = await startTestNode(t, { folder });
   await call(before, "PUT", "/v1/kv/lock:old", "7");
   await before.stop();
@@ -173,7 +168,7 @@ test.serial(
     await nodes[0]!.keys.write([...old, "a", "b", "z"].map((key) => ({ key, value: Buffer.from("7") })));
     t.true(nodes.every(({ kv }) => kv.count({ prefix: "lock:" }).count > 0));
     nodes.push(await startTestNode(t, { ...RING, ...shared, merge, join: [nodes[0]!.address] }));
-    await settled(t, nodes);
+    await settled(nodes);
     const node = nodes[2]!;
     const exported = (await call(node, "GET", "/v1/export?prefix=lock:")).text;
     t.like(JSON.parse((await call(node, "DELETE", "/v1/kv?prefix=lock:")).text), { deleted: 20 });
@@ -186,7 +181,7 @@ test.serial(
 );
 
 test.serial("one backup of a ring holds its partitions and its agreed keys, and both are restored from shares", async (t) => {
-  const [home, stopping] = [folderFor(t), new AbortController().signal];
+  const [home, stopping] = [await temporaryFolder(t), new AbortController().signal];
   const start = async (folderOf: (at: number) => string | undefined) => {
     const shared = { ...freshEtcd(), merge, copies: 1 };
     const nodes = await startRing(t, 2, (at) => ({ ...shared, folder: folderOf(at) }));
@@ -209,7 +204,7 @@ test.serial("a prefix stays pending while a member runs without --agree", async 
   const plain = await startTestNode(t, { name: "plain" });
   const node = await startTestNode(t, { ...freshEtcd(), merge, peers: [plain.address] });
   const isExplained = async () => /confirmed by plain/.test((await call(node, "PUT", "/v1/kv/lock:a", "1")).text);
-  await until(t, "the refusal names the member", isExplained, [plain, node]);
+  await until("the refusal names the member", isExplained, [plain, node]);
   t.is((await call(node, "PUT", "/v1/kv/other", "1")).status, 200);
 });
 
@@ -217,7 +212,7 @@ test.serial("without etcd a lone node serves agreed keys and refuses members, an
   const lone = await startTestNode(t, { merge });
   t.is(await lone.command("SET lock:a me NX"), "OK");
   const joiner = await startTestNode(t, { join: [lone.address] });
-  await until(t, "the joiner is refused", () => joiner.kv.status().peers[0]?.status === "dead", [lone, joiner]);
+  await until("the joiner is refused", () => joiner.kv.status().peers[0]?.status === "dead", [lone, joiner]);
   t.deepEqual([lone.kv.status().peers, joiner.kv.get("lock:a")], [[], undefined]);
   const peers = [`http://localhost:${(await freePorts(1))[0]}`];
   await t.throwsAsync(startTestNode(t, { merge, peers }), { code: "invalid", message: /needs etcd: start every node with --agree/ });
@@ -228,7 +223,7 @@ test.serial("without etcd a lone node serves agreed keys and refuses members, an
 test.serial(
   "a backup brings agreed keys back into a new etcd, a lone node or a running cluster, but never over a newer history",
   async (t) => {
-    const [shared, home, stopping] = [freshEtcd(), folderFor(t), new AbortController().signal];
+    const [shared, home, stopping] = [freshEtcd(), await temporaryFolder(t), new AbortController().signal];
     const source = await startTestNode(t, { ...shared, merge });
     await untilActive(t, [source]);
     for (const line of ["SET lock:a 1 EX 6000", "SET lock:b 2", "SET plain 3"]) await source.command(line);
@@ -253,7 +248,7 @@ test.serial(
     }
 
     const late = await restored(shared);
-    await until(t, "the keys are skipped", () => late.lines.some((line) => line.includes("3 agreed keys of the restored backup were not")));
+    await until("the keys are skipped", () => late.lines.some((line) => line.includes("3 agreed keys of the restored backup were not")));
     t.is(await late.command("GET lock:b"), "(nil)");
 
     const client = createClient({ node: source.url });

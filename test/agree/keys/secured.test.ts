@@ -2,7 +2,8 @@
 import test, { type ExecutionContext } from "ava";
 import type { ServeOptions } from "../../../lib/server/serve.ts";
 import { startEtcd } from "../../support/etcd.ts";
-import { freePorts, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
+import { freePorts } from "../../support/ports.ts";
 import { certificatesFor, secretFile } from "../../support/secrets.ts";
 
 const merge = [{ prefix: "lock:", policy: "agreed" }] as const;
@@ -19,13 +20,13 @@ async function startWithTls(t: ExecutionContext, needsCertificate: boolean) {
 /** Uses every kind of etcd request that keys need: ranges, transactions, leases and a watch. */
 async function useKeys(t: ExecutionContext, agree: NonNullable<ServeOptions["agree"]>): Promise<void> {
   const node = await startTestNode(t, { agree, merge });
-  await until(t, "the prefix", async () => (await node.command("GET lock:a")) === "(nil)", [node]);
+  await until("the prefix", async () => (await node.command("GET lock:a")) === "(nil)", [node]);
   const events: string[] = [];
   t.teardown(node.keys.watch("lock:", { onEvent: ({ kind, key }) => void events.push(`${kind} ${key}`), onGap: () => undefined }));
   const replies: string[] = [];
   for (const line of ["INCR lock:a", "KEYS lock:*", "DEL lock:a", "SET lock:b 1 NX PX 1500"]) replies.push(await node.command(line));
   t.deepEqual(replies, ["(integer) 1", '1) "lock:a"', "(integer) 1", "OK"]);
-  await until(t, "the expiry", () => events.length === 4);
+  await until("the expiry", () => events.length === 4);
   t.deepEqual(events, ["put lock:a", "delete lock:a", "put lock:b", "expire lock:b"]);
 }
 

@@ -1,18 +1,8 @@
-/** Helpers for the tests of agreed keys and locks. */
+/** An HTTP proxy that loses chosen requests or responses. */
 import { createServer, request as send } from "node:http";
-import { setTimeout as sleep } from "node:timers/promises";
 
 import type { ExecutionContext } from "ava";
-import { PATIENCE_MS } from "../../support/patience.ts";
 import { serveDuring } from "../../support/ports.ts";
-
-export async function eventually(isTrue: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + PATIENCE_MS;
-  while (!(await isTrue())) {
-    if (performance.now() > deadline) throw new Error(`never became true: ${isTrue.toString()}`);
-    await sleep(20);
-  }
-}
 
 export interface LossyProxy {
   readonly url: string;

@@ -10,10 +10,12 @@ import { createMemberTls } from "../../../lib/agree/member/certificates.ts";
 import { createClusterKey, readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { findingsIn } from "../../../lib/web/run/findings.ts";
 import { memberState } from "../../../lib/web/run/verdict.ts";
-import { freePorts, plainEnvironment, waitFor } from "../../e2e/support.ts";
+import { plainEnvironment } from "../../support/processes.ts";
 import { AgreeGroup, type AgreeNode } from "../../support/agree-group.ts";
 import { MAIN } from "../../support/launch.ts";
+import { freePort } from "../../support/ports.ts";
 import { clusterKeyFile } from "../../support/secrets.ts";
+import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
 
 test("when all members move at once, the move is named, and its remedy keeps the keys", async (t) => {
@@ -21,7 +23,7 @@ test("when all members move at once, the move is named, and its remedy keeps the
   const [first, second] = nodes as [AgreeNode, AgreeNode];
   await group.check(nodes);
   for (const node of [second, first]) await node.end("SIGTERM");
-  for (const node of nodes) node.etcdPort = (await freePorts(1))[0]!;
+  for (const node of nodes) node.etcdPort = await freePort();
   await Promise.all(nodes.map((node) => node.start()));
   const remedy = /n1, n2 have moved\. Start a majority at their old addresses.*(--agree-recover=\w+)/;
   const [, flag] = await waitFor("the finding", async () => remedy.exec(await first.attention()) ?? undefined, { nodes });

@@ -14,7 +14,7 @@ test("the page and the status show members, leader and majority, and the remedy 
   const [first, second] = [nodes[0]!, nodes[1]!];
   const status = async () => (await (await fetch(`${first.url}/status`)).json()) as NodeReport;
   const isWhole = ({ agreement }: NodeReport) => agreement?.hasMajority === true && agreement.voters === 2;
-  await until(t, "a group of two", async () => isWhole(await status()), nodes);
+  await until("a group of two", async () => isWhole(await status()), nodes);
   const { page, faults } = await openPage(t, first.url);
   const card = page.getByRole("region", { name: "Agreed keys" });
   await card.getByText(/2 of 2 voting members are up, a majority is 2, and the leader is localhost:\d+\./).waitFor();
@@ -22,7 +22,7 @@ test("the page and the status show members, leader and majority, and the remedy 
 
   await second.stop();
   const why = `2 of 2 etcd members must be up, and ${second.name} is missing`;
-  await until(t, "the loss of the majority", async () => (await status()).agreement?.why === why, [first]);
+  await until("the loss of the majority", async () => (await status()).agreement?.why === why, [first]);
   await card.getByText(`Agreed keys are unavailable: ${why}.`).waitFor();
   await page.getByText(/restart one surviving voter with --agree-recover=\w+/).waitFor();
   t.deepEqual([await findVisualFaults(page), faults], [[], []]);
@@ -32,7 +32,7 @@ test("the page and the status show members, leader and majority, and the remedy 
 
 test("the Keys view lists, edits and deletes an agreed key, and follows its changes", async (t) => {
   const node = await startTestNode(t, { agree: { port: 0 }, merge: [{ prefix: "lock", policy: "agreed" }] });
-  await until(t, "a write", async () => (await node.command("SET locked 41")) === "OK", [node]);
+  await until("a write", async () => (await node.command("SET locked 41")) === "OK", [node]);
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
   const press = (name: string) => page.getByRole("button", { name, exact: true }).click();
   const shows = (hasText: RegExp) => page.locator("pre", { hasText }).waitFor();

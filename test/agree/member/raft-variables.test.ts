@@ -4,8 +4,8 @@ import { join } from "node:path";
 import test from "ava";
 import { startWithRaftVariables } from "../../../cmd/cli/raft-variables.ts";
 import { startNode } from "../../../lib/server/serve.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { logInto } from "../../support/nodes.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 import { needTool } from "../../torture/tools.ts";
 
 needTool("etcd");

@@ -9,11 +9,11 @@ import { MemberFolder } from "../../../lib/agree/member/folder.ts";
 import { checkProgram, versionProblem } from "../../../lib/agree/member/program.ts";
 import type { AgreementView } from "../../../lib/core/interface/status.ts";
 import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { startEtcd } from "../../support/etcd.ts";
-import { freePorts, startTestNode, until } from "../../support/nodes.ts";
-import { listenOn } from "../../support/ports.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
+import { freePort, freePorts, listenOn } from "../../support/ports.ts";
 import { certificatesFor, secretFile } from "../../support/secrets.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 import { startLossyProxy } from "../keys/support.ts";
 
 const merge = [{ prefix: "lock:", policy: "agreed" }] as const;
@@ -39,7 +39,7 @@ test.serial("without etcd, a lone node starts and refuses members, and a node wi
   await refuses(t, { agree: {}, join: [lone.address], folder }, /etcd is not on PATH.*apt install etcd-server/);
   t.false(existsSync(folder));
   const other = await startTestNode(t, { join: [lone.address] });
-  await until(t, "the refusal", () => other.kv.status().peers[0]?.status === "dead", [other]);
+  await until("the refusal", () => other.kv.status().peers[0]?.status === "dead", [other]);
   t.deepEqual(lone.kv.status().peers, []);
 });
 
@@ -71,7 +71,7 @@ test("unsafe and contradictory settings are refused", async (t) => {
   await refuses(t, { agree: { endpoints, caFile: "ca.crt" } }, /require https/);
   await refuses(t, { agree: { loginFile: "login" } }, /only to an existing cluster/);
   await refuses(t, { agree: { endpoints, loginFile: await secretFile(t, "no password") } }, /USER:PASSWORD/);
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const taken = await listenOn(port);
   t.teardown(() => void taken?.close());
   await refuses(t, { agree: { port } }, /etcd cannot listen on 127\.0\.0\.1:\d+/);
@@ -89,7 +89,7 @@ test("--agree takes a value only if it is attached or a URL", (t) => {
 test("a folder too deep for a socket gets a private temporary one, and a lost state file is not guessed", async (t) => {
   const deep = join(await temporaryFolder(t), "x".repeat(120));
   const node = await startTestNode(t, { folder: deep, port: 0, agree: {} });
-  await until(t, "a leader", async () => (await statusOf(node)).agreement?.hasMajority);
+  await until("a leader", async () => (await statusOf(node)).agreement?.hasMajority);
   await node.stop();
   const folder = new MemberFolder(deep);
   t.is(statSync(folder.temporary!).mode & 0o777, 0o700);
@@ -107,11 +107,11 @@ test("at a full quota, locks can be released and keys deleted, and writes then r
     const response = await fetch(`${node.url}/v1/${path}`, { method, body: body ?? null });
     return { status: response.status, text: await response.text() };
   };
-  await until(t, "the lock", async () => (await send("PUT", "locks/lock:job?holder=a&ttl=600")).status === 200, [node]);
+  await until("the lock", async () => (await send("PUT", "locks/lock:job?holder=a&ttl=600")).status === 200, [node]);
   // Upkeep clears the alarm until the live keys alone fill the quota.
   let count = 0;
   const isFull = async () => (await send("PUT", `kv/lock:${count++}`, "x".repeat(40_000))).status === 507;
-  await until(t, "a full quota", async () => (await isFull()) && (await statusOf(node)).agreement!.bytes! > 2_000_000, [node]);
+  await until("a full quota", async () => (await isFull()) && (await statusOf(node)).agreement!.bytes! > 2_000_000, [node]);
   const refusal = await send("PUT", "kv/lock:large", "x".repeat(500_000));
   t.is(refusal.status, 507);
   t.regex(refusal.text, /etcd has reached its quota.*--agree-quota/);
@@ -121,7 +121,7 @@ test("at a full quota, locks can be released and keys deleted, and writes then r
   t.is(await node.command("DEL lock:0 lock:1 lock:none"), "(integer) 2");
   t.is((await send("DELETE", "kv/lock:2")).status, 200);
   t.is((await send("DELETE", "kv?prefix=lock:")).status, 200);
-  await until(t, "a write", async () => (await send("PUT", "kv/lock:large", "x".repeat(500_000))).status < 300, [node]);
+  await until("a write", async () => (await send("PUT", "kv/lock:large", "x".repeat(500_000))).status < 300, [node]);
 });
 
 test("an existing cluster is used with TLS and a login", async (t) => {
@@ -144,7 +144,7 @@ test("an existing cluster is used with TLS and a login", async (t) => {
   await refuses(t, { agree: { ...agree, loginFile: await secretFile(t, "root:wrong\n") } }, /authentication failed/);
   const loginFile = await secretFile(t, "root:a: #secret\n");
   const node = await startTestNode(t, { agree: { ...agree, loginFile }, merge });
-  await until(t, "a write", async () => (await fetch(`${node.url}/v1/kv/lock:a`, { method: "PUT", body: "1" })).ok, [node]);
+  await until("a write", async () => (await fetch(`${node.url}/v1/kv/lock:a`, { method: "PUT", body: "1" })).ok, [node]);
   const status = await statusOf(node);
   t.like(status.agreement, { mode: "external", leader: "test", voters: 1 });
   t.notRegex(JSON.stringify([status, node.lines]), /#secret/);

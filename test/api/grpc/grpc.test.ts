@@ -93,7 +93,7 @@ test("commands run in unary and streaming calls, and report their errors", async
   await run("HSET", "session", "code", "1234", "2");
   t.is(String((await run("HGET", "session", "code")).value), "1234", "seconds, and not at once");
   t.is(Number((await run("HTTL", "session", "FIELDS", "1", "code")).list.values[0]) > 0, true);
-  await until(t, "the field has expired", async () => (await run("HGET", "session", "code")).result === undefined);
+  await until("the field has expired", async () => (await run("HGET", "session", "code")).result === undefined);
   t.deepEqual(Object.keys((await run("HGETALL", "session")).fields.fields as object), ["user"]);
 
   const conversation = stream("StreamCommand");
@@ -239,9 +239,9 @@ test("shutdown finishes the running call, and sends streaming clients to another
   const parted = once(conversation, "error");
   conversation.write({ command: "GET", key: "k" });
   await once(conversation, "data");
-  await until(t, "it is watched", () => statuses.length === 1);
+  await until("it is watched", () => statuses.length === 1);
   const writing = kv.call("Put", { key: "k", value: "v" });
-  await until(t, "the write has come", () => kv.call("Get", { key: "k" }).then(() => true));
+  await until("the write has come", () => kv.call("Get", { key: "k" }).then(() => true));
   const stopped = node.stop();
   t.is(((await parted) as [ServiceError])[0].code, status.UNAVAILABLE);
   release();

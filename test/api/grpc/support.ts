@@ -3,8 +3,8 @@ import { join } from "node:path";
 import { ROOT } from "../../support/launch.ts";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync, type Options } from "@grpc/proto-loader";
-import type { Teardown } from "../../e2e/support.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
+import type { Teardown } from "../../support/teardown.ts";
 
 const FOLDER = join(ROOT, "lib/grpc/proto/");
 const OPTIONS: Options = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true };

@@ -1,11 +1,11 @@
 /** Small Hono apps and servers for tests of the HTTP layer that need no node. */
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import type { ExecutionContext } from "ava";
 import { admit } from "../../../lib/api/http/admission.ts";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
 import { createHono, type FetchApp, type Handler } from "../../../lib/api/http/exchange/context.ts";
 import { handleRequest } from "../../../lib/net/listener/adapter.ts";
+import { serveDuring } from "../../support/ports.ts";
 
 /** The node's routing and admission middleware, with one handler for every path. */
 export function appResponding(handle: Handler): FetchApp {
@@ -17,10 +17,5 @@ export function appResponding(handle: Handler): FetchApp {
 /** Serves the app on a plain HTTP server and returns its URL. */
 export async function serveApp(t: ExecutionContext, app: FetchApp): Promise<string> {
   const server = createServer((incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => {
-    server.closeAllConnections();
-    server.close();
-  });
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `http://127.0.0.1:${await serveDuring(t, server)}`;
 }

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import test from "ava";
 import ts from "typescript";
 import type * as client from "../../../lib/client/sdk/connect.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { startTestNode } from "../../support/nodes.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 
 test("/client.js is a working module and can be revalidated with its ETag", async (t) => {
   const node = await startTestNode(t);

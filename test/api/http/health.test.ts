@@ -77,7 +77,7 @@ async function metricsOf(t: ExecutionContext, url: string): Promise<Map<string, 
 
 test("metrics count requests, writes and repairs", async (t) => {
   const [a, b] = await startCluster(t, 2);
-  await until(t, "both are up", () => [a!, b!].every(({ lines }) => lines.includes("All peers are up")), [a!, b!]);
+  await until("both are up", () => [a!, b!].every(({ lines }) => lines.includes("All peers are up")), [a!, b!]);
   await send(a!.url, "POST", "/store?w=2", { body: '{"key":"k","value":1}' });
   await a!.kv.write(
     [
@@ -88,8 +88,8 @@ test("metrics count requests, writes and repairs", async (t) => {
   );
   await send(a!.url, "POST", "/store", { body: "{" });
   for (let i = 0; i < 3; i++) await send(a!.url, "GET", `/store/key?key=${i === 0 ? "k" : "none"}`);
-  await until(t, "b repairs", () => b!.kv.get("l") !== undefined, [a!, b!]);
-  await until(t, "they agree", () => b!.kv.status().peers[0]?.inSync === true && a!.kv.status().peers[0]?.inSync === true, [a!, b!]);
+  await until("b repairs", () => b!.kv.get("l") !== undefined, [a!, b!]);
+  await until("they agree", () => b!.kv.status().peers[0]?.inSync === true && a!.kv.status().peers[0]?.inSync === true, [a!, b!]);
   const ofA = await metricsOf(t, a!.url);
   const ofB = await metricsOf(t, b!.url);
   const value = (of: Map<string, number>, sample: string): number | undefined => of.get(sample);

@@ -2,6 +2,7 @@
  * A node repairs from a malicious peer over real sockets. Whatever the peer replies, the node keeps its data and counts the violation.
  * test/e2e/hostile.test.ts checks the memory use.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import type { Dot } from "../../../lib/core/data/dot.ts";
@@ -19,7 +20,7 @@ import {
   siblingOf,
   type RepairHandler,
 } from "../../support/hostile-peer.ts";
-import { pause, startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 
 const KEYS = 20;
 
@@ -210,7 +211,7 @@ for (const [what, { lie, reason, kept = false, result }] of Object.entries(CASES
     peer.isReachable = true;
     // The node may first give the peer time to repair from it.
     const ended = () => node.kv.status().lastRepair?.result ?? "behind";
-    await until(t, "a repair has ended", () => ended() !== "behind", [node]);
+    await until("a repair has ended", () => ended() !== "behind", [node]);
     t.is(ended(), result);
     const refused = await violationsOf(node);
     if (reason !== undefined) t.true(refused.peers[reason]! >= 1, JSON.stringify(refused));
@@ -235,7 +236,7 @@ test("comparing with a malicious peer returns the error and changes nothing", as
   ];
   peer.summary = () => ({ ...EMPTY, root: "r".repeat(16), count: 7 });
   peer.isReachable = true;
-  await until(t, "the peer is up", () => node.kv.status().peers[0]?.status === "alive", [node]);
+  await until("the peer is up", () => node.kv.status().peers[0]?.status === "alive", [node]);
   for (const lie of lies) {
     peer.onRepairRequest = lie;
     const response = await fetch(`${node.url}/repair?dryRun=true&peer=${encodeURIComponent(peer.url)}`, { method: "POST" });
@@ -258,7 +259,7 @@ test("deletions that the peer proves with a dot each are applied, however many t
   const { node, peer, dots } = await start(t);
   const entries = dots.map((dot, i) => entryOf(`k${i}`, [], [dot, { incarnation: "honest!!", counter: i + 1 }]));
   t.deepEqual((await peer.push(node.url, entries)).reply, { kind: "push-ack", exchange: 1, accepted: true });
-  await pause(20);
+  await sleep(20);
   t.is(node.kv.status().keys, 0);
   t.is((await violationsOf(node)).valuesKept, 0);
 });

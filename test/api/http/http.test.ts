@@ -170,7 +170,7 @@ test("a write that reaches too few copies reports how many nodes stored it", asy
   await node.ready;
   let answer: TestResponse | undefined;
   void send(url, "POST", "/store?w=2", { body: '{"key":"a","value":1}' }).then((got) => (answer = got));
-  await until(t, "the response has arrived", () => answer !== undefined, [node]);
+  await until("the response has arrived", () => answer !== undefined, [node]);
   const { status, json } = answer as unknown as TestResponse;
   t.is(status, 503);
   t.regex(json.error, /^1 of 2 nodes hold the write durably; it stays/);

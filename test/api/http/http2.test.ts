@@ -3,12 +3,13 @@ import { readFileSync } from "node:fs";
 import { once } from "node:events";
 import { connect as connectHttp2Session, constants } from "node:http2";
 import { connect } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
 import { json, respond } from "../../../lib/api/http/exchange/response.ts";
 import { send, type TestRequestOptions } from "../../support/http.ts";
 import { readResponse, connectHttp2 } from "../../support/http2.ts";
-import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
 
@@ -73,7 +74,7 @@ test("the preface may arrive in pieces, and is not recognised after an HTTP/1.1 
   t.teardown(() => slow.destroy());
   for (const piece of pieces) {
     slow.write(piece);
-    await pause(5);
+    await sleep(5);
   }
   slow.write(Buffer.from("000000040000000000", "hex"));
   const [settings] = (await once(slow, "data")) as [Buffer];
@@ -95,7 +96,7 @@ test("an aborted body changes nothing", async (t) => {
   broken.on("error", () => undefined).write("new, but not all of it");
   await new Promise((resolve) => session.ping(resolve));
   socket.destroy();
-  await until(t, "the connection is closed", async () => /concord_http_connections 2\n/.test((await send(url, "GET", "/metrics")).text));
+  await until("the connection is closed", async () => /concord_http_connections 2\n/.test((await send(url, "GET", "/metrics")).text));
   t.is(Buffer.from(kv.get("k")!.value).toString(), "old");
 });
 
@@ -113,7 +114,7 @@ test.serial("oversized headers and a reset flood affect only the client that sen
       .close(constants.NGHTTP2_CANCEL);
     if (i % 50 === 0) await new Promise(setImmediate);
   }
-  await until(t, "the session is closed", () => session.destroyed || session.closed);
+  await until("the session is closed", () => session.destroyed || session.closed);
   t.is((await good.request("GET", "/ping")).status, 200);
 });
 
@@ -134,7 +135,7 @@ test("clients over the connection limit get 503, but a ping is served", async (t
   const server = await serve(t, new Promise((resolve) => (release = resolve)));
   const clients = [await connectHttp2(t, server.url), await connectHttp2(t, server.url), await connectHttp2(t, server.url)];
   const hanging = clients.map(({ request: ask }) => ask("GET", "/hang"));
-  await until(t, "all are connected", () => server.connections === 3);
+  await until("all are connected", () => server.connections === 3);
   const late = await connectHttp2(t, server.url);
   const rejected = await late.request("GET", "/quick");
   t.deepEqual([rejected.status, rejected.headers["retry-after"]], [503, "1"]);
@@ -174,7 +175,7 @@ test("a shutdown finishes the requests in progress and sends GOAWAY", async (t) 
   release();
   t.is((await hanging).text, "done");
   await closed;
-  await until(t, "the connection has ended", () => session.destroyed);
+  await until("the connection has ended", () => session.destroyed);
 });
 
 test("a client that reads a large response slowly is not cut off", async (t) => {
@@ -184,7 +185,7 @@ test("a client that reads a large response slowly is not cut off", async (t) => 
   // About 11 seconds in all, which is longer than a stalled reader is tolerated.
   for await (const chunk of stream as AsyncIterable<Buffer>) {
     received += chunk.length;
-    await pause(chunk.length / 90);
+    await sleep(chunk.length / 90);
   }
   t.is(received, 1_000_000);
 });
@@ -194,8 +195,8 @@ test("server-sent events work over HTTP/2", async (t) => {
   const stream = (await connectHttp2(t, url)).session.request({ ":path": "/v1/watch" });
   let text = "";
   stream.on("error", () => undefined).on("data", (chunk: Buffer) => (text += String(chunk)));
-  await until(t, "the stream is open", () => text.includes("id: "));
+  await until("the stream is open", () => text.includes("id: "));
   await kv.write([{ key: "k", value: Buffer.from("1") }]);
-  await until(t, "the event has arrived", () => text.includes("event: put"));
+  await until("the event has arrived", () => text.includes("event: put"));
   t.regex(text, /event: put\ndata: \{"key":"k"/);
 });

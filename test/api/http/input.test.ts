@@ -1,7 +1,8 @@
 /** Input validation over real sockets: both sides of every limit, and unusual keys. */
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import { send, sendRaw } from "../../support/http.ts";
-import { pause, startTestNode } from "../../support/nodes.ts";
+import { startTestNode } from "../../support/nodes.ts";
 
 const MIB = 1024 * 1024;
 
@@ -230,7 +231,7 @@ test("invalid bytes after a complete request do not replace its response", async
   // The body itself is invalid, so the request is incomplete and nothing is written.
   const chunked = "POST /store HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n";
   t.regex((await sendRaw(url, `${chunked}5\r\n{"key\r\nzz\r\n`)).text, /^HTTP\/1\.1 400 /);
-  await pause(20);
+  await sleep(20);
   t.is(kv.list({ prefix: "", limit: 10 }).entries.length, 1);
 });
 

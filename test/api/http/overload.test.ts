@@ -3,6 +3,7 @@ import { Agent, createServer, request, type IncomingMessage } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { once } from "node:events";
 import { text as textOf } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts";
 import { json } from "../../../lib/api/http/exchange/response.ts";
@@ -12,7 +13,7 @@ import type { Storage } from "../../../lib/core/ports.ts";
 import { createNode } from "../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
-import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { connectResp } from "../redis/resp-client.ts";
 import { appResponding } from "./apps.ts";
 
@@ -105,7 +106,7 @@ test("unread large responses are limited on every route, and the rest get 503 wi
     t.regex(text, /too many large responses/);
     t.is((await send(url, "GET", "/ping")).status, 200);
     for (const socket of stalled) socket.destroy();
-    await until(t, `all responses have ended: ${path}`, () => open === 0);
+    await until(`all responses have ended: ${path}`, () => open === 0);
     t.true((await send(url, "HEAD", path)).status < 400, path);
   }
 });
@@ -164,7 +165,7 @@ async function startCrowded(t: ExecutionContext): Promise<Crowded> {
 test("connections over the limit get 503, a ping is still served, and the server recovers", async (t) => {
   const { server, release } = await startCrowded(t);
   const served = [1, 2, 3].map(() => send(server.url, "GET", "/hang"));
-  await until(t, "three are served", () => server.connections >= 3);
+  await until("three are served", () => server.connections >= 3);
   const late = await send(server.url, "GET", "/quick");
   t.deepEqual([late.status, late.headers["retry-after"], late.headers.connection], [503, "1", "close"]);
   t.regex(late.json.error, /too many connections/);
@@ -176,7 +177,7 @@ test("connections over the limit get 503, a ping is still served, and the server
     (await Promise.all(served)).map(({ text }) => text),
     ["done", "done", "done"],
   );
-  await until(t, "the connections are gone", () => server.connections === 0);
+  await until("the connections are gone", () => server.connections === 0);
   t.is((await send(server.url, "GET", "/quick")).text, "/quick");
   t.is(server.meter.refused.get("overloaded"), 2);
 });
@@ -184,7 +185,7 @@ test("connections over the limit get 503, a ping is still served, and the server
 test("a connection that arrived over the limit is served once there is capacity", async (t) => {
   const { server, release } = await startCrowded(t);
   const served = [1, 2, 3].map(() => send(server.url, "GET", "/hang"));
-  await until(t, "three are served", () => server.connections >= 3);
+  await until("three are served", () => server.connections >= 3);
   const agent = new Agent({ keepAlive: true, maxSockets: 1 });
   t.teardown(() => agent.destroy());
   const get = async (path: string): Promise<number | undefined> => {
@@ -196,7 +197,7 @@ test("a connection that arrived over the limit is served once there is capacity"
   t.is(await get("/ping"), 200);
   release();
   await Promise.all(served);
-  await until(t, "the others are gone", () => server.connections === 1);
+  await until("the others are gone", () => server.connections === 1);
   t.is(await get("/quick"), 200);
 });
 
@@ -210,7 +211,7 @@ test("connections over the hard limit are dropped and counted", async (t) => {
     await once(socket, "connect");
   };
   for (let i = 0; i < 9; i++) await open();
-  await until(t, "three are closed", () => server.meter.droppedConnections >= 3);
+  await until("three are closed", () => server.meter.droppedConnections >= 3);
   t.true(server.connections <= 6);
 });
 
@@ -229,7 +230,7 @@ test("slices: all items are handled in order, and the event loop runs in between
   };
   setImmediate(count);
   t.true(slices.waiting >= 16, `${slices.waiting} of 20 wait`);
-  while (slices.waiting > 0) await pause(1);
+  while (slices.waiting > 0) await sleep(1);
   t.deepEqual(
     handled,
     Array.from({ length: 20 }, (_, i) => i),
@@ -264,7 +265,7 @@ test("pipelined large responses arrive whole, leave the memory budget to others,
   t.is((await send(url, "HEAD", "/store/key?key=large")).status, 200);
   socket.destroy();
   const aborted = async () => [...(await send(url, "GET", "/metrics")).text.matchAll(/status="aborted"\} (\d+)/g)];
-  await until(t, "all requests have ended", async () => (await aborted()).reduce((sum, [, count]) => sum + Number(count), 0) === 20);
+  await until("all requests have ended", async () => (await aborted()).reduce((sum, [, count]) => sum + Number(count), 0) === 20);
   const responses = await Promise.all([1, 2, 3].map(() => send(url, "GET", "/store/key?key=large")));
   t.deepEqual(
     responses.map(({ status }) => status),

@@ -1,12 +1,13 @@
 /** The listener chooses the protocol from a connection's first bytes, whenever and in whatever pieces they arrive. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { json } from "../../../lib/api/http/exchange/response.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { send, sendRaw } from "../../support/http.ts";
-import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
 
@@ -33,7 +34,7 @@ for (const isTls of [false, true]) {
 
   test(`a Redis client that is silent for longer than the HTTP header timeout is served, over ${over}`, async (t) => {
     const socket = await open(t, (await start(t)).port, isTls);
-    await pause(12_000);
+    await sleep(12_000);
     socket.write(PING);
     t.is(await readAll(socket), "+PONG\r\n+OK\r\n");
   });
@@ -50,7 +51,7 @@ for (const isTls of [false, true]) {
       const socket = await open(t, port, isTls);
       for (const piece of pieces) {
         socket.write(piece);
-        await pause(10);
+        await sleep(10);
       }
       t.regex(await readAll(socket), reply);
     }
@@ -77,10 +78,10 @@ test("silent connections do not lock other clients out, and do not delay a shutd
   const silent: Socket[] = [];
   for (let i = 0; i < 10; i++) {
     silent.push((await open(t, server.port)).resume());
-    await until(t, "the listener has accepted it", () => server.connections + server.meter.droppedConnections === silent.length);
+    await until("the listener has accepted it", () => server.connections + server.meter.droppedConnections === silent.length);
   }
   t.is((await send(server.url, "GET", "/quick")).text, "/quick");
-  await until(t, "the oldest has been closed", () => silent[0]!.destroyed);
+  await until("the oldest has been closed", () => silent[0]!.destroyed);
   t.false(silent.at(-1)!.destroyed);
   await server.close(600_000);
 });

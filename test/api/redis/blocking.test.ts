@@ -6,13 +6,13 @@ import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { NULL_ARRAY } from "../../../lib/api/commands/reply.ts";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
-import { createHeldStorage, createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { createDrivenNode, createHeldStorage, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { createDouble, routerOver } from "../../support/remote-double.ts";
 import { connectLines, type SendLine } from "./resp-client.ts";
 
 async function untilBlocked(t: ExecutionContext, send: SendLine, clients: number): Promise<void> {
-  await until(t, `${clients} clients wait`, async () => (await send("INFO clients")).includes(`blocked_clients:${clients}\r`));
+  await until(`${clients} clients wait`, async () => (await send("INFO clients")).includes(`blocked_clients:${clients}\r`));
 }
 
 /** Each line is sent by its own client, once the one before it waits. */
@@ -39,8 +39,8 @@ test("waiting clients are served in order, before one that arrives with the push
 test("a push on another node wakes a client, in its own database only", async (t) => {
   const nodes = await startCluster(t, 2);
   const [popper, watcher, pusher] = await Promise.all([0, 0, 1].map((at) => connectLines(t, nodes[at]!.port)));
-  await until(t, "the other node stores lists", async () => (await pusher!("RPUSH q zero")) === ":1", nodes);
-  await until(t, "the list has arrived", async () => (await popper!("LLEN q")) === ":1", nodes);
+  await until("the other node stores lists", async () => (await pusher!("RPUSH q zero")) === ":1", nodes);
+  await until("the list has arrived", async () => (await popper!("LLEN q")) === ":1", nodes);
   await Promise.all([popper!("SELECT 3"), pusher!("SELECT 3")]);
   const popped = popper!("BRPOP q 0");
   await untilBlocked(t, watcher!, 1);
@@ -63,7 +63,7 @@ test("a client that has gone takes nothing, also with commands behind its pop", 
 
 test("a pop whose client leaves during the commit is put back", async (t) => {
   const storage = createHeldStorage();
-  const node = createTestNode("a", { storage });
+  const node = createDrivenNode("a", { storage });
   await flushMicrotasks();
   while (storage.waiting > 0) await storage.release();
   const runner = createCommandRunner({ kv: (await node).kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
@@ -121,10 +121,10 @@ test("a forwarded pop waits at the holder, and ends there when its client leaves
   const [popper, pusher] = [await connectLines(t, port), await connectLines(t, port)];
   const leaver = connect(port, "127.0.0.1").resume();
   leaver.write("BLPOP q 0\r\n");
-  await until(t, "the first pop is forwarded", () => double.calls.length === 1);
+  await until("the first pop is forwarded", () => double.calls.length === 1);
   await once(leaver.end(), "close");
   const popped = popper("BLPOP q 0");
-  await until(t, "the second pop is forwarded", () => double.calls.length === 2);
+  await until("the second pop is forwarded", () => double.calls.length === 2);
   await pusher("RPUSH q a");
   t.is(await popped, "[$q $a]");
 });

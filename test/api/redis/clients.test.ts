@@ -137,7 +137,7 @@ test("ioredis: key expiry and listing", async (t) => {
   t.deepEqual([await redis.ttl("k0"), await redis.ttl("none")], [-1, -2]);
   t.is(await redis.expire("k1", -1), 1);
   await redis.set("k2", "soon", "PX", 30);
-  await until(t, "k2 expires", async () => (await redis.get("k2")) === null);
+  await until("k2 expires", async () => (await redis.get("k2")) === null);
   const seen: string[] = [];
   for await (const keys of redis.scanStream({ match: "k1?", count: 4 })) seen.push(...(keys as string[]));
   t.deepEqual(
@@ -316,14 +316,13 @@ test("two nodes: published messages reach the subscribers on both, in order", as
   let tried = 0;
   t.is(await far.get("none"), null, "in version 3 a client that listens may do anything else");
   await until(
-    t,
     "each knows what the other can read",
     async () => (tried += 1 + (await one.publish("n-s", "?"))) > 0 && received.other.length > 0,
     nodes,
   );
   t.deepEqual([await one.publish("news", "0"), await other.publish("news", "1")], [1, 1], "each counts its own");
   for (let i = 2; i < 300; i++) void one.publish("news", String(i));
-  await until(t, "all has come", () => received.one.length >= 300 && received.other.at(-1) === "news 299", nodes);
+  await until("all has come", () => received.one.length >= 300 && received.other.at(-1) === "news 299", nodes);
   t.true(received.other.length <= 300 + tried);
   received.other = received.other.filter((line) => line !== "n-s ?");
   const sent = Array.from({ length: 300 }, (_, i) => `news ${i}`);
@@ -339,7 +338,7 @@ test("two nodes: published messages reach the subscribers on both, in order", as
     [null, "OK"],
     [null, 1],
   ]);
-  await until(t, "the message is published at the commit", () => received.one.at(-1) === "news together", nodes);
+  await until("the message is published at the commit", () => received.one.at(-1) === "news together", nodes);
   await t.throwsAsync(listener.call("GET", "a"), { message: /Can't execute 'get'|subscriber mode/ });
   t.is(await listener.unsubscribe(), 0);
   t.is(await listener.get("a"), "1");
@@ -366,10 +365,10 @@ test("ioredis: keyspace notifications, including changes from another node", asy
   await t.throwsAsync(redis.config("SET", "notify-keyspace-events", "Q"), { message: /, not Q$/ });
   await t.throwsAsync(redis.config("SET", "maxmemory", "1"), { message: /other settings are flags; see concord help serve/ });
   await redis.set("a", "1", "PX", 20);
-  await until(t, "it expires", () => received.includes("__keyevent@0 expired a"), [node]);
+  await until("it expires", () => received.includes("__keyevent@0 expired a"), [node]);
   await redis.sadd("s", "x");
   await redis.del("s");
-  await until(t, "all events have arrived", () => received.includes("__keyevent@0 del s"));
+  await until("all events have arrived", () => received.includes("__keyevent@0 del s"));
   // The key may expire before its write is reported.
   const since = received.slice(received.indexOf("__keyspace@0 a expired"));
   t.deepEqual(since, [
@@ -383,7 +382,7 @@ test("ioredis: keyspace notifications, including changes from another node", asy
   const alsoReceived = await listen(nodes[0]!);
   await here.config("SET", "notify-keyspace-events", "Eh");
   await there.hset("h", "a", "1");
-  await until(t, "the other node's change is reported", () => alsoReceived.length === 1, nodes);
+  await until("the other node's change is reported", () => alsoReceived.length === 1, nodes);
   t.deepEqual(alsoReceived, ["__keyevent@0 hset h"]);
 });
 
@@ -419,14 +418,14 @@ test("two nodes: writes made before they met end up on both, and WAIT counts the
   await Promise.all([one.incrby("n", 2), other.incrby("n", 3), one.incrbyfloat("x", "0.1"), other.incrbyfloat("x", "0.2")]);
   await Promise.all([one.hincrby("h:n", "n", 2), other.hincrby("h:n", "n", 3)]);
   for (const redis of [one, other]) {
-    await until(t, "both changes are here", async () => (await redis.hlen("h:a")) + (await redis.scard("s:a")) === 4, nodes);
-    await until(t, "both increments are here", async () => (await redis.get("n")) === "5", nodes);
-    await until(t, "both fractions are here", async () => (await redis.get("x")) === "0.3", nodes);
-    await until(t, "both increments of the field are here", async () => (await redis.hget("h:n", "n")) === "5", nodes);
+    await until("both changes are here", async () => (await redis.hlen("h:a")) + (await redis.scard("s:a")) === 4, nodes);
+    await until("both increments are here", async () => (await redis.get("n")) === "5", nodes);
+    await until("both fractions are here", async () => (await redis.get("x")) === "0.3", nodes);
+    await until("both increments of the field are here", async () => (await redis.hget("h:n", "n")) === "5", nodes);
   }
   await one.set("last", "word");
   // The first writes were not pushed, so only a ping can confirm them.
-  await until(t, "the other node has all writes", async () => (await one.wait(1, 20)) === 1, nodes);
+  await until("the other node has all writes", async () => (await one.wait(1, 20)) === 1, nodes);
   t.is(await other.get("last"), "word");
   t.is(await one.wait(5, 10), 1, "nothing was written since, and there is one other node");
 });

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { tmpdir } from "node:os";
 import { isDeepStrictEqual } from "node:util";
 import type { ExecutionContext } from "ava";
-import { freePorts } from "../../support/ports.ts";
+import { freePort } from "../../support/ports.ts";
 import { needTool } from "../../torture/tools.ts";
 import { KEYS, TIME_STEP_S, type Step, type Words } from "./random-commands.ts";
 import { itemsOf, type Resp, type Send } from "./resp-client.ts";
@@ -20,7 +20,7 @@ export interface Mismatch {
 /** Returns its port. */
 export async function startRedisServer(t: ExecutionContext): Promise<number> {
   needTool("redis-server");
-  const [port] = await freePorts(1);
+  const port = await freePort();
   const flags = ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--dbfilename", `unused-${process.pid}.rdb`];
   const child = spawn("redis-server", flags, { cwd: tmpdir(), stdio: ["ignore", "pipe", "inherit"] });
   const exited = once(child, "exit");
@@ -30,7 +30,7 @@ export async function startRedisServer(t: ExecutionContext): Promise<number> {
     child.stdout.on("data", (text: Buffer) => (log += String(text)).includes("Ready to accept connections") && resolve());
     exited.then(() => reject(new Error(`redis-server has ended: ${log}`)), reject);
   });
-  return port!;
+  return port;
 }
 
 /** In ARGV, each command is preceded by its word count. */

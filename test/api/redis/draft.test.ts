@@ -7,7 +7,7 @@ import { toKeyOperation, toKvOperation, type KeyOperation } from "../../../lib/c
 import { commitTo, localBackend } from "../../../lib/core/transactions/backend.ts";
 import { Draft, type KeyAccess } from "../../../lib/core/transactions/draft.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode } from "../../support/driven-nodes.ts";
 import { holds, holdsAsync } from "../../support/property.ts";
 
 const ttlMs = fc.constantFrom(undefined, 5_000, 60_000);
@@ -74,7 +74,7 @@ test("a draft reads and commits the same state as its operations applied one by 
     fc.asyncProperty(fc.array(anyOperation, { maxLength: 5 }), fc.array(anyOperation, { maxLength: 8 }), async (before, operations) => {
       const clock = createClock();
       const start = async (name: string): Promise<KeyAccess> => {
-        const { kv } = await createTestNode(name, { clock });
+        const { kv } = await createDrivenNode(name, { clock });
         return { get: (key) => kv.get(key), write: kv.apply };
       };
       const [one, other] = [await start("a"), await start("b")];

@@ -3,7 +3,7 @@ import test from "ava";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode } from "../../support/driven-nodes.ts";
 
 function asText(reply: unknown): unknown {
   if (reply instanceof Map) return new Map([...reply].map((pair) => pair.map(asText) as [unknown, unknown]));
@@ -12,7 +12,7 @@ function asText(reply: unknown): unknown {
 
 test("field expiry: HSETEX, HEXPIRE, HTTL, HPERSIST and related commands", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
   const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1)).then(asText);
   t.is(await send("HSETEX h EX 10 FIELDS 2 a 1 b 2"), 1);
@@ -42,7 +42,7 @@ test("field expiry: HSETEX, HEXPIRE, HTTL, HPERSIST and related commands", async
 
 test("a script sees the field expiries that it has set, and commits them in one write", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
   const script = `
     redis.call('hsetex', KEYS[1], 'EX', 10, 'FIELDS', 2, 'a', 1, 'b', 2)
@@ -64,7 +64,7 @@ test("a script sees the field expiries that it has set, and commits them in one 
 
 test("a large hash reflects field expiry, but not rejected changes or changes to an equal hash", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
   const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1)).then(asText);
   const fields = Array.from({ length: 300 }, (_, i) => `f${i} v${i}`).join(" ");

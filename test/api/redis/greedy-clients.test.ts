@@ -7,7 +7,9 @@ import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { CLUSTER_COMMANDS } from "../../../lib/api/redis/cluster.ts";
 import { SESSION_COMMANDS } from "../../../lib/api/redis/session.ts";
 import { REPLY_BYTES_MAX } from "../../../lib/core/interface/reply-budget.ts";
-import { freePorts, TestNode, waitFor } from "../../e2e/support.ts";
+import { freePort } from "../../support/ports.ts";
+import { NodeProcess } from "../../support/processes.ts";
+import { waitFor } from "../../support/wait.ts";
 import { connectResp, itemsOf, type Send } from "./resp-client.ts";
 import { argumentsOf, formsOf, type Filling } from "./usage-forms.ts";
 
@@ -39,8 +41,8 @@ const EXTREMES: readonly Omit<Filling, "key">[] = [
 
 const OVER_BUDGET = /^-ERR one request can read or return at most/;
 
-async function startNode(t: ExecutionContext): Promise<{ readonly node: TestNode; readonly other: Send }> {
-  const node = await new TestNode(t, (await freePorts(1))[0]!, {}).start({ wrap: CAPPED });
+async function startNode(t: ExecutionContext): Promise<{ readonly node: NodeProcess; readonly other: Send }> {
+  const node = await new NodeProcess(t, await freePort(), {}).start({ wrap: CAPPED });
   const other = await connectResp(t, node.port);
   for (const key of Object.keys(KEYS)) await fill(other, key);
   return { node, other };
@@ -56,7 +58,7 @@ function encode(words: readonly string[]): string {
 }
 
 /** Sends the text, and reads nothing. */
-async function sendUnread({ port }: TestNode, text: string): Promise<Socket> {
+async function sendUnread({ port }: NodeProcess, text: string): Promise<Socket> {
   const socket = connect(port, "127.0.0.1").on("error", () => undefined);
   await once(socket, "connect");
   socket.write(text, "latin1");
@@ -64,7 +66,11 @@ async function sendUnread({ port }: TestNode, text: string): Promise<Socket> {
 }
 
 /** The reply is read only after another client has been served. */
-async function exchange(node: TestNode, other: Send, words: readonly string[]): Promise<{ readonly head: string; readonly bytes: number }> {
+async function exchange(
+  node: NodeProcess,
+  other: Send,
+  words: readonly string[],
+): Promise<{ readonly head: string; readonly bytes: number }> {
   const socket = await sendUnread(node, `${encode(words)}QUIT\r\n`);
   await other("PING");
   let [head, bytes] = ["", 0];
@@ -82,7 +88,7 @@ async function callsOf(send: Send, name: string): Promise<number> {
 }
 
 /** A client that repeats a large read without reading is stopped by the socket's buffers. Returns how many of its commands ran. */
-async function callsWithoutReading(node: TestNode, other: Send, words: readonly string[]): Promise<number> {
+async function callsWithoutReading(node: NodeProcess, other: Send, words: readonly string[]): Promise<number> {
   const before = await callsOf(other, words[0]!);
   const socket = await sendUnread(node, encode(words).repeat(REPEATS));
   let last = before;

@@ -1,7 +1,7 @@
 /** Collections with more than one step may read: whole reads come in pages, searches pause, and the rest is refused first. */
 import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
 import { CommandError, Double, encodeReplies, Pairs, type Reply } from "../../../lib/api/commands/reply.ts";
 import { Output } from "../../../lib/api/redis/output.ts";
@@ -13,7 +13,7 @@ const COUNT = REPLY_ITEMS_MAX + 10;
 const NAMES = Array.from({ length: COUNT }, (_, i) => `m${String(i).padStart(6, "0")}`);
 const OVER_BUDGET = { message: /one request can read or return at most 250000 values and members/ };
 
-async function clientsOf(t: Parameters<typeof startTestNode>[0], add: (client: Redis, names: string[]) => Promise<unknown>) {
+async function clientsOf(t: ExecutionContext, add: (client: Redis, names: string[]) => Promise<unknown>) {
   const { port } = await startTestNode(t);
   const [client, other] = [new Redis(port, "127.0.0.1"), new Redis(port, "127.0.0.1")];
   t.teardown(() => [client, other].forEach((one) => one.disconnect()));

@@ -1,11 +1,12 @@
 /** HTTP and Redis on one port: protocol detection, access control and isolation. */
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
-import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 
 const PING = "*1\r\n$4\r\nPING\r\n";
@@ -27,7 +28,7 @@ async function rawClient(t: ExecutionContext, socket: Socket, event = "connect")
     async roundTrip(text, end = "\r\n") {
       received = "";
       socket.write(text);
-      await until(t, `an answer to ${JSON.stringify(text)}`, () => received.endsWith(end) || socket.destroyed);
+      await until(`an answer to ${JSON.stringify(text)}`, () => received.endsWith(end) || socket.destroyed);
       return received;
     },
   };
@@ -118,7 +119,7 @@ test("a closed connection is released even if the client keeps its side open", a
   const { port, url } = await startTestNode(t);
   const { roundTrip } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
   t.is(await roundTrip("QUIT\r\n"), "+OK\r\n");
-  await until(t, "it is gone", async () => /^concord_redis_connections 0$/m.test((await send(url, "GET", "/metrics")).text));
+  await until("it is gone", async () => /^concord_redis_connections 0$/m.test((await send(url, "GET", "/metrics")).text));
 });
 
 test("a protocol error closes the connection with an error reply", async (t) => {
@@ -170,8 +171,8 @@ test("shutdown replies to accepted commands, and does not wait for idle clients"
   const closed = once(idle.socket, "close");
   isHeld = true;
   const answer = busy.roundTrip("SET a b\r\n");
-  await until(t, "the write has arrived", () => busy.socket.bytesWritten > PING.length);
-  await pause(50);
+  await until("the write has arrived", () => busy.socket.bytesWritten > PING.length);
+  await sleep(50);
   const stopped = node.stop();
   await closed;
   release();
@@ -187,7 +188,7 @@ test("unread replies stop the node from reading more commands", async (t) => {
   socket.pause();
   const before = process.memoryUsage().arrayBuffers;
   socket.write("GET large\r\n".repeat(1_000));
-  await pause(500);
+  await sleep(500);
   t.true(process.memoryUsage().arrayBuffers - before < 100_000_000);
   t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
 });
@@ -208,7 +209,7 @@ test("a subscriber that does not read is disconnected, and the others get every 
   for (let received = 2; received === 2; published++)
     received = Number((await roundTrip(`*3\r\n$7\r\nPUBLISH\r\n$1\r\na\r\n$${message.length}\r\n${message}\r\n`)).slice(1));
   t.regex(lines.join("\n"), /disconnected a subscriber: it has more than \d+ bytes of unread messages/);
-  await until(t, "the other has all", () => bytes > published * message.length);
+  await until("the other has all", () => bytes > published * message.length);
 });
 
 test("channel names and patterns are limited, and a costly pattern does not fail the publisher", async (t) => {

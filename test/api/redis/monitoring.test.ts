@@ -24,7 +24,7 @@ test("INFO counts the expiries of a large database in the background", async (t)
   const value = Buffer.from("1");
   await kv.write(Array.from({ length: 1_200 }, (_, i) => ({ key: `k${1_000 + i}`, value, ttlMs: i < 1_100 ? undefined : 1e7 })));
   const send = await connectLines(t, port);
-  await until(t, "the pass has ended", async () => (await send("INFO keyspace")).includes("db0:keys=1200,expires=100,"));
+  await until("the pass has ended", async () => (await send("INFO keyspace")).includes("db0:keys=1200,expires=100,"));
   t.regex(await send("INFO keyspace"), /avg_ttl=\d{7,8}\r/);
 });
 
@@ -45,7 +45,7 @@ test("keyspace events name the database, and HTTP's lists show only database 0",
   await listener.psubscribe("__keyspace@*");
   for (const line of ["CONFIG SET notify-keyspace-events KA", "SET k 1", "SELECT 12", "ZADD k 1 m", "FLUSHDB", "SET other 1"])
     await send(line);
-  await until(t, "all events have arrived", () => events.length >= 4);
+  await until("all events have arrived", () => events.length >= 4);
   t.deepEqual(events, ["__keyspace@0__:k set", "__keyspace@12__:k zadd", "__keyspace@12__:k del", "__keyspace@12__:other set"]);
   t.deepEqual(
     kv.list({ limit: 10 }).entries.map(({ key }) => key),
@@ -69,7 +69,7 @@ test("HSCAN returns every field once, in pages, while others are deleted", async
 
 test("WAIT and WAITAOF return once a peer has any number of writes, and time out for a node that does not exist", async (t) => {
   const nodes = await startCluster(t, 2);
-  await until(t, "the nodes have met", () => nodes.every(({ kv }) => kv.status().peers.some(({ inSync }) => inSync === true)), nodes);
+  await until("the nodes have met", () => nodes.every(({ kv }) => kv.status().peers.some(({ inSync }) => inSync === true)), nodes);
   const send = await connectLines(t, nodes[0]!.port);
   const replies = await Promise.all([...Array.from({ length: 500 }, (_, i) => `SET k${i} 1`), "DEL k0", "WAIT 1 0"].map(send));
   t.deepEqual([replies.at(-1), nodes[1]!.kv.status().keys], [":1", 499]);

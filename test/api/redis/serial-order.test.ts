@@ -7,7 +7,7 @@ import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts"
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
-import { createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { startCluster, until } from "../../support/nodes.ts";
 import { connectResp, itemsOf, type Resp, type Send } from "./resp-client.ts";
 import { findAnomaly, type Committed } from "./serial-order.ts";
@@ -124,11 +124,11 @@ test("MULTI, WATCH and scripts are serializable alongside HTTP writers and a pee
   t.log(`SEED=${seed} repeats the transactions, though not their timing`);
   const nodes = await startCluster(t, 2);
   const [node, peer] = [nodes[0]!, nodes[1]!];
-  await until(t, "the nodes have met", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
+  await until("the nodes have met", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
   const kinds = [multiClient, multiClient, watchClient, watchClient, scriptClient, scriptClient, scriptClient];
   const clients = await Promise.all(kinds.map(async (kind) => kind(await connectResp(t, node.port))));
   clients.push(httpClient(node.url), peerClient(await connectResp(t, peer.port)));
-  const converged = () => until(t, "the nodes agree", () => node.kv.hash() === peer.kv.hash(), nodes);
+  const converged = () => until("the nodes agree", () => node.kv.hash() === peer.kv.hash(), nodes);
   const { history, anomaly } = await runClients(seed, clients, node.kv, converged);
   t.is(anomaly, undefined);
   t.true(history.length >= 6 * 15, "only WATCH and If-Match give way");
@@ -136,7 +136,7 @@ test("MULTI, WATCH and scripts are serializable alongside HTTP writers and a pee
 
 /** Runs without sockets or timers, so a seed decides the whole schedule. */
 async function runInProcess(plant: (kv: LocalKv) => LocalKv): Promise<string | undefined> {
-  const { node, kv } = await createTestNode("a");
+  const { node, kv } = await createDrivenNode("a");
   const deps = { kv: plant(kv), reserve: node.reservations.reserve, policies: new Policies([]), nowMs: () => 0, toPeers: () => undefined };
   const { store } = createCommandRunner(deps);
   const client: Client = async (plan) => {

@@ -16,7 +16,14 @@ import { RESERVATION_MS_MAX } from "../../../lib/cluster/node/reservations.ts";
 import type { Kv } from "../../../lib/core/interface/kv.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createCluster, createHeldStorage, createTestNode, flushMicrotasks, watched, type TestNode } from "../../support/driven-nodes.ts";
+import {
+  createDrivenCluster,
+  createDrivenNode,
+  createHeldStorage,
+  flushMicrotasks,
+  watched,
+  type DrivenNode,
+} from "../../support/driven-nodes.ts";
 import { logInto, startTestNode } from "../../support/nodes.ts";
 import { connectResp } from "./resp-client.ts";
 
@@ -24,7 +31,7 @@ const bytesOf = (line: string): Buffer[] => line.split(" ").map((word) => Buffer
 const put = (kv: Kv, key: string, value: number) => kv.write([{ key, value: Buffer.from(String(value)) }]);
 const read = (kv: Kv, key: string): string | undefined => kv.get(key) && Buffer.from(kv.get(key)!.value).toString();
 
-function storeOf({ node, kv }: TestNode, nowMs = (): number => 0): CommandContext {
+function storeOf({ node, kv }: DrivenNode, nowMs = (): number => 0): CommandContext {
   return createCommandRunner({ kv, reserve: node.reservations.reserve, policies: new Policies([]), nowMs, toPeers: () => undefined }).store;
 }
 
@@ -43,7 +50,7 @@ function watch(store: CommandContext, key: string): () => Promise<Reply> {
 }
 
 test("WATCH notices a restored value, and an absent key that was created and deleted again", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   const store = storeOf(node);
   await put(node.kv, "present", 1);
   const [present, absent, untouched] = [watch(store, "present"), watch(store, "absent"), watch(store, "abs")];
@@ -58,7 +65,7 @@ test("WATCH notices a restored value, and an absent key that was created and del
 
 test("a key that expires aborts WATCH and repeats a body that read it", async (t) => {
   const clock = createClock();
-  const node = await createTestNode("a", { clock });
+  const node = await createDrivenNode("a", { clock });
   const store = storeOf(node, () => clock.now().wallMs);
   await run(store, "SET lock me PX 100");
   const exec = watch(store, "lock");
@@ -74,7 +81,7 @@ test("a key that expires aborts WATCH and repeats a body that read it", async (t
 /** `conflict` is accepted before `start`, but is not durable yet, so the first attempt cannot see it. */
 async function behindPendingWrite(before: readonly string[], conflict: string, start: (store: CommandContext) => () => Promise<Reply>) {
   const storage = createHeldStorage();
-  const opening = createTestNode("a", { storage });
+  const opening = createDrivenNode("a", { storage });
   const untilDone = async <T>(work: Promise<T>): Promise<T> => {
     const done = watched(work.then(() => true).catch(() => true));
     while (done.value !== true) await storage.release();
@@ -108,7 +115,7 @@ for (const [command, before, conflict, expected, check, result] of MULTI_KEY) {
 }
 
 test("fifty transactions on one key queue up, and each runs once", async (t) => {
-  const store = storeOf(await createTestNode("a"));
+  const store = storeOf(await createDrivenNode("a"));
   let runs = 0;
   const increment = async (draft: CommandContext): Promise<Reply> => {
     runs++;
@@ -126,7 +133,7 @@ test("fifty transactions on one key queue up, and each runs once", async (t) => 
 });
 
 /** The body copies `hot`, which `writer` overwrites during every attempt. */
-async function outlastsWriter(t: ExecutionContext, node: TestNode, writer: Kv): Promise<void> {
+async function outlastsWriter(t: ExecutionContext, node: DrivenNode, writer: Kv): Promise<void> {
   let runs = 0;
   await runAtomically(storeOf(node), async (draft) => {
     const value = await run(draft, "GET hot");
@@ -139,17 +146,17 @@ async function outlastsWriter(t: ExecutionContext, node: TestNode, writer: Kv): 
 }
 
 test("a local writer cannot starve a transaction, and its delayed write is applied", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   await outlastsWriter(t, node, node.kv);
 });
 
 test("pushes from a peer cannot starve a transaction, and the delayed push is applied", async (t) => {
-  const { nodes } = await createCluster(["a", "b"]);
+  const { nodes } = await createDrivenCluster(["a", "b"]);
   await outlastsWriter(t, nodes[0]!, nodes[1]!.kv);
 });
 
 test("a reader sees one instant, and does not delay writers", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   const store = storeOf(node);
   let runs = 0;
   const reply = await runAtomically(store, async (draft) => {
@@ -162,7 +169,7 @@ test("a reader sees one instant, and does not delay writers", async (t) => {
 
 test("a reservation ends at its time limit, and delayed writes keep their order", async (t) => {
   const timers = new Map<number, () => void>();
-  const { node, kv } = await createTestNode("a", { timing: { later: (ms, task) => void timers.set(ms, task) } });
+  const { node, kv } = await createDrivenNode("a", { timing: { later: (ms, task) => void timers.set(ms, task) } });
   void node.reservations.reserve(["a"], () => new Promise(() => undefined));
   const both = kv.write(["a", "b"].map((key) => ({ key, value: Buffer.from("1") })));
   const later = put(kv, "b", 2);
@@ -182,7 +189,7 @@ function connectionTo(store: CommandContext, counts = { read: 0, write: 0, other
 }
 
 test("neither a pipeline nor a transaction gives the node any number of members to write in one step", async (t) => {
-  const store = storeOf(await createTestNode("a"));
+  const store = storeOf(await createDrivenNode("a"));
   const sadd = (key: string, count: number): string => `SADD ${key} ${Array.from({ length: count }, (_, i) => i).join(" ")}`;
   const counts = { read: 0, write: 0, other: 0, refused: 0 };
   connectionTo(store, counts).receive(Buffer.from(`${sadd("pipelined", 4_000)}\r\n`.repeat(4)));
@@ -193,7 +200,7 @@ test("neither a pipeline nor a transaction gives the node any number of members 
 });
 
 test("a pipelined write does not overtake one that a reservation delays", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   const store = storeOf(node);
   const connection = connectionTo(store);
   const written: string[] = [];
@@ -211,13 +218,13 @@ test("a pipelined write does not overtake one that a reservation delays", async 
 });
 
 test("a number beyond 2^53 is rejected inside a transaction as it is outside, and not rounded", async (t) => {
-  const store = storeOf(await createTestNode("a"));
+  const store = storeOf(await createDrivenNode("a"));
   const setAndCount = async (draft: CommandContext) => run(draft, "SET n 9007199254740993").then(() => run(draft, "DECRBY n 5"));
   await t.throwsAsync(runAtomically(store, setAndCount), { message: /would overflow/ });
 });
 
 test("a body that fails writes nothing and frees its keys", async (t) => {
-  const store = storeOf(await createTestNode("a"));
+  const store = storeOf(await createDrivenNode("a"));
   const failing = (draft: CommandContext) => run(draft, "SET a 1").then(() => Promise.reject(new Error("killed")));
   await t.throwsAsync(runAtomically(store, failing, bytesOf("a")), { message: "killed" });
   t.is(await run(store, "APPEND a x"), 1);

@@ -1,4 +1,5 @@
 /** HTTP, gRPC, the client and the console on a node whose keys are partly stored elsewhere, over real sockets. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { status as grpcStatus } from "@grpc/grpc-js";
 import test from "ava";
 import { localBackend } from "../../../cmd/commands/console/backends.ts";
@@ -6,7 +7,7 @@ import { execute } from "../../../cmd/commands/console/commands.ts";
 import { readEvents } from "../../../lib/client/sdk/watch.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import { send, sendRaw, type TestResponse } from "../../support/http.ts";
-import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { startRoutedNode } from "../../support/remote-double.ts";
 import { grpcClient } from "../grpc/support.ts";
@@ -121,7 +122,7 @@ test("an unanswered write is reported as unknown, and the client does not repeat
 
 test("pipelined writes of a remote key take effect in order", async (t) => {
   const { node, x } = await startRoutedNode(t);
-  x.before = () => pause(x.calls.length === 1 ? 50 : 0);
+  x.before = () => sleep(x.calls.length === 1 ? 50 : 0);
   const request = (method: string, body: string, more = "") =>
     `${method} /v1/kv/x HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n${more}\r\n${body}`;
   const { text } = await sendRaw(
@@ -145,7 +146,7 @@ test("a watch merges all sources, and a gap gives a reset, also to a reader that
     collect().catch(() => undefined);
     return {
       events,
-      texts: async (count: number) => (await until(t, "the events arrive", () => events.length >= count), events.map(({ text }) => text)),
+      texts: async (count: number) => (await until("the events arrive", () => events.length >= count), events.map(({ text }) => text)),
     };
   };
   const [all, locks] = [await watch(""), await watch("?prefix=lock:")];

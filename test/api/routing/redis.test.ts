@@ -1,6 +1,7 @@
 /** Redis commands on a node whose keys are partly stored elsewhere, over real sockets. */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import fc from "fast-check";
 import { decodeForwardedReply, encodeForwarded } from "../../../lib/api/commands/routing/forwarded.ts";
@@ -8,7 +9,7 @@ import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
-import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { createDouble, routerOver, startRoutedNode } from "../../support/remote-double.ts";
 import { findMismatches, type Mismatch } from "../redis/compare.ts";
@@ -187,7 +188,7 @@ for (const [key, holder] of [
     t.regex(shown(await send("EVALSHA", "0".repeat(40), "1", key)), /^-NOSCRIPT/);
 
     double.calls.length = 0;
-    double.before = () => pause(double.calls.length === 1 ? 50 : 0);
+    double.before = () => sleep(double.calls.length === 1 ? 50 : 0);
     t.deepEqual(await pipeline(send, `SET ${key} first; SET ${key} second; GET ${key}`), ["+OK", "+OK", "$second"]);
   });
 
@@ -223,9 +224,9 @@ test("keyspace notifications include remote keys", async (t) => {
   let received = "";
   socket.on("data", (text: string) => (received += text));
   socket.write("CONFIG SET notify-keyspace-events EA\r\nSUBSCRIBE __keyevent@0__:set\r\n");
-  await until(t, "the subscription is confirmed", () => received.includes("subscribe"));
+  await until("the subscription is confirmed", () => received.includes("subscribe"));
   for (const key of ["a1", "x1", "lock:1"]) await node.command(`SET ${key} v`);
-  await until(t, "the last event arrives", () => received.includes("lock:1"));
+  await until("the last event arrives", () => received.includes("lock:1"));
   t.regex(received, /a1.*x1.*lock:1/s);
 });
 

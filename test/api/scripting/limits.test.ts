@@ -15,9 +15,9 @@ import { Scripts } from "../../../lib/api/commands/scripting/scripts.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 import { connectResp, itemsOf, type Resp } from "../redis/resp-client.ts";
 
 /** So that a slow machine cannot reach the time limit before the limit under test. */
@@ -84,7 +84,7 @@ test.serial("SCRIPT KILL stops a script inside a library call, and its writes ar
   const run = runnerOn(await storeWithoutTimeLimit(t));
   const sha1 = await run("SCRIPT", "LOAD", `redis.call('SET', 'k', 'v') ${BACKTRACKING}`);
   const running = run("EVALSHA", sha1, "0");
-  await until(t, "the script is killed", async () => (await run("SCRIPT", "KILL")) === "OK");
+  await until("the script is killed", async () => (await run("SCRIPT", "KILL")) === "OK");
   t.regex(await running, /^ERR Script killed by user/);
   t.is(await run("EVAL", "return redis.call('EXISTS', 'k')", "0"), "0");
 });

@@ -2,7 +2,8 @@
 import { execFile, spawn } from "node:child_process";
 import { mkdir } from "node:fs/promises";
 import { promisify } from "node:util";
-import { keep, until, type Server } from "../servers.ts";
+import { waitFor } from "../../support/wait.ts";
+import { keep, type Server } from "../servers.ts";
 
 export const CLIENTS = 50;
 
@@ -22,7 +23,7 @@ export async function startRedis(program: string, port: number, folder: string, 
   const child = spawn(program, ["--port", String(port), "--bind", "127.0.0.1", "--dir", folder, ...durable, ...flags], { stdio: "ignore" });
   keep(child);
   const url = `redis://127.0.0.1:${port}`;
-  await until(async () => (await redisCli(url, "PING").catch(() => "")).startsWith("PONG"), `${program} to listen`);
+  await waitFor(`${program} to listen`, async () => (await redisCli(url, "PING").catch(() => "")).startsWith("PONG"));
   return { url, child };
 }
 

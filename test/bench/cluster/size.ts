@@ -1,7 +1,9 @@
 /** Memory and disk space per key, for random keys of 16 bytes with values of 80. Every server of a cluster holds the same, so one is measured. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { CompactionView } from "../../../lib/core/interface/status.ts";
+import { waitFor } from "../../support/wait.ts";
 import { line } from "../measure.ts";
-import { pause, post, text, until } from "../servers.ts";
+import { post, text } from "../servers.ts";
 import { keyAt, runClients, setStep } from "./clients.ts";
 import { redisCli } from "./redis-programs.ts";
 import type { Setup } from "./setup.ts";
@@ -23,7 +25,7 @@ export async function runSize({ program, folder, redis, sizes }: Setup): Promise
 async function compactNode(url: string): Promise<void> {
   await post(`${url}/compact`, "");
   const view = async () => (JSON.parse(await text(`${url}/status`)) as { readonly compaction: CompactionView }).compaction;
-  await until(async () => (await view()).running === undefined, "the compaction", 3_600);
+  await waitFor("the compaction", async () => (await view()).running === undefined, { withinMs: 3_600_000 });
   const { last } = await view();
   if (last?.bytesAfter === undefined) throw new Error(`the compaction failed: ${last?.why}`);
 }
@@ -41,8 +43,8 @@ async function measure(
   for (const keys of sizes) {
     const nextKeys = () => Array.from({ length: Math.min(PIPELINE, keys - written) }, () => scatteredKey(written++));
     await runClients(server.url, () => (written < keys ? [setStep(nextKeys())] : undefined));
-    await until(async () => Number(await redisCli(server.url, "DBSIZE")) === keys, `${system.name} to count ${keys} keys`);
-    await pause(restMs);
+    await waitFor(`${system.name} to count ${keys} keys`, async () => Number(await redisCli(server.url, "DBSIZE")) === keys);
+    await sleep(restMs);
     await settle(system);
     await untilQuiet(system.servers);
     const title = `${keys.toLocaleString("en")} keys: ${system.name}`;

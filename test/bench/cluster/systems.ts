@@ -3,7 +3,8 @@ import { spawn, spawnSync } from "node:child_process";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { freePorts } from "../../support/ports.ts";
-import { keep, launch, post, status, stop, text, until, type Server } from "../servers.ts";
+import { waitFor } from "../../support/wait.ts";
+import { keep, launch, post, status, stop, text, type Server } from "../servers.ts";
 import { infoField, startRedis } from "./redis-programs.ts";
 
 export interface System {
@@ -52,7 +53,7 @@ export async function startConcord(program: readonly string[], parent: string, c
     }),
   );
   for (const { url } of servers)
-    await until(async () => (await status(url)).peers.every((peer) => peer.status === "alive"), "the nodes to see each other");
+    await waitFor("the nodes to see each other", async () => (await status(url)).peers.every((peer) => peer.status === "alive"));
   return { name: "Concord", servers, folder, isSettled: () => agree(servers, (url) => text(`${url}/store/hash`)) };
 }
 
@@ -65,7 +66,7 @@ export async function startReplicated({ program, name }: RedisProgram, parent: s
     servers.push(await startRedis(program, port, join(folder, String(port)), flags));
   }
   for (const { url } of servers.slice(1))
-    await until(async () => (await infoField(url, "master_link_status")) === "up", "the replicas to connect");
+    await waitFor("the replicas to connect", async () => (await infoField(url, "master_link_status")) === "up");
   const isSettled = async (): Promise<boolean> => {
     for (const { url } of servers) if ((await infoField(url, "aof_rewrite_in_progress")) !== "0") return false;
     return agree(servers, (url) => infoField(url, "master_repl_offset"));
@@ -92,7 +93,7 @@ export async function startEtcd(parent: string): Promise<System> {
     keep(child);
     return { url, child };
   });
-  for (const url of urls) await until(async () => (await text(`${url}/health`).catch(() => "")).includes("true"), "etcd to be healthy");
+  for (const url of urls) await waitFor("etcd to be healthy", async () => (await text(`${url}/health`).catch(() => "")).includes("true"));
   const statusAt = async (url: string) => JSON.parse(await post(`${url}/v3/maintenance/status`, "{}")) as EtcdStatus;
   const statuses = await Promise.all(urls.map(statusAt));
   const leader = statuses.findIndex((one) => one.header.member_id === one.leader);
@@ -101,8 +102,8 @@ export async function startEtcd(parent: string): Promise<System> {
   return { name: `etcd ${statuses[0]!.version}`, servers, folder, isSettled };
 }
 
-export function settle({ name, isSettled }: System): Promise<void> {
-  return until(isSettled, `all servers of ${name} to hold all writes`, 300);
+export async function settle({ name, isSettled }: System): Promise<void> {
+  await waitFor(`all servers of ${name} to hold all writes`, isSettled, { withinMs: 300_000 });
 }
 
 /** Stops the servers and deletes their data. */

@@ -1,7 +1,8 @@
 /** The CPU time, memory and disk space that servers use. CPU time and memory come from Linux's /proc. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { pause, type Server } from "../servers.ts";
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Server } from "../servers.ts";
 
 /** The unit of /proc/PID/stat. */
 const TICK_US = 10_000;
@@ -27,7 +28,7 @@ export function cpuUs(servers: readonly Server[]): number {
 export async function untilQuiet(servers: readonly Server[]): Promise<void> {
   for (let polls = 0; polls < QUIET_POLLS_MAX; polls++) {
     const beforeUs = cpuUs(servers);
-    await pause(QUIET_MS);
+    await sleep(QUIET_MS);
     if (cpuUs(servers) - beforeUs <= 100 * QUIET_MS) return;
   }
 }

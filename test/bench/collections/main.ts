@@ -1,10 +1,10 @@
 /** `npm run bench -- collections`: the cost of changing one member as a collection grows, beside Redis. README.md has the method. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { WAL_LIMITS } from "../../../lib/storage/wal/wal-segment.ts";
 import { versionOf } from "../cluster/systems.ts";
 import { untilQuiet } from "../cluster/usage.ts";
 import { positive, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, sizesIn, type Program } from "../harness.ts";
-import { pause } from "../servers.ts";
 import { startNodes, startPrimaryAndReplica, type Pair, type Usage } from "./pairs.ts";
 
 const USAGE = `Usage: npm run bench -- collections [flags]
@@ -129,7 +129,7 @@ async function measureSizes(system: string, pair: Pair, { sizes, types, rounds }
       console.log(`${system}: loaded ${size.toLocaleString("en")} members in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`);
       // Without a JIT warm-up the first size would look expensive, and the others cheap beside it.
       if (found.length === 0) for (let i = 0; i < rounds; i++) await collections.round((_, pipeline) => pair.replicate(pipeline));
-      await pause(deferredMs);
+      await sleep(deferredMs);
       await untilQuiet(pair.servers);
       found.push(await measure(pair, collections, rounds));
       await collections.checkSize(size);

@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import { startCountingProxy, type CountingProxy } from "../../support/counting-proxy.ts";
 import { freePorts } from "../../support/ports.ts";
+import { waitFor } from "../../support/wait.ts";
 import { infoField, startRedis } from "../cluster/redis-programs.ts";
-import { launch, status, stop, until, type Server } from "../servers.ts";
+import { launch, status, stop, type Server } from "../servers.ts";
 
 export interface Usage {
   /** Of all threads of both servers. */
@@ -64,7 +65,7 @@ export async function startNodes(program: readonly string[], folder: string): Pr
     }),
   );
   for (const { url } of servers)
-    await until(async () => (await status(url)).peers.every((peer) => peer.status === "alive"), "the nodes to see each other");
+    await waitFor("the nodes to see each other", async () => (await status(url)).peers.every((peer) => peer.status === "alive"));
   return new Pair(servers, proxies);
 }
 
@@ -73,6 +74,6 @@ export async function startPrimaryAndReplica(folder: string): Promise<Pair> {
   const primary = await startRedis("redis-server", first!, join(folder, "primary"), ["--repl-diskless-sync-delay", "0"]);
   const proxy = await startCountingProxy(primary.url);
   const replica = await startRedis("redis-server", second!, join(folder, "replica"), ["--replicaof", "127.0.0.1", String(proxy.port)]);
-  await until(async () => (await infoField(replica.url, "master_link_status")) === "up", "the replica to connect");
+  await waitFor("the replica to connect", async () => (await infoField(replica.url, "master_link_status")) === "up");
   return new Pair([primary, replica], [proxy]);
 }

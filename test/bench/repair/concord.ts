@@ -10,8 +10,8 @@
 import { subscribe } from "node:diagnostics_channel";
 import { startNode, type RunningNode } from "../../../lib/server/serve.ts";
 import { startCountingProxy, type CountingProxy } from "../../support/counting-proxy.ts";
-import { freePorts } from "../../support/nodes.ts";
-import { parts, startWatch, until, untilQuiet, type Measured, type System } from "./system.ts";
+import { freePorts } from "../../support/ports.ts";
+import { parts, pollUntil, startWatch, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
 
 /** Longer than any of these repairs, so that only one ping per direction is counted. */
@@ -53,9 +53,9 @@ export async function createConcord(): Promise<System> {
           some.map(([key, value]) => ({ key, value })),
         );
       b = await start("b", portB, linkB, linkA);
-      await until(() => isDone() && [a, b].every((node) => node.kv.status().peers[0]?.inSync === true));
+      await pollUntil(() => isDone() && [a, b].every((node) => node.kv.status().peers[0]?.inSync === true));
       await Promise.all(links.map((link) => link.close()));
-      await until(() => [a, b].every((node) => node.kv.status().peers[0]?.status === "dead"));
+      await pollUntil(() => [a, b].every((node) => node.kv.status().peers[0]?.status === "dead"));
     },
     async change(side, changes) {
       await write(side === "a" ? a : b, changes);
@@ -63,11 +63,11 @@ export async function createConcord(): Promise<System> {
     async reconcile(): Promise<Measured> {
       requests = 0;
       links = await openLinks(portA, portB, linkA, linkB);
-      await until(() => bytes() > 0);
+      await pollUntil(() => bytes() > 0);
       const watch = startWatch();
-      await until(isEqual);
+      await pollUntil(isEqual);
       const times = watch();
-      await until(isDone);
+      await pollUntil(isDone);
       await untilQuiet(bytes);
       return { bytes: bytes(), messages: 2 * requests, ...times };
     },

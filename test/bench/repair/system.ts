@@ -1,4 +1,5 @@
 /** The interface of a benchmarked system: two sides that reconcile over a counting link, without being given the differences. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Change, Side } from "./workload.ts";
 
 export interface Measured {
@@ -28,10 +29,6 @@ export type CreateSystem = () => Promise<System>;
 /** The link counts as idle after this long without traffic. */
 const QUIET_MS = 100;
 
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
-}
-
 /** Starts a stopwatch. The returned function reads it. */
 export function startWatch(): () => Pick<Measured, "tookMs" | "cpuMs"> {
   const startedMs = performance.now();
@@ -42,13 +39,14 @@ export function startWatch(): () => Pick<Measured, "tookMs" | "cpuMs"> {
   };
 }
 
-export async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await pause(1);
+/** Polls every millisecond, because the wait is measured. */
+export async function pollUntil(condition: () => boolean): Promise<void> {
+  while (!condition()) await sleep(1);
 }
 
 /** Waits until the count has not moved for a while. */
 export async function untilQuiet(count: () => number): Promise<void> {
-  for (let last = -1; last !== count(); await pause(QUIET_MS)) last = count();
+  for (let last = -1; last !== count(); await sleep(QUIET_MS)) last = count();
 }
 
 /** Splits a list into chunks. */

@@ -11,9 +11,9 @@ import { createMergeableStore, type MergeableStore } from "tinybase";
 import { createWsSynchronizer, type WsSynchronizer } from "tinybase/synchronizers/synchronizer-ws-client";
 import { createWsServer } from "tinybase/synchronizers/synchronizer-ws-server";
 import { WebSocket, WebSocketServer } from "ws";
-import { freePorts } from "../../support/nodes.ts";
 import { startCountingProxy } from "../../support/counting-proxy.ts";
-import { startWatch, until, untilQuiet, type Measured, type System } from "./system.ts";
+import { freePort } from "../../support/ports.ts";
+import { pollUntil, startWatch, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
 
 /** The default of 1 s is too short for a large table on a slow machine. */
@@ -31,7 +31,7 @@ export function createTinybase(tables: number): () => Promise<System> {
 
 async function createSystem(tableOf: TableOf): Promise<System> {
   const stores: Readonly<Record<Side, MergeableStore>> = { a: createMergeableStore("a"), b: createMergeableStore("b") };
-  const [port = 0] = await freePorts(1);
+  const port = await freePort();
   const server = createWsServer(new WebSocketServer({ port, host: "127.0.0.1", perMessageDeflate: false }));
   const link = await startCountingProxy(`http://127.0.0.1:${port}`);
   const synchronizers: WsSynchronizer<WebSocket>[] = [];
@@ -67,7 +67,7 @@ async function createSystem(tableOf: TableOf): Promise<System> {
       const watch = startWatch();
       const a = await connect("a", `ws://127.0.0.1:${link.port}`);
       await Promise.all([a.startSync(), b.startSync()]);
-      await until(isEqual);
+      await pollUntil(isEqual);
       const times = watch();
       await untilQuiet(bytes);
       return { bytes: bytes(), messages, ...times };

@@ -1,8 +1,9 @@
 /** Starts and loads the clusters of the ring benchmark. */
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { RingStatus } from "../../../lib/core/interface/ring-status.ts";
 import { partitionOf } from "../../../lib/core/partitions/slots.ts";
-import { pause, post, startNode, takePort, text, type Server } from "../servers.ts";
+import { post, startNode, takePort, text, type Server } from "../servers.ts";
 
 export interface BenchNode extends Server {
   readonly folder: string;
@@ -20,7 +21,7 @@ const BULK_PAIRS = 4_000;
 const POLL_MS = 200;
 const SETTLE_MS_MAX = 1_800_000;
 
-export async function startCluster(home: string, count: number, flags: readonly string[]): Promise<BenchNode[]> {
+export async function startBenchCluster(home: string, count: number, flags: readonly string[]): Promise<BenchNode[]> {
   const ports = Array.from({ length: count }, takePort);
   const nodes = await Promise.all(ports.map((port) => startMember(home, ports, flags, port)));
   await settle(nodes);
@@ -43,7 +44,7 @@ export async function settle(nodes: readonly Server[], isInSync = true): Promise
     ready &&
     peers.every(({ status, inSync }) => status === "alive" && (inSync === true || !isInSync)) &&
     (partitions === undefined || (partitions.nodes === nodes.length && partitions.short.length + moves.length === 0));
-  for (const endMs = performance.now() + SETTLE_MS_MAX; !(await Promise.all(nodes.map(statusOf))).every(isSettled); await pause(POLL_MS))
+  for (const endMs = performance.now() + SETTLE_MS_MAX; !(await Promise.all(nodes.map(statusOf))).every(isSettled); await sleep(POLL_MS))
     if (performance.now() > endMs) throw new Error("the cluster has not settled in half an hour");
 }
 

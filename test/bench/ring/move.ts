@@ -5,8 +5,9 @@ import { rm, stat } from "node:fs/promises";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { DATA_FILE } from "../../../lib/storage/lmdb/probe.ts";
-import { pause, post, stop, text, type Server } from "../servers.ts";
+import { post, stop, text, type Server } from "../servers.ts";
 import { keyAt, settle, startMember, statusOf, VALUE, type BenchNode } from "./clusters.ts";
 
 export interface JoinFigures {
@@ -24,8 +25,8 @@ const AT_REST_MS = 12_000;
 
 /** Stops the new node afterwards. The time runs from its first response until the old holders have dropped their copies. */
 export async function measureJoin(home: string, ring: readonly BenchNode[], flags: readonly string[], keys: number): Promise<JoinFigures> {
-  await p99During(ring, keys, pause(AT_REST_MS / 4));
-  const restP99Ms = await p99During(ring, keys, pause(AT_REST_MS));
+  await p99During(ring, keys, sleep(AT_REST_MS / 4));
+  const restP99Ms = await p99During(ring, keys, sleep(AT_REST_MS));
   const added = await startMember(home, [Number(new URL(ring[0]!.url).port)], flags);
   const startedMs = performance.now();
   const moveP99Ms = await p99During(ring, keys, settle([...ring, added], false));
@@ -48,7 +49,7 @@ async function p99During(nodes: readonly Server[], keys: number, work: Promise<v
   const latencies: number[] = [];
   let [isDone, sent] = [false, 0];
   const client = async (): Promise<void> => {
-    for (; !isDone; await pause(THINK_MS)) {
+    for (; !isDone; await sleep(THINK_MS)) {
       const [i, sentMs] = [sent++, performance.now()];
       const [{ url }, key] = [nodes[i % nodes.length]!, keyAt((i * 7_919) % keys)];
       if (i % 4 === 0) await post(`${url}/store`, `{"key":"${key}","value":"${VALUE}"}`);

@@ -1,13 +1,14 @@
 /** `npm run bench -- ring`: a partitioned cluster beside an unpartitioned one. README.md describes the method. */
 import { rm } from "node:fs/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { oneOf, positive, runBenchmark } from "../harness.ts";
 import { chooseGenerator, type Load } from "../load.ts";
 import { line, perSecondText } from "../measure.ts";
-import { pause, stop } from "../servers.ts";
+import { stop } from "../servers.ts";
 import { printBalance } from "./balance.ts";
 import { diskBytes, memoryBytes, REST_MS } from "../cluster/usage.ts";
-import { fill, startCluster, type BenchNode } from "./clusters.ts";
+import { fill, startBenchCluster, type BenchNode } from "./clusters.ts";
 import { measureJoin } from "./move.ts";
 import { measureWrites, type WriteFigures } from "./writes.ts";
 
@@ -54,7 +55,7 @@ function readPlan(args: string[]) {
 
 /** As many copies as nodes, so that both clusters store the same, and the difference is the cost of partitioning. */
 async function compareWrites(home: string, load: Load, count: number, rounds: number): Promise<void> {
-  const clusters = await Promise.all([startCluster(home, count, []), startCluster(home, count, [`--copies=${count}`])]);
+  const clusters = await Promise.all([startBenchCluster(home, count, []), startBenchCluster(home, count, [`--copies=${count}`])]);
   const [whole, ring] = (await measureWrites(
     load,
     clusters.map((nodes) => ({ nodes })),
@@ -71,11 +72,11 @@ async function compareWrites(home: string, load: Load, count: number, rounds: nu
 }
 
 async function measureSize(home: string, load: Load, keys: number, rounds: number): Promise<Figures> {
-  const whole = await startCluster(home, 1, []);
+  const whole = await startBenchCluster(home, 1, []);
   const figures = await fillAndWeigh("unpartitioned node", whole, keys, 1);
   const [alone] = await measureWrites(load, [{ nodes: whole }], rounds);
   await discard(whole);
-  const nodes = await startCluster(home, 5, RING);
+  const nodes = await startBenchCluster(home, 5, RING);
   Object.assign(figures, await fillAndWeigh("ring of five", nodes, keys, 3));
   const [held, forwarded] = await measureWrites(load, [{ nodes }, { nodes, isForwarded: true }], rounds);
   const joined = await measureJoin(home, nodes, RING, keys);
@@ -103,7 +104,7 @@ async function fillAndWeigh(what: string, nodes: readonly BenchNode[], keys: num
   line(`loaded ${keys.toLocaleString("en")} keys: ${what}`, `${seconds.toFixed(1)} s`);
   const largestMb = (): number => Math.max(...nodes.map(memoryBytes)) / 1e6;
   const loadedMb = largestMb();
-  await pause(REST_MS);
+  await sleep(REST_MS);
   return {
     [`${what}: load, keys/s`]: keys / seconds,
     [`${what}: memory after the load, MB`]: loadedMb,

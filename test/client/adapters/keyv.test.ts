@@ -1,8 +1,9 @@
 /** The cases of Keyv's own store test suite, run with Keyv on a real node. The suite itself needs a different test runner. */
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { Keyv, type KeyvStoreAdapter } from "keyv";
 import { KeyvConcord } from "../../../lib/client/adapters/keyv.ts";
-import { pause, startTestNode } from "../../support/nodes.ts";
+import { startTestNode } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 
 async function start(t: ExecutionContext) {
@@ -65,7 +66,7 @@ test("an expired value is gone for every client", async (t) => {
   const [long, short] = [node.kv.get("keyv/keyv:long")!, node.kv.get("keyv/keyv:short")];
   t.true(long.expiresAtMs > Date.now());
   if (short !== undefined) t.true(short.expiresAtMs < long.expiresAtMs);
-  await pause(310);
+  await sleep(310);
   t.is(await keyv.get("short"), undefined);
   t.is(node.kv.get("keyv/keyv:short"), undefined);
   t.is(await keyv.get("long"), 1);

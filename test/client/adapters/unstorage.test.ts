@@ -94,7 +94,7 @@ test("JSON written by other clients, expiry, and watching", async (t) => {
   const { ttl = 0 } = await storage.getMeta("short");
   t.true(Number(ttl) > 0 && Number(ttl) <= 60);
   await storage.removeItem("short");
-  await until(t, "all events have arrived", () => seen.some((line) => line === "remove short"));
+  await until("all events have arrived", () => seen.some((line) => line === "remove short"));
   t.true(seen.includes("update from:outside"));
   await unwatch();
 });

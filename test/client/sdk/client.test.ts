@@ -3,16 +3,13 @@ import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
-import { startNode } from "../../../lib/server/serve.ts";
+import { startTimedNode } from "../../support/nodes.ts";
 import { createClient } from "../../support/patience.ts";
 
 async function clientOfNode(t: ExecutionContext): Promise<Client> {
-  const node = await startNode({ port: 0, peers: [], log: { silent: true } });
+  const node = await startTimedNode(t, { log: { silent: true } });
   const client = createClient({ node: `http://127.0.0.1:${node.port}` });
-  t.teardown(async () => {
-    client.close();
-    await node.stop();
-  });
+  t.teardown(() => client.close());
   return client;
 }
 

@@ -80,8 +80,8 @@ test("status reports the peer states that a watch uses for failover", async (t) 
   const [first, second] = nodes;
   const store = connect(first!.url);
   const peerStatus = async (): Promise<string | undefined> => (await store.status()).peers[0]?.status;
-  await until(t, "the peer is alive", async () => (await peerStatus()) === "alive", nodes);
+  await until("the peer is alive", async () => (await peerStatus()) === "alive", nodes);
   t.like((await store.status()).peers, [{ name: second!.name, inSync: true }]);
   await second!.stop();
-  await until(t, "the peer is dead", async () => (await peerStatus()) === "dead", [first!]);
+  await until("the peer is dead", async () => (await peerStatus()) === "dead", [first!]);
 });

@@ -1,9 +1,10 @@
 /** Failover, timeouts and cancellation. Reads move to the next node; writes do so only if they certainly were not applied. */
 import type { RequestListener } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import { ClientError } from "../../../lib/client/sdk/connect.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
-import { pause, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, OTHER_CLOSED_URL, problem, startStub } from "./support.ts";
 
@@ -122,10 +123,10 @@ test("after a keep-alive connection to the only node is closed, a read is retrie
   };
   const store = connect(await startStub(t, counting(counts, listener)));
   t.is(await store.get("k"), 1);
-  await pause(100);
+  await sleep(100);
   t.is(await store.get("k"), 1);
   t.is(counts.requests, 3);
-  await pause(100);
+  await sleep(100);
   const error = await t.throwsAsync(store.put("k", 2), { instanceOf: ClientError, code: "unreachable" });
   t.true(error.mayBeStored);
 });
@@ -137,7 +138,7 @@ test("a signal cancels a call with its reason, on any node", async (t) => {
   const reason = new Error("no longer wanted");
   const get = t.throwsAsync(store.get("k", { signal: controller.signal }));
   const put = t.throwsAsync(store.put("k", 1, { signal: controller.signal }));
-  await pause(50);
+  await sleep(50);
   controller.abort(reason);
   t.is(await get, reason);
   t.is(await put, reason);
@@ -165,6 +166,6 @@ test("calls return to the nearest node once it is healthy, and not before", asyn
   isUp = true;
   for (let i = 0; i < 5; i++) t.is(await request(), "far", "the nearest node is not ready yet");
   isReady = true;
-  await until(t, "the nearest node is used again", async () => (await request()) === "near");
+  await until("the nearest node is used again", async () => (await request()) === "near");
   t.is(await request(), "near");
 });

@@ -1,5 +1,6 @@
 /** The idle timeout of the client's own `fetch`. */
 import { createServer } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { createHttp } from "../../../lib/client/sdk/http.ts";
 import { serveDuring } from "../../support/ports.ts";
@@ -29,7 +30,7 @@ async function sizeOf(t: ExecutionContext, url: string): Promise<number> {
     const { done, value } = await reader.read();
     if (done) return size;
     // Longer than the idle timeout.
-    if (size === 0) await new Promise((resolve) => setTimeout(resolve, IDLE_TIMEOUT_MS * 3));
+    if (size === 0) await sleep(IDLE_TIMEOUT_MS * 3);
     size += (value as Uint8Array).length;
   }
 }

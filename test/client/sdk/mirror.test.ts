@@ -25,7 +25,7 @@ test("a mirror loads the existing keys and follows changes", async (t) => {
   await store.put("flag/c", 3, { ttlMs: 300 });
   const large = "x".repeat(1_100_000);
   await store.put("flag/large", large);
-  await until(t, "all is shown", () => mirror.has("flag/large") && !mirror.has("flag/c"), [node]);
+  await until("all is shown", () => mirror.has("flag/large") && !mirror.has("flag/c"), [node]);
   t.deepEqual(shown(mirror), { "flag/b": { on: 1 }, "flag/large": large });
   t.deepEqual(
     [...mirror.keys()],
@@ -38,7 +38,7 @@ test("a mirror loads the existing keys and follows changes", async (t) => {
   stop();
   calls = 0;
   await store.put("flag/b", 2);
-  await until(t, "the last is shown", () => mirror.get("flag/b") === 2);
+  await until("the last is shown", () => mirror.get("flag/b") === 2);
   t.is(calls, 0);
   mirror.close();
   t.deepEqual([mirror.state, mirror.failure, mirror.get("flag/b")], ["closed", undefined, 2]);
@@ -48,7 +48,7 @@ test("a mirror keeps its contents and reports its state during a failover", asyn
   const [first, second] = await startCluster(t, 2);
   const nodes = [first!, second!];
   await connect(first!.url).put("k1", 1);
-  await until(t, "both hold it", async () => (await connect(second!.url).get("k1")) === 1, nodes);
+  await until("both hold it", async () => (await connect(second!.url).get("k1")) === 1, nodes);
   const mirror = connect({ nodes: nodes.map(({ url }) => url) }).mirror<number>();
   await mirror.ready;
   const seen = new Set<string>();
@@ -59,7 +59,7 @@ test("a mirror keeps its contents and reports its state during a failover", asyn
   });
   await first!.stop();
   await connect(second!.url).put("k2", 2);
-  await until(t, "it follows the second", () => mirror.get("k2") === 2 && mirror.state === "live", [second!]);
+  await until("it follows the second", () => mirror.get("k2") === 2 && mirror.state === "live", [second!]);
   t.true(seen.has("reconnecting"));
   t.false(sizes.has(0));
   mirror.close();

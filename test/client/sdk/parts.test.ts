@@ -32,11 +32,11 @@ test("concurrent updates on two nodes both survive", async (t) => {
   };
   await a.add("list/a", ["bread", "milk"]);
   await a.patch("user/a", { name: "Ada", town: "London" });
-  await until(t, "both hold them", async () => (await same("list/a", ["bread", "milk"])()) && (await b.get("user/a")) !== undefined, nodes);
+  await until("both hold them", async () => (await same("list/a", ["bread", "milk"])()) && (await b.get("user/a")) !== undefined, nodes);
   await Promise.all([a.remove("list/a", ["bread"]), b.add("list/a", ["tea"])]);
   await Promise.all([a.patch("user/a", { town: undefined }), b.patch("user/a", { name: "Ada L." })]);
-  await until(t, "the sets agree", same("list/a", ["milk", "tea"]), nodes);
-  await until(t, "the objects agree", same("user/a", { name: "Ada L." }), nodes);
+  await until("the sets agree", same("list/a", ["milk", "tea"]), nodes);
+  await until("the objects agree", same("user/a", { name: "Ada L." }), nodes);
   t.deepEqual([await a.get("user/a"), await b.get("user/a")], [{ name: "Ada L." }, { name: "Ada L." }]);
 });
 

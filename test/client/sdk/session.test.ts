@@ -13,7 +13,7 @@ async function startPair(t: ExecutionContext): Promise<[TestNode, TestNode]> {
     const peer = kv.status().peers[0];
     return peer?.status === "alive" && peer.inSync !== undefined;
   };
-  await until(t, "the nodes have exchanged pings", () => knowsPeer(first) && knowsPeer(second), [first, second]);
+  await until("the nodes have exchanged pings", () => knowsPeer(first) && knowsPeer(second), [first, second]);
   return [first, second];
 }
 
@@ -38,7 +38,7 @@ test("a session reads its write on a node that has not received it yet", async (
 test("a session's delete stays visible on a node that still has the value", async (t) => {
   const [first, second] = await startPair(t);
   await first.kv.write([{ key: "k", value: Buffer.from("1") }]);
-  await until(t, "both hold it", () => second.kv.get("k") !== undefined, [first, second]);
+  await until("both hold it", () => second.kv.get("k") !== undefined, [first, second]);
   const { token } = first.kv.get("k")!;
   await first.kv.write([{ key: "k", value: undefined, token }], { local: true });
   const receipt = await first.kv.write([{ key: "k2", value: Buffer.from("1") }], { local: true });
@@ -123,7 +123,7 @@ test("a session serializes calls for one key, but not for different keys", async
     ["PUT /v1/kv/slow undefined"],
   );
   held[0]!();
-  await until(t, "the second call follows", () => held.length === 2);
+  await until("the second call follows", () => held.length === 2);
   t.regex(requests.at(-1)!, /^GET \/v1\/kv\/slow t\d$/);
   held[1]!();
   await Promise.all(slow);

@@ -31,7 +31,7 @@ async function pollConnectivity(t: ExecutionContext, addresses: readonly string[
   const chunks = (async function* () {})();
   const stream = { node: addresses[0]!, chunks, close: () => (isClosed = true) };
   const stop = watchConnectivity({ ...nodes, prefer: (address) => (preferred = address) }, stream, (next) => (state = next), 10);
-  await until(t, "it has looked", () => isClosed || state !== undefined);
+  await until("it has looked", () => isClosed || state !== undefined);
   stop();
   return { left: isClosed ? preferred : undefined, state };
 }

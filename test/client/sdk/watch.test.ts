@@ -31,7 +31,7 @@ test("a watch reports puts, deletes and expiries under its prefix, with values",
   await store.put("b/1", 1);
   await store.put("a/2", Uint8Array.of(0, 255), { ttlMs: 1_200 });
   await store.delete("a/1");
-  await until(t, "all changes have arrived", () => seen.changes.length === 4, [node]);
+  await until("all changes have arrived", () => seen.changes.length === 4, [node]);
   t.like(seen.changes, [
     { kind: "put", key: "a/1", value: { x: 1 }, contentType: "application/json" },
     { kind: "put", key: "a/2", value: Uint8Array.of(0, 255), contentType: "application/octet-stream" },
@@ -52,18 +52,18 @@ test("leaving the loop or aborting the signal closes the connection", async (t) 
     t.deepEqual(change, { kind: "delete", key: "k", token: "t" });
     break;
   }
-  await until(t, "the first is let go", () => open.size === 0);
+  await until("the first is let go", () => open.size === 0);
   const controller = new AbortController();
   const reason = new Error("enough");
   const seen = collect(connect(url).watch({ signal: controller.signal }));
-  await until(t, "the second change has arrived", () => seen.changes.length === 1);
+  await until("the second change has arrived", () => seen.changes.length === 1);
   controller.abort(reason);
   t.is(await seen.ended, reason);
-  await until(t, "the second is let go", () => open.size === 0);
+  await until("the second is let go", () => open.size === 0);
   const unused = connect(url).watch();
   await unused.opened;
   unused.close();
-  await until(t, "a watch that was never iterated is closed too", () => open.size === 0);
+  await until("a watch that was never iterated is closed too", () => open.size === 0);
 });
 
 test("after a lost connection, a watch resumes from the last event ID", async (t) => {
@@ -90,11 +90,11 @@ test("after a lost connection, a watch resumes from the last event ID", async (t
   const seen = collect(watch);
   await watch.opened;
   await store.put("k1", 1);
-  await until(t, "the first change has arrived", () => seen.changes.length === 1);
+  await until("the first change has arrived", () => seen.changes.length === 1);
   cut();
   await store.put("k2", 2);
   await store.put("k3", 3);
-  await until(t, "the missed changes have arrived", () => seen.changes.length === 3);
+  await until("the missed changes have arrived", () => seen.changes.length === 3);
   t.deepEqual(
     seen.changes.map((change) => "key" in change && change.key),
     ["k1", "k2", "k3"],
@@ -110,12 +110,12 @@ test("when its node is down, a watch fails over and emits a reset", async (t) =>
   const seen = collect(watch);
   await watch.opened;
   await connect(first.url).put("k1", 1);
-  await until(t, "the first change has arrived", () => seen.changes.length === 1);
+  await until("the first change has arrived", () => seen.changes.length === 1);
   await first.stop();
-  await until(t, "the reset has arrived", () => seen.changes.length === 2);
+  await until("the reset has arrived", () => seen.changes.length === 2);
   t.deepEqual(seen.changes[1], { kind: "reset" });
   await connect(second.url).put("k2", 2);
-  await until(t, "the second node is watched", () => seen.changes.length === 3);
+  await until("the second node is watched", () => seen.changes.length === 3);
   watch.close();
   await seen.ended;
 });

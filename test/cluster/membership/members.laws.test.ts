@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { holds } from "../../support/property.ts";
-import { LOCAL, MultiAddressNodes, type MultiAddressNode } from "../../support/multi-address-nodes.ts";
+import { LOCAL, MultiAddressNodes, type MultiAddressNode } from "./multi-address-nodes.ts";
 
 const SPELLINGS = 3;
 

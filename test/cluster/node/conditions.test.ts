@@ -3,14 +3,14 @@ import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { createClock, START_MS } from "../../support/deterministic.ts";
-import { createTestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode } from "../../support/driven-nodes.ts";
 
 const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(text), ...more });
 const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
 const absent = { kind: "absent" } as const;
 
 test("of two writes that require an absent key, one is rejected, even within one batch", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   const results = await Promise.allSettled([1, 2, 3].map((i) => kv.write([put("k", `${i}`, { condition: absent })])));
   t.deepEqual(results.map(({ status }) => status).sort(), ["fulfilled", "rejected", "rejected"]);
   t.is(kv.get("k")!.siblings, 1);
@@ -18,7 +18,7 @@ test("of two writes that require an absent key, one is rejected, even within one
 });
 
 test("a tag is valid for only one write", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   await kv.write([put("k", "1")]);
   const condition = { kind: "matching", tags: [kv.get("k")!.tag] } as const;
   const receipt = await kv.write([put("k", "2", { condition })]);
@@ -31,7 +31,7 @@ test("a tag is valid for only one write", async (t) => {
 });
 
 test("a batch is atomic, and its error names the failed operation", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   await kv.write([put("taken", "1")]);
   const before = kv.hash();
   const batch = [put("x", "1"), { key: "taken", value: undefined }, put("taken", "2", { condition: absent })];
@@ -44,7 +44,7 @@ test("a batch is atomic, and its error names the failed operation", async (t) =>
 
 test("a condition treats an expired value as absent, even before a sweep", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   await kv.write([put("k", "1", { ttlMs: 10 })]);
   await t.throwsAsync(kv.write([put("k", "2", { condition: absent })]), { code: "condition-failed" });
   clock.advance(10);
@@ -54,7 +54,7 @@ test("a condition treats an expired value as absent, even before a sweep", async
 
 test("a touch changes the expiry of every sibling, resolves no conflict, and keeps the visible value", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   t.deepEqual((await kv.write([{ key: "k", value: undefined, touch: true, ttlMs: 5 }])).changed, [false]);
   await kv.write([
     put("k", "1", { ttlMs: 10 }),
@@ -81,7 +81,7 @@ test("a touch changes the expiry of every sibling, resolves no conflict, and kee
 
 test("a touch does not revive an expired value", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   await kv.write([put("k", "1", { ttlMs: 10 })]);
   clock.advance(10);
   t.deepEqual((await kv.write([{ key: "k", value: undefined, touch: true, ttlMs: 1_000 }])).changed, [false]);
@@ -89,7 +89,7 @@ test("a touch does not revive an expired value", async (t) => {
 });
 
 test("JSON with whitespace is stored unchanged, and the node keeps running", async (t) => {
-  const { kv, failures } = await createTestNode("a");
+  const { kv, failures } = await createDrivenNode("a");
   const texts = ['{"a":\n1, "b" : [ 1 , {} ] }', ' {"a":1}\t', '{"a":"b , c"}', "[1, 2]"];
   for (const text of texts) await kv.write([put(text, text)]);
   t.deepEqual(
@@ -100,7 +100,7 @@ test("JSON with whitespace is stored unchanged, and the node keeps running", asy
 });
 
 test("a page ends at the byte limit, and has at least one entry", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   const keys = Array.from({ length: 60 }, (_, i) => `k${String(i).padStart(2, "0")}`);
   await kv.write(keys.map((key, i) => put(key, `"${"x".repeat((i % 7) * 100)}"`)));
   const seen: string[] = [];

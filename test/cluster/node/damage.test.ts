@@ -5,25 +5,25 @@ import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { damage, rowsOf } from "../../support/stores.ts";
 
 const json = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 
 interface Pair {
-  readonly a: TestNode;
-  readonly b: TestNode;
+  readonly a: DrivenNode;
+  readonly b: DrivenNode;
   readonly storage: MemoryStorage;
   readonly part: () => void;
   readonly meet: () => Promise<void>;
 }
 
 /** Two nodes that both hold the data that `write` wrote to the first. */
-async function createPair(t: ExecutionContext, write: (node: TestNode) => Promise<unknown>): Promise<Pair> {
+async function createPair(t: ExecutionContext, write: (node: DrivenNode) => Promise<unknown>): Promise<Pair> {
   const [storage, clock, network] = [createMemoryStorage(), createClock(), createMemoryNetwork()];
   const common = { peers: ["a", "b"], clock, network, merge: ["n:=counter"] };
-  const a = await createTestNode("a", { ...common, storage });
-  const b = await createTestNode("b", common);
+  const a = await createDrivenNode("a", { ...common, storage });
+  const b = await createDrivenNode("b", common);
   const meet = async (): Promise<void> => {
     network.attach("a", a.node);
     network.attach("b", b.node);
@@ -42,7 +42,7 @@ async function createPair(t: ExecutionContext, write: (node: TestNode) => Promis
   return { a, b, storage, part, meet };
 }
 
-async function scrub({ node, kv }: TestNode): Promise<void> {
+async function scrub({ node, kv }: DrivenNode): Promise<void> {
   const number = kv.scrub();
   for (let slices = 0; kv.status().scrub.last?.number !== number && slices < 1_000; slices++) {
     node.tick("scrub-slice");
@@ -109,13 +109,13 @@ test("a quarantined key cannot be explained or checked by a condition, and is no
 
 test("a large folder without the conflict index is upgraded while the node serves requests", async (t) => {
   const storage = createMemoryStorage();
-  const first = await createTestNode("a", { storage });
+  const first = await createDrivenNode("a", { storage });
   const operations = Array.from({ length: SCRUB_AT_OPEN_MAX }, (_, i) => ({ key: `key${i}`, value: json(i) }));
   for (let from = 0; from < operations.length; from += 5_000) await first.kv.write(operations.slice(from, from + 5_000));
   for (const i of [7, 8_000, 19_999]) await first.kv.write([{ key: `key${i}`, value: json(-i), beside: true }]);
   await first.node.stop();
   await storage.write([...rowsOf(storage, SEVERAL)].map(([key]) => ({ key, value: undefined })));
-  const again = await createTestNode("a", { storage });
+  const again = await createDrivenNode("a", { storage });
   t.not(again.kv.status().scrub.running, undefined, "a scrub runs after the start");
   for (let slices = 0; again.kv.status().scrub.last === undefined && slices < 1_000; slices++) {
     again.node.tick("scrub-slice");
@@ -131,12 +131,12 @@ test("a large folder without the conflict index is upgraded while the node serve
 
 test("a large store with a damaged index serves requests, and builds its sketch after a scrub has fixed the index", async (t) => {
   const storage = createMemoryStorage();
-  const first = await createTestNode("a", { storage });
+  const first = await createDrivenNode("a", { storage });
   const operations = Array.from({ length: SCRUB_AT_OPEN_MAX + 1 }, (_, i) => ({ key: `key${i}`, value: json(i) }));
   for (let from = 0; from < operations.length; from += 5_000) await first.kv.write(operations.slice(from, from + 5_000));
   await first.node.stop();
   damage(storage, storage.range(INDEX, prefixEnd(INDEX), 20).rows[10]!.key);
-  const again = await createTestNode("a", { storage });
+  const again = await createDrivenNode("a", { storage });
   again.node.tick();
   await flushMicrotasks();
   t.false(again.kv.status().sketchReady, "the damaged row stops the build, without a retry loop");

@@ -4,7 +4,7 @@ import type { Storage } from "../../../lib/core/ports.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const VALUE = Buffer.from(JSON.stringify("x".repeat(1_000)));
 
@@ -34,7 +34,7 @@ function createSmallDisk(freeBytes: number): SmallDisk {
 
 test("a write that does not fit is rejected and changes nothing; after a deletion it waits and is accepted", async (t) => {
   const storage = createSmallDisk(5_000);
-  const { node, kv, failures } = await createTestNode("a", { storage });
+  const { node, kv, failures } = await createDrivenNode("a", { storage });
   await kv.write([{ key: "a", value: VALUE }]);
   storage.freeBytes = 0;
   const before = node.replica.store.counter;
@@ -54,7 +54,7 @@ test("a peer's deletions are always accepted, and its values once there is free 
   const [clock, network, names] = [createClock(), createMemoryNetwork(), ["a", "b"]];
   const storage = createSmallDisk(1_000_000);
   const options = { peers: names, clock, network, pingEveryMs: 1_000 };
-  const [a, b] = [await createTestNode("a", options), await createTestNode("b", { ...options, storage })];
+  const [a, b] = [await createDrivenNode("a", options), await createDrivenNode("b", { ...options, storage })];
   const tick = async () => {
     clock.advance(1_000);
     for (const { node } of [a, b]) node.tick();

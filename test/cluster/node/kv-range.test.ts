@@ -3,7 +3,7 @@ import test from "ava";
 import fc from "fast-check";
 import type { KvRangeOptions } from "../../../lib/core/interface/kv.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 
 const text = fc.array(fc.constantFrom("a", "b", "/", "é", "\u{1f642}"), { minLength: 1, maxLength: 5 }).map((parts) => parts.join(""));
@@ -45,7 +45,7 @@ test("pages contain every key and folder once and in order, for any options", as
       fc.array(asked, { minLength: 8, maxLength: 8 }),
       async (keys, passing, queries) => {
         const clock = createClock();
-        const { kv } = await createTestNode("a", { clock });
+        const { kv } = await createDrivenNode("a", { clock });
         const value = Buffer.from("1");
         if (keys.length > 0) await kv.write(keys.map((key) => ({ key, value })));
         t.deepEqual(kv.count({ prefix: "a" }), { count: keys.filter((key) => key.startsWith("a")).length, next: undefined });

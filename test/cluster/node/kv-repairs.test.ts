@@ -4,7 +4,7 @@ import type { Comparison } from "../../../lib/core/interface/status.ts";
 import type { RepairReceipt } from "../../../lib/core/interface/output.ts";
 import { createOperatorRepairs, keepReceipt, type OperatorRepairs, type RepairNode } from "../../../lib/cluster/node/kv-repairs.ts";
 import type { ClusterMember } from "../../../lib/cluster/replica/replica.ts";
-import { createCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { createDrivenCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const receipt = (number: number, peer: string): RepairReceipt => ({ number, peer }) as RepairReceipt;
 const comparison = (atLeast: number): Comparison => ({ peer: "b", atLeast }) as Comparison;
@@ -80,7 +80,7 @@ test("a failed or late comparison affects only its own caller", async (t) => {
 });
 
 test("of two concurrent comparisons with one peer, the first gets its result and the second an error", async (t) => {
-  const { nodes } = await createCluster(["a", "b"]);
+  const { nodes } = await createDrivenCluster(["a", "b"]);
   const [a, b] = [nodes[0]!, nodes[1]!];
   await b.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
   const [first, second] = [a.kv.compare("b"), a.kv.compare("b")];
@@ -89,7 +89,7 @@ test("of two concurrent comparisons with one peer, the first gets its result and
 });
 
 test("the status has each peer's last receipt, and an empty repair does not replace lastRepair", async (t) => {
-  const { nodes } = await createCluster(["a", "b", "c"]);
+  const { nodes } = await createDrivenCluster(["a", "b", "c"]);
   const { kv } = nodes[0]!;
   await nodes[1]!.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
   const before = kv.status().repairs.length === 0 ? 0 : Math.max(...kv.status().repairs.map(({ number }) => number));

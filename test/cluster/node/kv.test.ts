@@ -10,7 +10,7 @@ import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvEvent, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import type { Node } from "../../../lib/cluster/node/node.ts";
 import { createClock, START_MS } from "../../support/deterministic.ts";
-import { createCluster, createHeldStorage, createTestNode, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { createDrivenCluster, createDrivenNode, createHeldStorage, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { json } from "../../support/stores.ts";
 
@@ -28,7 +28,7 @@ const textOf = (value: KvValue | undefined): string | undefined =>
 const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
 test("a value is returned as written, with its writer, time and content type", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   const { changed, copies, tokens } = await kv.write([
     put("ключ", '{"x":1}'),
     put("k", "\0\xff", { contentType: "text/plain", ttlMs: 10 }),
@@ -42,7 +42,7 @@ test("a value is returned as written, with its writer, time and content type", a
 });
 
 test("writeEach stores or rejects each operation separately", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   t.deepEqual(await new Keyspace(kv).writeEach([put("a", "1"), put("a", "2"), put("b", "3")].map(toKeyOperation)), [
     undefined,
     undefined,
@@ -63,7 +63,7 @@ test("writeEach stores or rejects each operation separately", async (t) => {
 });
 
 test("writeEach accepts more operations than the inbox holds", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   const operations = Array.from({ length: INBOX_MAX + 2_000 }, (_, n) => put(`k${n}`, "1"));
   // The invalid key makes each operation a request of its own.
   const errors = await new Keyspace(kv).writeEach([put("", "1"), ...operations].map(toKeyOperation));
@@ -75,7 +75,7 @@ test("writeEach accepts more operations than the inbox holds", async (t) => {
 });
 
 test("keys have 1 to 1,024 bytes of UTF-8", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   const refusals: [string, string][] = [
     ["", "invalid"],
     ["k".repeat(1025), "too-large"],
@@ -92,7 +92,7 @@ test("keys have 1 to 1,024 bytes of UTF-8", async (t) => {
 
 test("a time to live is 1 ms to 100 years, and the value expires at the exact millisecond", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   for (const ttlMs of [0, -1, NaN, Infinity, 1e14]) await t.throwsAsync(kv.write([put("k", "1", { ttlMs })]), { code: "invalid" });
   await kv.write([put("k", "short", { ttlMs: 100 }), put("l", "lasting"), put("m", "1", { ttlMs: 0.5 })]);
   t.is(kv.get("m")?.expiresAtMs, START_MS + 1);
@@ -109,7 +109,7 @@ test("a time to live is 1 ms to 100 years, and the value expires at the exact mi
 });
 
 test("a write or delete with a token removes only the values that the read saw", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   await kv.write([put("k", "1")]);
   const { token } = kv.get("k")!;
   await kv.write([put("k", "2", { token })]);
@@ -126,7 +126,7 @@ test("a write or delete with a token removes only the values that the read saw",
 });
 
 test("an invalid token, or one for another key, is rejected before anything is written", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   await kv.write([put("k", "1"), put("l", "1")]);
   const { token } = kv.get("k")!;
   for (const wrong of [token, "", "nonsense", token.slice(0, -2)]) {
@@ -137,7 +137,7 @@ test("an invalid token, or one for another key, is rejected before anything is w
 });
 
 test("get shows one of the siblings, the same one that siblings shows first", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   for (const text of ["1", "2", "3"]) await kv.write([put("k", text, { beside: true })]);
   t.is(textOf(kv.get("k")), "3", "the latest");
   t.deepEqual(kv.siblings("k").map(textOf), ["3", "1", "2"]);
@@ -154,7 +154,7 @@ test("list returns each key with the prefix once, in byte order, page by page", 
       fc.oneof(name, fc.constant("")),
       fc.integer({ min: 1, max: 7 }),
       async (keys, prefix, limit) => {
-        const { kv } = await createTestNode("a");
+        const { kv } = await createDrivenNode("a");
         if (keys.length > 0) await kv.write(keys.map((key) => put(key, "1")));
         const expected = keys.filter((key) => key.startsWith(prefix)).sort(byBytes);
         const listed: string[] = [];
@@ -180,7 +180,7 @@ test("list returns each key with the prefix once, in byte order, page by page", 
 
 test("a page of only expired keys is empty but still has a cursor", async (t) => {
   const clock = createClock();
-  const { kv } = await createTestNode("a", { clock });
+  const { kv } = await createDrivenNode("a", { clock });
   for (let n = 0; n < 6; n++) await kv.write([put(`k${n}`, "1", n < 4 ? { ttlMs: 1 } : {})]);
   clock.advance(1);
   const first = kv.list({ limit: 3 });
@@ -191,7 +191,7 @@ test("a page of only expired keys is empty but still has a cursor", async (t) =>
 
 test("reads see only durable data", async (t) => {
   const storage = createHeldStorage();
-  const { kv } = await createTestNode("a", { storage });
+  const { kv } = await createDrivenNode("a", { storage });
   const events: KvEvent[] = [];
   kv.watch("", (event) => events.push(event));
   const writing = kv.write([put("k", "1")]);
@@ -204,7 +204,7 @@ test("reads see only durable data", async (t) => {
 });
 
 test("watchers get local and replicated puts and deletes of their prefix, until they stop", async (t) => {
-  const { nodes } = await createCluster(["a", "b"]);
+  const { nodes } = await createDrivenCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [NonNullable<(typeof nodes)[0]>["kv"], NonNullable<(typeof nodes)[0]>["kv"]];
   const heard: string[] = [];
   const stop = b.watch("кл", ({ kind, key, value }) => heard.push(`${kind} ${key} ${textOf(value) ?? ""}`));
@@ -222,7 +222,7 @@ test("watchers get local and replicated puts and deletes of their prefix, until 
 });
 
 test("a watcher gets each pushed change, even when two changes of a new key become durable together", async (t) => {
-  const { nodes } = await createCluster(["a", "b"]);
+  const { nodes } = await createDrivenCluster(["a", "b"]);
   const [a, b] = nodes.map(({ node }) => node) as [Node, Node];
   const heard: string[] = [];
   nodes[1]!.kv.watch("", ({ kind, key, value }) => heard.push(`${kind} ${key} ${textOf(value) ?? ""}`));
@@ -237,7 +237,7 @@ test("a watcher gets each pushed change, even when two changes of a new key beco
 
 test("a watcher gets an expire event when the value is swept", async (t) => {
   const clock = createClock();
-  const { kv, node } = await createTestNode("a", { clock });
+  const { kv, node } = await createDrivenNode("a", { clock });
   await kv.write([put("k", "1", { ttlMs: 5 })]);
   const heard: string[] = [];
   kv.watch("", ({ kind, key }) => heard.push(`${kind} ${key}`));
@@ -249,7 +249,7 @@ test("a watcher gets an expire event when the value is swept", async (t) => {
 });
 
 test("copies: a write counts the nodes that hold it, and fails with the count when they are too few", async (t) => {
-  const { nodes, network, tick } = await createCluster(["a", "b", "c"]);
+  const { nodes, network, tick } = await createDrivenCluster(["a", "b", "c"]);
   const { kv } = nodes[0]!;
   const outcome = async (copies: number): Promise<number | string> => {
     const writing = kv.write([put("k", `${copies}`)], { copies }).then(
@@ -271,7 +271,7 @@ test("copies: a write counts the nodes that hold it, and fails with the count wh
 });
 
 test("the status reports the data, the peers, whether they are in sync, and the last repair", async (t) => {
-  const { nodes, tick } = await createCluster(["a", "b"]);
+  const { nodes, tick } = await createDrivenCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [NonNullable<(typeof nodes)[0]>["kv"], NonNullable<(typeof nodes)[0]>["kv"]];
   await a.write([put("k", "1"), put("l", "2")], { local: true });
   await a.write([put("k", "3", { beside: true })], { local: true });
@@ -296,7 +296,7 @@ test("the status reports the data, the peers, whether they are in sync, and the 
 });
 
 test("invalid JSON is rejected when declared as JSON, and the node keeps running", async (t) => {
-  const { kv } = await createTestNode("a");
+  const { kv } = await createDrivenNode("a");
   await t.throwsAsync(kv.write([{ key: "k", value: Buffer.from('{"a') }]), { code: "invalid", message: /not JSON .* content type/ });
   await kv.write([{ key: "k", value: Buffer.from('{"a'), contentType: "text/plain" }]);
   t.is(kv.get("k")?.contentType, "text/plain");
@@ -304,7 +304,7 @@ test("invalid JSON is rejected when declared as JSON, and the node keeps running
 
 test("a watcher's exception is reported, and affects neither the write nor other watchers", async (t) => {
   const errors: unknown[] = [];
-  const { kv } = await createTestNode("a", { onWatcherError: (error) => errors.push(error) });
+  const { kv } = await createDrivenNode("a", { onWatcherError: (error) => errors.push(error) });
   const heard: string[] = [];
   kv.watch("", () => {
     throw new Error("a bug of the program");

@@ -10,23 +10,23 @@ import { INBOX_MAX, type Node } from "../../../lib/cluster/node/node.ts";
 import { BATCH_INPUTS_MAX } from "../../../lib/cluster/node/write-batch.ts";
 import type { Operation } from "../../../lib/cluster/replica/replica.ts";
 import {
+  createDrivenNode,
   createHeldStorage,
-  createTestNode,
   entriesOf,
-  meet,
   flushMicrotasks,
+  meet,
   watched,
+  type DrivenNode,
   type HeldStorage,
-  type TestNode,
 } from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 import { START_MS } from "../../support/deterministic.ts";
 
 const put = (key: string, text = "1"): Operation => ({ key, write: json(text) });
 
-async function createHeld(peers: readonly string[] = []): Promise<TestNode & { readonly storage: HeldStorage }> {
+async function createHeld(peers: readonly string[] = []): Promise<DrivenNode & { readonly storage: HeldStorage }> {
   const storage = createHeldStorage();
-  return { ...(await createTestNode("a", { storage, peers })), storage };
+  return { ...(await createDrivenNode("a", { storage, peers })), storage };
 }
 
 /** A push of one key from a peer. */

@@ -3,7 +3,7 @@ import test from "ava";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { ENTRY_BYTES_MAX } from "../../../lib/core/store/capacity.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 
 const put = (key: string, value: unknown, more: Partial<KvOperation> = {}): KvOperation => ({
   key,
@@ -12,18 +12,18 @@ const put = (key: string, value: unknown, more: Partial<KvOperation> = {}): KvOp
 });
 const add = (key: string, by: number, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: undefined, increment: by, ...more });
 const jsonOf = (value: KvValue | undefined): unknown => (value === undefined ? undefined : JSON.parse(Buffer.from(value.value).toString()));
-const shown = (node: TestNode, key: string): unknown => jsonOf(node.kv.get(key));
+const shown = (node: DrivenNode, key: string): unknown => jsonOf(node.kv.get(key));
 
 const MERGE = ["cart:=union", "config:=fields", "n:=counter", "all:=siblings", "low:=min", "high:=max"];
 
 /** Two nodes that are partitioned until `meet` is called. */
-async function pair(options: TestNodeOptions = {}) {
+async function pair(options: DrivenNodeOptions = {}) {
   const clock = options.clock ?? createClock();
   const [a, b] = [
-    await createTestNode("a", { merge: MERGE, ...options, clock }),
-    await createTestNode("b", { merge: MERGE, ...options, clock }),
+    await createDrivenNode("a", { merge: MERGE, ...options, clock }),
+    await createDrivenNode("b", { merge: MERGE, ...options, clock }),
   ];
-  const tell = (from: TestNode, to: TestNode, keys: readonly string[]): void => {
+  const tell = (from: DrivenNode, to: DrivenNode, keys: readonly string[]): void => {
     const { store } = from.node.replica;
     const entries = keys.map((key) => store.wireEntry(key, []));
     to.node.receive(from.node.replica.store.options.name, { kind: "push", exchange: 1, context: store.context.clone(), entries });
@@ -55,7 +55,7 @@ test("increments from all nodes add up, also on top of an existing number", asyn
 test("a touch of a number at two nodes does not count it twice", async (t) => {
   const { a, b, meet } = await pair();
   // The state of a value that was written before the policy was set.
-  const plain = await createTestNode("c");
+  const plain = await createDrivenNode("c");
   await plain.kv.write([put("n:1", 10)]);
   for (const node of [a, b]) {
     const { store } = plain.node.replica;
@@ -139,7 +139,7 @@ test("equal values are not a conflict, and a write that has seen all siblings re
 
 test("an increment keeps the number's expiry unless it has its own time to live", async (t) => {
   const { a, b, meet, clock } = await pair();
-  const left = (node: TestNode, key: string): number | undefined => node.kv.get(key)?.expiresInMs;
+  const left = (node: DrivenNode, key: string): number | undefined => node.kv.get(key)?.expiresInMs;
   for (const key of ["n:1", "plain"]) {
     await a.kv.write([add(key, 1, { ttlMs: 60_000 })]);
     clock.advance(10_000);
@@ -209,7 +209,7 @@ test("a receipt's tag and token match those of a following read", async (t) => {
 
 test("values of different kinds do not merge, and the internal format is never shown", async (t) => {
   const { a, b, meet } = await pair();
-  const plain = await createTestNode("z");
+  const plain = await createDrivenNode("z");
   await plain.kv.write([put("cart:", "text")]);
   await a.kv.write([put("cart:", [1])]);
   const { store } = plain.node.replica;

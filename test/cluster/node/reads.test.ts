@@ -8,7 +8,7 @@ async function startPair(t: ExecutionContext): Promise<readonly [TestNode, TestN
   const first = await startTestNode(t, { tuning });
   const second = await startTestNode(t, { tuning, peers: [first.url] });
   const hasHeard = ({ kv }: TestNode): boolean => kv.status().peers[0]?.inSync !== undefined;
-  await until(t, "each has heard of the other", () => hasHeard(first) && hasHeard(second), [first, second]);
+  await until("each has heard of the other", () => hasHeard(first) && hasHeard(second), [first, second]);
   await first.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 2 });
   return [first, second];
 }
@@ -24,7 +24,7 @@ test("a read propagates a local deletion to the other node", async (t) => {
   const [first, second] = await startPair(t);
   await first.kv.write([{ key: "k", value: undefined }], { local: true });
   t.is(await first.kv.refresh("k", { copies: 2 }), 2);
-  await until(t, "it is gone there", () => second.kv.get("k") === undefined);
+  await until("it is gone there", () => second.kv.get("k") === undefined);
 });
 
 test("a read also removes a value that was replaced and then deleted", async (t) => {

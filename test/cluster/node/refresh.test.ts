@@ -1,14 +1,14 @@
 /** Multi-node reads: values are merged, stale data is repaired on both sides (read repair), and failures are reported. */
 import test from "ava";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
-import { createCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
+import { createDrivenCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
 
 const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(text), ...more });
 const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
 const unpushed = { local: true } as const;
 
 test("a read of two nodes finds a value or a deletion that only the other node has", async (t) => {
-  const { nodes } = await createCluster(["a", "b"]);
+  const { nodes } = await createDrivenCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   await a.write([put("shared", "1")]);
   await flushMicrotasks();
@@ -22,7 +22,7 @@ test("a read of two nodes finds a value or a deletion that only the other node h
 });
 
 test("a read pushes missing values to the other node, and merges concurrent writes", async (t) => {
-  const { nodes } = await createCluster(["a", "b"]);
+  const { nodes } = await createDrivenCluster(["a", "b"]);
   const [a, b] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   await a.write([put("k", "1")]);
   await flushMicrotasks();
@@ -37,7 +37,7 @@ test("a read pushes missing values to the other node, and merges concurrent writ
 });
 
 test("a read of more nodes than are known is rejected, and nodes that are down are skipped", async (t) => {
-  const { nodes, network, tick } = await createCluster(["a", "b", "c"]);
+  const { nodes, network, tick } = await createDrivenCluster(["a", "b", "c"]);
   const { kv } = nodes[0]!;
   await t.throwsAsync(kv.refresh("k", { copies: 4 }), { code: "invalid", message: /knows of 3/ });
   t.is(await kv.refresh("k", { copies: 3 }), 3);
@@ -50,7 +50,7 @@ test("a read of more nodes than are known is rejected, and nodes that are down a
 });
 
 test("if a peer does not reply the next is tried, and finally the client gets an error", async (t) => {
-  const { nodes, network, tick } = await createCluster(["a", "b", "c"]);
+  const { nodes, network, tick } = await createDrivenCluster(["a", "b", "c"]);
   const { kv, node } = nodes[0]!;
   const deaf = { receive: () => undefined, unreachable: () => undefined };
   network.attach("b", deaf);
@@ -62,7 +62,7 @@ test("if a peer does not reply the next is tried, and finally the client gets an
 });
 
 test("a read with another node's token includes the token's writes, or is rejected", async (t) => {
-  const { nodes, network, tick } = await createCluster(["a", "b", "c"]);
+  const { nodes, network, tick } = await createDrivenCluster(["a", "b", "c"]);
   const [a, b, c] = nodes.map(({ kv }) => kv) as [(typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"], (typeof nodes)[0]["kv"]];
   const { tokens } = await b.write([put("k", "1")], unpushed);
   await a.refresh("k", { copies: 1, token: tokens[0] });

@@ -3,7 +3,7 @@ import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 
 const put = (text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key: "k", value: Buffer.from(text), ...more });
 const textOf = (value: KvValue | undefined): string | undefined => (value === undefined ? undefined : Buffer.from(value.value).toString());
@@ -12,7 +12,7 @@ const absent = { kind: "absent" } as const;
 /** A node that knows of a peer which never answers. */
 async function alone() {
   const clock = createClock();
-  const node = await createTestNode("a", { clock, peers: ["b"] });
+  const node = await createDrivenNode("a", { clock, peers: ["b"] });
   const tooFew = async (operation: KvOperation): Promise<string> => {
     const written = node.kv.write([operation], { copies: 2 });
     const refused = written.then(
@@ -27,7 +27,7 @@ async function alone() {
   return { ...node, tooFew };
 }
 
-async function giveUp({ node }: TestNode, clock: ReturnType<typeof createClock>): Promise<void> {
+async function giveUp({ node }: DrivenNode, clock: ReturnType<typeof createClock>): Promise<void> {
   await flushMicrotasks();
   clock.advance(60_000);
   node.tick();

@@ -3,7 +3,7 @@ import test from "ava";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestReplicaOptions } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type TestReplicaOptions } from "../../support/driven-nodes.ts";
 
 /** Node a writes. Its pushes stay in `held` until the test delivers them. */
 async function startPair(options: TestReplicaOptions = {}) {
@@ -17,7 +17,7 @@ async function startPair(options: TestReplicaOptions = {}) {
     },
   });
   const shared = { ...options, peers: ["a", "b"], clock, network: { ...below, transport } };
-  const [a, b] = [await createTestNode("a", shared), await createTestNode("b", shared)];
+  const [a, b] = [await createDrivenNode("a", shared), await createDrivenNode("b", shared)];
   const tick = async (nodes = [a, b]): Promise<void> => {
     clock.advance(1_000);
     for (const { node } of nodes) node.tick();

@@ -4,25 +4,25 @@ import { ConcordError } from "../../../lib/core/errors.ts";
 import type { Operation } from "../../../lib/cluster/replica/replica.ts";
 import { createClock } from "../../support/deterministic.ts";
 import {
+  createDrivenNode,
   createHeldStorage,
-  createTestNode,
   entriesOf,
-  meet,
   flushMicrotasks,
+  meet,
   watched,
+  type DrivenNode,
   type HeldStorage,
-  type TestNode,
 } from "../../support/driven-nodes.ts";
 import { json } from "../../support/stores.ts";
 
 const put = (key: string, text = "1"): Operation => ({ key, write: json(text) });
 
 /** A node whose loop runs only when the test calls `run`. */
-async function createDeferred(): Promise<TestNode & { readonly storage: HeldStorage; readonly run: () => void }> {
+async function createDeferred(): Promise<DrivenNode & { readonly storage: HeldStorage; readonly run: () => void }> {
   const [storage, tasks] = [createHeldStorage(), [] as (() => void)[]];
   const timing = { defer: (task: () => void) => void tasks.push(task) };
   const run = (): void => tasks.splice(0).forEach((task) => task());
-  return { ...(await createTestNode("a", { storage, timing })), storage, run };
+  return { ...(await createDrivenNode("a", { storage, timing })), storage, run };
 }
 
 test("writes that arrive before the loop runs share a batch, and so do writes that arrive during a disk write", async (t) => {
@@ -54,7 +54,7 @@ test("writes that arrive before the loop runs share a batch, and so do writes th
 
 test("a request made by a watcher is answered after the rest of the batch that triggered it", async (t) => {
   const storage = createHeldStorage();
-  const { node, kv } = await createTestNode("a", { storage });
+  const { node, kv } = await createDrivenNode("a", { storage });
   const order: string[] = [];
   kv.watch("", () => node.receive("b", { kind: "read-request", exchange: 1, key: "k", held: [] }, () => void order.push("reply")));
   kv.watch("", () => void order.push("second watcher"));
@@ -86,7 +86,7 @@ test("a durable write is acknowledged even if the next batch fails", async (t) =
 test("a second push to a peer is sent when the push interval has passed", async (t) => {
   const [clock, timers] = [createClock(), [] as { afterMs: number; run: () => void }[]];
   const timing = { later: (afterMs: number, run: () => void) => void timers.push({ afterMs, run }) };
-  const held = await createTestNode("a", { peers: ["b"], clock, timing, pushEveryMs: 10 });
+  const held = await createDrivenNode("a", { peers: ["b"], clock, timing, pushEveryMs: 10 });
   meet(held, "b");
   held.sent.length = 0;
   await held.node.write([put("k")], 1);

@@ -4,7 +4,7 @@ import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 
 const INCREMENT = { key: "count", value: undefined, increment: 1 };
 const ONE_BYTE = { key: "k", value: Buffer.from("1") };
@@ -13,10 +13,10 @@ const ONE_BYTE = { key: "k", value: Buffer.from("1") };
 async function agedPair(restarts: number) {
   const [clock, network, storage] = [createClock(), createMemoryNetwork(), createMemoryStorage()];
   const options = { peers: ["a", "b"], clock, network };
-  const b = await createTestNode("b", options);
-  let a!: TestNode;
+  const b = await createDrivenNode("b", options);
+  let a!: DrivenNode;
   for (let life = 0; life <= restarts; life++) {
-    a = await createTestNode("a", { ...options, storage, id: "aaaaaaaa" });
+    a = await createDrivenNode("a", { ...options, storage, id: "aaaaaaaa" });
     clock.advance(1_000);
     for (const { node } of [a, b]) node.tick();
     await flushMicrotasks();
@@ -26,13 +26,13 @@ async function agedPair(restarts: number) {
 }
 
 /** The size of each push that the write causes. */
-async function pushesOf({ kv, sent }: TestNode, operation: typeof INCREMENT | typeof ONE_BYTE): Promise<number[]> {
+async function pushesOf({ kv, sent }: DrivenNode, operation: typeof INCREMENT | typeof ONE_BYTE): Promise<number[]> {
   sent.length = 0;
   await kv.write([operation], { copies: 2 });
   return sent.filter(({ message }) => message.kind === "push").map(({ message }) => encodeFrame(message).length);
 }
 
-const countAt = ({ kv }: TestNode): number => Number(Buffer.from(kv.get("count")!.value).toString());
+const countAt = ({ kv }: DrivenNode): number => Number(Buffer.from(kv.get("count")!.value).toString());
 
 test("after 100 restarts a push is as small as after 5, from the restarted node and from its peer", async (t) => {
   const [young, old] = [await agedPair(5), await agedPair(100)];

@@ -6,22 +6,22 @@ import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { attentionOfMembers } from "../../../lib/server/observability/attention.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 
-type Folder = Pick<TestNodeOptions, "id" | "remembered" | "storage">;
+type Folder = Pick<DrivenNodeOptions, "id" | "remembered" | "storage">;
 
 class Site {
-  readonly nodes = new Map<string, TestNode>();
+  readonly nodes = new Map<string, DrivenNode>();
   readonly #network = createMemoryNetwork();
   readonly #clock = createClock();
   #starts = 0;
 
-  async start(address: string, options: TestNodeOptions = {}): Promise<TestNode> {
+  async start(address: string, options: DrivenNodeOptions = {}): Promise<DrivenNode> {
     const shared = this.#network;
     const network = { ...shared, transport: () => shared.transport(address), attach: () => undefined };
     // A test node's name seeds its random numbers, and each start needs its own.
-    const node = await createTestNode(`${address}.${++this.#starts}`, { ...options, address, network, clock: this.#clock });
+    const node = await createDrivenNode(`${address}.${++this.#starts}`, { ...options, address, network, clock: this.#clock });
     shared.attach(address, node.node);
     this.nodes.set(address, node);
     return node;
@@ -49,9 +49,9 @@ class Site {
   }
 }
 
-const write = ({ kv }: TestNode, key: string) => kv.write([{ key, value: Buffer.from("1") }]);
-const keysOf = ({ kv }: TestNode) => kv.list({ limit: 100 }).entries.map(({ key }) => key);
-const attentionOf = ({ node }: TestNode) => attentionOfMembers(node.replica.members);
+const write = ({ kv }: DrivenNode, key: string) => kv.write([{ key, value: Buffer.from("1") }]);
+const keysOf = ({ kv }: DrivenNode) => kv.list({ limit: 100 }).entries.map(({ key }) => key);
+const attentionOf = ({ node }: DrivenNode) => attentionOfMembers(node.replica.members);
 
 const X = ["x1", "x2", "x3"];
 

@@ -3,18 +3,18 @@ import test from "ava";
 import { LEAVE_TIMEOUT_MS } from "../../../lib/cluster/replica/leave.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import type { MemoryNetwork } from "../../../lib/net/transport/memory.ts";
-import { createCluster, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
+import { createDrivenCluster, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 
-const write = ({ kv }: TestNode, key: string, copies = 1) => kv.write([{ key, value: Buffer.from("1") }], { copies });
-const resultsOf = ({ events }: TestNode) => events.flatMap((event) => (event.kind === "leave-ended" ? event.result : []));
+const write = ({ kv }: DrivenNode, key: string, copies = 1) => kv.write([{ key, value: Buffer.from("1") }], { copies });
+const resultsOf = ({ events }: DrivenNode) => events.flatMap((event) => (event.kind === "leave-ended" ? event.result : []));
 
-async function leave(...nodes: TestNode[]): Promise<void> {
+async function leave(...nodes: DrivenNode[]): Promise<void> {
   for (const { node } of nodes) node.operate({ type: "leave" });
   await flushMicrotasks();
 }
 
 /** Everything that reaches the node passes `filter`, which may change or drop it. */
-function intercept(network: MemoryNetwork, { node }: TestNode, filter: (message: Message) => Message | undefined): void {
+function intercept(network: MemoryNetwork, { node }: DrivenNode, filter: (message: Message) => Message | undefined): void {
   network.attach(node.replica.self.address, {
     unreachable: (to, why) => node.unreachable(to, why),
     receive(from, message, reply) {
@@ -27,9 +27,9 @@ function intercept(network: MemoryNetwork, { node }: TestNode, filter: (message:
 const withoutRepairs = (message: Message) => (message.kind === "repair-request" ? undefined : message);
 
 async function start(...names: string[]) {
-  const { nodes, network, tick } = await createCluster(names);
+  const { nodes, network, tick } = await createDrivenCluster(names);
   await tick();
-  const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+  const [a, b, c] = nodes as [DrivenNode, DrivenNode, DrivenNode];
   return { a, b, c, network, tick };
 }
 
@@ -104,8 +104,8 @@ test("a holder that leaves later passes on what it took over", async (t) => {
 });
 
 test("a holder that keeps deletions it cannot verify issues no receipt", async (t) => {
-  const { nodes, network, tick } = await createCluster(["a", "b"]);
-  const [a, b] = nodes as [TestNode, TestNode];
+  const { nodes, network, tick } = await createDrivenCluster(["a", "b"]);
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
   await write(a, "k", 2);
   // The value vanishes without a deletion, and the removal accounting shows it.
   const { store } = a.node.replica;

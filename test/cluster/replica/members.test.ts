@@ -5,15 +5,15 @@ import { withoutExtras } from "../../../lib/core/wire/message.ts";
 import type { Remembered } from "../../../lib/core/wire/member-gossip.ts";
 import { createMemoryNetwork, type MemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock, type ManualClock } from "../../support/deterministic.ts";
-import { createTestNode, flushMicrotasks, type TestNode, type TestNodeOptions } from "../../support/driven-nodes.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 
 class Site {
   readonly network: MemoryNetwork = createMemoryNetwork();
   readonly clock: ManualClock = createClock();
-  readonly nodes = new Map<string, TestNode>();
+  readonly nodes = new Map<string, DrivenNode>();
 
-  async start(name: string, options: TestNodeOptions = {}): Promise<TestNode> {
-    const node = await createTestNode(name, { clock: this.clock, network: this.network, ...options });
+  async start(name: string, options: DrivenNodeOptions = {}): Promise<DrivenNode> {
+    const node = await createDrivenNode(name, { clock: this.clock, network: this.network, ...options });
     this.nodes.set(name, node);
     return node;
   }
@@ -52,8 +52,8 @@ class Site {
   }
 }
 
-const keysOf = ({ kv }: TestNode) => kv.list({ limit: 10 }).entries.map(({ key }) => key);
-const write = ({ kv }: TestNode, key: string) => kv.write([{ key, value: Buffer.from('"1"') }]);
+const keysOf = ({ kv }: DrivenNode) => kv.list({ limit: 10 }).entries.map(({ key }) => key);
+const write = ({ kv }: DrivenNode, key: string) => kv.write([{ key, value: Buffer.from('"1"') }]);
 
 test("without a cluster id, an unconfigured member is saved as soon as it responds, before any tick", async (t) => {
   const site = new Site();

@@ -1,4 +1,5 @@
 /** Scrubs of running nodes: how a damaged record affects reads, writes, repairs and the scrub itself. */
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import { entryAt, indexAt } from "../../../lib/core/data/layout.ts";
@@ -29,23 +30,23 @@ function shown({ node }: Side, key: string): string | undefined {
 
 async function scrubbed(t: ExecutionContext, side: Side): Promise<void> {
   const number = side.node.kv.scrub();
-  await until(t, "the scrub to end", () => (side.node.kv.status().scrub.last?.number ?? 0) >= number, [side.node]);
+  await until("the scrub to end", () => (side.node.kv.status().scrub.last?.number ?? 0) >= number, [side.node]);
 }
 
 test("a read of a damaged record fails and starts a scrub, and the peer restores the value", async (t) => {
   const peer = await start(t);
   const side = await start(t, [peer.node.address]);
   await side.node.kv.write(["a", "b", "c"].map((key) => ({ key, value: value(key) })));
-  await until(t, "equal hashes", () => side.node.kv.hash() === peer.node.kv.hash(), [side.node, peer.node]);
+  await until("equal hashes", () => side.node.kv.hash() === peer.node.kv.hash(), [side.node, peer.node]);
   damage(side.storage, entryAt("b"), 99);
   t.is(shown(side, "b"), "damaged");
   // Do not poll by reading: hitting the damage again before the fix is durable would start a second scrub.
-  await until(t, "the end", () => side.node.kv.status().scrub.last?.refilled === 1, [side.node, peer.node]);
+  await until("the end", () => side.node.kv.status().scrub.last?.refilled === 1, [side.node, peer.node]);
   t.like(side.node.kv.status().scrub, { waiting: 0, last: { reason: "damage", damaged: 1, lost: 1 } });
-  await until(t, "the value to be shown", () => shown(side, "b") === '"b"', [side.node, peer.node]);
+  await until("the value to be shown", () => shown(side, "b") === '"b"', [side.node, peer.node]);
   t.deepEqual([shown(side, "a"), shown(side, "c"), shown(peer, "b")], ['"a"', '"c"', '"b"']);
   t.is(side.node.kv.hash(), peer.node.kv.hash());
-  await until(t, "a line about it", () => side.node.lines.some((line) => line.includes("all quarantined keys have been restored")), [
+  await until("a line about it", () => side.node.lines.some((line) => line.includes("all quarantined keys have been restored")), [
     side.node,
   ]);
 });
@@ -65,7 +66,7 @@ test("on a single node only the lost key fails, until it is written again", asyn
     error?.message ?? "",
     /^the stored value of "b" is damaged .* try again in a moment \(the earlier operations of the request are stored\)$/,
   );
-  await until(t, "the scrub to end", () => side.node.kv.status().scrub.last !== undefined, [side.node]);
+  await until("the scrub to end", () => side.node.kv.status().scrub.last !== undefined, [side.node]);
   t.deepEqual(side.node.kv.status().scrub.waitingKeys, ["b"]);
   t.deepEqual([shown(side, "a"), shown(side, "b"), shown(side, "never")], ['"2"', "damaged", "null"]);
   const page = side.node.kv.list({ limit: 10 });
@@ -84,16 +85,16 @@ test("a damaged entry is not sent as empty, so the requesting peer keeps its val
   const first = await startTestNode(t, { storage, name: "first" });
   const other = await start(t, [first.address]);
   await first.kv.write([{ key: "k", value: value("one") }]);
-  await until(t, "equal hashes", () => first.kv.hash() === other.node.kv.hash(), [first, other.node]);
+  await until("equal hashes", () => first.kv.hash() === other.node.kv.hash(), [first, other.node]);
   // A second sibling that the other node has not seen. The record with both is damaged before it is sent.
   await first.kv.write([{ key: "k", value: value("two"), beside: true }], { local: true });
   damage(storage, entryAt("k"), 80);
   for (let i = 0; i < 20; i++) {
     other.node.tick();
-    await new Promise((resolve) => setTimeout(resolve, 10));
+    await sleep(10);
     t.is(shown(other, "k"), '"one"');
   }
-  await until(t, "equal hashes", () => first.kv.hash() === other.node.kv.hash(), [first, other.node]);
+  await until("equal hashes", () => first.kv.hash() === other.node.kv.hash(), [first, other.node]);
   t.is(shown(other, "k"), '"one"');
   t.is(Buffer.from(first.kv.get("k")?.value ?? "").toString(), '"one"', "what only the damaged disk held is lost, and nothing else");
 });

@@ -8,7 +8,14 @@ import type { Output } from "../../../lib/core/interface/output.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { at, createClock, createRandom } from "../../support/deterministic.ts";
-import { createCluster, createTestNode, createTestReplica, meet, flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
+import {
+  createDrivenCluster,
+  createDrivenNode,
+  createTestReplica,
+  flushMicrotasks,
+  meet,
+  type DrivenNode,
+} from "../../support/driven-nodes.ts";
 import { json, openTestStore } from "../../support/stores.ts";
 
 const TTL_MS = 2_000;
@@ -33,7 +40,7 @@ function steps(replica: Replica, elapsedMs: number, onStep: () => unknown = () =
 }
 
 test("thousands of values that expire together are gone from all nodes after one tick, each removed only by its writer", async (t) => {
-  const { nodes, tick } = await createCluster(["a", "b", "c"], { sweepMax: SLICE, pushKeysMax: COUNT + 1_000 });
+  const { nodes, tick } = await createDrivenCluster(["a", "b", "c"], { sweepMax: SLICE, pushKeysMax: COUNT + 1_000 });
   await Promise.all(nodes.map(({ kv }, i) => kv.write(sessions(COUNT, `of${i} `))));
   await untilAll(nodes, 3 * COUNT);
   await tick(TTL_MS);
@@ -68,7 +75,7 @@ test("each step removes a small slice, or as many values as were written since t
 });
 
 test("while a peer accepts no pushes, sweeping is limited to one slice per tick plus the write rate", async (t) => {
-  const held = await createTestNode("a", { peers: ["b"], sweepMax: SLICE, pushKeysMax: 10 * SLICE });
+  const held = await createDrivenNode("a", { peers: ["b"], sweepMax: SLICE, pushKeysMax: 10 * SLICE });
   meet(held, "b");
   const { replica } = held.node;
   // Nothing is queued while no peer is up.
@@ -84,8 +91,8 @@ test("while a peer accepts no pushes, sweeping is limited to one slice per tick 
 
 test("a value whose writer is gone is removed an hour later, by the first node to check", async (t) => {
   const [clock, network, names] = [createClock(), createMemoryNetwork(), ["a", "b", "c"]];
-  const nodes = await Promise.all(names.map((name) => createTestNode(name, { peers: names, clock, network, sweepMax: SLICE })));
-  const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
+  const nodes = await Promise.all(names.map((name) => createDrivenNode(name, { peers: names, clock, network, sweepMax: SLICE })));
+  const [a, b, c] = nodes as [DrivenNode, DrivenNode, DrivenNode];
   for (const { node } of nodes) node.tick();
   await flushMicrotasks();
   await a.kv.write(sessions(COUNT));
@@ -113,8 +120,8 @@ test("a node that starts with its clock ahead removes nothing early, even in the
   t.is(sweptIn(replica.step({ type: "tick" }, at(61_000))), 1);
 });
 
-const removedBy = ({ events }: TestNode): number => sum(events.map((event) => (event.kind === "swept" ? event.siblings : 0)));
+const removedBy = ({ events }: DrivenNode): number => sum(events.map((event) => (event.kind === "swept" ? event.siblings : 0)));
 
-async function untilAll(nodes: readonly TestNode[], keys: number): Promise<void> {
+async function untilAll(nodes: readonly DrivenNode[], keys: number): Promise<void> {
   for (let rounds = 0; rounds < 1_000 && nodes.some(({ node }) => node.replica.store.keyCount !== keys); rounds++) await flushMicrotasks();
 }

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { compareLayouts } from "../../../lib/cluster/ring/layout.ts";
 import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
 import { holds } from "../../support/property.ts";
-import { joining, keys, listing, VirtualRing } from "../../support/virtual-ring.ts";
+import { joining, keys, listing, VirtualRing } from "./virtual-ring.ts";
 
 const PARTITIONS = 4;
 

@@ -1,7 +1,7 @@
 /** Copies that move: joins, leaves, crashes and changes of mind. Each `settle` checks all data against the simulator's ledger. */
 import test from "ava";
 import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
-import { keys, listing, VirtualRing } from "../../support/virtual-ring.ts";
+import { keys, listing, VirtualRing } from "./virtual-ring.ts";
 
 /** A settled ring of all nodes but the last, with some keys written and some deleted. */
 async function ringBeforeJoin(count: number, ring: ConstructorParameters<typeof VirtualRing>[1] = {}, keyCount = 24): Promise<VirtualRing> {

@@ -3,7 +3,7 @@ import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
-import { keys, listing, VirtualRing } from "../../support/virtual-ring.ts";
+import { keys, listing, VirtualRing } from "./virtual-ring.ts";
 
 async function settled(count: number, ring: ConstructorParameters<typeof VirtualRing>[1] = {}): Promise<VirtualRing> {
   const nodes = listing(count);

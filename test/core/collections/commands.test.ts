@@ -6,7 +6,7 @@ import { copyOf } from "../../../lib/core/collections/changes.ts";
 import { idBetween, isListId, suffixOf, wholeListId } from "../../../lib/core/collections/ids.ts";
 import { emptySource } from "../../../lib/core/collections/source.ts";
 import { CollectionView } from "../../../lib/core/collections/view.ts";
-import { CommandNodes } from "../../support/command-nodes.ts";
+import { CommandNodes } from "./command-nodes.ts";
 import { createRandom } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 

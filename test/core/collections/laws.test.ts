@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import { flushMicrotasks, type TestNode } from "../../support/driven-nodes.ts";
+import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { LAWS } from "./schedule-laws.ts";
 import { add, change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
 
-type Act = (node: TestNode) => Promise<unknown>;
+type Act = (node: DrivenNode) => Promise<unknown>;
 
 const hash =
   (...changes: Parameters<typeof change>[2][]): Act =>
@@ -97,7 +97,7 @@ for (const [title, [before, atA, atB, json, seconds]] of Object.entries(CASES)) 
 
 test("a TTL that is extended during a cut saves the collection, and then it expires everywhere", async (t) => {
   const { nodes, cut, heal, tick } = await startNodes(2);
-  const [a, b] = nodes as [TestNode, TestNode];
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
   await both(SESSION, expire(5_000))(a);
   await heal();
   cut();
@@ -118,7 +118,7 @@ test("a TTL that is extended during a cut saves the collection, and then it expi
 
 test("a deletion of 17,000 members is at once, survives a crash, and spares concurrent additions", async (t) => {
   const { nodes, cut, heal } = await startNodes(2);
-  const [a, b] = nodes as [TestNode, TestNode];
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
   await change(a, "set", ...Array.from({ length: 17_000 }, (_, i) => set(`m${i}`)));
   await heal();
   t.is(b.kv.get("k")?.collection?.count, 17_000);
@@ -187,7 +187,7 @@ test("sets, hashes and sorted sets are observed-remove sets, and their derived r
 
 test("a whole value of an older version stays as the base, and its deletion is not undone", async (t) => {
   const { nodes, cut, heal } = await startNodes(2);
-  const [a, b] = nodes as [TestNode, TestNode];
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
   const value = Buffer.from('{"n":100,"role":"admin","user":"ann"}');
   await a.node.write([{ key: "k", write: { contentType: "", value, expiresAtMs: 0, parts: "fields" } }], 1);
   await heal();

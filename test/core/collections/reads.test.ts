@@ -8,7 +8,7 @@ import type { MemberChange } from "../../../lib/core/interface/collections.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import { Draft } from "../../../lib/core/transactions/draft.ts";
 import type { MemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { createTestNode, type TestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode, type DrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { damage } from "../../support/stores.ts";
 import { change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write, type Cluster } from "./support.ts";
@@ -22,7 +22,7 @@ const changes = fc.array(fc.tuple(name, fc.option(score)), { maxLength: 30, size
 
 test("a sorted set is ordered by score and name, in the store and in a draft", async (t) => {
   const property = fc.asyncProperty(changes, changes, score, async (stored, drafted, min) => {
-    const node = await createTestNode("a");
+    const node = await createDrivenNode("a");
     const asChanges = (list: typeof stored): MemberChange[] => list.map(([one, at]) => (at === null ? remove(one) : scored(one, at)));
     await change(node, "zset", ...asChanges(stored));
     const draft = new Draft({ get: (key) => node.kv.get(key), nowMs: () => 0, random: Math.random, policyOf: () => "latest" });
@@ -53,7 +53,7 @@ test("a sorted set is ordered by score and name, in the store and in a draft", a
 });
 
 test("elements can be inserted into one gap of a list again and again", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   await change(node, "list", push("0"), push("201"));
   for (let i = 1; i <= 200; i++) {
     const [left, right] = node.kv.get("k")!.collection!.slice(-2, -1);
@@ -66,7 +66,7 @@ test("elements can be inserted into one gap of a list again and again", async (t
 });
 
 test("random members of a large set are distinct members", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   await change(node, "set", ...Array.from({ length: 1_000 }, (_, i) => set(String(i))));
   const { collection } = node.kv.get("k")!;
   for (const draw of [0, 0.37, 0.999])
@@ -74,7 +74,7 @@ test("random members of a large set are distinct members", async (t) => {
 });
 
 test("lists, counts and watches show keys of one database, and never members", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   const { kv } = node;
   const events: string[] = [];
   kv.watch("", ({ kind, key }) => events.push(`${kind} ${key}`));
@@ -99,7 +99,7 @@ test("lists, counts and watches show keys of one database, and never members", a
 });
 
 test("JSON shows any bytes without loss, and writing it back changes only what differs", async (t) => {
-  const node = await createTestNode("a");
+  const node = await createDrivenNode("a");
   const binary = Buffer.from([0xff, 0, 0xfe]);
   await change(node, "hash", set(binary, binary), set("old", "1"), set("raced", "1"));
   const { value, token } = node.kv.get("k")!;
@@ -161,7 +161,7 @@ test("a store that is rebuilt without any member entry drops the rows that descr
 });
 
 /** Damages the key's first member entry, and reads the collection, which starts a scrub. */
-async function loseMember(t: ExecutionContext, node: TestNode, tick: Cluster["tick"]): Promise<void> {
+async function loseMember(t: ExecutionContext, node: DrivenNode, tick: Cluster["tick"]): Promise<void> {
   damage(node.storage as MemoryStorage, rowKeys(node, "e")[0]!);
   t.throws(() => jsonAt(node), { code: "damaged", message: /"k" is damaged/ });
   for (let i = 0; i < 5; i++) await tick();
@@ -210,7 +210,7 @@ test("a lost member can be deleted, alone or with its collection, and does not r
 test("a read from two nodes, or with a token, gets the members and the removals that this node lacks", async (t) => {
   for (const withToken of [false, true]) {
     const { nodes, withoutPushes } = await startNodes(2);
-    const [a, b] = nodes as [TestNode, TestNode];
+    const [a, b] = nodes as [DrivenNode, DrivenNode];
     for (const [steps, expected] of [
       [
         [set("x"), set("y")],
@@ -235,7 +235,7 @@ test("a read from two nodes, or with a token, gets the members and the removals 
 
 test("why lists the writes of members, and compares them with those of the peers", async (t) => {
   const { nodes, heal, withoutPushes } = await startNodes(2);
-  const [a, b] = nodes as [TestNode, TestNode];
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
   const holds = async (): Promise<string> => (await a.kv.holders("k"))[1]!.holds;
   await withoutPushes(() => change(a, "hash", set("name", "ann"), set("role", "guest"), set("old", "1")));
   t.is(await holds(), "nothing");
@@ -261,7 +261,7 @@ test("why lists the writes of members, and compares them with those of the peers
 
 test("the status counts a collection as one value, also if two nodes have added the same member", async (t) => {
   const { nodes, cut, heal } = await startNodes(2);
-  const counts = ({ kv }: TestNode): number[] => [kv.status().keys, kv.status().count];
+  const counts = ({ kv }: DrivenNode): number[] => [kv.status().keys, kv.status().count];
   cut();
   for (const node of nodes) await change(node, "set", set("a"), set("b"));
   await heal();

@@ -1,7 +1,7 @@
 /** Three laws that hold for every kind of data, under random schedules of commands and replication on three nodes. Planted bugs use them too. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { CommandNodes } from "../../support/command-nodes.ts";
+import { CommandNodes } from "./command-nodes.ts";
 
 const NODES = 3;
 const anyNode = fc.nat(NODES - 1);

@@ -4,7 +4,7 @@ import { prefixEnd } from "../../../lib/core/data/layout.ts";
 import type { CollectionResult, CollectionType, MemberChange } from "../../../lib/core/interface/collections.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { createCluster, createTestNode, type TestNode } from "../../support/driven-nodes.ts";
+import { createDrivenCluster, createDrivenNode, type DrivenNode } from "../../support/driven-nodes.ts";
 import { rowsOf } from "../../support/stores.ts";
 
 const bytes = (text: string | Buffer): Buffer => Buffer.from(text);
@@ -19,33 +19,33 @@ export const remove = (name: string | Buffer): MemberChange => ({ kind: "remove"
 export const add = (name: string | Buffer, by: number): MemberChange => ({ kind: "increment", name: bytes(name), by });
 export const push = (value: string, end: "left" | "right" = "right"): MemberChange => ({ kind: "push", end, value: bytes(value) });
 
-export async function change({ kv }: TestNode, type: CollectionType, ...changes: MemberChange[]): Promise<CollectionResult> {
+export async function change({ kv }: DrivenNode, type: CollectionType, ...changes: MemberChange[]): Promise<CollectionResult> {
   return (await kv.write([{ key: "k", value: undefined, collection: { type, changes } }])).collections![0]!;
 }
 
 /** Without further options, deletes the key. */
-export async function write({ kv }: TestNode, operation: Partial<KvOperation> = {}): Promise<boolean> {
+export async function write({ kv }: DrivenNode, operation: Partial<KvOperation> = {}): Promise<boolean> {
   return (await kv.write([{ key: "k", value: undefined, ...operation }])).changed[0]!;
 }
 
-export function jsonAt({ kv }: TestNode): unknown {
+export function jsonAt({ kv }: DrivenNode): unknown {
   const found = kv.get("k");
   return found && JSON.parse(Buffer.from(found.value).toString());
 }
 
-export function rowKeys({ storage }: TestNode, prefix: string): string[] {
+export function rowKeys({ storage }: DrivenNode, prefix: string): string[] {
   return storage.range(prefix, prefixEnd(prefix), 100_000).rows.map(({ key }) => key);
 }
 
 /** Starts a node on a copy of the rows that `keeps` accepts. */
-export async function restarted(node: TestNode, keeps: (row: string) => boolean = () => true): Promise<TestNode> {
+export async function restarted(node: DrivenNode, keeps: (row: string) => boolean = () => true): Promise<DrivenNode> {
   const storage = createMemoryStorage();
   await storage.write([...rowsOf(node.storage, "")].filter(([key]) => keeps(key)).map(([key, value]) => ({ key, value })));
-  return createTestNode(node.kv.status().name, { storage });
+  return createDrivenNode(node.kv.status().name, { storage });
 }
 
 export interface Cluster {
-  readonly nodes: readonly TestNode[];
+  readonly nodes: readonly DrivenNode[];
   readonly tick: (ms?: number) => Promise<void>;
   readonly cut: () => void;
   /** Loses the pushes to the other nodes, which stay up. */
@@ -56,7 +56,7 @@ export interface Cluster {
 
 export async function startNodes(count: number): Promise<Cluster> {
   const names = ["a", "b", "c"].slice(0, count);
-  const { nodes, network, tick } = await createCluster(names);
+  const { nodes, network, tick } = await createDrivenCluster(names);
   const isSettled = (): boolean => new Set(nodes.map(({ node }) => JSON.stringify(node.replica.store.summary()))).size === 1;
   return {
     nodes,

@@ -8,11 +8,11 @@ import { SCRUB_AT_OPEN_MAX } from "../../../lib/core/store/store-open.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { openData } from "../../../lib/server/ring/open-data.ts";
 import type { DiskStorage } from "../../../lib/storage/disk.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { logInto } from "../../support/nodes.ts";
 import { keysUpTo, storeOptions } from "../../support/partitions.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { copyOf, damage, inconsistencies, json, openTestStore, rowsOf, stateOf } from "../../support/stores.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 
 const NOW = 1_000;
 const RING = { copies: 3, partitions: 4 };

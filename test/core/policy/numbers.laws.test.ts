@@ -11,7 +11,7 @@ import { memberJson } from "../../../lib/core/collections/member-json.ts";
 import { show, stored } from "../../../lib/core/policy/policy.ts";
 import { increment, textOf, type Stored } from "../../../lib/core/policy/stored.ts";
 import type { Sibling } from "../../../lib/core/data/entry.ts";
-import { CommandNodes, type Storing } from "../../support/command-nodes.ts";
+import { CommandNodes, type Storing } from "../collections/command-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { createSibling } from "../../support/states.ts";
 

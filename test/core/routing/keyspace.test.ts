@@ -9,7 +9,7 @@ import type { KvListing, KvOperation, KvRangeOptions } from "../../../lib/core/i
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import { createClock } from "../../support/deterministic.ts";
-import { createTestNode } from "../../support/driven-nodes.ts";
+import { createDrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { createDouble, routerOver } from "../../support/remote-double.ts";
 
@@ -34,7 +34,7 @@ const anyRange = fc.record(
 
 async function createStores() {
   const clock = createClock();
-  const start = async (name: string) => (await createTestNode(name, { clock })).kv;
+  const start = async (name: string) => (await createDrivenNode(name, { clock })).kv;
   const [whole, here] = [await start("whole"), await start("here")];
   return { clock, whole, here, doubles: [createDouble(await start("x"), "ring"), createDouble(await start("y"), "ring")] as const };
 }

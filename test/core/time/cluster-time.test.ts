@@ -4,20 +4,20 @@ import test from "ava";
 import fc from "fast-check";
 import { GUESS_MS } from "../../../lib/core/time/cluster-time.ts";
 import { SLEW_SHARE } from "../../../lib/core/time/peer-times.ts";
-import { createWorld, TestMachine, type World } from "../../support/machines.ts";
+import { createWorld, TestMachine, type MachineWorld } from "./machines.ts";
 import { holds } from "../../support/property.ts";
 
 const SLEEP_S = 900;
 const HOUR_MS = 3_600_000;
 
-function worldOf(...offsMs: readonly number[]): World {
+function worldOf(...offsMs: readonly number[]): MachineWorld {
   const world = createWorld(offsMs.map((offMs, i) => new TestMachine(`n${i + 1}`, offMs)));
   for (const machine of world.machines) machine.start(world);
   world.run(60);
   return world;
 }
 
-const errors = ({ machines, trueMs }: World): number[] => machines.map((machine) => machine.errorMs(trueMs));
+const errors = ({ machines, trueMs }: MachineWorld): number[] => machines.map((machine) => machine.errorMs(trueMs));
 
 const near = (values: readonly number[], expected = 0, byMs = 100): boolean => values.every((value) => Math.abs(value - expected) < byMs);
 

@@ -5,7 +5,8 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import type { Redis } from "ioredis";
 import type { RunningNode } from "../../../lib/server/serve.ts";
-import { load, waitFor } from "../section.ts";
+import { waitFor } from "../../support/wait.ts";
+import { load } from "../section.ts";
 
 interface Job {
   readonly id: string;

@@ -4,7 +4,8 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { RunningNode } from "../../../lib/server/serve.ts";
 import { freePorts } from "../../support/ports.ts";
-import { runProgram, waitFor } from "../section.ts";
+import { waitFor } from "../../support/wait.ts";
+import { runProgram } from "../section.ts";
 
 /** Debian's modules are installed for this interpreter only. */
 export const PYTHON = "/usr/bin/python3";

@@ -1,6 +1,8 @@
 /** The bridge on `kvstore/replication`: local writes are published, and external writes are merged by their vector clocks. */
 import test from "ava";
-import { allHold, entry, openBroker, put, remove, startAt, externalStore, temporaryFolder, waitFor, type LoggedNode } from "./support.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
+import { allHold, entry, externalStore, openBroker, put, remove, startAt, type LoggedNode } from "./support.ts";
 
 const viewOf = ({ kv }: LoggedNode) => kv.status();
 

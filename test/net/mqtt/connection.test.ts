@@ -9,11 +9,13 @@ import { readBrokerAddress } from "../../../lib/net/mqtt/broker-address.ts";
 import { Exchanges, type ExchangesDeps } from "../../../lib/net/mqtt/exchanges.ts";
 import { PIECE_BYTES, piecesOf, Reassembler } from "../../../lib/net/mqtt/pieces.ts";
 import { checkNodeOptions } from "../../../lib/server/options.ts";
-import { openGate } from "../../e2e/gate.ts";
-import { freePorts } from "../../e2e/support.ts";
+import { openGate } from "../../support/gate.ts";
 import { LOADER, moduleUrl, ROOT } from "../../support/launch.ts";
+import { freePort, freePorts } from "../../support/ports.ts";
 import { certificatesFor } from "../../support/secrets.ts";
-import { allHold, openBroker, put, startAt, externalStore, temporaryFolder, waitFor } from "./support.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
+import { allHold, externalStore, openBroker, put, startAt } from "./support.ts";
 
 test("broker URLs are parsed, and invalid ones get a helpful error", (t) => {
   const shown = (given: string) => {
@@ -110,7 +112,7 @@ test("a signed request is served once, only by its addressee, and only with the 
 });
 
 test("an embedded broker serves other clients, and reports a port that is in use", async (t) => {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const nodes = [await startAt(t, `embedded:${port}`), await startAt(t, `mqtt://127.0.0.1:${port}`)];
   await put(nodes[1]!, "hello", "world");
   await allHold(nodes, { hello: "world" });

@@ -5,17 +5,19 @@ import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { connectAsync, type MqttClient } from "mqtt";
-import { TestNode } from "../../e2e/support.ts";
-import { freePorts } from "../../support/ports.ts";
+import { freePort } from "../../support/ports.ts";
+import { NodeProcess } from "../../support/processes.ts";
 import { clusterKeyFile, tokenFile } from "../../support/secrets.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
-import { allHold, entry, put, remove, startAt, externalStore, temporaryFolder, waitFor, type LoggedNode } from "./support.ts";
+import { allHold, entry, externalStore, put, remove, startAt, type LoggedNode } from "./support.ts";
 
 const TOPIC = "kvstore/replication";
 
 async function startMosquitto(t: ExecutionContext, ...settings: string[]): Promise<{ readonly url: string; readonly log: () => string }> {
   needTool("mosquitto");
-  const [port] = await freePorts(1);
+  const port = await freePort();
   const file = join(await temporaryFolder(t), "mosquitto.conf");
   await writeFile(file, [`listener ${port} 127.0.0.1`, "allow_anonymous true", ...settings, ""].join("\n"));
   const child = spawn("mosquitto", ["-c", file], { stdio: ["ignore", "ignore", "pipe"] });
@@ -135,8 +137,8 @@ test.serial("on the command line the bridge is on, unless --no-mqtt-bridge is gi
   const { url, log } = await startMosquitto(t);
   const connected = (suffix: string): number => log().match(new RegExp(` as concord-\\w+${suffix} `, "g"))?.length ?? 0;
   for (const flags of [["--no-mqtt-bridge"], []]) {
-    const [port] = await freePorts(1);
-    const node = new TestNode(t, port!, { name: `node${port}`, folder: await temporaryFolder(t) });
+    const port = await freePort();
+    const node = new NodeProcess(t, port, { name: `node${port}`, folder: await temporaryFolder(t) });
     await node.start({ extra: [`--mqtt=${url}`, ...flags] });
     await waitFor("the broker to be up", () => node.lines.some((line) => line.includes(`Broker ${url} is up`)));
     if (flags.length > 0) t.is(connected("-kv"), 0);

@@ -2,7 +2,9 @@
 import { statSync } from "node:fs";
 import test from "ava";
 import { clusterKeyFile } from "../../support/secrets.ts";
-import { allHold, openBroker, put, remove, startAt, temporaryFolder, waitFor } from "./support.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
+import { allHold, openBroker, put, remove, startAt } from "./support.ts";
 
 test("a write, a deletion and a large value reach all nodes, and a late joiner catches up", async (t) => {
   const { url } = await openBroker(t);

@@ -5,9 +5,11 @@ import { createServer as createTlsServer } from "node:tls";
 import { Aedes } from "aedes";
 import { connectAsync } from "mqtt";
 import type { TlsPaths } from "../../../lib/net/auth/tls-files.ts";
-import type { Log } from "../../../lib/core/ports.ts";
-import { startNode, type RunningNode, type ServeOptions } from "../../../lib/server/serve.ts";
-import { freePorts, temporaryFolder, waitFor, type Teardown } from "../../e2e/support.ts";
+import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
+import { startTimedNode, type TestNode } from "../../support/nodes.ts";
+import { freePort } from "../../support/ports.ts";
+import type { Teardown } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
 
 export interface TestBroker {
   readonly url: string;
@@ -25,7 +27,7 @@ export interface BrokerOptions {
 }
 
 export async function openBroker(t: Teardown, { password, bytesMax = Infinity, tls }: BrokerOptions = {}): Promise<TestBroker> {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   let broker: Aedes | undefined;
   let server: Server | undefined;
   const sockets = new Set<Socket>();
@@ -64,8 +66,7 @@ export async function openBroker(t: Teardown, { password, bytesMax = Infinity, t
   return test;
 }
 
-export interface LoggedNode extends RunningNode {
-  readonly lines: readonly string[];
+export interface LoggedNode extends TestNode {
   value(key: string): unknown;
 }
 
@@ -73,14 +74,9 @@ let nodes = 0;
 
 /** Starts a node that reaches its peers only through the broker. It is in memory unless a folder is given. */
 export async function startAt(t: Teardown, mqtt: string, options: Partial<ServeOptions> = {}): Promise<LoggedNode> {
-  const lines: string[] = [];
-  const log: Log = { write: (level, text) => void (level !== "debug" && lines.push(text)) };
-  const name = `node${++nodes}`;
-  const node = await startNode({ port: 0, peers: [], mqtt, name, log, pingEveryMs: 1_000, timeoutMs: 15_000, ...options });
-  t.teardown(() => node.stop());
+  const node = await startTimedNode(t, { mqtt, name: `node${++nodes}`, pingEveryMs: 1_000, timeoutMs: 15_000, ...options });
   await node.ready;
   return Object.assign(node, {
-    lines,
     value(key: string): unknown {
       const found = node.kv.get(key);
       return found === undefined ? undefined : JSON.parse(Buffer.from(found.value).toString());
@@ -163,5 +159,3 @@ export function entry(key: string, ...versions: readonly VersionSpec[]): unknown
     })),
   };
 }
-
-export { temporaryFolder, waitFor };

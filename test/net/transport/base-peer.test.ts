@@ -1,10 +1,11 @@
 /** Concord nodes next to an independent implementation of the base protocol. */
 import { createServer } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
-import { startForeignNode } from "../../support/foreign-node.ts";
+import { startForeignNode } from "./foreign-node.ts";
 import { send } from "../../support/http.ts";
-import { freePorts, pause, startTestNode, until, type TestNode } from "../../support/nodes.ts";
-import { serveDuring } from "../../support/ports.ts";
+import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { freePort, serveDuring } from "../../support/ports.ts";
 
 const put = (node: TestNode, key: string, value: unknown, query = "") =>
   send(node.url, "POST", `/store${query}`, { body: JSON.stringify({ key, value }) });
@@ -14,12 +15,12 @@ test("a foreign peer is reported up and receives the whole store, then each new 
   const foreign = await startForeignNode(t);
   const node = await startTestNode(t, { peers: [foreign.url] });
   await put(node, "before", { a: 1 });
-  await until(t, "the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
-  await until(t, "the peer has the existing keys", () => foreign.data.has("before"), [node]);
+  await until("the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
+  await until("the peer has the existing keys", () => foreign.data.has("before"), [node]);
   t.true(node.lines.includes("All peers are up"));
   t.true(node.lines.includes(`${foreign.url}: store hashes differ, replicating`));
   await put(node, "after", "x");
-  await until(t, "the peer has the write", () => foreign.data.get("after") === "x");
+  await until("the peer has the write", () => foreign.data.get("after") === "x");
   t.deepEqual(foreign.data.get("before"), { a: 1 });
 });
 
@@ -35,10 +36,10 @@ test("a web server that is not a store is reported and receives no data", async 
   const url = `http://localhost:${await serveDuring(t, server)}`;
   const node = await startTestNode(t, { peers: [url] });
   const line = `Peer ${url} is down: the server at this address is not a Concord node; it answers GET /ping with a page`;
-  await until(t, "the reason is logged", () => node.lines.includes(line), [node]);
+  await until("the reason is logged", () => node.lines.includes(line), [node]);
   await put(node, "k", "v");
   node.tick();
-  await pause(50);
+  await sleep(50);
   t.deepEqual([...new Set(requests)], ["POST /peer", "GET /ping"]);
   t.false(node.lines.some((other) => other.includes("base protocol")));
 });
@@ -46,31 +47,31 @@ test("a web server that is not a store is reported and receives no data", async 
 test("a write with w=2 counts a foreign peer that accepted it", async (t) => {
   const foreign = await startForeignNode(t);
   const node = await startTestNode(t, { peers: [foreign.url] });
-  await until(t, "the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
+  await until("the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
   const { status, json } = await put(node, "k", "v", "?w=2");
   t.deepEqual([status, json.copies], [200, 2]);
   t.is(foreign.data.get("k"), "v");
 });
 
 test("nothing is pushed again while the peer's hash is unchanged, and everything when it returns empty", async (t) => {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const first = await startForeignNode(t, port);
   const node = await startTestNode(t, { peers: [first.url] });
   for (let i = 0; i < 250; i++) await node.kv.write([{ key: `k${i}`, value: Buffer.from(`"v${i}"`) }]);
-  await until(t, "the peer has all keys", () => first.data.size === 250, [node]);
-  await until(t, "the peer's hash has been read", () => first.seen.at(-1) === "GET /store/hash", [node]);
+  await until("the peer has all keys", () => first.data.size === 250, [node]);
+  await until("the peer's hash has been read", () => first.seen.at(-1) === "GET /store/hash", [node]);
   const pushes = () => first.seen.filter((line) => line === "POST /replicate").length;
   const pushesBefore = pushes();
   for (let i = 0; i < 5; i++) {
     node.tick();
-    await pause(30);
+    await sleep(30);
   }
   t.is(pushes(), pushesBefore);
   await first.stop();
-  await until(t, "the peer is down", () => node.lines.some((line) => line.startsWith(`Peer ${first.url} is down:`)), [node]);
+  await until("the peer is down", () => node.lines.some((line) => line.startsWith(`Peer ${first.url} is down:`)), [node]);
   await put(node, "while-away", 1);
   const second = await startForeignNode(t, port);
-  await until(t, "the peer has all keys again", () => second.data.size === 251, [node]);
+  await until("the peer has all keys again", () => second.data.size === 251, [node]);
 });
 
 test("a foreign node that pushes its stale store does not overwrite acknowledged writes", async (t) => {
@@ -78,10 +79,10 @@ test("a foreign node that pushes its stale store does not overwrite acknowledged
   const node = await startTestNode(t, { peers: [foreign.url] });
   await put(node, "k", "old");
   await put(node, "gone", "old");
-  await until(t, "the peer has both keys", () => foreign.data.size === 2, [node]);
+  await until("the peer has both keys", () => foreign.data.size === 2, [node]);
   const handAround = async (key: string, value: unknown) => send(node.url, "POST", "/replicate", { body: JSON.stringify({ key, value }) });
   await put(node, "k", "new");
-  await until(t, "the peer has the new value", () => foreign.data.get("k") === "new", [node]);
+  await until("the peer has the new value", () => foreign.data.get("k") === "new", [node]);
   const { hash } = (await send(node.url, "GET", "/store/hash")).json;
   await handAround("k", "new");
   t.is((await send(node.url, "GET", "/store/hash")).json.hash, hash, "an echoed value is ignored");
@@ -95,9 +96,9 @@ test("values that a foreign node sends back are ignored, even if the key was del
   const node = await startTestNode(t, { peers: [foreign.url] });
   await put(node, "k", "old");
   await put(node, "gone", "old");
-  await until(t, "the peer has both keys", () => foreign.data.size === 2, [node]);
+  await until("the peer has both keys", () => foreign.data.size === 2, [node]);
   await foreign.stop();
-  await until(t, "the peer is down", () => node.lines.some((line) => line.includes("is down")), [node]);
+  await until("the peer is down", () => node.lines.some((line) => line.includes("is down")), [node]);
   await put(node, "k", "new");
   await send(node.url, "DELETE", "/store/key?key=gone");
   for (const key of ["k", "gone"]) await send(node.url, "POST", "/replicate", { body: `{"key":"${key}","value":"old"}` });
@@ -132,11 +133,11 @@ test("changes that the base protocol cannot express are skipped, with one warnin
   const foreign = await startForeignNode(t);
   const node = await startTestNode(t, { peers: [foreign.url] });
   await node.kv.write([{ key: "picture", value: Buffer.from([1, 2]), contentType: "image/png" }]);
-  await until(t, "the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
+  await until("the peer is up", () => node.lines.includes(`Peer ${foreign.url} is up`), [node]);
   await put(node, "a", 1);
   await send(node.url, "DELETE", "/store/key?key=a");
   await put(node, "b", 1);
-  await until(t, "the peer has b", () => foreign.data.has("b"), [node]);
+  await until("the peer has b", () => foreign.data.has("b"), [node]);
   t.false(foreign.data.has("picture"));
   t.is(node.lines.filter((line) => line.includes("does not support deletions")).length, 1);
 });

@@ -1,13 +1,14 @@
 /** The transport against a malicious server: redirects, compression, endless responses and replies of the wrong kind. */
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from "node:http";
 import { createServer as createTcpServer, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { brotliCompressSync, constants, gzipSync } from "node:zlib";
 import test, { type ExecutionContext } from "ava";
 import { encodeFrame, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { Context } from "../../../lib/core/data/context.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
-import { pause, until } from "../../support/nodes.ts";
+import { until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
 import { serveDuring } from "../../support/ports.ts";
 
@@ -36,7 +37,7 @@ function createRecorder(t: ExecutionContext, timeoutMs = PATIENCE_MS): { readonl
 async function verdictOn(t: ExecutionContext, listener: RequestListener, message: Message = ping): Promise<string | undefined> {
   const { transport, reports } = createRecorder(t);
   transport.send(await listen(t, listener), message);
-  await until(t, "a report", () => reports.length > 0);
+  await until("a report", () => reports.length > 0);
   return reports[0];
 }
 
@@ -137,11 +138,11 @@ test("a busy peer is not reported unreachable, but a stopping one is", async (t)
     outgoing.writeHead(503, headers).end('{"error":"the node is stopping"}');
   });
   transport.send(url, ping);
-  while (requests === 0) await pause(10);
-  await pause(100);
+  while (requests === 0) await sleep(10);
+  await sleep(100);
   t.deepEqual(reports, []);
   headers = {};
   transport.send(url, ping);
-  await until(t, "a report", () => reports.length > 0);
+  await until("a report", () => reports.length > 0);
   t.deepEqual(reports, ["it answered 503: the node is stopping"]);
 });

@@ -1,13 +1,14 @@
 /** The transport against peers that refuse connections, disconnect, stall or send garbage. */
 import { createServer, type RequestListener, type Server } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { Context } from "../../../lib/core/data/context.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message, Ping } from "../../../lib/core/wire/message.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
-import { freePorts, pause, until } from "../../support/nodes.ts";
+import { until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
-import { serveDuring } from "../../support/ports.ts";
+import { freePort, serveDuring } from "../../support/ports.ts";
 
 const summary = { root: "r".repeat(16), dotRoot: "d".repeat(16), count: 1, context: "c".repeat(8) };
 const ping: Ping = { kind: "ping", exchange: 7, name: "a", address: "http://localhost:1", instance: "aaaaaaaa", summary };
@@ -34,7 +35,7 @@ function createBench(t: ExecutionContext, timeoutMs = PATIENCE_MS): Bench {
   });
   t.teardown(() => transport.close());
   const next = async (): Promise<Report> => {
-    await until(t, "a report", () => reports.length > read);
+    await until("a report", () => reports.length > read);
     return reports[read++]!;
   };
   return { transport, reports, next };
@@ -68,7 +69,7 @@ test("a message is sent as a frame, and the reply is attributed to the same addr
 });
 
 test("a closed port is reported unreachable immediately, with a readable reason", async (t) => {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const { transport, next } = createBench(t);
   const url = `http://localhost:${port}`;
   transport.send(url, ping);
@@ -111,7 +112,7 @@ test("a silent peer is left to the failure detector, and its request is eventual
   const { url } = await startPeer(t, () => undefined);
   const { transport, reports } = createBench(t, 200);
   for (let i = 0; i < 100; i++) transport.send(url, ack);
-  await pause(600);
+  await sleep(600);
   t.deepEqual(reports, []);
   await t.throwsAsync(transport.request(url, { method: "GET", path: "/ping" }), { message: "no answer in time" });
 });
@@ -177,6 +178,6 @@ test("after close, nothing is sent or reported", async (t) => {
   await first;
   await transport.close();
   transport.send(url, ping);
-  await pause(100);
+  await sleep(100);
   t.deepEqual([requests, reports], [1, []]);
 });

@@ -2,6 +2,7 @@
  * Multi-page responses over real sockets. Pages are delivered one at a time, and after any failure the next page is requested separately.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { pagesOf } from "../../../lib/api/http/peer/pages.ts";
 import { Context } from "../../../lib/core/data/context.ts";
@@ -12,7 +13,7 @@ import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { pause, until } from "../../support/nodes.ts";
+import { until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
 import { serveDuring } from "../../support/ports.ts";
 import { json, openTestStore } from "../../support/stores.ts";
@@ -69,7 +70,7 @@ async function createBench(t: ExecutionContext, respond: Respond, timeoutMs = PA
       cells: 0,
       continuesFrom: goesOnFrom,
     });
-    await until(t, "a report", () => reports.length > before);
+    await until("a report", () => reports.length > before);
     return reports[before]!;
   };
   return { store, transport, url, ask, counts };
@@ -120,7 +121,7 @@ test("one request returns all pages, and its connection is reused", async (t) =>
   t.deepEqual(keys, ALL);
   t.deepEqual([parts[0], new Set(parts.slice(1, -1)), parts.at(-1)], ["first", new Set(["page"]), "last"]);
   t.is(bench.counts.requests, 1);
-  await pause(50);
+  await sleep(50);
   t.deepEqual((await pullAll(bench)).keys, ALL);
   t.deepEqual(bench.counts, { requests: 2, connections: 1 });
   t.deepEqual(wishes, ["pages", "pages"]);
@@ -180,7 +181,7 @@ test("a new repair request gets a new response and closes the old stream", async
   for (let i = 1; i <= 3; i++) {
     const answer = await bench.ask(new Context(), false);
     t.is(typeof answer === "string" ? answer : answer.entries[0]?.key, "k0");
-    await until(t, "the stream to close", () => closed >= i - 1);
+    await until("the stream to close", () => closed >= i - 1);
     t.deepEqual([bench.counts.requests, closed], [i, i - 1]);
   }
 });
@@ -198,7 +199,7 @@ test("a stream is closed when its pages are not requested or do not arrive", asy
     5_000,
   );
   await bench.ask(new Context(), false);
-  await until(t, "the stream to close", () => closed > 0);
+  await until("the stream to close", () => closed > 0);
   t.is(closed, 1, "the stream is closed when no page is requested");
   const first = await bench.ask(new Context(), false);
   t.not(typeof first, "string");
@@ -213,8 +214,8 @@ test("a slow first page does not make the peer unreachable, and a smaller reques
     outgoing.writeHead(200, PAGES_FOLLOW).flushHeaders();
   });
   const slow = bench.ask(new Context(), false);
-  await until(t, "the request", () => bench.counts.requests > 0);
-  await pause(100);
+  await until("the request", () => bench.counts.requests > 0);
+  await sleep(100);
   const answers = await Promise.all([slow, bench.ask(new Context(), false)]);
   for (const answer of answers) t.is(typeof answer === "string" ? answer : answer.exchange, 2);
 });
@@ -227,11 +228,11 @@ test("the pages of a late response are not mistaken for those of the current one
     else respond();
   });
   const first = bench.ask(new Context(), false);
-  await until(t, "the request", () => late);
+  await until("the request", () => late);
   const second = await bench.ask(new Context(), false);
   await first;
   late?.();
-  await pause(100);
+  await sleep(100);
   const third = (await bench.ask((second as RepairAnswer).covered, true)) as RepairAnswer;
   t.deepEqual([bench.counts.requests, third.part?.is], [3, "first"]);
 });

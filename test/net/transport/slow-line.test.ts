@@ -1,6 +1,7 @@
 /** Repairs over a slow link make progress, and small keys do not wait behind a large one. */
 import test from "ava";
-import { freePorts, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
+import { freePort } from "../../support/ports.ts";
 import { openSlowLink } from "../../support/slow-link.ts";
 
 /**
@@ -12,16 +13,16 @@ const BYTES_PER_SECOND = 60_000;
 const LARGE_BYTES = 300_000;
 
 test("a value whose transfer outlasts several timeouts arrives, after the small ones", async (t) => {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const line = `http://localhost:${await openSlowLink(t, port, BYTES_PER_SECOND)}`;
   const far = await startTestNode(t, { port, address: line, ...TIMES });
   const large = Buffer.from(JSON.stringify("x".repeat(LARGE_BYTES)));
   await far.kv.write([{ key: "large", value: large }]);
   for (let i = 0; i < 50; i++) await far.kv.write([{ key: `small${i}`, value: Buffer.from("1") }]);
   const near = await startTestNode(t, { peers: [line], ...TIMES });
-  await until(t, "the small values have arrived", () => near.kv.get("small49"), [near]);
+  await until("the small values have arrived", () => near.kv.get("small49"), [near]);
   t.is(near.kv.get("large"), undefined, "the small values did not wait for the large one");
-  await until(t, "the large value has arrived", () => near.kv.get("large"), [near]);
+  await until("the large value has arrived", () => near.kv.get("large"), [near]);
   t.deepEqual(Buffer.from(near.kv.get("large")!.value), large);
-  await until(t, "equal hashes", () => near.kv.hash() === far.kv.hash(), [near]);
+  await until("equal hashes", () => near.kv.hash() === far.kv.hash(), [near]);
 });

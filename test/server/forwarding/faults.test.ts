@@ -17,7 +17,7 @@ test.serial("a write whose answer is lost is applied once and reported as unknow
   const lost = await send(node.url, "POST", `/v1/kv/${key}/increment`);
   t.is(lost.status, 504);
   t.regex(lost.json.detail, new RegExp(`sent to ${first!.name}`));
-  await until(t, "both holders have the write", () => [first!, second!].every(({ kv }) => String(kv.get(key)?.value) === "2"), nodes);
+  await until("both holders have the write", () => [first!, second!].every(({ kv }) => String(kv.get(key)?.value) === "2"), nodes);
   t.deepEqual(await serversOf(nodes, key), [second, first]);
   t.is(await redis("WAIT 1 0"), ":0", "the holder that answers now has not accepted the INCR");
 
@@ -37,7 +37,7 @@ test.serial("one holder is enough; with none, the answer is a 503 that names the
   t.is((await send(node.url, "GET", "/v1/count")).json.count, 1);
 
   await second!.stop();
-  await until(t, "both count as down", () => isDown("node2") && isDown("node3"), [node]);
+  await until("both count as down", () => isDown("node2") && isDown("node3"), [node]);
   const reads = [`/v1/kv/${key}`, `/v1/why/${key}`, `/store/key?key=${key}`, "/v1/kv", "/v1/count", "/v1/export", "/store"];
   const requests = [...reads.map((path) => send(node.url, "GET", path)), send(node.url, "DELETE", `/v1/kv/${key}`)];
   for (const { status, text } of await Promise.all(requests)) {
@@ -75,20 +75,20 @@ test.serial("increments and lists go on, and none is lost or doubled, while a no
   };
   const move = async (): Promise<void> => {
     nodes.push(await startTestNode(t, { ...RING, ...PATIENT, partitions: 16, name: "node4", join: [one.address] }));
-    await settled(t, nodes);
+    await settled(nodes);
     let hasLeft = false;
     void nodes[2]!.left.then(() => (hasLeft = true));
     void nodes[2]!.leave();
-    await until(t, "node3 has left", () => hasLeft, nodes);
+    await until("node3 has left", () => hasLeft, nodes);
     nodes.splice(2, 1);
-    await settled(t, nodes);
+    await settled(nodes);
   };
   await Promise.all([work(), move().finally(() => (isMoving = false))]);
   const isExact = async (): Promise<boolean> =>
     (await Promise.all(nodes.map((node) => node.keys.read(keys)))).every(({ values }) =>
       values.every((value) => String(value?.value) === String(2 * rounds)),
     );
-  await until(t, "all counters have every increment", isExact, nodes);
+  await until("all counters have every increment", isExact, nodes);
 
   t.true(lines.includes("reset"));
   await everyKeyIsReportedOnce(t, nodes, lines, "after");
@@ -103,7 +103,7 @@ async function everyKeyIsReportedOnce(
   const keys = Array.from({ length: 40 }, (_, i) => `${prefix}${i}`);
   await nodes[1]!.keys.write(keys.map((key) => put(key)));
   const seen = (): string[] => lines.filter((line) => line.startsWith(`put ${prefix}`));
-  await until(t, "the events arrive", () => seen().length >= keys.length, nodes);
+  await until("the events arrive", () => seen().length >= keys.length, nodes);
   t.deepEqual(seen().sort(), keys.map((key) => `put ${key}`).sort());
 }
 
@@ -115,12 +115,12 @@ test.serial("a watch reports each change once from its first moment, and a reset
   await everyKeyIsReportedOnce(t, nodes, lines, "a");
   await second!.kv.write([put(key)], { copies: 2 });
   await second!.kv.write([{ key, value: undefined }], { copies: 2 });
-  await until(t, "the deletion arrives", () => lines.includes(`delete ${key}`));
+  await until("the deletion arrives", () => lines.includes(`delete ${key}`));
   t.deepEqual(lines.slice(40), [`put ${key}`, `delete ${key}`]);
 
   first!.proxy.cut();
-  await until(t, "the reset arrives", () => lines.includes("reset"));
+  await until("the reset arrives", () => lines.includes("reset"));
   await second!.kv.write([put(key)]);
-  await until(t, "the next holder reports", () => lines.at(-1) === `put ${key}`);
+  await until("the next holder reports", () => lines.at(-1) === `put ${key}`);
   t.deepEqual(lines.slice(42), ["reset", `put ${key}`]);
 });

@@ -9,8 +9,9 @@ import { decode, encode } from "../../../lib/server/forwarding/codec.ts";
 import { grpcClient } from "../../api/grpc/support.ts";
 import { useEveryRoute } from "../../api/routing/every-route.ts";
 import { send } from "../../support/http.ts";
-import { freePorts, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
+import { freePorts } from "../../support/ports.ts";
 import { RING, startRing } from "../../support/rings.ts";
 import { certificatesFor, clusterKeyFile } from "../../support/secrets.ts";
 import { holds, PATIENT, put, requestsTo, serversOf, tagAwayFrom } from "./support.ts";
@@ -71,7 +72,7 @@ test.serial("r, w, policies, expiry, collections and why work through a node tha
   t.false(holders.some(({ name }) => name === node.name));
 
   await call("PUT", `/v1/kv/short${tag}?ttl=0.05`, "1");
-  await until(t, "the key expires", async () => (await call("GET", `/v1/kv/short${tag}`)).status === 404);
+  await until("the key expires", async () => (await call("GET", `/v1/kv/short${tag}`)).status === 404);
 
   await node.command(`RPUSH list${tag} b a`);
   await node.command(`ZADD zset${tag} inf top 1.5 low`);
@@ -101,7 +102,7 @@ test.serial("the client goes straight to a holder that it was not given, and fal
   const asked: string[] = [];
   const noting = (input: string, init: RequestInit) => (input.includes("/v1/kv/") && asked.push(new URL(input).port), fetch(input, init));
   const [direct, plain] = [true, false].map((isDirect) => connect({ nodes: [nodes[0]!.url], fetch: noting, direct: isDirect }));
-  await until(t, "the client has the routes", async () => (await direct!.put(key, 1), asked.at(-1) === String(holder!.port)));
+  await until("the client has the routes", async () => (await direct!.put(key, 1), asked.at(-1) === String(holder!.port)));
   asked.length = 0;
   await direct!.increment(key, 1, { copies: 2 });
   t.is(await direct!.get(key), 2);
@@ -120,7 +121,7 @@ test.serial("forwarding uses the cluster key, TLS and the peer port, and the rou
   );
   const tags = Array.from({ length: 40 }, (_, i) => `{${i}-key}`);
   const isShared = () => nodes.every((node) => tags.some((tag) => !holds(node, tag)) && tags.some((tag) => holds(node, tag)));
-  await until(t, "the nodes share the partitions", isShared, nodes);
+  await until("the nodes share the partitions", isShared, nodes);
   await nodes[0]!.keys.write(tags.map((tag) => put(tag)));
   t.is((await nodes[1]!.keys.list({ limit: 100 })).entries.length, 40);
   t.like(await nodes[1]!.keys.holders(tagAwayFrom(nodes[1]!)), [{ name: nodes[0]!.name }]);

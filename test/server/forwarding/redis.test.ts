@@ -56,9 +56,9 @@ test.serial("transactions, scripts, databases, WAIT and notifications work on ke
   const subscriber = connect(nodes[0]!.port, "127.0.0.1").on("data", (bytes) => (received += String(bytes)));
   t.teardown(() => subscriber.destroy());
   subscriber.write("CONFIG SET notify-keyspace-events EA\r\nSUBSCRIBE __keyevent@0__:set\r\n");
-  await until(t, "the subscription", () => received.includes("subscribe"));
+  await until("the subscription", () => received.includes("subscribe"));
   await nodes[1]!.command(`SET seen${tag} 1`);
-  await until(t, "the notification", () => received.includes(`seen${tag}`));
+  await until("the notification", () => received.includes(`seen${tag}`));
 });
 
 test.serial("WATCH on a missing key notices that it was created and deleted, at any holder and after a move", async (t) => {
@@ -79,7 +79,7 @@ test.serial("WATCH on a missing key notices that it was created and deleted, at 
   await one(`WATCH ${key}`);
   await createAndDelete();
   await send(nodes[0]!.url, "POST", "/v1/ring/copies?copies=2");
-  await until(t, "the partition to arrive", () => holds(nodes[0]!, key));
+  await until("the partition to arrive", () => holds(nodes[0]!, key));
   t.is(await commit(), "nil *");
 });
 
@@ -89,7 +89,7 @@ test.serial("a blocking pop waits at the holder, ends with its client, and goes 
   const [first, second] = await serversOf(nodes, key);
   const untilBlocked = async (holder: TestNode, count: number): Promise<void> => {
     const ask = await connectLines(t, holder.port);
-    await until(t, `${count} clients are blocked`, async () => (await ask("INFO clients")).includes(`blocked_clients:${count}\r`));
+    await until(`${count} clients are blocked`, async () => (await ask("INFO clients")).includes(`blocked_clients:${count}\r`));
   };
   const [popper, pusher] = await Promise.all([connectLines(t, node.port), connectLines(t, node.port)]);
   t.is(await popper(`BLPOP ${key} 0.05`), "nil *");

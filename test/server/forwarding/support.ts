@@ -8,7 +8,8 @@ import { partitionOf } from "../../../lib/core/partitions/slots.ts";
 import type { ServeOptions } from "../../../lib/server/serve.ts";
 import { startLossyProxy, type LossyProxy } from "../../agree/keys/support.ts";
 import { send } from "../../support/http.ts";
-import { freePorts, startTestNode, type TestNode } from "../../support/nodes.ts";
+import { startTestNode, type TestNode } from "../../support/nodes.ts";
+import { freePorts } from "../../support/ports.ts";
 import { RING, settled } from "../../support/rings.ts";
 
 export const put = (key: string, text = "1"): KvOperation => ({ key, value: Buffer.from(text) });
@@ -56,7 +57,7 @@ export async function startProxiedRing(t: ExecutionContext, count: number, optio
       proxy: proxies[at]!,
     })),
   );
-  await settled(t, nodes);
+  await settled(nodes);
   return nodes;
 }
 

@@ -4,11 +4,11 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
 import { MARKER_FILE } from "../../../lib/storage/folder.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { keysUpTo } from "../../support/partitions.ts";
 import { hashAt, ringReport, startRing, writeAtHolders } from "../../support/rings.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 
 const stopping = new AbortController().signal;
 
@@ -68,5 +68,5 @@ test("a backup fails rather than leave out a partition, and a scheduled one repo
   const reason = /4 partitions have no complete copy in reach; the holders are node2/;
   await t.throwsAsync(restoreBackup({ file, folder: await temporaryFolder(t), stopping }), { message: reason });
   const isReported = async () => reason.test(String((await send(first!.url, "GET", "/status")).json.attention));
-  await until(t, "the failure to be reported", isReported, [first!]);
+  await until("the failure to be reported", isReported, [first!]);
 });

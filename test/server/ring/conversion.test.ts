@@ -1,9 +1,13 @@
 /** A fully replicated cluster becomes a partitioned one, node by node. */
+import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
-import { freePorts, temporaryFolder, TestNode as NodeProcess, waitFor } from "../../e2e/support.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { keysUpTo } from "../../support/partitions.ts";
+import { freePort, freePorts } from "../../support/ports.ts";
+import { NodeProcess } from "../../support/processes.ts";
 import { hashAt, RING, ringReport, settled } from "../../support/rings.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const ONE = Buffer.from("1");
 
@@ -16,7 +20,7 @@ test("a key that was deleted while a node was away stays deleted, and writes on 
   const nodes: TestNode[] = await Promise.all([0, 1, 2].map((at) => start(at)));
   const keys = keysUpTo(60);
   await nodes[0]!.kv.write(keys.map((key) => ({ key, value: ONE })));
-  await until(t, "all nodes to have the keys", () => nodes.every(({ kv }) => kv.status().keys === 60), nodes);
+  await until("all nodes to have the keys", () => nodes.every(({ kv }) => kv.status().keys === 60), nodes);
   const { token } = nodes[0]!.kv.get("key59")!;
   await nodes[2]!.stop();
   await nodes[0]!.kv.write(keys.slice(0, 30).map((key) => ({ key, value: undefined })));
@@ -29,13 +33,13 @@ test("a key that was deleted while a node was away stays deleted, and writes on 
   await nodes[1]!.kv.write([{ key: "key30", value: undefined }]);
   await nodes[1]!.stop();
   for (const at of [2, 1]) nodes[at] = await start(at, RING);
-  await settled(t, nodes);
+  await settled(nodes);
 
   const expected = await startTestNode(t);
   await expected.kv.write([...keys.slice(31, 59), "converted", "unconverted"].map((key) => ({ key, value: ONE })));
   await expected.kv.write([{ key: "key59", value: Buffer.from("2") }]);
   const hashes = () => Promise.all(nodes.map(hashAt));
-  await until(t, "the copies to agree", async () => (await hashes()).every((hash) => hash === expected.kv.hash()), nodes);
+  await until("the copies to agree", async () => (await hashes()).every((hash) => hash === expected.kv.hash()), nodes);
   const report = await ringReport(nodes[0]);
   t.is(
     report.nodes.reduce((sum, { keysHere }) => sum + keysHere!, 0),
@@ -51,13 +55,13 @@ test("kills during a conversion lose nothing", async (t) => {
   const hash = before.kv.hash();
   await before.stop();
 
-  const node = new NodeProcess(t, (await freePorts(1))[0]!, { folder, name: "node1" });
+  const node = new NodeProcess(t, await freePort(), { folder, name: "node1" });
   // Where a kill lands depends on the machine. The result must be the same wherever it does.
   for (const afterMs of [150, 500]) {
     node.lines.length = 0;
     await node.launch({ extra: ["--copies=3"] });
     await waitFor("the conversion to begin", () => node.lines.some((line) => /converting the data|listens on/.test(line)) || undefined);
-    await new Promise((resolve) => setTimeout(resolve, afterMs));
+    await sleep(afterMs);
     await node.end("SIGKILL");
   }
   const after = await startTestNode(t, { folder, name: "node1", copies: 3 });

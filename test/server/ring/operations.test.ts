@@ -10,12 +10,12 @@ import { renderRing } from "../../../cmd/commands/ring.ts";
 import { renderStatus } from "../../../cmd/commands/status.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { findingsIn } from "../../../lib/web/run/findings.ts";
-import { temporaryFolder } from "../../e2e/support.ts";
 import { send } from "../../support/http.ts";
-import { freePorts, startTestNode, until } from "../../support/nodes.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
 import { keysUpTo } from "../../support/partitions.ts";
-import { serveDuring } from "../../support/ports.ts";
+import { freePorts, serveDuring } from "../../support/ports.ts";
 import { hashAt, RING, ringReport, settled, startRing, writeAtHolders } from "../../support/rings.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 
 const KEYS = keysUpTo(100);
 const PLAIN = { write: () => true };
@@ -32,7 +32,7 @@ test.serial("all nodes report the hash of a single store with the same data, and
   for (const node of nodes) t.is(await hashAt(node), single.kv.hash());
 
   const isCurrent = async () => (await Promise.all(nodes.map(statusOf))).every(({ hash }) => hash === single.kv.hash());
-  await until(t, "the pings to carry the totals", isCurrent, nodes);
+  await until("the pings to carry the totals", isCurrent, nodes);
   const states = await Promise.all(nodes.map(statusOf));
   const report = await ringReport(nodes[0]!);
   for (const [at, { keys, keysHere, partitions, name }] of states.entries()) {
@@ -63,7 +63,7 @@ test.serial("the number of copies changes on a running cluster, in both directio
   const hash = await hashAt(nodes[0]!);
   for (const copies of [3, 1]) {
     t.deepEqual((await send(nodes[1]!.url, "POST", `/v1/ring/copies?copies=${copies}`)).json, { copies });
-    await settled(t, nodes);
+    await settled(nodes);
     const report = await ringReport(nodes[2]!);
     t.is(
       report.nodes.reduce((sum, { keysHere }) => sum + keysHere!, 0),
@@ -94,7 +94,7 @@ test.serial("partitions without a holder in reach are named, and are served agai
   t.regex((await declare([8])).json.detail, /numbered from 0 to 7/);
 
   await gone!.stop();
-  await until(t, "node3 to be down", async () => (await statusOf(first!)).partitions.unavailable.length > 0, left);
+  await until("node3 to be down", async () => (await statusOf(first!)).partitions.unavailable.length > 0, left);
   t.deepEqual((await statusOf(first!)).partitions.unavailable, lost);
   const hash = await send(first!.url, "GET", "/store/hash");
   t.deepEqual([hash.status, /the holders are node3/.test(hash.text)], [503, true]);
@@ -104,10 +104,10 @@ test.serial("partitions without a holder in reach are named, and are served agai
 
   await send(first!.url, "POST", "/v1/members/forget?name=node3");
   const isWaiting = async () => (await ringReport(first!)).moves.filter(({ state }) => state === "filling").length === lost.length;
-  await until(t, "the new holders to wait for a source", isWaiting, left);
+  await until("the new holders to wait for a source", isWaiting, left);
   t.regex(renderRing(await ringReport(first!), false, PLAIN), /to node\d +no complete copy is in reach.*unavailable, because/s);
   t.deepEqual((await declare(lost)).json, { lost });
-  await settled(t, left);
+  await settled(left);
   t.is((await ringReport(second!)).keys, 100 - keysHere!);
 });
 
@@ -115,7 +115,7 @@ test.serial("a holder that is down leaves its partitions short of copies", async
   const [first, second, down] = await startRing(t, 3);
   const { here } = (await statusOf(down!)).partitions;
   await down!.stop();
-  await until(t, "node3 to be down", async () => (await statusOf(first!)).partitions.short.length > 0, [first!, second!]);
+  await until("node3 to be down", async () => (await statusOf(first!)).partitions.short.length > 0, [first!, second!]);
   t.like((await statusOf(first!)).partitions, { short: here, unavailable: [] });
   const findings = findingsIn((await send(first!.url, "GET", "/v1/cluster")).json);
   t.true(findings.some(({ what }) => what === `${here.length} of 8 partitions are short of copies`));
@@ -133,9 +133,9 @@ test.serial("a partitioned node refuses the base protocol, and unpartitioned nod
   const peers = [`http://127.0.0.1:${port}`, whole.address];
   const mixed = await startTestNode(t, { ...RING, peers });
   const isRefused = async () => /base protocol/.test((await statusOf(mixed)).peers[0].why ?? "");
-  await until(t, "the base peer to be refused", isRefused, [mixed]);
+  await until("the base peer to be refused", isRefused, [mixed]);
   t.deepEqual([...new Set(requests)], ["/peer"]);
-  await until(t, "the unpartitioned peer to be named", async () => /exchanges no data/.test(String((await statusOf(mixed)).attention)), [
+  await until("the unpartitioned peer to be named", async () => /exchanges no data/.test(String((await statusOf(mixed)).attention)), [
     mixed,
   ]);
   const replicated = await send(node!.url, "POST", "/replicate", { body: '{"key":"k","value":1}' });
@@ -151,7 +151,7 @@ test.serial("a new ring gets the number of partitions that one of its founders w
 test.serial("a new node adopts the cluster's number of partitions, and one with data of another number is refused", async (t) => {
   const [first] = await startRing(t, 1, () => ({ cluster: "one" }));
   const joined = await startTestNode(t, { copies: 2, cluster: "one", join: [first!.address] });
-  await settled(t, [first!, joined]);
+  await settled([first!, joined]);
   t.is((await statusOf(joined)).partitions.total, 8);
 
   const folder = await temporaryFolder(t);
@@ -160,7 +160,7 @@ test.serial("a new node adopts the cluster's number of partitions, and one with 
   await before.stop();
   const other = await startTestNode(t, { ...RING, folder, partitions: 16, cluster: "one", peers: [first!.address] });
   const isNamed = async () => /exchanges no data.*16/.test(String((await statusOf(first!)).attention));
-  await until(t, "the other number to be named", isNamed, [first!, other]);
+  await until("the other number to be named", isNamed, [first!, other]);
   t.is((await ringReport(first!)).keys, 0);
 });
 
@@ -169,7 +169,7 @@ test.serial("a node that cannot be reached counts as down, and the status says w
   const address = `http://localhost:${(await freePorts(1))[0]}`;
   const hidden = await startTestNode(t, { ...RING, address, join: [first!.address] });
   const isNamed = async () => String((await statusOf(first!)).attention).includes(`${address} reaches this node, but cannot be reached`);
-  await until(t, "the node to be named", isNamed, [first!, hidden]);
+  await until("the node to be named", isNamed, [first!, hidden]);
   t.like(await statusOf(first!), { peers: [{ status: "dead" }], partitions: { here: [0, 1, 2, 3, 4, 5, 6, 7] } });
 });
 
@@ -181,6 +181,6 @@ test.serial("a node is not ready until its ring has a layout table", async (t) =
   const waiting = await send(first.url, "GET", "/readyz");
   t.is(waiting.status, 503);
   t.regex(JSON.stringify(waiting.json), /no layout table yet/);
-  await settled(t, [first, await startTestNode(t, { ...RING, port: ports[1]!, peers })]);
+  await settled([first, await startTestNode(t, { ...RING, port: ports[1]!, peers })]);
   t.is((await send(first.url, "GET", "/readyz")).status, 200);
 });

@@ -2,10 +2,11 @@
  * Clients use agreed keys on three nodes while one fault follows another, and their histories must be linearizable. Then bugs are planted
  * in the same nodes, and the checker must find each one.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
-import { sleep, waitFor } from "../../e2e/support.ts";
+import { withTeardown } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
 import { SITUATIONS } from "../agree-members.ts";
-import { withTeardown } from "../cluster.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
 import { needTool } from "../tools.ts";
 import { CUT, FAULTS, type Fault } from "./faults.ts";

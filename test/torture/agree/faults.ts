@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Prng } from "../../../lib/sim/prng.ts";
-import { waitFor } from "../../e2e/support.ts";
+import { waitFor } from "../../support/wait.ts";
 import type { Group, Host } from "./group.ts";
 
 export interface Scene extends Group {

@@ -2,10 +2,12 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { AgreementView } from "../../../lib/core/interface/status.ts";
-import { freePorts, temporaryFolder, waitFor, type Teardown } from "../../e2e/support.ts";
 import { AgreeNode } from "../../support/agree-group.ts";
 import { LOADER, moduleUrl, scriptOf } from "../../support/launch.ts";
+import { freePorts } from "../../support/ports.ts";
 import { clusterKeyFile } from "../../support/secrets.ts";
+import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
 import { createSetClock, type SetClock } from "../clock-wrap.ts";
 import type { Machine, Site } from "../site.ts";
 import type { Plant } from "./plants.ts";

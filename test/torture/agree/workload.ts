@@ -1,6 +1,7 @@
 /** Concurrent clients on every node. They share a few keys and a lock, and record what they asked and what they were told. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
-import { sleep, waitFor } from "../../e2e/support.ts";
+import { waitFor } from "../../support/wait.ts";
 import { KINDS, type Kind, type Turn } from "./calls.ts";
 import { Connection, NotApplied, Unknown } from "./connection.ts";
 import { findLockViolation, findViolation, type Call, type Hold } from "./linearizable.ts";

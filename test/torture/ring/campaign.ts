@@ -4,8 +4,8 @@
  */
 import type { NodePlan } from "../../../cmd/commands/up/plan.ts";
 import { Prng } from "../../../lib/sim/prng.ts";
+import { withTeardown } from "../../support/teardown.ts";
 import { tryRequest } from "../clients.ts";
-import { withTeardown } from "../cluster.ts";
 import { COPIES, TortureRing, type Status } from "./cluster.ts";
 import { RingLoad } from "./load.ts";
 import { SITUATIONS } from "./situations.ts";

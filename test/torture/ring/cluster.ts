@@ -4,8 +4,12 @@ import { startChild } from "../../../cmd/commands/up/child.ts";
 import type { NodePlan } from "../../../cmd/commands/up/plan.ts";
 import { createSupervisor, wireOf, type Supervisor } from "../../../cmd/commands/up/supervisor.ts";
 import type { RingReport, RingStatus } from "../../../lib/core/interface/ring-status.ts";
-import { freePorts, plainEnvironment, temporaryFolder, waitFor, type Teardown } from "../../e2e/support.ts";
+import { plainEnvironment } from "../../support/processes.ts";
 import { MAIN } from "../../support/launch.ts";
+import { freePorts } from "../../support/ports.ts";
+import { isRingSettled } from "../../support/rings.ts";
+import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
 import { tryRequest } from "../clients.ts";
 
 export const COPIES = 3;
@@ -119,13 +123,8 @@ export class TortureRing {
   settle(isAlso: (states: readonly Status[]) => boolean = () => true): Promise<readonly Status[]> {
     return this.until("the ring to settle", async () => {
       const states = (await Promise.all(this.members.map((member) => this.get<Status>(member, "/status")))).flatMap((state) => state ?? []);
-      const isSettled = ({ ready, partitions: { version, nodes, copies, short }, moves }: Status): boolean =>
-        ready &&
-        version === states[0]!.partitions.version &&
-        nodes === states.length &&
-        copies === COPIES &&
-        short.length + moves.length === 0;
-      return states.length === this.members.length && states.every(isSettled) && isAlso(states) && states;
+      const isSettled = isRingSettled(states) && states.every(({ partitions }) => partitions.copies === COPIES);
+      return states.length === this.members.length && isSettled && isAlso(states) && states;
     });
   }
 

@@ -5,8 +5,8 @@
  * without any promise about read and write quorums, which need not overlap while a partition moves. Writes wait for two copies, because a
  * situation may destroy one disk.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
-import { sleep } from "../../e2e/support.ts";
 import { readKey, tryRequest } from "../clients.ts";
 
 const CLIENTS = 4;

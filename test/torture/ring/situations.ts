@@ -1,7 +1,7 @@
 /** What happens to the ring. Each situation ends with all members running, and destroys at most one disk. Joins and departures alternate. */
+import { setTimeout as sleep } from "node:timers/promises";
 import type { NodePlan } from "../../../cmd/commands/up/plan.ts";
 import type { Prng } from "../../../lib/sim/prng.ts";
-import { sleep } from "../../e2e/support.ts";
 import { COPIES, type Status, type TortureRing } from "./cluster.ts";
 
 /** `some` has the members in random order. */

@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from "ava";
 import { once } from "node:events";
 import { createServer, request, type IncomingMessage } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
 import type { HttpError } from "../../../../lib/api/http/exchange/errors.ts";
 import { readBody, readBodyBytes, type BodyLimits } from "../../../../lib/api/http/exchange/body.ts";
@@ -198,7 +199,7 @@ test("a slow body above the minimum rate is accepted long after the base timeout
   const parts = 30;
   socket.write(`${post}Content-Length: ${parts * 10_000}\r\n\r\n`);
   for (let i = 0; i < parts; i++) {
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await sleep(50);
     socket.write("x".repeat(10_000));
   }
   t.deepEqual(await next(), { ok: true, text: "x".repeat(parts * 10_000) });

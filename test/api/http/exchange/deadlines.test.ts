@@ -2,13 +2,14 @@
 import { once } from "node:events";
 import { createServer, get, request as ask, type RequestListener } from "node:http";
 import { connect, type AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { respond } from "../../../../lib/api/http/exchange/response.ts";
 import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import { Connections } from "../../../../lib/net/listener/connections.ts";
 import { createDeadlines } from "../../../../lib/net/listener/deadlines.ts";
 import { send } from "../../../support/http.ts";
-import { pause, until } from "../../../support/nodes.ts";
+import { until } from "../../../support/nodes.ts";
 import { appResponding } from "../apps.ts";
 
 async function start(t: ExecutionContext, handler: RequestListener, limitMs = 1_000): Promise<string> {
@@ -87,7 +88,7 @@ test("a handler that responds after its timeout is harmless", async (t) => {
   });
   t.is((await send(url, "GET", "/hang")).status, 503);
   late?.();
-  await pause(50);
+  await sleep(50);
   t.is((await send(url, "GET", "/")).text, "fine");
 });
 
@@ -171,5 +172,5 @@ test("a client that stops reading a pipelined response is disconnected", async (
   socket.write(["/small", "/large"].map((path) => `GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`).join(""));
   await once(socket, "readable");
   t.is(connections.open.size, 1);
-  await until(t, "the server has closed the connection", () => connections.open.size === 0);
+  await until("the server has closed the connection", () => connections.open.size === 0);
 });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { getRequestListener } from "@hono/node-server";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
@@ -13,7 +14,7 @@ import type { Storage } from "../../../../lib/core/ports.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
 import { send } from "../../../support/http.ts";
-import { pause, startTestNode, until } from "../../../support/nodes.ts";
+import { startTestNode, until } from "../../../support/nodes.ts";
 import { holdsAsync } from "../../../support/property.ts";
 import { appResponding } from "../apps.ts";
 
@@ -209,7 +210,7 @@ test("requests wait behind a slow write, for longer than headers may take to arr
   const read = bytesOf({ method: "GET", path: "/store/key?key=a" }, "declared");
   let isReleased = false;
   const answers = exchange(port, [write + read.repeat(2_500)], 2_501).finally(() => t.true(isReleased));
-  await pause(6_500);
+  await sleep(6_500);
   isReleased = true;
   watched.release();
   t.deepEqual(new Set((await answers).slice(1)), new Set(['200 {"value":1}']));
@@ -250,7 +251,7 @@ test.serial("a client that pipelines reads and reads nothing holds one response,
   t.true(started() < 50, `${started()} responses were built; the system's buffers take about ten`);
   t.true(seen.arrived >= 1_000 && seen.arrived < 5_000, `${seen.arrived} requests were parsed`);
   socket.destroy();
-  await until(t, "the server has closed the connection", () => seen.sockets[0]!.destroyed);
+  await until("the server has closed the connection", () => seen.sockets[0]!.destroyed);
   await roundTrips();
   t.true(started() < 50, "the queued requests of a closed connection do not run");
 });
@@ -258,7 +259,7 @@ test.serial("a client that pipelines reads and reads nothing holds one response,
 test.serial("many connections cannot queue requests without limit, and a short pipeline is still served", async (t) => {
   const { port, seen, sendUnread } = await startCounting(t, 100_000);
   for (let i = 0; i < 35; i++) sendUnread(1_000);
-  await until(t, "a connection is closed", () => seen.sockets.some(({ destroyed }) => destroyed));
+  await until("a connection is closed", () => seen.sockets.some(({ destroyed }) => destroyed));
   t.is((await exchange(port, [readOf("/short").repeat(10)], 10)).length, 10);
   // The limit is the process's, so later tests need the queues to be empty.
   await Promise.all(seen.sockets.filter(({ destroyed }) => !destroyed).map((socket) => once(socket.destroy(), "close")));

@@ -47,7 +47,7 @@ test("a stream arrives completely, is not read for HEAD, and is cancelled when t
   const [incoming] = (await once(outgoing, "response")) as [IncomingMessage];
   await once(incoming, "data");
   incoming.destroy();
-  await until(t, "the stream is cancelled", () => endless.seen.isCancelled);
+  await until("the stream is cancelled", () => endless.seen.isCancelled);
   t.true(endless.seen.made < 100, `${endless.seen.made} parts for a client that has read one`);
 });
 

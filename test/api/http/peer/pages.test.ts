@@ -45,7 +45,7 @@ test("eight streams run at once; further peers get one page until a stream ends"
   t.is(opened.filter(isStreamed).length, 8);
   t.false(isStreamed(await requestRepair(t, node)));
   opened.find(isStreamed)?.outgoing.destroy();
-  await until(t, "another peer gets a stream", async () => isStreamed(await requestRepair(t, node)));
+  await until("another peer gets a stream", async () => isStreamed(await requestRepair(t, node)));
 });
 
 test("peers that do not request a stream, or that sign, get one page", async (t) => {

@@ -11,7 +11,8 @@ import { connect } from "../../../support/patience.ts";
 import { connectLines, connectResp } from "../../redis/resp-client.ts";
 import { runCommand, runWithStreams } from "../../../cmd/terminal.ts";
 import { send } from "../../../support/http.ts";
-import { freePorts, startTestNode, type TestNode } from "../../../support/nodes.ts";
+import { startTestNode, type TestNode } from "../../../support/nodes.ts";
+import { freePort } from "../../../support/ports.ts";
 import { RING, settled, startRing } from "../../../support/rings.ts";
 import { secretFolder } from "../../../support/secrets.ts";
 
@@ -204,9 +205,9 @@ test.serial("on a ring, every node serves every collection, also after a move", 
   const first = await startRing(t, 2, () => ({ copies: 1 }));
   await writeLarge(t, first[0]!);
   for (const node of first) await checkLarge(t, node);
-  const [port] = await freePorts(1);
-  const third = await startTestNode(t, { ...RING, copies: 1, name: "node3", port: port!, peers: first.map(({ url }) => url) });
-  await settled(t, [...first, third]);
+  const port = await freePort();
+  const third = await startTestNode(t, { ...RING, copies: 1, name: "node3", port, peers: first.map(({ url }) => url) });
+  await settled([...first, third]);
   await third.ready;
   await checkLarge(t, third);
   const run = await connectLines(t, third.port);

@@ -36,14 +36,14 @@ const put = (key: string, text: string) => ({ key, value: Buffer.from(text) });
 test("pings, pushes and data changes are streamed as they happen", async (t) => {
   const nodes = await startCluster(t, 2);
   const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
-  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   const [first, second] = [await listen(t, one.url), await listen(t, two.url, "?keys=true")];
-  await until(t, "the first events arrive", () => first.events.length > 0 && second.events.length > 0);
+  await until("the first events arrive", () => first.events.length > 0 && second.events.length > 0);
   t.like(first.events[0], { event: "store", data: { keys: 0, values: 0, hash: one.kv.hash(), seen: {}, shown: undefined } });
   t.deepEqual(second.events[0]?.data["shown"], []);
 
   await one.kv.write([put("apple", "7"), put("pear", '"<b>green</b>"')]);
-  await until(t, "the push is acknowledged", () => second.find("push-ack") !== undefined && first.find("push-ack") !== undefined);
+  await until("the push is acknowledged", () => second.find("push-ack") !== undefined && first.find("push-ack") !== undefined);
   const [sent, received] = [first.find("push"), second.find("push")];
   t.like(sent?.data, { way: "sent", peer: two.address, name: two.name, entries: 2, exchange: received?.data["exchange"] });
   t.like(received?.data, { way: "received", peer: one.address, name: one.name });
@@ -58,11 +58,8 @@ test("pings, pushes and data changes are streamed as they happen", async (t) => 
   t.is(first.events.findLast(({ event }) => event === "store")!.data["shown"], undefined, "keys were not requested");
 
   await one.kv.write([{ key: "pear", value: undefined }]);
-  await until(t, "the deletion is pushed", () =>
-    second.events.some(({ event, data }) => event === "push" && data["deletes"][0] === "pear"),
-  );
+  await until("the deletion is pushed", () => second.events.some(({ event, data }) => event === "push" && data["deletes"][0] === "pear"));
   await until(
-    t,
     "a ping that found both equal",
     () => first.find("pong", { way: "received", same: true }) && second.find("pong", { way: "sent", same: true }),
     nodes,
@@ -72,16 +69,16 @@ test("pings, pushes and data changes are streamed as they happen", async (t) => 
 test("events report a peer going down, coming back and being repaired", async (t) => {
   const nodes = await startCluster(t, 2);
   const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
-  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   const first = await listen(t, one.url);
   await two.stop();
-  await until(t, "the peer is down", () => first.find("peer-down"), [one]);
+  await until("the peer is down", () => first.find("peer-down"), [one]);
   t.like(first.find("peer-down")?.data, { peer: two.address, name: two.name, why: "connection refused" });
   await one.kv.write([put("missed", "1")]);
   const again = await startTestNode(t, { port: two.port, peers: [one.address] });
   const second = await listen(t, again.url);
-  await until(t, "it is repaired", () => again.kv.get("missed") !== undefined && second.find("store", { keys: 1 }), [one, again]);
-  await until(t, "all events have arrived", () => first.find("peer-up") && first.find("in-sync"), [one, again]);
+  await until("it is repaired", () => again.kv.get("missed") !== undefined && second.find("store", { keys: 1 }), [one, again]);
+  await until("all events have arrived", () => first.find("peer-up") && first.find("in-sync"), [one, again]);
   t.deepEqual(first.find("repair-answer", { way: "sent" })?.data["puts"], ["missed"]);
   t.like(first.find("repair-request", { way: "received" })?.data, { peer: two.address, seen: {} });
 });
@@ -90,20 +87,20 @@ test("a reader resumes after a disconnect, and gets a reset for an unknown id", 
   const node = await startTestNode(t);
   const first = await listen(t, node.url);
   await node.kv.write([put("a", "1")]);
-  await until(t, "the event for a arrives", () => first.find("store", { keys: 1 }));
+  await until("the event for a arrives", () => first.find("store", { keys: 1 }));
   first.stop();
   await node.kv.write([put("b", "1")]);
   const second = await listen(t, node.url, "", first.events.at(-1)!.id);
-  await until(t, "the event for b arrives", () => second.events.length > 0);
+  await until("the event for b arrives", () => second.events.length > 0);
   t.like(second.events[0], { event: "store", data: { keys: 2, changed: ["b"] } });
   const recent = await listen(t, node.url, "?recent=true");
-  await until(t, "all since the first reader", () => recent.events.length > 3);
+  await until("all since the first reader", () => recent.events.length > 3);
   t.deepEqual(
     recent.events.map(({ data }) => data["changed"] as unknown),
     [undefined, ["a"], ["b"], undefined],
   );
   const lost = await listen(t, node.url, "", "0123456789ab-7");
-  await until(t, "the first events arrive", () => lost.events.length > 1);
+  await until("the first events arrive", () => lost.events.length > 1);
   t.deepEqual(
     lost.events.map(({ event }) => event),
     ["reset", "store"],
@@ -118,7 +115,7 @@ test("/v1/cluster collects every status using the cluster key, and reports a nod
   const nodes = await startCluster(t, 3, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [one, two, three] = nodes as [(typeof nodes)[0], (typeof nodes)[0], (typeof nodes)[0]];
   const peersOf = ({ kv }: typeof one) => kv.status().peers;
-  await until(t, "all agree", () => nodes.every((node) => peersOf(node).every(({ inSync }) => inSync === true)), nodes);
+  await until("all agree", () => nodes.every((node) => peersOf(node).every(({ inSync }) => inSync === true)), nodes);
   const getCluster = (query = "") => send(one.url, "GET", `/v1/cluster${query}`, { headers: { authorization: `Bearer ${READ_TOKEN}` } });
   t.is((await send(one.url, "GET", "/v1/cluster")).status, 401);
   t.is((await send(two.url, "GET", "/status")).status, 401, "a client needs a token there");
@@ -130,7 +127,7 @@ test("/v1/cluster collects every status using the cluster key, and reports a nod
   ]);
 
   await three.stop();
-  await until(t, "the peer is down", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);
+  await until("the peer is down", () => peersOf(one).some(({ status }) => status === "dead"), [one, two]);
   const { nodes: now } = (await getCluster("?history=true")).json as { nodes: ReceivedEvent["data"][] };
   t.like(
     now.find(({ name }) => name === three.name),
@@ -142,7 +139,7 @@ test("/v1/cluster collects every status using the cluster key, and reports a nod
 
 test("a peer that does not respond blocks nothing, and gets no second request meanwhile", async (t) => {
   const nodes = await startCluster(t, 2);
-  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
+  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
   let asked = 0;
   const hangs = (): Promise<never> => (asked++, new Promise(() => undefined));
   const member = { address: "http://peer", route: "http://peer", name: "p", isUp: true, status: "alive", lagMs: () => 7 };
@@ -178,12 +175,12 @@ test("a peer's error is reported in place of its status", async (t) => {
 test("the history records agreement, repairs and rejections", async (t) => {
   const nodes = await startCluster(t, 2, { valueBytesMax: 100 });
   const [one, two] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
-  await until(t, "both agree", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
+  await until("both agree", () => nodes.every(({ kv }) => kv.status().peers[0]?.inSync === true), nodes);
   await two.stop();
-  await until(t, "the peer is down", () => one.kv.status().peers[0]?.status === "dead", [one]);
+  await until("the peer is down", () => one.kv.status().peers[0]?.status === "dead", [one]);
   const again = await startTestNode(t, { port: two.port, peers: [one.address], tuning: { pingEveryMs: 3_600_000, jitterMs: 0 } });
   await again.kv.write([put("meanwhile", "1")], { local: true });
-  await until(t, "the write has arrived", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [
+  await until("the write has arrived", () => one.kv.get("meanwhile") !== undefined && one.kv.status().peers[0]?.inSync === true, [
     one,
     again,
   ]);

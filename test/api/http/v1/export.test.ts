@@ -214,16 +214,16 @@ test("only new keys, a dry run, and two lines for one key", async (t) => {
 test("an import restores deleted keys on all nodes", async (t) => {
   const nodes = await startCluster(t, 2);
   const [one, other] = nodes as [TestNode, TestNode];
-  await until(t, "they see each other", () => one.kv.status().peers[0]?.status === "alive", nodes);
+  await until("they see each other", () => one.kv.status().peers[0]?.status === "alive", nodes);
   await importLines(one, '{"key":"a","value":1}\n{"key":"n","value":5,"merge":"counter"}');
-  await until(t, "the peer has both", () => other.kv.hash() === one.kv.hash(), nodes);
+  await until("the peer has both", () => other.kv.hash() === one.kv.hash(), nodes);
   const lines = await exported(other);
   await other.kv.write([
     { key: "a", value: undefined },
     { key: "n", value: undefined },
   ]);
-  await until(t, "they are gone everywhere", () => one.kv.status().keys === 0, nodes);
+  await until("they are gone everywhere", () => one.kv.status().keys === 0, nodes);
   t.like(await importLines(one, lines), { new: 2, refused: [] });
-  await until(t, "they are back everywhere", () => other.kv.hash() === one.kv.hash() && other.kv.status().keys === 2, nodes);
+  await until("they are back everywhere", () => other.kv.hash() === one.kv.hash() && other.kv.status().keys === 2, nodes);
   t.is(await exported(other), lines);
 });

@@ -192,13 +192,13 @@ test("siblings: a write keeps values that its token does not cover, and a read s
 test.serial("expiry: ttl, remaining time, touch, and removal on all nodes", async (t) => {
   const nodes = await startCluster(t, 2);
   const [ask, askOther] = nodes.map(({ url }) => asking(url)) as [Ask, Ask];
-  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
+  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
   await ask("PUT", "/v1/kv/short?ttl=3.5&w=2", { body: "1" });
   await ask("PUT", "/v1/kv/long?ttl=3.5&w=2", { body: "2" });
   const left = Number((await askOther("GET", "/v1/kv/short")).headers["concord-expires-in"]);
   t.true(left > 0 && left <= 3.5, String(left));
   t.is((await ask("POST", "/v1/kv/long/touch?ttl=100.5&w=2")).status, 200);
-  for (const from of [ask, askOther]) await until(t, "it has expired", async () => (await from("GET", "/v1/kv/short")).status === 404);
+  for (const from of [ask, askOther]) await until("it has expired", async () => (await from("GET", "/v1/kv/short")).status === 404);
   for (const from of [ask, askOther]) {
     t.is((await from("GET", "/v1/kv/short")).status, 404);
     t.is((await from("GET", "/store/key?key=short")).status, 404);
@@ -232,7 +232,7 @@ test("deleting: once, and 404 after that", async (t) => {
 test("r=2 merges and repairs two nodes; w and r above the cluster size are rejected", async (t) => {
   const nodes = await startCluster(t, 2);
   const [a, b] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
-  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
+  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
   const { tokens } = await b.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
   await b.kv.write([{ key: "l", value: Buffer.from("2") }], { local: true });
   t.is((await send(a.url, "GET", "/v1/kv/l")).status, 404);
@@ -249,7 +249,7 @@ test("r=2 merges and repairs two nodes; w and r above the cluster size are rejec
   ] as const)
     t.is((await send(a.url, method, `/v1/kv/k${path}`)).status, 400, path);
   await b.stop();
-  await until(t, "b is down", () => a.kv.status().peers[0]?.status === "dead", [a]);
+  await until("b is down", () => a.kv.status().peers[0]?.status === "dead", [a]);
   const refused = await send(a.url, "GET", "/v1/kv/k?r=2");
   t.deepEqual([refused.status, refused.json.type], [503, "/docs#too-few-copies"]);
 });

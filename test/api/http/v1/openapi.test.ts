@@ -1,9 +1,6 @@
 /** The OpenAPI document and /docs match the node's behaviour and load nothing external. */
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
 import { ROUTES } from "../../../../lib/api/http/routes.ts";
@@ -13,6 +10,7 @@ import { createNode } from "../../../../lib/server/embedded.ts";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../../../support/secrets.ts";
+import { temporaryFolder } from "../../../support/teardown.ts";
 import { needTool } from "../../../torture/tools.ts";
 
 needTool("curl");
@@ -103,8 +101,7 @@ test("the document states access rights, the base path, and optional bodies", as
 });
 
 test("the examples work as written", async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), "concord-examples-"));
-  t.teardown(() => rm(folder, { recursive: true, force: true }));
+  const folder = await temporaryFolder(t);
   const { url, port } = await startTestNode(t, { folder });
   const document = (await send(url, "GET", "/openapi.json")).json as OpenApi;
   const examples = Object.values(document.paths).flatMap((methods) => Object.values(methods).map((route) => route["x-example"]));

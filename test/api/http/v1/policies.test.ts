@@ -121,7 +121,7 @@ test("why reports the writes, what they replaced, the policy and the holders, al
   await one.kv.write([{ key: "k", value: Buffer.from("2") }]);
   await one.kv.write([{ key: "k", value: Buffer.from("3"), beside: true }]);
   await one.kv.write([{ key: "cart:", value: Buffer.from("[1]") }]);
-  await until(t, "both are equal", () => one.kv.hash() === two.kv.hash(), [one, two]);
+  await until("both are equal", () => one.kv.hash() === two.kv.hash(), [one, two]);
   const k = await why("k");
   t.is(k.rule, "latest");
   t.regex(k.because, /latest time/);
@@ -143,9 +143,9 @@ test("why reports the writes, what they replaced, the policy and the holders, al
   const gone = await why("k");
   t.deepEqual([gone.rule, gone.writes, gone.gone.length, gone.because], [undefined, [], 3, "the key holds nothing"]);
   await one.kv.write([{ key: "turns", value: Buffer.from("1") }]);
-  await until(t, "the other has it", () => two.kv.get("turns") !== undefined, [one, two]);
+  await until("the other has it", () => two.kv.get("turns") !== undefined, [one, two]);
   await two.kv.write([{ key: "turns", value: Buffer.from("2") }]);
-  await until(t, "it is back", async () => (await why("turns")).value === 2, [one, two]);
+  await until("it is back", async () => (await why("turns")).value === 2, [one, two]);
   const turns = await why("turns");
   t.deepEqual(turns.gone[0]!.by, [turns.writes[0]!.dot], "a write does not replace itself, even when a peer sends it");
   // Querying the holders must not replicate anything.
@@ -154,5 +154,5 @@ test("why reports the writes, what they replaced, the policy and the holders, al
   t.deepEqual([apart.writes, apart.holders[1]!.holds, apart.holders[1]!.writes], [[], "other", [two.kv.get("apart")!.dot]]);
   t.is((await send(two.url, "GET", "/v1/why/apart")).json.holders[1].holds, "nothing");
   await two.stop();
-  await until(t, "the other is away", async () => (await why("apart")).holders[1]!.holds === "away", [one]);
+  await until("the other is away", async () => (await why("apart")).holders[1]!.holds === "away", [one]);
 });

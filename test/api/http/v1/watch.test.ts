@@ -53,7 +53,7 @@ test("puts, deletions and expiries under the prefix are sent with value and toke
   const watching = await watch(t, node.url, "?prefix=a/");
   await node.kv.write([put("a/1", "1.0"), put("b/1", "2"), put("a/2", "hi", { contentType: "text/plain", ttlMs: 1_500 })]);
   await node.kv.write([{ key: "a/1", value: undefined }]);
-  await until(t, "the expiry event arrives", () => watching.events.length >= 4, [node]);
+  await until("the expiry event arrives", () => watching.events.length >= 4, [node]);
   t.deepEqual(shown(watching), ["put a/1", "put a/2", "delete a/1", "expire a/2"]);
   const data = watching.events.map((event) => JSON.parse(event.data) as Record<string, unknown>);
   t.like(data[0], { key: "a/1", value: 1, bytes: 3 });
@@ -66,10 +66,10 @@ test("puts, deletions and expiries under the prefix are sent with value and toke
 
 test("writes on other nodes are sent too", async (t) => {
   const nodes = await startCluster(t, 2);
-  await until(t, "both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
+  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
   const watching = await watch(t, nodes[1]!.url);
   await nodes[0]!.kv.write([put("k", "1")]);
-  await until(t, "the event arrives", () => watching.events.length > 0, nodes);
+  await until("the event arrives", () => watching.events.length > 0, nodes);
   t.deepEqual(shown(watching), ["put k"]);
 });
 
@@ -77,13 +77,13 @@ test("a watch resumes after a disconnect without gaps or duplicates", async (t) 
   const node = await startTestNode(t);
   const first = await watch(t, node.url, "?prefix=k");
   await node.kv.write([put("k1", "1"), put("other", "1"), put("k2", "{\n}")]);
-  await until(t, "both events arrive", () => first.events.length === 2);
+  await until("both events arrive", () => first.events.length === 2);
   first.stop();
   await node.kv.write([put("k3", "1"), put("other", "2")]);
   await node.kv.write([{ key: "k1", value: undefined }]);
   const second = await watch(t, node.url, "?prefix=k", first.events[0]!.id);
   await node.kv.write([put("k4", "1")]);
-  await until(t, "all events arrive", () => second.events.length >= 4);
+  await until("all events arrive", () => second.events.length >= 4);
   t.deepEqual(shown(second), ["put k2", "put k3", "delete k1", "put k4"]);
   t.deepEqual(JSON.parse(second.events[0]!.data).value, {});
 });
@@ -91,18 +91,18 @@ test("a watch resumes after a disconnect without gaps or duplicates", async (t) 
 test("an unknown id gives a reset, followed by new events", async (t) => {
   const node = await startTestNode(t);
   const first = await watch(t, node.url);
-  await until(t, "the id arrives", () => first.lastId() !== "");
+  await until("the id arrives", () => first.lastId() !== "");
   const place = first.lastId();
   const [epoch] = place.split("-");
   for (const id of ["000000000000-0", `${epoch}-1`, "x", "", `${epoch}-01`]) {
     const watching = await watch(t, node.url, "", id);
-    await until(t, `a reset arrives after ${id}`, () => watching.events.length > 0);
+    await until(`a reset arrives after ${id}`, () => watching.events.length > 0);
     t.is(watching.events[0]!.event, "reset", id);
     t.regex(watching.events[0]!.id, /^[0-9a-f]{12}-0$/);
   }
   const known = await watch(t, node.url, "", place);
   await node.kv.write([put("k", "1")]);
-  await until(t, "the event arrives", () => known.events.length > 0);
+  await until("the event arrives", () => known.events.length > 0);
   t.deepEqual(shown(known), ["put k"]);
 });
 

@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
 import type { ExecutionContext } from "ava";
 
 export interface ForeignNode {
@@ -23,7 +24,7 @@ export async function startForeignNode(t: ExecutionContext, port = 0): Promise<F
       .update(JSON.stringify([...data].sort()))
       .digest("hex");
   const respond = async (incoming: IncomingMessage): Promise<readonly [number, unknown]> => {
-    const body = await bodyOf(incoming);
+    const body = await text(incoming);
     switch (`${incoming.method} ${incoming.url}`) {
       case "GET /ping":
         return [200, { message: "pong" }];
@@ -54,10 +55,4 @@ export async function startForeignNode(t: ExecutionContext, port = 0): Promise<F
     });
   t.teardown(stop);
   return { url: `http://localhost:${(server.address() as AddressInfo).port}`, data, seen, stop };
-}
-
-async function bodyOf(incoming: IncomingMessage): Promise<string> {
-  let text = "";
-  for await (const chunk of incoming) text += String(chunk);
-  return text;
 }

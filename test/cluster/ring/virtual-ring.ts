@@ -1,15 +1,15 @@
 /** A ring in virtual time that a test drives step by step. It runs on the simulator's machines, so all of the simulator's checks apply. */
 import assert from "node:assert/strict";
-import { ringOf, type Ring } from "../../lib/cluster/ring/ring.ts";
-import type { RingView } from "../../lib/cluster/ring/view.ts";
-import type { Kv } from "../../lib/core/interface/kv.ts";
-import type { Plan, PlannedNode, PlannedOperation, PlannedPart, PlannedRing } from "../../lib/sim/plan.ts";
-import { checkRing, whyUnsettled } from "../../lib/sim/ring/convergence.ts";
-import { keepTicking, run } from "../../lib/sim/simulate.ts";
-import { Clients } from "../../lib/sim/world/clients.ts";
-import { Machine } from "../../lib/sim/world/machine.ts";
-import { Network } from "../../lib/sim/world/network.ts";
-import { World } from "../../lib/sim/world/world.ts";
+import { ringOf, type Ring } from "../../../lib/cluster/ring/ring.ts";
+import type { RingView } from "../../../lib/cluster/ring/view.ts";
+import type { Kv } from "../../../lib/core/interface/kv.ts";
+import type { Plan, PlannedNode, PlannedOperation, PlannedPart, PlannedRing } from "../../../lib/sim/plan.ts";
+import { checkRing, whyUnsettled } from "../../../lib/sim/ring/convergence.ts";
+import { keepTicking, run } from "../../../lib/sim/simulate.ts";
+import { Clients } from "../../../lib/sim/world/clients.ts";
+import { Machine } from "../../../lib/sim/world/machine.ts";
+import { Network } from "../../../lib/sim/world/network.ts";
+import { World } from "../../../lib/sim/world/world.ts";
 
 const SETTINGS = {
   ...{ recentDeletionsMax: 1_000, answerBytesMax: 400, answerStepMax: 32, pushKeysMax: 1_000, dropsAllowed: 1_000, dropShareMax: 0.5 },

@@ -1,15 +1,15 @@
 /**
  * A node that runs inside the test's process, with the flags of `concord serve` and real sockets, files and clock. It has the same
- * interface as TestNode. Use it in tests that neither kill a node nor check an exit code: it saves half a second of CPU time per start.
+ * interface as NodeProcess. Use it in tests that neither kill a node nor check an exit code: it saves half a second of CPU time per start.
  */
 import { createCommand } from "../../cmd/cli/command.ts";
 import { readOptions, SERVE_ARGS } from "../../cmd/commands/serve.ts";
 import { startNode, type RunningNode } from "../../lib/server/serve.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { logInto } from "../support/nodes.ts";
-import { TestNode, type Exit, type LaunchOptions } from "./support.ts";
+import { logInto } from "./nodes.ts";
+import { NodeProcess, type Exit, type LaunchOptions } from "./processes.ts";
 
-export class InProcessNode extends TestNode {
+export class InProcessNode extends NodeProcess {
   #running: RunningNode | undefined;
 
   override async launch({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<void> {

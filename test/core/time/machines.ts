@@ -2,9 +2,9 @@
  * Simulated machines for cluster time tests. Each runs one node's `ClusterTime`, has a clock that may be wrong, and can sleep, halt or
  * reboot. Only the test knows the true time.
  */
-import { ClusterTime } from "../../lib/core/time/cluster-time.ts";
-import type { BootReading, Now } from "../../lib/core/ports.ts";
-import { decodeSavedTime, encodeSavedTime } from "../../lib/core/time/time-report.ts";
+import { ClusterTime } from "../../../lib/core/time/cluster-time.ts";
+import type { BootReading, Now } from "../../../lib/core/ports.ts";
+import { decodeSavedTime, encodeSavedTime } from "../../../lib/core/time/time-report.ts";
 
 export const WORLD_MS = 1_800_000_000_000;
 
@@ -83,15 +83,15 @@ export class TestMachine {
   }
 }
 
-export interface World {
+export interface MachineWorld {
   trueMs: number;
   readonly machines: readonly TestMachine[];
   /** Advances time. Running nodes tick every second and ping each other every ten. */
   run(seconds: number): void;
 }
 
-export function createWorld(machines: readonly TestMachine[], delayMs: () => number = () => 1): World {
-  const world: World = {
+export function createWorld(machines: readonly TestMachine[], delayMs: () => number = () => 1): MachineWorld {
+  const world: MachineWorld = {
     trueMs: 0,
     machines,
     run(seconds) {

@@ -1,9 +1,9 @@
 /** Nodes with several addresses each. They use the real membership and ping code, on a network that delivers pings in any order. */
-import type { Ping, Summary } from "../../lib/core/wire/message.ts";
-import type { Output } from "../../lib/core/interface/output.ts";
-import { createStaticMembership, type Membership } from "../../lib/cluster/membership/membership.ts";
-import { Pinger } from "../../lib/cluster/membership/pinger.ts";
-import { at } from "./deterministic.ts";
+import type { Ping, Summary } from "../../../lib/core/wire/message.ts";
+import type { Output } from "../../../lib/core/interface/output.ts";
+import { createStaticMembership, type Membership } from "../../../lib/cluster/membership/membership.ts";
+import { Pinger } from "../../../lib/cluster/membership/pinger.ts";
+import { at } from "../../support/deterministic.ts";
 
 /** Like localhost, this address resolves to the sender. */
 export const LOCAL = "local";

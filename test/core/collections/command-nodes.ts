@@ -1,11 +1,11 @@
 /** Nodes that run Redis commands and replicate only on request. They use no sockets and no real time. */
-import { createCommandRunner, type CommandRunner } from "../../lib/api/commands/runner.ts";
-import { dotsOf, type Siblings } from "../../lib/core/data/entry.ts";
-import { formatDot, includesDot, type Dot } from "../../lib/core/data/dot.ts";
-import { membersPrefix } from "../../lib/core/data/reserved-keys.ts";
-import type { KvValue } from "../../lib/core/interface/kv.ts";
-import { createClock, type ManualClock } from "./deterministic.ts";
-import { createTestNode, policiesOf, flushMicrotasks, type TestNode } from "./driven-nodes.ts";
+import { createCommandRunner, type CommandRunner } from "../../../lib/api/commands/runner.ts";
+import { dotsOf, type Siblings } from "../../../lib/core/data/entry.ts";
+import { formatDot, includesDot, type Dot } from "../../../lib/core/data/dot.ts";
+import { membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
+import type { KvValue } from "../../../lib/core/interface/kv.ts";
+import { createClock, type ManualClock } from "../../support/deterministic.ts";
+import { createDrivenNode, flushMicrotasks, policiesOf, type DrivenNode } from "../../support/driven-nodes.ts";
 
 const KEY = "k";
 
@@ -13,11 +13,11 @@ export type Storing = "members" | "whole";
 
 export class CommandNodes {
   readonly clock: ManualClock;
-  readonly nodes: readonly TestNode[];
+  readonly nodes: readonly DrivenNode[];
   readonly #runners: readonly CommandRunner[];
   readonly #memberOfDot = new Map<string, string>();
 
-  private constructor(nodes: readonly TestNode[], clock: ManualClock) {
+  private constructor(nodes: readonly DrivenNode[], clock: ManualClock) {
     this.nodes = nodes;
     this.clock = clock;
     const nowMs = (): number => clock.now().wallMs;
@@ -27,7 +27,7 @@ export class CommandNodes {
   /** `whole`: a member runs an older version, so a hash or set is one value, and merges by its policy. */
   static async create(count: number, storing: Storing = "members"): Promise<CommandNodes> {
     const clock = createClock();
-    const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createTestNode(`n${i}`, { clock, peers: ["absent"] })));
+    const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createDrivenNode(`n${i}`, { clock, peers: ["absent"] })));
     for (const { node } of nodes) for (const member of node.replica.membership.members()) member.storesMembers = storing === "members";
     return new CommandNodes(nodes, clock);
   }
