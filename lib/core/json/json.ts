@@ -12,7 +12,7 @@ const { scanEnd, scanFirst, scanNext, scanObject, scanString, scanValue, skipSpa
 /** Deeper than real data, and shallow enough for any recursive parser, including this one. */
 export const jsonDepthMax = 64;
 /** Pairs per request: ten typical batches. The body size limit is reached first unless the pairs are tiny. */
-export const jsonPairsMax = 100_000;
+const jsonPairsMax = 100_000;
 
 export type { JsonError } from "./json-scan.ts";
 export type JsonOutcome<T> = ({ readonly ok: true } & T) | JsonError;

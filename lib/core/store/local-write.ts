@@ -77,7 +77,7 @@ export function withExpiry(planned: PlannedWrite, replaced: readonly Dot[], writ
   }
   const expiresAtMs = expiryOf(planned, replaced);
   const sibling = expiresAtMs === written.expiresAtMs ? written : asTouched({ ...written, expiresAtMs });
-  // A plain value replaces its predecessors whole. Only a number can still be merged, with a concurrent increment.
+  // An ordinary value replaces its predecessors whole. Only a number can still be merged, with a concurrent increment.
   const needsVersion = isStored(sibling) ? held.length > 0 : current.version > 0 && plainNumberIn(sibling) !== undefined;
   // A write without a TTL outranks a concurrent EXPIRE, so it skips the version which that would take.
   return needsVersion ? withTtlVersion(sibling, ttlFrom(current.version + (expiresAtMs === 0 ? 1 : 0), expiresAtMs).version) : sibling;

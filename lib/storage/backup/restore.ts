@@ -78,7 +78,7 @@ export async function restoreBackup({ file, folder, stopping, share }: RestoreOp
 }
 
 /** Reads the whole file. Rejects with ConcordError if it is not a complete, valid backup. */
-export async function checkBackup(
+async function checkBackup(
   file: string,
   stopping: AbortSignal,
   share?: Share,
