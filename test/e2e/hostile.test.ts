@@ -239,9 +239,17 @@ async function sendBadResponses(t: ExecutionContext, setup: Setup): Promise<void
     await expectUnharmed(t, setup, what, async () => {
       const before = peer.requests;
       peer.onRepairRequest = lie;
-      // After many failed repairs the node would back off for minutes.
-      void fetch(`${node.url}/repair`, { method: "POST" }).catch(() => undefined);
-      await waitFor(`a repair request: ${what}`, () => peer.requests > before, { nodes: [node], withinMs: 60_000 });
+      // After many failed repairs the node would back off for minutes. A request may also join the previous repair, which is still failing.
+      let asking: Promise<unknown> | undefined;
+      const hasAsked = (): boolean => {
+        if (peer.requests > before) return true;
+        asking ??= fetch(`${node.url}/repair`, { method: "POST" })
+          .then((response) => response.text())
+          .catch(() => undefined)
+          .finally(() => (asking = undefined));
+        return false;
+      };
+      await waitFor(`a repair request: ${what}`, hasAsked, { nodes: [node] });
       await sleep(2_000);
     });
   }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { leave } from "../../cmd/commands/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
-import { releasedProgram, releases } from "../released/releases.ts";
+import { BEFORE_COLLECTIONS, releasedProgram } from "../released/releases.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { allUp, contentOf, pairs, putAll, sameData, sameHash, startGatedCluster } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
@@ -113,7 +113,7 @@ test.serial("a node joins and leaves under writes and deletions, and exactly wha
   t.deepEqual({ ...(await sameData([a, b], Object.keys(expected).length)) }, expected);
 });
 
-for (const release of releases) {
+for (const release of BEFORE_COLLECTIONS) {
   test.serial(`a node whose only peer runs release ${release} stays, and says to upgrade it`, async (t) => {
     const [oldPort = 0, port = 0] = await freePorts(2);
     const old = new NodeProcess(t, oldPort, { program: await releasedProgram(t, release), timeout: TIMEOUT });

@@ -16,10 +16,9 @@ import { allUp, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { releasedProgram, unpacked } from "./releases.ts";
+import { BEFORE_COLLECTIONS, releasedProgram, unpacked } from "./releases.ts";
 
-/** 0.1.0 and 0.2.0, which store a hash as one value. */
-const [FIRST, SECOND] = ["17e3524", "6da7df4"];
+const [FIRST, SECOND] = BEFORE_COLLECTIONS;
 const THIRD = "6f2023e";
 
 const run = ({ url }: NodeProcess, command: string): Promise<string> => runRemoteCommand({ url }, command);

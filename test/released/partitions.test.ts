@@ -10,7 +10,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { hashAt } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
-import { readRecorded, releasedProgram, releases, releasesWith, unpacked } from "./releases.ts";
+import { BEFORE_COLLECTIONS, readRecorded, releasedProgram, releases, unpacked } from "./releases.ts";
 
 const merge = readMerge("merge", MERGE);
 
@@ -31,8 +31,9 @@ for (const release of releases) {
       }
     });
   }
+}
 
-  if (releasesWith("modes.json").includes(release)) continue;
+for (const release of BEFORE_COLLECTIONS) {
   test(`${release} refuses a partitioned folder`, async (t) => {
     const folder = await temporaryFolder(t);
     await (await startTestNode(t, { folder, copies: 3 })).stop();

@@ -34,6 +34,9 @@ export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes
   .map((entry) => entry.name)
   .sort();
 
+/** 0.1.0 and 0.2.0. They also have no ring, and give no receipt to a node that leaves. */
+export const BEFORE_COLLECTIONS = ["17e3524", "6da7df4"] as const;
+
 /** The releases for which this file was recorded. */
 export function releasesWith(name: string): readonly string[] {
   return releases.filter((commit) => existsSync(join(RELEASED, commit, name)));
