@@ -193,7 +193,8 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       return peers.pushesInFlight > 0 || bridge?.isBusy === true;
     },
     get isDiscoveryDone() {
-      return isDiscovered || state === "down";
+      // A new session misses what is published before it has subscribed.
+      return (isDiscovered && subscriber?.isUp !== false) || state === "down";
     },
     send: (to, message) => peers.send(to, message),
     view: () => ({

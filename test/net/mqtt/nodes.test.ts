@@ -4,7 +4,14 @@ import test from "ava";
 import { clusterKeyFile } from "../../support/secrets.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
-import { allHold, openBroker, put, remove, startAt } from "./support.ts";
+import { allHold, openBroker, put, remove, startAt, type LoggedNode } from "./support.ts";
+
+/** Waits until the peers have answered. A write can arrive before that, through the bridge. */
+async function namesOfPeers({ kv }: LoggedNode, count: number): Promise<string[]> {
+  const names = () => kv.status().peers.map(({ name }) => name);
+  await waitFor("the peers to answer", () => names().length >= count && !names().includes(""));
+  return names().sort();
+}
 
 test("a write, a deletion and a large value reach all nodes, and a late joiner catches up", async (t) => {
   const { url } = await openBroker(t);
@@ -19,8 +26,7 @@ test("a write, a deletion and a large value reach all nodes, and a late joiner c
 
   const late = await startAt(t, url);
   await allHold([a, b, late], { hello: "world", large });
-  const names = late.kv.status().peers.map(({ name }) => name);
-  t.deepEqual(names.sort(), [a.name, b.name].sort());
+  t.deepEqual(await namesOfPeers(late, 2), [a.name, b.name].sort());
 });
 
 test("nodes accept writes while the broker is down, and nothing is lost", async (t) => {
@@ -51,10 +57,7 @@ test("with a cluster key, nodes authenticate each other and ignore a node withou
     lines.some((line) => /^mqtt:.*: rejected a message: .*--cluster-key-file/.test(line));
   await waitFor("the node without the key to be rejected", () => isLogged(a.lines) || isLogged(b.lines));
   t.is(other.kv.status().peers.filter(({ status }) => status === "alive").length, 0);
-  t.deepEqual(
-    a.kv.status().peers.map(({ name }) => name),
-    [b.name],
-  );
+  t.deepEqual(await namesOfPeers(a, 1), [b.name]);
 });
 
 test("two nodes started from copies of one folder get separate identities", async (t) => {
