@@ -68,7 +68,12 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "number range": {
     example: "SET a 9007199254740991; INCR a",
-    explains: ({ words, redis, node }) => /INCR|DECR/.test(words[0]!) && matches(redis, /^[:$]-?\d{16}/) && matches(node, /^-ERR /),
+    explains: ({ words, redis, node, earlier }) => {
+      if (!/INCR|DECR/.test(words[0]!)) return false;
+      // The sum may be in range although the stored number is not.
+      const wasOutOfRange = earlier.some(([command]) => command.some((word) => Number(word) > Number.MAX_SAFE_INTEGER));
+      return matches(redis, /^[:$]-?\d{16}/) ? matches(node, /^-ERR /) : wasOutOfRange && matches(node, /over 2\^53/);
+    },
     changesState: true,
   },
   "number syntax": {
