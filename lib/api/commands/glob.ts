@@ -33,10 +33,16 @@ function matchesAll(parts: readonly Part[], text: readonly string[]): boolean {
   for (let steps = STEPS_PER_CHARACTER * (text.length + parts.length); at < text.length; steps--) {
     if (steps === 0) throw new CommandError("ERR the pattern takes too long to match: shorten the part after a *");
     const wanted = parts[part];
-    if (wanted === "any") [star, starAt] = [part++, at];
-    else if (wanted?.(text[at]!) === true) [part, at] = [part + 1, at + 1];
-    else if (star >= 0) [part, at] = [star + 1, ++starAt];
-    else return false;
+    if (wanted === "any") {
+      star = part++;
+      starAt = at;
+    } else if (wanted?.(text[at]!) === true) {
+      part++;
+      at++;
+    } else if (star >= 0) {
+      part = star + 1;
+      at = ++starAt;
+    } else return false;
   }
   while (parts[part] === "any") part++;
   return part === parts.length;

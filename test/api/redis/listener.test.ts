@@ -34,7 +34,7 @@ async function rawClient(t: ExecutionContext, socket: Socket, event = "connect")
   };
 }
 
-test("one port serves HTTP, RESP and inline commands", async (t) => {
+test.serial("one port serves HTTP, RESP and inline commands", async (t) => {
   const { port, url } = await startTestNode(t);
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
   t.is(await roundTrip(PING), "+PONG\r\n");
@@ -44,7 +44,7 @@ test("one port serves HTTP, RESP and inline commands", async (t) => {
   t.is((await sendRaw(url, "GET a\r\nQUIT\r\n")).text, "$3\r\nb c\r\n+OK\r\n");
 });
 
-test("pipelined writes fail individually and keep their order", async (t) => {
+test.serial("pipelined writes fail individually and keep their order", async (t) => {
   const { port } = await startTestNode(t);
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
   const large = `*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1048577\r\n${"x".repeat(1_048_577)}\r\n`;
@@ -60,7 +60,7 @@ test("pipelined writes fail individually and keep their order", async (t) => {
   );
 });
 
-test("metrics count commands and connections", async (t) => {
+test.serial("metrics count commands and connections", async (t) => {
   const { port, url } = await startTestNode(t);
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
   await roundTrip("SET a b\r\nGET a\r\nGET a\r\nPING\r\nNONSENSE\r\n", "supported commands\r\n");
@@ -75,7 +75,7 @@ test("metrics count commands and connections", async (t) => {
   ]);
 });
 
-test("a client that stalls within a command is disconnected, and an idle one is not", async (t) => {
+test.serial("a client that stalls within a command is disconnected, and an idle one is not", async (t) => {
   const { port } = await startTestNode(t);
   const [half, idle] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
   for (const { roundTrip } of [half, idle]) t.is(await roundTrip(PING), "+PONG\r\n");
@@ -85,7 +85,7 @@ test("a client that stalls within a command is disconnected, and an idle one is 
   t.is(await idle.roundTrip(PING), "+PONG\r\n");
 });
 
-test("Redis commands in or after an HTTP body are not run, and garbage gets an HTTP error", async (t) => {
+test.serial("Redis commands in or after an HTTP body are not run, and garbage gets an HTTP error", async (t) => {
   const { url, kv } = await startTestNode(t);
   const command = "SET a b\r\n*3\r\n$3\r\nSET\r\n$1\r\na\r\n$1\r\nb\r\n";
   const post = `POST /store HTTP/1.1\r\nhost: localhost\r\ncontent-length: ${command.length}\r\n\r\n${command}`;
@@ -96,7 +96,7 @@ test("Redis commands in or after an HTTP body are not run, and garbage gets an H
   t.is(kv.get("a"), undefined);
 });
 
-test("an HTTP request on a Redis connection closes it before the body is read", async (t) => {
+test.serial("an HTTP request on a Redis connection closes it before the body is read", async (t) => {
   const { url, kv, lines } = await startTestNode(t);
   for (const line of ["POST / HTTP/1.1", "Host: localhost:8001"]) {
     await sendRaw(url, `PING\r\n${line}\r\n\r\nSET a b\r\n`);
@@ -105,7 +105,7 @@ test("an HTTP request on a Redis connection closes it before the body is read", 
   t.regex(lines.join("\n"), /closed a Redis connection that sent HTTP/);
 });
 
-test("a client that half-closes right after sending gets all its replies", async (t) => {
+test.serial("a client that half-closes right after sending gets all its replies", async (t) => {
   const { port } = await startTestNode(t);
   const { socket, roundTrip } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
   const answers = roundTrip("SET a b\r\nGET a\r\nINCR n\r\nGET n\r\n", "$1\r\n1\r\n");
@@ -115,19 +115,19 @@ test("a client that half-closes right after sending gets all its replies", async
   await closed;
 });
 
-test("a closed connection is released even if the client keeps its side open", async (t) => {
+test.serial("a closed connection is released even if the client keeps its side open", async (t) => {
   const { port, url } = await startTestNode(t);
   const { roundTrip } = await rawClient(t, connect({ port, host: "127.0.0.1", allowHalfOpen: true }));
   t.is(await roundTrip("QUIT\r\n"), "+OK\r\n");
   await until("it is gone", async () => /^concord_redis_connections 0$/m.test((await send(url, "GET", "/metrics")).text));
 });
 
-test("a protocol error closes the connection with an error reply", async (t) => {
+test.serial("a protocol error closes the connection with an error reply", async (t) => {
   const { url } = await startTestNode(t);
   t.is((await sendRaw(url, `${PING}*1\r\nPING\r\n`)).text, "+PONG\r\n-ERR Protocol error: expected '$', got 'P'\r\n");
 });
 
-test("Redis uses the same tokens and roles as HTTP", async (t) => {
+test.serial("Redis uses the same tokens and roles as HTTP", async (t) => {
   const { port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
   t.regex(await roundTrip("GET a\r\n"), /^-NOAUTH /);
@@ -146,7 +146,7 @@ test("Redis uses the same tokens and roles as HTTP", async (t) => {
   );
 });
 
-test("protocol detection also works over TLS", async (t) => {
+test.serial("protocol detection also works over TLS", async (t) => {
   const certificates = await certificatesFor(t, ["localhost"]);
   const { port, kv } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tls: certificates.paths("localhost") });
   const { roundTrip } = await rawClient(t, connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false }), "secureConnect");
@@ -155,7 +155,7 @@ test("protocol detection also works over TLS", async (t) => {
   t.is(kv.get("a")?.contentType, "text/plain; charset=utf-8");
 });
 
-test("shutdown replies to accepted commands, and does not wait for idle clients", async (t) => {
+test.serial("shutdown replies to accepted commands, and does not wait for idle clients", async (t) => {
   const inner = createMemoryStorage();
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
@@ -180,7 +180,7 @@ test("shutdown replies to accepted commands, and does not wait for idle clients"
   await t.notThrowsAsync(stopped);
 });
 
-test("unread replies stop the node from reading more commands", async (t) => {
+test.serial("unread replies stop the node from reading more commands", async (t) => {
   const { port, kv } = await startTestNode(t);
   await kv.write([{ key: "large", value: Buffer.alloc(1_000_000), contentType: "application/octet-stream" }]);
   const socket = connect(port, "127.0.0.1").on("error", () => undefined);
@@ -193,7 +193,7 @@ test("unread replies stop the node from reading more commands", async (t) => {
   t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
 });
 
-test("a subscriber that does not read is disconnected, and the others get every message", async (t) => {
+test.serial("a subscriber that does not read is disconnected, and the others get every message", async (t) => {
   const { port, lines } = await startTestNode(t);
   const [slow, quick] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
   for (const { roundTrip } of [slow, quick])
@@ -212,7 +212,7 @@ test("a subscriber that does not read is disconnected, and the others get every 
   await until("the other has all", () => bytes > published * message.length);
 });
 
-test("channel names and patterns are limited, and a costly pattern does not fail the publisher", async (t) => {
+test.serial("channel names and patterns are limited, and a costly pattern does not fail the publisher", async (t) => {
   const { port } = await startTestNode(t);
   const [subscriber, publisher] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
   for (const line of [`SUBSCRIBE ${"a".repeat(2_049)}`, `PUBLISH ${"a".repeat(2_049)} hello`])
@@ -223,7 +223,7 @@ test("channel names and patterns are limited, and a costly pattern does not fail
   t.is(await publisher.roundTrip(`PUBLISH ${"a".repeat(1_000)}7 hello\r\n`), ":1\r\n");
 });
 
-test("partly written replies arrive whole and in order while other clients are served", async (t) => {
+test.serial("partly written replies arrive whole and in order while other clients are served", async (t) => {
   const { port, kv } = await startTestNode(t);
   const values = ["a", "b", "c"].map((letter) => letter.repeat(70_001));
   await kv.write(values.map((value, i) => ({ key: String(i), value: Buffer.from(value), contentType: "text/plain" })));
@@ -238,7 +238,7 @@ test("partly written replies arrive whole and in order while other clients are s
   t.true((await all) === `${(answer(0) + answer(1)).repeat(100)}+PONG\r\n`);
 });
 
-test("a partial command is not corrupted by the packets of other clients", async (t) => {
+test.serial("a partial command is not corrupted by the packets of other clients", async (t) => {
   const { port } = await startTestNode(t);
   const [one, other] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
   for (const { roundTrip } of [one, other]) await roundTrip(PING);
