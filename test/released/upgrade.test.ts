@@ -9,7 +9,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readCollections, writeCollections } from "./collections.ts";
-import { releasedProgram, releases, releasesWith } from "./releases.ts";
+import { BEFORE_COLLECTIONS, releasedProgram, releases, releasesWith } from "./releases.ts";
 
 /** Computes each node's flags from the addresses of all nodes. */
 type Layout = (urls: readonly string[]) => readonly { readonly peers?: readonly string[]; readonly extra?: readonly string[] }[];
@@ -100,6 +100,8 @@ for (const release of sinceSecond) {
     t.true(await copy.client.delete("before"));
     t.deepEqual((await copy.status())?.peers, []);
 
+    // Later releases know that a node waits for its target, and do not accept it.
+    if (release !== BEFORE_COLLECTIONS[1]) return;
     const joiner = await new InProcessNode(t, dead.port, { name: "joiner" }).start({ extra: [`--join=http://localhost:${targetPort}`] });
     const isAcceptedAsMember = async () => (await old.status())?.peers.some(({ name, status }) => name === "joiner" && status === "alive");
     await waitFor("the released node to accept the joining one", isAcceptedAsMember, { nodes });

@@ -11,7 +11,7 @@ import type { RunningNode, ServeOptions } from "../../../lib/server/serve.ts";
 import { restoreBackup } from "../../../lib/storage/backup/restore.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
-import { startCluster, startTestNode, until } from "../../support/nodes.ts";
+import { startCluster, startTestNode, startTimedNode, until } from "../../support/nodes.ts";
 import { connect, createClient } from "../../support/patience.ts";
 import { freePort, freePorts } from "../../support/ports.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
@@ -62,7 +62,7 @@ test.serial("a node without the rule learns the prefix, remembers it, and does n
   t.is(await textAt(second, "lock:a"), "1");
   await second.stop();
   await t.throwsAsync(startTestNode(t, { folder }), { code: "invalid", message: /keeps the keys under "lock:" in etcd: .*--agree/ });
-  const third = await startTestNode(t, { join: [first.address] });
+  const third = await startTimedNode(t, { join: [first.address] });
   let failure: Error | undefined;
   void third.failed.then((error) => (failure = error));
   await until("a newcomer without --agree stops", () => failure, [first, third]);
