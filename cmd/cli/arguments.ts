@@ -43,7 +43,7 @@ export function checkFlags(argv: readonly string[], { args, lists = [] }: Argume
     if (!known.includes(name)) throw usageFailure(unknownFlag(spelling, written, known));
     const arg = args[name]!;
     const isBoolean = arg.type === "boolean";
-    // A hint in brackets marks an optional value, which is a URL.
+    // A hint in brackets marks an optional value. Only a URL may follow without `=`.
     const isBare = isBoolean || (arg.valueHint?.startsWith("[") === true && !/^\w+:\/\//.test(rest[0] ?? ""));
     const value = attached ?? (isBare ? "true" : known.includes(FLAG.exec(rest[0] ?? "")?.[2] ?? "") ? undefined : rest.shift());
     if (value === undefined) throw usageFailure(`--${name} needs a value, such as ${exampleOf(name, arg)}`);

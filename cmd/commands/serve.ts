@@ -24,6 +24,7 @@ import {
   readSeconds,
 } from "../cli/settings.ts";
 import { mergeLines } from "../cli/merge-lines.ts";
+import { PRIMARY_ARGS, readPrimary } from "../cli/primary-flags.ts";
 import { readRing, RING_ARGS } from "../cli/ring-settings.ts";
 import { flagsFromSeedVariables, unusedVariableLines, usesRaftVariables, usesSeedVariables } from "../cli/seed-variables.ts";
 import { DATA_FOLDER, rememberCommand } from "../cli/last-command.ts";
@@ -74,6 +75,7 @@ export const SERVE_ARGS = {
     valueHint: "NAME",
     description: "The cluster's name. Nodes with a different name are rejected. To merge two clusters, give their nodes the same name.",
   },
+  ...PRIMARY_ARGS,
   ...RING_ARGS,
   gossip: {
     type: "string",
@@ -223,6 +225,7 @@ export const serve = createCommand({
   examples: [
     ["concord serve --port=8001 --peers=http://localhost:8002,http://localhost:8003", "run one of three nodes"],
     ["concord serve --port=8001 --peers= --memory", "try a single node"],
+    ["concord serve --port=8001 --peers=http://localhost:8002 --primary", "run one of two nodes that behave as one server"],
     ["concord serve --port=8004 --join=http://localhost:8001", "add a member without reconfiguring the others"],
     ["concord serve --port=8004 --join=http://localhost:8001 --copies=3", "add a member to a cluster that keeps each key on three nodes"],
     [
@@ -322,6 +325,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     name: id,
     peers: readPeerUrls("peers", values.peers),
     join: readPeerUrls("join", values.join),
+    ...readPrimary(values),
     ...readRing(values),
     gossipPeers: values.gossip === undefined ? undefined : readCount("gossip", values.gossip, 1, GOSSIP_MAX),
     cluster: values.cluster === undefined ? undefined : readId("cluster", values.cluster),

@@ -60,6 +60,13 @@ export interface NodeOptions {
   /** The name of the cluster. Nodes with a different cluster name are rejected. */
   readonly cluster?: string | undefined;
   /**
+   * Has one node decide all requests, so that the cluster behaves as one server. A string is the master's name for Redis Sentinel clients,
+   * and `true` stands for "mymaster". Use the same on all nodes.
+   */
+  readonly primary?: boolean | string | undefined;
+  /** With `primary`: how long the primary may be silent before another node takes over; 3 s by default. */
+  readonly failoverMs?: number | undefined;
+  /**
    * Partitions the data, and keeps each key on this many nodes. An existing data folder is converted, and stays partitioned from then on.
    * By default every node holds all keys.
    */
@@ -122,6 +129,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkMerge(merge);
   checkBroker(options);
   checkRing(options);
+  checkPrimary(options);
   if (options.clusterpb !== undefined && !CLUSTERPB_SCHEMAS.includes(options.clusterpb))
     throw invalid(`clusterpb must be ${CLUSTERPB_SCHEMAS.join(" or ")}, not ${JSON.stringify(options.clusterpb)}`);
   if (options.agree !== undefined) checkAgreeOptions(options.agree, options.insecure);
@@ -139,6 +147,27 @@ export function checkNodeOptions(options: NodeOptions): void {
   if (tokenFile !== undefined && clusterKeyFile === undefined) {
     throw invalid("client tokens without a cluster key would let anyone connect as a peer: set a cluster key file too");
   }
+}
+
+export interface PrimarySettings {
+  /** The master's name for Redis Sentinel clients. */
+  readonly name: string;
+  readonly failoverMs: number;
+}
+
+/** Undefined if the cluster has no primary. */
+export function primarySettingsOf({ primary = false, failoverMs = 3_000 }: NodeOptions): PrimarySettings | undefined {
+  return primary === false ? undefined : { name: primary === true ? "mymaster" : primary, failoverMs };
+}
+
+function checkPrimary({ primary = false, failoverMs }: NodeOptions): void {
+  // Sentinel's events separate their fields with spaces.
+  if (typeof primary !== "boolean" && !(typeof primary === "string" && /^[\p{L}\p{N}._-]{1,60}$/u.test(primary)))
+    throw invalid(
+      `primary is ${JSON.stringify(primary)}; it must be true, or a name of at most 60 letters, digits, dots, dashes and underscores`,
+    );
+  if (primary === false && failoverMs !== undefined) throw invalid("a failover time requires a primary: set primary too");
+  checkMs("the failover time", failoverMs);
 }
 
 function checkRing({ copies, partitions }: NodeOptions): void {

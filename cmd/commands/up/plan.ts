@@ -14,6 +14,8 @@ export interface ClusterOptions {
   readonly clusterKeyFile: string | undefined;
   /** The unparsed --merge value. Empty for no policies. */
   readonly merge: string;
+  /** The flags that give the cluster a primary. */
+  readonly primary?: readonly string[];
   /** The flags that partition the data. */
   readonly ring?: readonly string[];
   /** The flags that switch agreement on. */
@@ -55,6 +57,7 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
       `--pingfreq=${options.pingEverySeconds}`,
       `--timeout=${options.timeoutSeconds}`,
       ...folderFlags(folder, name),
+      ...(options.primary ?? []),
       ...(options.ring ?? []),
       ...(options.agree ?? []),
       ...(options.merge === "" ? [] : [`--merge=${options.merge}`]),

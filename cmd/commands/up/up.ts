@@ -12,6 +12,7 @@ import { createCommand, type Terminal, type Values } from "../../cli/command.ts"
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { DATA_FOLDER } from "../../cli/last-command.ts";
 import { readCount, readMerge, readPort, readSeconds } from "../../cli/settings.ts";
+import { PRIMARY_ARGS, primaryFlags, readPrimary } from "../../cli/primary-flags.ts";
 import { readRing, RING_ARGS, ringFlags } from "../../cli/ring-settings.ts";
 import { listenForStop } from "../../cli/signals.ts";
 import { createPaint, type Colour, type Paint } from "../../cli/terminal.ts";
@@ -71,6 +72,7 @@ const args = {
       "Runs an etcd member beside each node, or uses the etcd at these URLs. Keys under lock: are agreed, unless --merge names others.",
   },
   etcd: AGREE_ARGS.etcd,
+  ...PRIMARY_ARGS,
   ...RING_ARGS,
   "page-port": {
     type: "string",
@@ -99,6 +101,7 @@ export const up = createCommand({
   examples: [
     ["npm start", "start three nodes on ports 8001 to 8003"],
     ["npm start -- --nodes=5 --port=9001", "start five nodes on ports 9001 to 9005"],
+    ["npm start -- --primary", "start three nodes that behave as one server"],
     ["npm start -- --agree", "start three nodes whose keys under lock: are linearizable"],
     ["concord up --nodes=5 --copies=3", "start five nodes that keep each key on three of them"],
     ["concord up --memory", "start three nodes that write nothing to disk"],
@@ -202,7 +205,8 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
   const isChosen = agree.length === 0 || rules.some(({ prefix, policy }) => policy === "agreed" || prefix === "lock:");
   const merge = isChosen ? values.merge : [values.merge, "lock:=agreed"].filter((part) => part !== "").join(",");
   const ring = ringFlags(readRing(values));
-  return planCluster({ ring, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
+  const primary = primaryFlags(readPrimary(values));
+  return planCluster({ primary, ring, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
 }
 
 /** A lone node runs without etcd. */
