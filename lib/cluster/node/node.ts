@@ -13,6 +13,7 @@ import type { Dot } from "../../core/data/dot.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { ReplicaEvent, WriteResult } from "../../core/interface/output.ts";
+import type { Primary } from "../../core/interface/primary.ts";
 import type { Clock, Now, Storage, StorageBatch } from "../../core/ports.ts";
 import { rebuildNeeded } from "../../core/rows/damaged.ts";
 import type { Changed } from "../../core/store/change.ts";
@@ -64,6 +65,8 @@ export class Node {
   readonly replica: Replica;
   readonly reservations: Reservations;
   readonly replication: NodeReplication;
+  /** Undefined without the replica option `primary`. */
+  readonly primary: Primary | undefined;
   readonly #deps: NodeDeps;
   #listeners: NodeListeners;
   readonly #pending = new PendingRequests();

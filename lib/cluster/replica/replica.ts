@@ -9,6 +9,7 @@
  */
 import { assert } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
+import type { PrimaryOptions } from "../../core/interface/primary.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
@@ -31,6 +32,8 @@ export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, 
   readonly timeoutMs: number;
   /** Creates the membership. The default starts with `peers` and adds the nodes that ping this one. */
   readonly createMembership?: CreateMembership;
+  /** Lets one node decide all requests (lib/cluster/primary/). A ring ignores it. */
+  readonly primary?: PrimaryOptions | undefined;
 }
 
 export type { ClusterMember } from "../membership/member.ts";

@@ -1,5 +1,6 @@
 /** The outputs of a replica, as plain values. The node executes them once the changes are durable, and the simulator can inspect them. */
 import type { Changed } from "../store/change.ts";
+import type { PrimaryEvent } from "./primary.ts";
 import type { Comparison, ScrubReason, ScrubReport } from "./status.ts";
 import type { ConcordError } from "../errors.ts";
 import type { FaultReason } from "../wire/fault.ts";
@@ -104,6 +105,7 @@ export interface StalledRepair {
 export type LeaveResult = "left" | "no-member-up" | "members-too-old" | "all-leaving" | "holder-down" | "timeout";
 
 export type ReplicaEvent =
+  | PrimaryEvent
   | { readonly kind: "peer-up"; readonly peer: string; readonly name: string }
   /** `isNew` is true if the peer has not been up since this node started. */
   | { readonly kind: "peer-down"; readonly peer: string; readonly why: string; readonly isNew?: boolean }

@@ -25,6 +25,11 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "peer-merged":
     case "alone":
       return lineOfMember(event);
+    case "primary-changed":
+    case "primary-lost":
+    case "primary-alone":
+    case "primary-second-copy":
+    case "primary-split":
     case "members-changed":
     case "ring-routes":
       return undefined;

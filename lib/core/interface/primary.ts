@@ -1,0 +1,99 @@
+/** What a node knows of the primary, for routing, replies and the status. lib/cluster/primary/PROTOCOL.md describes the protocol. */
+
+export interface PrimaryOptions {
+  /** The name that Sentinel clients ask for. */
+  readonly name: string;
+  /** How long a node may be silent before the others go on without it. */
+  readonly failoverMs: number;
+}
+
+export const FAILOVER_MS = 3_000;
+
+export interface NamedNode {
+  readonly name: string;
+  /** A peer's `ClusterMember.address`, or the address that this node advertises. */
+  readonly address: string;
+}
+
+/** The node whose claim this node has accepted. The object stays the same until the claim changes. */
+export interface PrimaryNode extends NamedNode {
+  readonly term: number;
+  readonly id: string;
+  readonly isSelf: boolean;
+}
+
+/** Where a request goes now. It waits during a takeover or a handover, and while the primary cannot be sure of its role. */
+export type PrimaryRoute = "here" | "forward" | "wait";
+
+export interface Primary {
+  readonly options: PrimaryOptions;
+  /** Undefined while there is none. It may still be taking over, so its requests may have to wait there. */
+  readonly current: PrimaryNode | undefined;
+  /** Reads the clock, so ask for each request. A write that arrives when this is not `here` fails with `elsewhere`, and changes nothing. */
+  readonly route: PrimaryRoute;
+  /** Resolves when the route is not `wait`. Rejects with `unavailable` after `timeoutMs`, and with `stopping` when the node stops. */
+  routed(timeoutMs: number): Promise<void>;
+  /**
+   * Call this between running a request here and replying, also after a read or an error. `term` is the one under which the request began.
+   * Returns undefined if the reply may be sent at once. Otherwise the promise resolves when a follower holds all that the request could
+   * have seen, or rejects with `unknown-outcome`. Promises settle in the order of the calls.
+   */
+  confirmed(term: number): Promise<void> | undefined;
+  /**
+   * Hands the role to the member with this name, address or id, or else to the best one. Resolves when the successor serves. Rejects with
+   * `elsewhere` if this node is not the primary, `invalid` for an unknown member, and `unavailable` if no successor caught up in time.
+   */
+  handOver(to?: string): Promise<PrimaryNode>;
+  /** Call this before the node stops. It never takes the role again, and hands it over if it has it and can. Never rejects. */
+  retire(): Promise<void>;
+  /** Calls the listener after `current` or `route` has changed. Returns a function that removes it. */
+  onChange(listener: () => void): () => void;
+  status(): PrimaryStatus;
+}
+
+export interface PrimaryStatus {
+  readonly name: string;
+  readonly failoverMs: number;
+  /** A `candidate` is taking over. A node is `searching` while it knows no live primary. */
+  readonly role: "primary" | "candidate" | "follower" | "searching";
+  /** The highest term that this node has seen. */
+  readonly term: number;
+  readonly primary: NamedNode | undefined;
+  /** Whether a follower holds every acknowledged write. A follower reports what the primary last told it. */
+  readonly hasSecondCopy: boolean;
+  /** The names of the followers whose confirmations count. */
+  readonly copies: readonly string[];
+  /** The members that answer heartbeats. */
+  readonly reached: readonly NamedNode[];
+  /** The members that are up and run without a primary, or with other settings. */
+  readonly differing: readonly (NamedNode & { readonly why: string })[];
+  /** The last times at which there were two primaries, oldest first. */
+  readonly splits: readonly Split[];
+}
+
+/** Two primaries served at once. The times are cluster time. */
+export interface Split {
+  /** The names of the node that kept the role, and of the one that gave it up. */
+  readonly kept: string;
+  readonly yielded: string;
+  /** When the later of the two began to serve. */
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+export type PrimaryEvent =
+  /** A node has begun to serve under a new claim. Every node reports it. `election`: this node knew no primary before. */
+  | {
+      readonly kind: "primary-changed";
+      readonly primary: PrimaryNode;
+      readonly previous: NamedNode | undefined;
+      readonly why: "election" | "takeover" | "handover" | "merge";
+    }
+  /** This node no longer reaches the primary. */
+  | { readonly kind: "primary-lost"; readonly primary: NamedNode; readonly why: string }
+  /** This node is the primary, and now replies without a second copy. */
+  | { readonly kind: "primary-alone"; readonly why: string }
+  /** This node is the primary, and a follower holds every acknowledged write. */
+  | { readonly kind: "primary-second-copy"; readonly follower: NamedNode }
+  /** Every node reports it. */
+  | { readonly kind: "primary-split"; readonly split: Split };
