@@ -15,7 +15,7 @@ import {
   type RemoteRangeOptions,
 } from "../interface/remote.ts";
 import { localSource } from "./local-source.ts";
-import { countAll, createPager, listAll, type BetweenSteps, type Pager, type Total } from "./routed-lists.ts";
+import { countAll, createPager, listAll, type BetweenSteps, type Pager, type PagerOptions, type Total } from "./routed-lists.ts";
 import { fetchKeys, type FetchOptions, type KeyReader } from "./routed-reads.ts";
 import { writeEach, writeRouted, type Rejections, type RoutedWriteOptions } from "./routed-writes.ts";
 import { Sources } from "./sources.ts";
@@ -70,7 +70,7 @@ export class Keyspace {
   }
 
   /** For reading many pages in ascending order. */
-  pager(options: KvListOptions): Pager {
+  pager(options: PagerOptions): Pager {
     return createPager(this.sources, options);
   }
 

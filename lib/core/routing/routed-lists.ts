@@ -41,8 +41,13 @@ export function listAll(sources: Sources, options: RemoteRangeOptions, list: Lis
   });
 }
 
-/** Reads a source that has revisions at one revision. It keeps what a source has sent beyond the page, instead of fetching it again. */
-export function createPager(sources: Sources, options: KvListOptions): Pager {
+export interface PagerOptions extends KvListOptions {
+  /** Reads a source that has revisions at one revision. That fails if the source discards the revision meanwhile, as a full etcd does. */
+  readonly atOneRevision?: boolean;
+}
+
+/** Keeps what a source has sent beyond the page, instead of fetching it again. */
+export function createPager(sources: Sources, { atOneRevision = false, ...options }: PagerOptions): Pager {
   let request: RemoteRangeOptions = options;
   let fetched = new Map<Source, KvListing>();
   return () => {
@@ -57,7 +62,8 @@ export function createPager(sources: Sources, options: KvListOptions): Pager {
       return Promise.resolve(isEnough ? rest : source.list(request)).then((page) => (fetched.set(source, page), page));
     };
     return andThen(listAll(sources, request, list), (page) => {
-      if (page.cursor !== undefined) request = { ...options, after: page.cursor, revision: request.revision ?? page.revision };
+      const revision = atOneRevision ? (request.revision ?? page.revision) : undefined;
+      if (page.cursor !== undefined) request = { ...options, after: page.cursor, revision };
       return page;
     });
   };

@@ -120,7 +120,8 @@ test("at a full quota, locks can be released and keys deleted, and writes then r
   t.regex((await send("DELETE", "locks/lock:job?holder=a")).text, /"released":true/);
   t.is(await node.command("DEL lock:0 lock:1 lock:none"), "(integer) 2");
   t.is((await send("DELETE", "kv/lock:2")).status, 200);
-  t.is((await send("DELETE", "kv?prefix=lock:")).status, 200);
+  const cleared = await send("DELETE", "kv?prefix=lock:");
+  t.is(cleared.status, 200, cleared.text);
   await until("a write", async () => (await send("PUT", "kv/lock:large", "x".repeat(500_000))).status < 300, [node]);
 });
 

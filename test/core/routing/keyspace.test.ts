@@ -72,7 +72,7 @@ test("merged pages hold the same keys and folders, in the same order, as those o
   await holdsAsync(t, property, { numRuns: 60 });
 });
 
-test("a pager reads a source at one revision, and does not fetch a page again that it has not used", async (t) => {
+test("a pager reads a source at one revision only if asked to, and does not fetch a page again that it has not used", async (t) => {
   const { here, doubles } = await createStores();
   const [{ source, kv }] = doubles;
   await here.write(["a", "b", "c", "d", "e", "f"].map((key) => put(key)));
@@ -84,8 +84,10 @@ test("a pager reads a source at one revision, and does not fetch a page again th
   });
   const sources = [{ ...source, list }];
   const keyspace = new Keyspace(here, [routerOver([], () => undefined, { sources: () => sources })]);
-  t.is((await readAll(keyspace.pager({ limit: 2 }), 2)).keys.join(" "), "a b c d e f x1 x2 x3");
-  t.deepEqual(revisions, [undefined, "r1"]);
+  t.is((await readAll(keyspace.pager({ limit: 2, atOneRevision: true }), 2)).keys.join(" "), "a b c d e f x1 x2 x3");
+  t.deepEqual(revisions.splice(0), [undefined, "r1"]);
+  await readAll(keyspace.pager({ limit: 2 }), 2);
+  t.deepEqual(revisions, [undefined, undefined]);
 });
 
 test("a merged page keeps its values when the storage reuses their memory", async (t) => {

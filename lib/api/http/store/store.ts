@@ -148,7 +148,7 @@ function writeOptions(query: ReadonlyMap<string, string>): KvWriteOptions {
 
 /** The whole store as one array. */
 function pagesOfPairs(keyspace: Keyspace): () => MaybePromise<Page> {
-  const nextPage = keyspace.pager(STREAMED_PAGE);
+  const nextPage = keyspace.pager({ ...STREAMED_PAGE, atOneRevision: true });
   let separator = "[";
   return () =>
     andThen(nextPage(), ({ entries, cursor }) => {

@@ -79,7 +79,7 @@ export function createExport({ keyspace }: OperationDeps): Operation {
 }
 
 function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => MaybePromise<Page> {
-  const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), ...STREAMED_PAGE });
+  const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), ...STREAMED_PAGE, atOneRevision: true });
   // Listed values of this node are only valid until the next await.
   return () =>
     andThen(nextPage(), (page) => {
