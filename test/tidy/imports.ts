@@ -45,7 +45,7 @@ const layers: Readonly<Record<string, Layer>> = {
   },
   "api/http": { from: ["core", "net/auth", "net/listener"], node: true },
   "api/commands": { from: ["core", "lib/runtime/install-command.ts"], node: true },
-  "api/redis": { from: ["core", "api/commands"], node: true },
+  "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts"], node: true },
   "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },
   // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
   "client/sdk": {

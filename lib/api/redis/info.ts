@@ -3,6 +3,7 @@ import { DATABASES } from "../../core/data/reserved-keys.ts";
 import { MANY, NO_KEYS, optionName, parseInteger } from "../commands/command.ts";
 import { parseGlob } from "../commands/glob.ts";
 import { CommandError, OK, type Reply } from "../commands/reply.ts";
+import { replicationInfo, sentinelInfo } from "./sentinel/commands.ts";
 import type { Session, SessionCommand } from "./session-types.ts";
 import { SLOW_COMMANDS_MAX, type CommandStatistics } from "./statistics.ts";
 
@@ -42,7 +43,7 @@ export const INFO_COMMANDS: readonly SessionCommand[] = [
 
 type Fields = Readonly<Record<string, string | number>>;
 
-const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<Fields>>> = {
+const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<Fields> | undefined>> = {
   Server: ({ about }) => ({
     redis_version: REDIS_VERSION,
     concord_version: about.version,
@@ -73,7 +74,8 @@ const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<F
       total_error_replies: sum(({ rejected, failed }) => rejected + failed),
     };
   },
-  Replication: ({ about }) => ({ role: "master", connected_slaves: about.peersUp() }),
+  Replication: replicationInfo,
+  Sentinel: sentinelInfo,
   CPU() {
     const { system, user } = process.cpuUsage();
     return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
@@ -102,8 +104,9 @@ async function info(session: Session, args: readonly Buffer[]): Promise<Reply> {
     wanted.some((word) => [name.toUpperCase(), "ALL", "EVERYTHING"].includes(word) || (word === "DEFAULT" && name !== "Commandstats"));
   const sections: string[] = [];
   for (const [name, read] of Object.entries(SECTIONS)) {
-    if (!isWanted(name)) continue;
-    const lines = Object.entries(await read(session)).map(([field, value]) => `${field}:${value}\r\n`);
+    const fields = isWanted(name) ? await read(session) : undefined;
+    if (fields === undefined) continue;
+    const lines = Object.entries(fields).map(([field, value]) => `${field}:${value}\r\n`);
     sections.push(`# ${name}\r\n${lines.join("")}`);
   }
   return sections.join("\r\n");

@@ -14,7 +14,7 @@ import { SESSION_COMMANDS } from "./session.ts";
 import { Statistics } from "./statistics.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
-  readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "cluster">;
+  readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "cluster" | "sentinel">;
   readonly valueBytesMax: number;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;

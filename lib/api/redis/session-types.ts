@@ -4,6 +4,7 @@ import type { Subscriptions } from "../commands/pubsub/channels.ts";
 import type { Protocol, Reply } from "../commands/reply.ts";
 import type { Transaction } from "../commands/transactions/transaction.ts";
 import type { Census } from "./census.ts";
+import type { Sentinel } from "./sentinel/sentinel.ts";
 import type { Statistics } from "./statistics.ts";
 
 /** The connection on which a command arrived. */
@@ -44,6 +45,8 @@ export interface NodeInfo {
   /** False when the data is in memory only. */
   readonly isDurable: boolean;
   readonly cluster: ClusterSupport;
+  /** Undefined unless the whole cluster has one primary. */
+  readonly sentinel?: Sentinel | undefined;
   uptimeMs(): number;
   readonly clientsMax: number;
   clients(): readonly Session[];

@@ -7,6 +7,7 @@ import { ALL_KEYS, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Co
 import { OK, CommandError, Status, type Reply } from "../commands/reply.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { INFO_COMMANDS, REDIS_VERSION } from "./info.ts";
+import { SENTINEL_COMMANDS } from "./sentinel/commands.ts";
 import type { CommandInfo, Session, SessionCommand } from "./session-types.ts";
 import { WAIT_COMMANDS } from "./wait.ts";
 
@@ -116,6 +117,7 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     run: command,
   },
   ...INFO_COMMANDS,
+  ...SENTINEL_COMMANDS,
   ...CLUSTER_COMMANDS,
 ];
 

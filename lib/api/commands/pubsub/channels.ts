@@ -12,6 +12,8 @@ import { encodeReplies, Push, CommandError, type Protocol, type Reply } from "..
 /** A client's connection. */
 export interface Subscriber {
   readonly protocol: Protocol;
+  /** The address of this machine to which the client has connected. */
+  readonly localAddress?: string | undefined;
   /** `receivers` clients get the same bytes. */
   sendMessage(bytes: Buffer, receivers: number): void;
 }
@@ -28,6 +30,11 @@ export interface Channels {
   publish(publication: Publication): number;
   /** Delivers to local subscribers only, and returns their number. */
   deliver(publication: Publication): number;
+  /** Keeps these channels for `announce`. Other messages on them are dropped, since a peer with other flags may accept and forward them. */
+  reserve(names: readonly string[]): void;
+  isReserved(channel: Uint8Array): boolean;
+  /** Sends each local subscriber of a reserved channel a message of its own. */
+  announce(name: string, messageFor: (subscriber: Subscriber) => string): void;
   /** How many local subscribers would receive a message on this channel. */
   countReceivers(channel: Uint8Array): number;
   /** Creates the subscription set of one client. */
@@ -82,6 +89,7 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
   const channels = new Map<string, Set<Subscriber>>();
   const patterns = new Map<string, Pattern>();
   const changed: (() => void)[] = [];
+  const reserved = new Set<string>();
 
   const subscribersAt = (kind: SubscriptionKind, name: string): Set<Subscriber> | undefined =>
     kind === "channel" ? channels.get(name) : patterns.get(name)?.subscribers;
@@ -97,10 +105,20 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
 
   const deliver = ({ channel, message }: Publication): number => {
     const name = latin1Of(channel);
+    if (reserved.has(name)) return 0;
     let receivers = sendToAll(channels.get(name), ["message", channel, message]);
     for (const [pattern, { glob, subscribers }] of patterns)
       if (matches(glob, name)) receivers += sendToAll(subscribers, ["pmessage", Buffer.from(pattern, "latin1"), channel, message]);
     return receivers;
+  };
+
+  const announce: Channels["announce"] = (name, messageFor) => {
+    const send = (subscribers: Iterable<Subscriber>, head: readonly Reply[]): void => {
+      for (const subscriber of subscribers) sendToAll(new Set([subscriber]), [...head, name, messageFor(subscriber)]);
+    };
+    send(channels.get(name) ?? [], ["message"]);
+    for (const [pattern, { glob, subscribers }] of patterns)
+      if (matches(glob, name)) send(subscribers, ["pmessage", Buffer.from(pattern, "latin1")]);
   };
 
   const open = (subscriber: Subscriber): Subscriptions => {
@@ -148,6 +166,9 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
 
   return {
     deliver,
+    announce,
+    reserve: (names) => names.forEach((name) => reserved.add(name)),
+    isReserved: (channel) => reserved.size > 0 && reserved.has(latin1Of(channel)),
     open,
     publish(publication) {
       toPeers(publication);

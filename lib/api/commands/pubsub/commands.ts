@@ -15,6 +15,8 @@ export const PUBLISH: Command = {
   about: "Sends a message to the subscribers on all nodes; returns the number on this node",
   run({ channels }, [channel, message]) {
     checkChannel(channel!);
+    if (channels.isReserved(channel!))
+      throw new CommandError(`ERR only the node publishes on ${String(channel)}, because Sentinel clients trust it: use another channel`);
     // Copied, because the arguments are views of a network packet and may be queued for a slow peer.
     return channels.publish({ channel: Buffer.from(channel!), message: Buffer.from(message!) });
   },

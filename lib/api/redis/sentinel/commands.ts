@@ -1,0 +1,189 @@
+/**
+ * SENTINEL, ROLE and their sections of INFO: how Redis Sentinel clients find the primary (lib/server/primary/README.md).
+ *
+ * Every node calls itself a master in ROLE and INFO, because it accepts writes, and some clients refuse to write to a replica.
+ */
+import { MANY, NO_KEYS, optionName } from "../../commands/command.ts";
+import { CommandError, NULL_ARRAY, OK, Status, type Reply } from "../../commands/reply.ts";
+import type { Session, SessionCommand } from "../session-types.ts";
+import type { Sentinel } from "./sentinel.ts";
+import { addressOf, otherSentinels, type Instance, type Topology } from "./topology.ts";
+
+type Fields = Readonly<Record<string, string | number>>;
+
+interface Subcommand {
+  readonly takesName: boolean;
+  readonly about: string;
+  run(sentinel: Sentinel, session: Session): Reply | Promise<Reply>;
+}
+
+const ADDRESS = "GET-MASTER-ADDR-BY-NAME";
+
+const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map<string, Subcommand>([
+  ["CKQUORUM", { takesName: true, about: "Check that another node is up and can take over.", run: checkQuorum }],
+  ["FAILOVER", { takesName: true, about: "Hand the primary's role over to another node.", run: failOver }],
+  [ADDRESS, { takesName: true, about: "Return the host and port of the primary.", run: masterAddress }],
+  ["MASTER", { takesName: true, about: "Describe the primary.", run: master }],
+  ["MASTERS", { takesName: false, about: "Describe the primary, in a list.", run: async (...given) => [await master(...given)] }],
+  ["MYID", { takesName: false, about: "Return the id of this node.", run: ({ topology }) => topology.self.id }],
+  ["REPLICAS", { takesName: true, about: "Describe all nodes but the primary.", run: replicas }],
+  ["SENTINELS", { takesName: true, about: "Describe all nodes but this one.", run: sentinels }],
+  ["SLAVES", { takesName: true, about: "The same as REPLICAS.", run: replicas }],
+  ["HELP", { takesName: false, about: "Print this help.", run: help }],
+]);
+
+/** Sentinel's other subcommands, and what takes their place. */
+const UNSUPPORTED: readonly (readonly [names: readonly string[], why: string])[] = [
+  [["MONITOR", "REMOVE"], "a node watches only its own cluster, under the name given by --primary=NAME"],
+  [["SET", "CONFIG", "FLUSHCONFIG", "DEBUG"], "the settings are flags, such as --failover; see concord help serve"],
+  [["RESET"], "to forget a node, see concord help members"],
+  [["IS-MASTER-DOWN-BY-ADDR"], "nodes do not vote, and cannot be mixed with Redis Sentinels"],
+  [["INFO-CACHE"], "send INFO to each node"],
+  [["PENDING-SCRIPTS"], "nodes run no notification scripts; subscribe to +switch-master"],
+  [["SIMULATE-FAILURE"], "stop a node, or send SENTINEL FAILOVER"],
+];
+
+export const SENTINEL_COMMANDS: readonly SessionCommand[] = [
+  {
+    name: "SENTINEL",
+    usage: `${ADDRESS} name | MASTER name | MASTERS | REPLICAS name | SENTINELS name | FAILOVER name | CKQUORUM name | MYID | HELP`,
+    count: [1, MANY],
+    keys: NO_KEYS,
+    about: "Tells Sentinel clients which node is the primary; needs --primary",
+    run: runSentinel,
+  },
+  {
+    name: "ROLE",
+    usage: "",
+    count: [0, 0],
+    keys: NO_KEYS,
+    about: "Returns master, because every node accepts writes; the primary also lists its followers",
+    run: (session) => ["master", 0, followersOf(session).map((follower) => [...addressOf(follower, session.localAddress), "0"])],
+  },
+];
+
+function runSentinel(session: Session, [first, ...args]: readonly Buffer[]): Reply | Promise<Reply> {
+  const { sentinel, cluster } = session.about;
+  if (cluster.info["cluster_enabled"] === 1)
+    throw new CommandError("ERR SENTINEL is not available on a ring, which has no single primary: use a Redis Cluster client, or any node");
+  if (sentinel === undefined) throw new CommandError("ERR SENTINEL needs a primary: start every node with --primary");
+  const word = optionName(first);
+  const subcommand = SUBCOMMANDS.get(word);
+  if (subcommand === undefined) throw unknownSubcommand(word);
+  if (args.length !== Number(subcommand.takesName))
+    throw new CommandError(`ERR wrong number of arguments for 'sentinel|${word.toLowerCase()}' command`);
+  if (!subcommand.takesName || args[0]!.toString("utf8") === sentinel.name) return subcommand.run(sentinel, session);
+  if (word === ADDRESS) return NULL_ARRAY;
+  // Clients compare the whole text.
+  throw new CommandError("ERR No such master with that name");
+}
+
+function unknownSubcommand(word: string): CommandError {
+  const why = UNSUPPORTED.find(([names]) => names.includes(word))?.[1];
+  if (why !== undefined) return new CommandError(`ERR SENTINEL ${word} is not supported: ${why}`);
+  return new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}'. Try SENTINEL HELP.`);
+}
+
+function help(): Reply {
+  const lines = [...SUBCOMMANDS].flatMap(([word, { takesName, about }]) => [takesName ? `${word} <master-name>` : word, `    ${about}`]);
+  return ["SENTINEL <subcommand> [<arg>]. Subcommands are:", ...lines].map((line) => new Status(line));
+}
+
+async function masterAddress(sentinel: Sentinel, { localAddress }: Session): Promise<Reply> {
+  return addressOf((await sentinel.settled()).master, localAddress);
+}
+
+async function master(sentinel: Sentinel, session: Session): Promise<Reply> {
+  const topology = await sentinel.settled();
+  return describe(topology.master, sentinel, session, {
+    name: sentinel.name,
+    flags: topology.master.isUp ? "master" : "s_down,o_down,master,disconnected",
+    "role-reported": "master",
+    "config-epoch": topology.term,
+    "num-slaves": topology.replicas.length,
+    "num-other-sentinels": otherSentinels(topology).length,
+    quorum: 1,
+  });
+}
+
+function replicas(sentinel: Sentinel, session: Session): Reply {
+  const { topology } = sentinel;
+  const [masterHost, masterPort] = addressOf(topology.master, session.localAddress);
+  return topology.replicas.map((replica) =>
+    describe(replica, sentinel, session, {
+      name: addressOf(replica, session.localAddress).join(":"),
+      flags: flagsOf(replica, "slave"),
+      "role-reported": "slave",
+      "master-link-status": replica.isUp && topology.master.isUp ? "ok" : "err",
+      "master-host": masterHost,
+      "master-port": masterPort,
+      "slave-priority": 100,
+    }),
+  );
+}
+
+function sentinels(sentinel: Sentinel, session: Session): Reply {
+  const others = otherSentinels(sentinel.topology);
+  return others.map((other) => describe(other, sentinel, session, { name: other.id, flags: flagsOf(other, "sentinel") }));
+}
+
+function flagsOf({ isUp }: Instance, kind: string): string {
+  return isUp ? kind : `s_down,${kind},disconnected`;
+}
+
+/** Sentinel's fields, without the timers and counters of its links. All values are strings. */
+function describe(instance: Instance, { failoverMs }: Sentinel, { localAddress }: Session, { name, flags, ...more }: Fields): Reply {
+  const [ip, port] = addressOf(instance, localAddress);
+  const fields = { name, ip, port, runid: instance.id, flags, "down-after-milliseconds": failoverMs, ...more };
+  return new Map(Object.entries(fields).map(([field, value]) => [field, String(value)]));
+}
+
+/** There is no quorum. Monitoring uses this command to learn whether a failover could succeed, which takes a second node. */
+function checkQuorum({ topology }: Sentinel): Reply {
+  const usable = 1 + otherSentinels(topology).filter(({ isUp }) => isUp).length;
+  if (usable === 1) throw new CommandError("NOQUORUM 1 usable Sentinels. This node serves alone, and no other could take over");
+  return new Status(`OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`);
+}
+
+async function failOver(sentinel: Sentinel, session: Session): Promise<Reply> {
+  session.checkWriter();
+  const topology = await sentinel.settled();
+  if (!topology.master.isUp) throw new CommandError("INPROG Failover already in progress");
+  if (!topology.replicas.some(({ isUp }) => isUp)) throw new CommandError("NOGOODSLAVE No suitable replica to promote");
+  await sentinel.handOver();
+  return OK;
+}
+
+function isPrimary({ self, master: { id, isUp } }: Topology): boolean {
+  return isUp && id === self.id;
+}
+
+function followersOf({ about: { sentinel } }: Session): readonly Instance[] {
+  return sentinel !== undefined && isPrimary(sentinel.topology) ? sentinel.topology.replicas.filter(({ isUp }) => isUp) : [];
+}
+
+/** There are no replication offsets, so they are all 0. */
+export function replicationInfo(session: Session): Fields {
+  const { about, localAddress } = session;
+  if (about.sentinel === undefined) return { role: "master", connected_slaves: about.peersUp() };
+  const followers = followersOf(session).map((follower, at) => {
+    const [ip, port] = addressOf(follower, localAddress);
+    return [`slave${at}`, `ip=${ip},port=${port},state=online,offset=0,lag=0`] as const;
+  });
+  return {
+    role: "master",
+    connected_slaves: followers.length,
+    ...Object.fromEntries(followers),
+    master_repl_offset: 0,
+    concord_role: isPrimary(about.sentinel.topology) ? "primary" : "follower",
+  };
+}
+
+/** Undefined without a primary. */
+export function sentinelInfo({ about: { sentinel }, localAddress }: Session): Fields | undefined {
+  if (sentinel === undefined) return undefined;
+  const { name, topology } = sentinel;
+  const state = `status=${topology.master.isUp ? "ok" : "odown"},address=${addressOf(topology.master, localAddress).join(":")}`;
+  const counts = `slaves=${topology.replicas.length},sentinels=${1 + otherSentinels(topology).length}`;
+  return { sentinel_masters: 1, sentinel_tilt: 0, master0: `name=${name},${state},${counts}` };
+}

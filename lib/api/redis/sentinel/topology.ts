@@ -1,0 +1,33 @@
+/** The cluster as Sentinel clients see it. Every node is a Sentinel, the primary is the master, and the other nodes are its replicas. */
+import { isLoopback } from "../../../net/auth/loopback.ts";
+
+export interface Instance {
+  /** 40 hexadecimal digits. */
+  readonly id: string;
+  /** Where the node serves clients. */
+  readonly host: string;
+  readonly port: number;
+  readonly isUp: boolean;
+}
+
+export interface Topology {
+  readonly term: number;
+  readonly self: Instance;
+  /** Until the next primary serves, this is the last one, marked as down. */
+  readonly master: Instance;
+  /** All nodes but the master. */
+  readonly replicas: readonly Instance[];
+}
+
+export function otherSentinels({ self, master, replicas }: Topology): Instance[] {
+  return [master, ...replicas].filter(({ id }) => id !== self.id);
+}
+
+/**
+ * The host and port for a client that has connected to `localAddress`. A node that is known as localhost runs on this machine, and a
+ * client on another machine must not look for it on its own.
+ */
+export function addressOf({ host, port }: Instance, localAddress = "localhost"): readonly [host: string, port: string] {
+  const reachedAt = localAddress.replace(/^::ffff:/, "");
+  return [isLoopback(host) && !isLoopback(reachedAt) ? reachedAt : host, String(port)];
+}
