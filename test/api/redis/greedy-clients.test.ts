@@ -101,7 +101,8 @@ async function callsWithoutReading(node: NodeProcess, other: Send, words: readon
 }
 
 /** These errors show that a command has understood its arguments. */
-const EXPECTED_ERRORS = /NOSCRIPT|without MULTI|without any password|index out of range|not an integer|not a (valid )?float|into double/;
+const EXPECTED_ERRORS =
+  /NOSCRIPT|without MULTI|without any password|index out of range|not an integer|not a (valid )?float|into double|needs a primary/;
 
 test.serial("every command survives large values, many arguments, extreme counts and a client that does not read", async (t) => {
   const { node, other } = await startNode(t);
