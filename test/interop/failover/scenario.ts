@@ -1,0 +1,66 @@
+/** The scenario that every queue runs: the primary is killed while a producer sends numbered jobs, and each acknowledged job must run. */
+import { setTimeout as sleep } from "node:timers/promises";
+import { withTeardown, type Teardown } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
+import { startPrimaryCluster, type PrimaryCluster } from "./cluster.ts";
+
+/** What the producer and the worker report. They run until the teardown. */
+export class Ledger {
+  readonly acknowledged: number[] = [];
+  readonly done = new Set<number>();
+  /** Errors and other output, shown if the scenario fails. */
+  readonly lines: string[] = [];
+  readonly note = (line: unknown): void => void this.lines.push(String(line));
+}
+
+export interface Hooks {
+  /** Resolves when the primary may be killed. */
+  beforeKill(): Promise<unknown>;
+  afterKill(): Promise<unknown>;
+}
+
+/** Starts a producer and a worker. */
+export type Queue = (t: Teardown, cluster: PrimaryCluster, ledger: Ledger) => Promise<Hooks | void>;
+
+/** Jobs are acknowledged before the kill, and as many after it. */
+const JOBS = 100;
+
+export function throughFailover(queue: Queue, startCluster = startPrimaryCluster): Promise<void> {
+  return withTeardown(async (t) => {
+    const ledger = new Ledger();
+    const { acknowledged, done, lines } = ledger;
+    const options = { nodes: [{ name: "the clients", port: 0, lines }], withinMs: 120_000 };
+    const cluster = await startCluster(t);
+    const hooks = await queue(t, cluster, ledger);
+    await waitFor("the first jobs", () => acknowledged.length >= JOBS && done.size > 0, options);
+    await hooks?.beforeKill();
+    await cluster.killPrimary();
+    await hooks?.afterKill();
+    const enough = acknowledged.length + JOBS;
+    await waitFor("jobs to be acknowledged after the kill", () => acknowledged.length >= enough, options);
+    const missing = () => acknowledged.slice(0, enough).filter((job) => !done.has(job));
+    await waitFor("all acknowledged jobs to run", () => missing().length === 0, options).catch((cause: Error) => {
+      throw new Error(`these acknowledged jobs never ran: ${missing().join(" ")}\n${cause.message}`, { cause });
+    });
+  });
+}
+
+/** Repeats `step` until the teardown. An error is noted, and the next step follows as it would in an application. */
+export function keepDoing(t: Teardown, { note }: Ledger, step: () => Promise<unknown>): void {
+  let isRunning = true;
+  t.teardown(() => void (isRunning = false));
+  void (async () => {
+    while (isRunning) await step().catch((error: unknown) => sleep(100, note(error)));
+  })();
+}
+
+/** Sends the jobs 0, 1, 2 and so on. A job whose sending fails is not repeated. */
+export function keepSending(t: Teardown, ledger: Ledger, send: (job: number) => Promise<unknown>): void {
+  let next = 0;
+  keepDoing(t, ledger, async () => {
+    const job = next++;
+    await send(job);
+    ledger.acknowledged.push(job);
+    await sleep(5);
+  });
+}
