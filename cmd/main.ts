@@ -35,6 +35,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   members: ["lists the members of the cluster", async () => (await import("./commands/members.ts")).members],
   leave: ["removes a running member safely", async () => (await import("./commands/members.ts")).leave],
   forget: ["removes a member that will not come back", async () => (await import("./commands/members.ts")).forget],
+  primary: ["shows the primary, or hands the role to another node", async () => (await import("./commands/primary.ts")).primary],
   ring: ["shows which nodes hold which partitions", async () => (await import("./commands/ring.ts")).ring],
   doctor: ["checks all nodes and reports what to fix", async () => (await import("./commands/doctor.ts")).doctor],
   keygen: ["generates a cluster key, or tokens for clients", async () => (await import("./commands/keygen.ts")).keygen],
@@ -57,6 +58,7 @@ const SYNONYMS = new Map(
     ...{ set: "put", write: "put", read: "get", cat: "get", delete: "del", rm: "del", remove: "del", unset: "del" },
     ...{ dump: "backup", save: "backup", snapshot: "backup", load: "restore", vacuum: "compact", defrag: "compact" },
     ...{ list: "ls", keys: "ls", scan: "ls", incr: "increment", info: "status", subscribe: "watch" },
+    ...{ failover: "primary", handover: "primary", master: "primary" },
     ...{ start: "up", run: "serve", server: "serve" },
   }),
 );

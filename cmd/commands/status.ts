@@ -2,6 +2,7 @@
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
 import { rangesText } from "../../lib/web/format.ts";
+import { primarySummary, splitText } from "../../lib/web/run/primary.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -37,6 +38,7 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
         `${paint("bold", escaped(node.name))}  ${node.address}, version ${escaped(node.version)}, up for ${durationText(node.uptimeMs)}`,
       ],
       ["keys", keysOf(node)],
+      ...primaryRows(node, paint),
       ...ringRows(node),
       ["hash", node.hash],
       ...diskRow(node),
@@ -70,6 +72,19 @@ function keysOf({ keys, count, agreedKeys = 0 }: NodeReport): string {
   const total = agreedKeys === 0 ? String(keys) : `${keys + agreedKeys}, of which ${agreedKeys} agreed`;
   if (siblings <= 0) return total;
   return `${total} (${siblings} more ${siblings === 1 ? "value" : "values"} from concurrent writes)`;
+}
+
+/** Shown only for a node with --primary. */
+export function primaryRows({ primary, clock }: NodeReport, paint: Paint): string[][] {
+  if (primary === undefined) return [];
+  const { name, role, term, failoverMs, hasSecondCopy, differing, splits } = primary;
+  const isWell = hasSecondCopy && (role === "primary" || role === "follower");
+  return [
+    ["primary", paint(isWell ? "green" : "red", escaped(primarySummary(primary)))],
+    ["role", `${role} in term ${term}, with --primary=${escaped(name)} --failover=${failoverMs / 1_000}`],
+    ...differing.map((node) => ["differs", paint("red", escaped(`${node.name || node.address}: ${node.why}`))]),
+    ...splits.map((split) => ["two primaries", paint("yellow", escaped(splitText(split, clock?.nowMs ?? Date.now())))]),
+  ];
 }
 
 /** Shown only for a partitioned node. */

@@ -112,7 +112,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster };
   const redis = createRedisServer({ ...clients, store: runner.store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
-  const reports = createReports({ ...base, version: VERSION, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
+  const reports = createReports({ ...base, version: VERSION, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
   const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, maintenance, members, events: observer });
 

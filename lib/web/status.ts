@@ -22,6 +22,27 @@ export interface NodeReport {
   readonly history?: History;
   /** Missing without --agree. */
   readonly agreement?: EtcdGroup;
+  /** Both are missing without --primary. A partitioned node has only the name. */
+  readonly primaryName?: string;
+  readonly primary?: PrimaryReport;
+}
+
+export interface PrimaryReport {
+  readonly failoverMs: number;
+  readonly role: "primary" | "candidate" | "follower" | "searching";
+  readonly primary?: { readonly name: string; readonly address: string } | undefined;
+  readonly hasSecondCopy: boolean;
+  /** The names of the followers whose confirmations count. */
+  readonly copies: readonly string[];
+  readonly splits: readonly SplitReport[];
+}
+
+/** A period with two primaries. */
+export interface SplitReport {
+  readonly kept: string;
+  readonly yielded: string;
+  readonly fromMs: number;
+  readonly untilMs: number;
 }
 
 export interface EtcdGroup {
@@ -57,6 +78,8 @@ export interface History {
   readonly repairs: readonly Repair[];
   readonly minutes: readonly Minute[];
   readonly refusals: readonly RejectedRequest[];
+  /** The lists and sorted sets that clients pop from, with the first and the last pop. */
+  readonly popped?: readonly { readonly key: string; readonly fromMs: number; readonly untilMs: number }[];
 }
 
 /** A span lasts until the next one starts. */

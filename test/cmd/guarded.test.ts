@@ -78,6 +78,24 @@ test("doctor probes access and reports what to fix", async (t) => {
   t.is((await runCommand(doctor, [`--node=${lonely.url}`])).exitCode, 1);
 });
 
+test("doctor warns when workers pop from one list on several nodes", async (t) => {
+  const [one, two] = await startCluster(t, 2);
+  const pop = async (node: typeof one, command: string): Promise<void> => {
+    await node!.command("RPUSH jobs job");
+    await node!.command(command);
+  };
+  const examine = async () => (await runCommand(doctor, [`--node=${one!.url}`])).stdout.replaceAll(/\s+/g, " ");
+  await pop(one, "LPOP jobs");
+  t.notRegex(await examine(), /Workers pop/);
+  await pop(two, `EVAL "return redis.call('RPOPLPUSH', KEYS[1], KEYS[2])" 2 jobs active`);
+  await pop(one, "LPOP jobs");
+  t.regex(await examine(), new RegExp(`- Workers pop from one queue on several nodes jobs on ${one!.name} and ${two!.name}\\. `));
+
+  for (let i = 0; i < 100; i++) await one!.command(`RPUSH list${i} job`).then(() => one!.command(`RPOP list${i}`));
+  const { history } = (await (await fetch(`${one!.url}/status?history=true`)).json()) as { history: { popped: { key: string }[] } };
+  t.deepEqual([history.popped.length, history.popped.at(-1)!.key], [64, "list99"]);
+});
+
 test("keygen overwrites nothing", async (t) => {
   const path = await secretFile(t, "precious");
   t.deepEqual(await runCommand(keygen, [path]), { exitCode: 2, stdout: "", failure: `${path} already exists and was not overwritten` });

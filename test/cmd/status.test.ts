@@ -96,6 +96,24 @@ test("status: colours on a terminal, with problems in red", (t) => {
   t.regex(text, /\u001b\[31m- .*down.*\u001b\[39m/);
 });
 
+test("status: the primary, its second copy, nodes that differ, and past splits", (t) => {
+  const atMs = Date.parse("2020-12-01T12:00:00");
+  const primary = {
+    ...{ name: "jobs", failoverMs: 3_000, term: 4, primary: { name: "node2", address: "http://localhost:8002" }, reached: [] },
+    ...{ role: "follower", hasSecondCopy: true, copies: ["node1"] },
+    differing: [{ name: "", address: "http://localhost:8003", why: "it runs without --primary" }],
+    splits: [{ kept: "node2", yielded: "node1", fromMs: atMs, untilMs: atMs + 5_000 }],
+  } as const;
+  t.deepEqual(renderStatus({ ...report, primary }, 0, plain).split("\n").slice(2, 6), [
+    "primary        The primary is node2, with a second copy on node1.",
+    "role           follower in term 4, with --primary=jobs --failover=3",
+    "differs        http://localhost:8003: it runs without --primary",
+    "two primaries  node2 and node1 from 2020-12-01 12:00:00 to 2020-12-01 12:00:05 (5 s)",
+  ]);
+  const alone = renderStatus({ ...report, primary: { ...primary, hasSecondCopy: false } }, 0, coloured);
+  t.true(alone.includes("\u001b[31mThe primary is node2, and it has no second copy."));
+});
+
 test("status: disk usage and repair progress", (t) => {
   const repairing = {
     peer: "http://localhost:8002",

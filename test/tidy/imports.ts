@@ -96,7 +96,7 @@ const layers: Readonly<Record<string, Layer>> = {
       // Settings are checked against the data folder and the installed etcd before a node starts.
       ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
       // The page and `concord doctor` share their findings.
-      ...["lib/web/run/findings.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
+      ...["lib/web/run/findings.ts", "lib/web/run/primary.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
     ],
     node: true,
   },

@@ -11,7 +11,7 @@ import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page
 import { fingerprintsOf } from "../../lib/web/fingerprint.ts";
 import { findingsIn } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
-import type { ClusterNode, NodeReport } from "../../lib/web/status.ts";
+import type { ClusterNode, NodeReport, PrimaryReport } from "../../lib/web/status.ts";
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
 import { SEED, holds } from "../support/property.ts";
 
@@ -249,6 +249,48 @@ test("findings include their cause, and serious ones come first", (t) => {
   t.regex(findings[1]!.text, /^Connection refused\. Start it again/);
   t.is(findings[2]!.text, "A repair is running: 41,200 of about 68,000 entries received, 6.6 MB.");
   t.deepEqual(findingsIn({ nowMs: NOW_MS, nodes: [node("a", { asked: true }), node("b")] }), []);
+});
+
+function withPrimary(name: string, primary: string | undefined, more: Partial<PrimaryReport> = {}, primaryName = "mymaster"): ClusterNode {
+  const role = primary === undefined ? "searching" : primary === name ? "primary" : "follower";
+  const known = primary === undefined ? undefined : { name: primary, address: `http://${primary}` };
+  const report = { role, primary: known, failoverMs: 3_000, hasSecondCopy: true, copies: ["b"], splits: [], ...more } as const;
+  return node(name, {}, { primaryName, primary: report });
+}
+
+const findingsOf = (...nodes: ClusterNode[]): string =>
+  findingsIn({ nowMs: NOW_MS, nodes })
+    .map(({ what, isBad, text }) => `${isBad ? "! " : ""}${what}: ${text}`)
+    .join("\n");
+
+test("the summary and the findings name the primary, and what is wrong with it", (t) => {
+  const summaryOf = (...nodes: ClusterNode[]): string => verdictOf({ nowMs: NOW_MS, nodes }).split("data. ")[1]!;
+  const [a, b] = [withPrimary("a", "a"), withPrimary("b", "a")];
+  t.deepEqual([summaryOf(b, a), findingsOf(b, a)], ["The primary is a, with a second copy on b.", ""]);
+
+  const alone = withPrimary("a", "a", { hasSecondCopy: false, copies: [] });
+  t.is(summaryOf(b, alone), "The primary is a, and it has no second copy.", "the primary knows better than its follower");
+  t.regex(findingsOf(b, alone), /^! The primary a has no second copy: .*Start the nodes that are down/);
+  t.regex(findingsOf(alone), /^The primary a has no second copy: .*Add a node/);
+  t.is(summaryOf(a, withPrimary("b", "b")), "a and b are primaries at the same time.");
+  t.regex(findingsOf(a, withPrimary("b", "b")), /^! a and b are primaries at the same time: /);
+  t.regex(findingsOf(withPrimary("a", undefined), withPrimary("b", undefined)), /^! There is no primary: /);
+
+  const others = [withPrimary("c", "a", {}, "jobs"), node("d")];
+  t.regex(findingsOf(a, b, ...others), /^! The nodes differ in --primary: a and b: --primary=mymaster; c: --primary=jobs; d: no --primary\. /);
+  t.regex(findingsOf(a, withPrimary("b", "a", { failoverMs: 500 })), /^! .*: a: --failover=3; b: --failover=0\.5\. /);
+
+  const splits = [{ kept: "a", yielded: "b", fromMs: NOW_MS - 90_000, untilMs: NOW_MS - 60_000 }];
+  const merged = findingsOf(withPrimary("a", "a", { splits }), withPrimary("b", "a", { splits }));
+  t.regex(merged, /^There were two primaries: a and b from 11:58:30 to 11:59:00 \(30 s\)\. Their writes were merged/);
+});
+
+test("pops from one queue are a finding only if several nodes serve them in the same period", (t) => {
+  const popping = (name: string, key: string, fromMs: number, untilMs: number): ClusterNode =>
+    node(name, {}, { history: { fromMs: 0, peers: [], repairs: [], minutes: [], refusals: [], popped: [{ key, fromMs, untilMs }] } });
+  const a = popping("a", "jobs", 10, 20);
+  t.regex(findingsOf(a, popping("b", "mail", 10, 20), popping("c", "jobs", 15, 30)), /^Workers pop .*: jobs on a and c\. .*--primary/);
+  t.is(findingsOf(a, popping("b", "mail", 10, 20), popping("c", "jobs", 21, 30)), "");
 });
 
 test("durations, sizes and names are formatted for display", (t) => {

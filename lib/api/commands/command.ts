@@ -10,6 +10,7 @@ import type { Channels } from "./pubsub/channels.ts";
 import type { Counters } from "./counters.ts";
 import type { Cursors } from "./cursors.ts";
 import type { KeyEvents } from "./pubsub/key-events.ts";
+import type { RecentPops } from "./recent-pops.ts";
 import { CommandError, type Reply } from "./reply.ts";
 import type { Scripts } from "./scripting/scripts.ts";
 import type { Values } from "./values.ts";
@@ -34,6 +35,7 @@ export interface CommandContext {
   readonly transactions: Transactions;
   readonly groups: Groups;
   readonly blocking: Blocking;
+  readonly pops: RecentPops;
   readonly counters: Counters;
   readonly cursors: Cursors;
   readonly channels: Channels;

@@ -21,6 +21,7 @@ import { Counters } from "./counters.ts";
 import { createCursors } from "./cursors.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
+import { RecentPops } from "./recent-pops.ts";
 import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
 import { createCommandRouting, runForwarded } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
@@ -74,7 +75,7 @@ export function createCommandRunner({
   const channels = createChannels(toPeers, countAtPeers);
   const store: CommandContext = {
     ...{ keyspace, replication, routed: createCommandRouting(keyspace), absences: new Absences(kv) },
-    ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), database: 0, signal: undefined },
+    ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, signal: undefined },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
   };

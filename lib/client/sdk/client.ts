@@ -3,6 +3,7 @@
  *
  * Its `store` is the client from connect.ts with `json: "text"`. The other methods are the API of 0.1.0 and the operator commands.
  */
+import type { PrimaryStatus } from "../../core/interface/primary.ts";
 import type { RingStatus } from "../../core/interface/ring-status.ts";
 import type { AgreementView, BackupsView, BrokerView, ClockView, Comparison, CompactionView } from "../../core/interface/status.ts";
 import type { NodeStatus, RepairOptions, RepairUnderWay } from "../../core/interface/kv.ts";
@@ -49,6 +50,10 @@ export interface NodeReport extends NodeStatus, Partial<RingStatus> {
   };
   /** This field and the following ones are missing on nodes running version 0.1.0. */
   readonly clock?: ClockView;
+  /** The value of --primary, if the node runs with it. */
+  readonly primaryName?: string;
+  /** Present if the node runs with --primary and is not partitioned. */
+  readonly primary?: PrimaryStatus;
   /** Present if the node runs with --agree. */
   readonly agreement?: AgreementView;
   /** The number of keys in etcd, which `keys` does not include. It may be a few seconds old. */

@@ -5,6 +5,7 @@ import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
 import { isAtBroker } from "../../net/mqtt/link.ts";
 import { aloneText, keptText, refusedText } from "./attention.ts";
+import { lineOfPrimary } from "./primary.ts";
 import { LEAVE_FAILURE_MESSAGES } from "../members.ts";
 
 export interface Line {
@@ -30,6 +31,7 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "primary-alone":
     case "primary-second-copy":
     case "primary-split":
+      return lineOfPrimary(event);
     case "members-changed":
     case "ring-routes":
       return undefined;

@@ -14,7 +14,7 @@ import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
-import type { MessageListener } from "../../cluster/node/node.ts";
+import type { MessageListener, Node } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { AgreedPreview } from "../agreed/events.ts";
 import { hashIn, namesOf, summarizeMessage, seenIn } from "./message-summary.ts";
@@ -41,6 +41,7 @@ export interface ObserverDeps {
   /** By default that of a node with all keys in one store. */
   readonly view?: DataView | undefined;
   readonly replica: Replica;
+  readonly node: Pick<Node, "primary">;
   readonly clock: Clock;
   readonly kv: Pick<NodeKv, "list" | "siblings" | "stores">;
   /** Starts following keys that are outside the node's store. It calls `onPoll` whenever they may have changed. */
@@ -71,6 +72,7 @@ export function createObserver(deps: ObserverDeps): Observer {
     });
   };
   const storeEvents = createStoreEvents(deps, view, add);
+  deps.node.primary?.onChange(() => void (isOn && storeEvents.onChanged([])));
   /** The first event is a snapshot of the store, which later events build on. */
   const startRecording = (): void => {
     clearTimeout(stopTimer);
@@ -199,7 +201,7 @@ interface StoreEvents {
 
 /** Emits an event whenever the store changes. Rapid changes are coalesced into one event. */
 function createStoreEvents(
-  { kv, follow }: ObserverDeps,
+  { kv, follow, node: { primary } }: ObserverDeps,
   view: DataView,
   add: (name: string, fields: object, keys?: object) => void,
 ): StoreEvents {
@@ -212,7 +214,7 @@ function createStoreEvents(
 
   const about = (): object => {
     const { root, count, keyCount, siblingCount } = kv.stores.totals();
-    return { ...view.describe(storeHash(root, count)), keys: keyCount, values: keyCount + siblingCount, agreement: preview?.group() };
+    return { ...view.describe(storeHash(root, count)), keys: keyCount, values: keyCount + siblingCount, agreement: preview?.group(), role: primary?.status().role };
   };
   const keys = (): object => ({ ...showKeys(kv, view.partitionOf), shownAgreed: preview?.shown });
   const emitChanges = (): void => {

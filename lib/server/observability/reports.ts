@@ -1,5 +1,6 @@
 /** Builds what operators see of a node: its log of events, status, health, metrics and the cluster view. */
 import { join } from "node:path";
+import type { CommandRunner } from "../../api/commands/runner.ts";
 import type { RejectedRequest } from "../../api/http/app.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
@@ -8,7 +9,7 @@ import { DATA_FILE } from "../../storage/lmdb/probe.ts";
 import type { NodeAccess } from "../access.ts";
 import type { Links } from "../links.ts";
 import type { NodeTime } from "../node-time.ts";
-import type { NodeOptions } from "../options.ts";
+import { primarySettingsOf, type NodeOptions } from "../options.ts";
 import type { NodeParts } from "../parts.ts";
 import { createAbout, requestsOf } from "./about.ts";
 import { attentionOf, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
@@ -18,6 +19,7 @@ import { refusedOf } from "./health.ts";
 import { createHistory } from "./history.ts";
 import type { Line } from "./log-lines.ts";
 import { createNodeMetrics, type MetricsDeps } from "./metrics.ts";
+import { reportPrimary } from "./primary.ts";
 
 export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "node" | "clock" | "redis" | "grpc" | "broker"> {
   readonly name: string;
@@ -26,6 +28,7 @@ export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "n
   /** Must already have every part that has metrics. The reports add their own parts. */
   readonly parts: NodeParts;
   readonly kv: NodeKv;
+  readonly runner: CommandRunner;
   readonly links: Links;
   readonly access: Pick<NodeAccess, "certificateUntilMs">;
   readonly time: NodeTime;
@@ -33,9 +36,11 @@ export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "n
   readonly notReady: () => string | undefined;
 }
 
-export function createReports(deps: ReportsDeps, { folder, merge = [] }: NodeOptions) {
+export function createReports(deps: ReportsDeps, options: NodeOptions) {
+  const { folder, merge = [] } = options;
   const { version, server, clock, log, parts, kv, access, notReady } = deps;
-  const { replica } = deps.node;
+  const { replica, primary } = deps.node;
+  const primaryName = primarySettingsOf(options)?.name;
   const requests = () => requestsOf(server.meter, deps.redis);
   const isReady = () => notReady() === undefined;
 
@@ -45,6 +50,7 @@ export function createReports(deps: ReportsDeps, { folder, merge = [] }: NodeOpt
     const line = counters.add(event, performance.now()) ? deps.lineOf(event) : undefined;
     if (line !== undefined) log.write(line.level, line.text);
   };
+  parts.add(primary && reportPrimary(primary));
   const metrics = createNodeMetrics({
     ...deps,
     counters,
@@ -69,10 +75,13 @@ export function createReports(deps: ReportsDeps, { folder, merge = [] }: NodeOpt
     attention: attention(),
     clock: deps.time.about(replica),
     merge,
+    primaryName,
     keysHere: kv.stores.totals().keyCount,
     ...parts.about(),
   });
-  const about = createAbout({ folder, requests, others, history: () => history.view(replica.membership), slowMs: () => history.slowMs });
+  // With a primary, pops on several nodes only mean that the role has moved.
+  const lastHour = () => ({ ...history.view(replica.membership), popped: primaryName === undefined ? deps.runner.store.pops.list() : [] });
+  const about = createAbout({ folder, requests, others, history: lastHour, slowMs: () => history.slowMs });
   return {
     about,
     health: { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() },

@@ -39,7 +39,8 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
             return (
               <tr key={address}>
                 <td>
-                  <strong>{nameOf(node)}</strong> <span class="soft small">{at !== node.name && at}</span>
+                  <strong>{nameOf(node)}</strong> <span class="soft small">{at !== node.name && at}</span>{" "}
+                  {status?.primary?.role === "primary" && <span class="tag leader">primary</span>}
                 </td>
                 <td>
                   {status === undefined ? (

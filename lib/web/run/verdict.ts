@@ -1,6 +1,7 @@
 /** Summarises the cluster's health in a sentence or two: which nodes are up, and whether they are in sync. */
 import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../status.ts";
 import { duration, listed } from "../format.ts";
+import { primariesIn, primaryReportOf, primarySummary } from "./primary.ts";
 
 /** Under write load, nodes differ briefly all the time. Only a longer lag counts as out of sync. */
 const DIFFERS_MS = 3_000;
@@ -8,7 +9,7 @@ const DIFFERS_MS = 3_000;
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven", "twelve"];
 
 export function verdictOf(cluster: Cluster): string {
-  return [describeAvailability(cluster), describeSync(cluster.nodes), describeOutage(cluster.nodes)]
+  return [describeAvailability(cluster), describeSync(cluster.nodes), describePrimary(cluster), describeOutage(cluster.nodes)]
     .filter((part) => part !== "")
     .join(" ");
 }
@@ -27,6 +28,12 @@ export function groupSummary({ mode, hasMajority, why, leader, voters, needed, m
 export function memberState(member: EtcdGroup["members"][number]): string {
   if (member.movedTo !== undefined) return `moved to ${member.movedTo}`;
   return member.isUp === undefined ? "-" : member.isUp ? "up" : "down";
+}
+
+function describePrimary(cluster: Cluster): string {
+  const [primaries, report] = [primariesIn(cluster), primaryReportOf(cluster)];
+  if (primaries.length > 1) return `${listed(primaries.map(nameOf))} are primaries at the same time.`;
+  return report === undefined ? "" : primarySummary(report);
 }
 
 function describeOutage(nodes: readonly ClusterNode[]): string {

@@ -45,6 +45,8 @@ export interface NodeSnapshot {
   /** Only in a ring: the number of partitions, and this node's copies. */
   readonly partitions?: number;
   readonly copies?: readonly Copy[];
+  /** Only with --primary. */
+  readonly role?: string;
   /** Only with agreement. */
   readonly agreement?: Group;
   readonly shownAgreed?: readonly ShownKey[];

@@ -71,6 +71,7 @@ function popFrom(
   replyOf: (members: readonly CollectionMember[], key: Buffer) => Reply,
 ): Pop {
   const take = async (draft: CommandContext, key: Buffer): Promise<Taken> => {
+    draft.pops.note(key);
     const members = count === 0 ? [] : readCollection(draft, type, key).slice(0, count - 1, end === "right");
     if (members.length > 0) await writeMembers(draft, type, key, removalsOf(members));
     const putBack = (store: CommandContext): Promise<unknown> =>
@@ -149,6 +150,7 @@ function moveCommands(head: Head, endsIn: (args: Args) => readonly [from: End, t
     const [from, to] = endsIn(args);
     const destination = args[1]!;
     const take = async (draft: CommandContext, source: Buffer): Promise<Taken> => {
+      draft.pops.note(source);
       readCollection(draft, "list", destination);
       const [element] = readCollection(draft, "list", source).slice(0, 0, from === "right");
       // The push comes first, so that a list that is rotated is never empty and keeps its TTL.

@@ -1,0 +1,35 @@
+/** The lists and sorted sets that clients have lately popped from on this node. Doctor compares them between nodes. */
+
+export interface PoppedKey {
+  readonly key: string;
+  /** The first and the last pop since the key was idle, in cluster time. */
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+const KEYS_MAX = 64;
+const IDLE_MS = 600_000;
+
+export class RecentPops {
+  readonly #spans = new Map<string, { fromMs: number; untilMs: number }>();
+  readonly #nowMs: () => number;
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  note(stored: Buffer): void {
+    const [key, nowMs] = [stored.toString("utf8"), this.#nowMs()];
+    const span = this.#spans.get(key);
+    const fromMs = span !== undefined && nowMs - span.untilMs < IDLE_MS ? span.fromMs : nowMs;
+    // A Map keeps the order of insertion, so its first key is the one that has been idle longest.
+    this.#spans.delete(key);
+    this.#spans.set(key, { fromMs, untilMs: nowMs });
+    if (this.#spans.size > KEYS_MAX) this.#spans.delete(this.#spans.keys().next().value!);
+  }
+
+  list(): PoppedKey[] {
+    const nowMs = this.#nowMs();
+    return [...this.#spans].filter(([, { untilMs }]) => nowMs - untilMs < IDLE_MS).map(([key, span]) => ({ key, ...span }));
+  }
+}

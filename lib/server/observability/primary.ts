@@ -1,0 +1,65 @@
+/** The primary in a node's status, metrics and log. A node without --primary has none of these. */
+import type { Primary, PrimaryEvent, PrimaryStatus } from "../../core/interface/primary.ts";
+import type { LogLevel } from "../../core/ports.ts";
+import type { Family } from "../../runtime/metrics.ts";
+import type { NodePart } from "../parts.ts";
+
+type Change = Extract<PrimaryEvent, { readonly kind: "primary-changed" }>;
+
+export function reportPrimary(primary: Pick<Primary, "status">): NodePart {
+  const changes: Record<Change["why"], number> = { election: 0, takeover: 0, handover: 0, merge: 0 };
+  const gauge = (name: string, help: string, read: (status: PrimaryStatus) => number | boolean): Family => ({
+    kind: "gauge",
+    name,
+    help,
+    read: () => [{ value: Number(read(primary.status())) }],
+  });
+  return {
+    about: () => ({ primary: primary.status() }),
+    onEvent(event) {
+      if (event.kind === "primary-changed") changes[event.why]++;
+    },
+    families: [
+      gauge("concord_primary", "1 if this node is the primary, otherwise 0.", ({ role }) => role === "primary"),
+      gauge("concord_primary_second_copy", "1 if a follower holds every acknowledged write.", ({ hasSecondCopy }) => hasSecondCopy),
+      gauge("concord_primary_term", "The highest term that this node has seen. Each change of the primary raises it.", ({ term }) => term),
+      gauge(
+        "concord_primary_split_timestamp_seconds",
+        "The end of the last period with two primaries, in Unix seconds; 0 if this node knows of none.",
+        ({ splits }) => (splits.at(-1)?.untilMs ?? 0) / 1_000,
+      ),
+      {
+        kind: "counter",
+        name: "concord_primary_changes_total",
+        help: "Changes of the primary that this node has seen, by reason.",
+        labels: ["reason"],
+        read: () => Object.entries(changes).map(([reason, value]) => ({ labels: { reason }, value })),
+      },
+    ],
+  };
+}
+
+export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; readonly text: string } {
+  switch (event.kind) {
+    case "primary-changed":
+      return { level: event.why === "takeover" ? "warn" : "info", text: changeText(event) };
+    case "primary-lost":
+      return { level: "warn", text: `The primary ${event.primary.name} is out of reach: ${event.why}` };
+    case "primary-alone":
+      return { level: "warn", text: `This node goes on as the primary without a second copy: ${event.why}` };
+    case "primary-second-copy":
+      return { level: "info", text: `${event.follower.name} holds a second copy of every acknowledged write` };
+    case "primary-split": {
+      const { kept, yielded, fromMs, untilMs } = event.split;
+      const period = `from ${new Date(fromMs).toISOString()} to ${new Date(untilMs).toISOString()}`;
+      return { level: "warn", text: `There were two primaries ${period}: ${kept} and ${yielded}. Their writes are merged` };
+    }
+  }
+}
+
+function changeText({ primary, previous, why }: Change): string {
+  const text = `${primary.isSelf ? "This node" : primary.name} is the primary (term ${primary.term})`;
+  if (why === "merge") return `${text}, after two primaries met`;
+  if (why === "election" || previous === undefined) return text;
+  return why === "takeover" ? `${text}: it took over from ${previous.name}` : `${text}: ${previous.name} handed over`;
+}

@@ -1,0 +1,94 @@
+/** The primary in words, and what can be wrong with it. The page, `concord status`, `concord primary` and doctor share these texts. */
+import { clockTime, duration, listed, visible } from "../format.ts";
+import { nameOf, type Cluster, type ClusterNode, type PrimaryReport, type SplitReport } from "../status.ts";
+
+interface Finding {
+  readonly what: string;
+  readonly isBad: boolean;
+  readonly text: string;
+}
+
+const SPLITS_SHOWN = 5;
+const QUEUES_SHOWN = 3;
+
+/** As one node sees it. */
+export function primarySummary({ role, primary, hasSecondCopy, copies }: PrimaryReport): string {
+  if (role === "candidate") return "A new primary is taking over, and requests wait.";
+  if (role === "searching" || primary === undefined) return "No primary is in reach, and requests wait.";
+  if (!hasSecondCopy) return `The primary is ${nameOf(primary)}, and it has no second copy.`;
+  return `The primary is ${nameOf(primary)}, with a second copy${copies.length > 0 ? ` on ${listed(copies)}` : ""}.`;
+}
+
+export function splitText({ kept, yielded, fromMs, untilMs }: SplitReport, nowMs: number): string {
+  return `${kept} and ${yielded} from ${clockTime(fromMs, nowMs)} to ${clockTime(untilMs, nowMs)} (${duration(untilMs - fromMs)})`;
+}
+
+/** The nodes that report themselves as the primary. */
+export function primariesIn({ nodes }: Cluster): ClusterNode[] {
+  return nodes.filter(({ status }) => status?.primary?.role === "primary");
+}
+
+/** The primary's own report is preferred, because a follower's may be out of date. Undefined without --primary. */
+export function primaryReportOf(cluster: Cluster): PrimaryReport | undefined {
+  return [...primariesIn(cluster), ...cluster.nodes].find(({ status }) => status?.primary !== undefined)?.status?.primary;
+}
+
+export function primaryFindings(cluster: Cluster): Finding[] {
+  const report = primaryReportOf(cluster);
+  const reporting = cluster.nodes.filter(({ status }) => status !== undefined);
+  const always = [...settingFindings(reporting), ...sharedQueues(reporting)];
+  return report === undefined ? always : [...always, ...roleFindings(cluster, report), ...pastSplits(cluster)];
+}
+
+function settingFindings(nodes: readonly ClusterNode[]): Finding[] {
+  const compare = (describe: (node: ClusterNode) => string): string | undefined => {
+    const kinds = [...new Set(nodes.map(describe))];
+    const parts = kinds.map((kind) => `${listed(nodes.filter((node) => describe(node) === kind).map(nameOf))}: ${kind}`);
+    return kinds.length < 2 ? undefined : parts.join("; ");
+  };
+  const names = compare(({ status }) => (status!.primaryName === undefined ? "no --primary" : `--primary=${status!.primaryName}`));
+  if (names !== undefined) {
+    const advice = "The cluster does not behave as one server until all nodes have the same. This is expected during a rolling restart.";
+    return [{ what: "The nodes differ in --primary", isBad: true, text: `${names}. ${advice}` }];
+  }
+  const times = compare(({ status }) => `--failover=${(status!.primary?.failoverMs ?? 0) / 1_000}`);
+  return times === undefined ? [] : [{ what: "The nodes differ in --failover", isBad: true, text: `${times}. Give all nodes the same.` }];
+}
+
+function roleFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
+  const primaries = primariesIn(cluster).map(nameOf);
+  if (primaries.length > 1) {
+    const text = "Each decides by itself, so a job can run twice. Restore the network between them, and their writes will be merged.";
+    return [{ what: `${listed(primaries)} are primaries at the same time`, isBad: true, text }];
+  }
+  if (report.primary === undefined || report.role === "searching" || report.role === "candidate")
+    return [{ what: "There is no primary", isBad: true, text: "Requests wait until a node has taken over. If this lasts, see the logs." }];
+  if (report.hasSecondCopy) return [];
+  const isSingle = cluster.nodes.length === 1;
+  const remedy = isSingle ? "Add a node with --primary and --join." : "Start the nodes that are down, or wait for their repair.";
+  const text = `If it fails now, its latest writes are missing until it returns, and lost with its disk. ${remedy}`;
+  return [{ what: `The primary ${nameOf(report.primary)} has no second copy`, isBad: !isSingle, text }];
+}
+
+/** Each node reports the splits that it has heard of, so most appear several times. */
+function pastSplits({ nodes, nowMs }: Cluster): Finding[] {
+  const splits = nodes.flatMap(({ status }) => status?.primary?.splits ?? []).sort((a, b) => a.untilMs - b.untilMs);
+  const periods = [...new Set(splits.map((split) => splitText(split, nowMs)))].slice(-SPLITS_SHOWN);
+  if (periods.length === 0) return [];
+  const advice = "Their writes were merged. Meanwhile a job may have run twice, or a number or a lock may have been given twice.";
+  return [{ what: "There were two primaries", isBad: false, text: `${periods.join("; ")}. ${advice}` }];
+}
+
+/** Workers that have moved from one node to another do not count: the periods of the pops must overlap. */
+function sharedQueues(nodes: readonly ClusterNode[]): Finding[] {
+  const pops = nodes.flatMap((node) => (node.status!.history?.popped ?? []).map((popped) => ({ ...popped, node })));
+  const shared = pops.filter((a) => pops.some((b) => a.key === b.key && a.node !== b.node && a.fromMs <= b.untilMs && b.fromMs <= a.untilMs));
+  const keys = [...new Set(shared.map(({ key }) => key))];
+  if (keys.length === 0) return [];
+  const places = keys
+    .slice(0, QUEUES_SHOWN)
+    .map((key) => `${visible(key)} on ${listed(shared.filter((one) => one.key === key).map(({ node }) => nameOf(node)))}`);
+  const more = keys.length > QUEUES_SHOWN ? `; and ${keys.length - QUEUES_SHOWN} more` : "";
+  const advice = "Two nodes can hand out the same job. Start all nodes with --primary, or connect the workers to one node.";
+  return [{ what: "Workers pop from one queue on several nodes", isBad: false, text: `${places.join("; ")}${more}. ${advice}` }];
+}
