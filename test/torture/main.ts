@@ -38,6 +38,11 @@ const kinds: Readonly<Record<string, Torture>> = {
     load: () => import("./agree/campaign.ts"),
   },
   "agree-members": { count: 9, what: "an etcd group that grows, loses members and its majority", load: () => import("./agree-members.ts") },
+  primary: {
+    count: 32,
+    what: "a cluster with a primary under single failures, which must lose nothing, and network splits",
+    load: () => import("./primary/campaign.ts"),
+  },
   ring: {
     count: 22,
     what: "nine nodes of a ring under load: joins, leaves, forgets, wipes, kills, pauses and cuts",

@@ -10,7 +10,7 @@ import { isInsideNamespace, NET, restartInNamespace, Site, type Machine } from "
 const NODES = 9;
 
 export async function run(from: number, count: number, log: (line: string) => void): Promise<{ readonly kept: boolean }> {
-  if (!isInsideNamespace()) return restartInNamespace("members", from, count);
+  if (!isInsideNamespace()) return restartInNamespace();
   for (let round = from; round < from + count; round++) {
     const site = await Site.open(NODES);
     try {

@@ -24,11 +24,10 @@ export function isInsideNamespace(): boolean {
   return process.env["TORTURE_INSIDE"] !== undefined;
 }
 
-/** Runs the campaign `kind` in a new namespace, which has no other network. */
-export async function restartInNamespace(kind: string, from: number, count: number): Promise<{ readonly kept: boolean }> {
-  const argv = [...process.execArgv, process.argv[1]!, kind, String(count), String(from)];
-  const env = { ...process.env, TORTURE_INSIDE: "yes" };
-  const child = spawn("unshare", ["--user", "--map-root-user", "--net", process.execPath, ...argv], { stdio: "inherit", cwd: ROOT, env });
+/** Runs this program again in a new namespace, which has no other network and its own mounts. */
+export async function restartInNamespace(): Promise<{ readonly kept: boolean }> {
+  const argv = ["--user", "--map-root-user", "--net", "--mount", process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  const child = spawn("unshare", argv, { stdio: "inherit", cwd: ROOT, env: { ...process.env, TORTURE_INSIDE: "yes" } });
   const [code] = (await once(child, "close")) as [number | null];
   return { kept: code === 0 };
 }
@@ -75,6 +74,15 @@ export class Site {
     other.ip(`neigh del ${one.address} dev eth0`);
   }
 
+  /** A firewall that silently drops what `from` sends to this port of `to`. Returns a function that removes it. */
+  block(from: Machine, to: Machine, port: number): () => void {
+    const rule = `to ${to.address} ipproto tcp dport ${port} table 7`;
+    from.ip(`neigh replace ${NET}.253 lladdr ${UNUSED_MAC} dev eth0 nud permanent`);
+    from.ip(`route replace default via ${NET}.253 table 7`);
+    from.ip(`rule add ${rule}`);
+    return () => from.ip(`rule del ${rule}`);
+  }
+
   async until(what: string, condition: () => Promise<unknown>): Promise<void> {
     await waitFor(what, async () => Boolean(await condition()));
   }
@@ -112,6 +120,13 @@ export class Machine {
 
   unplug(): void {
     ip(`link set wire${this.#number} down`);
+  }
+
+  /** Limits what this machine sends. Packets queue for up to two seconds. Returns a function that lifts the limit. */
+  throttle(kilobits: number): () => void {
+    const tc = (command: string): void => call("nsenter", [...this.wrap.slice(1), "tc", "qdisc", ...command.split(" ")]);
+    tc(`add dev eth0 root tbf rate ${kilobits}kbit burst 4k latency 2s`);
+    return () => tc("del dev eth0 root");
   }
 
   move(address: string): void {
@@ -181,7 +196,7 @@ function ip(command: string): void {
   call("ip", command.split(" "));
 }
 
-function call(program: string, argv: readonly string[]): void {
+export function call(program: string, argv: readonly string[]): void {
   const { status, stderr, error } = spawnSync(program, argv, { encoding: "utf8" });
   if (status !== 0) throw new Error(`${program} ${argv.join(" ")}: ${error?.message ?? stderr.trim()}`);
 }

@@ -36,7 +36,7 @@ async function putIf({ to, key, value }: Turn, condition: Record<string, string>
 }
 
 /** Undefined if a watched key has changed. */
-async function execute(multi: ChainableCommander): Promise<string[] | undefined> {
+export async function execute(multi: ChainableCommander): Promise<string[] | undefined> {
   return (await multi.exec())?.map(([error, reply]) => {
     if (error !== null) throw error;
     return (reply as string | number | null)?.toString() ?? "";

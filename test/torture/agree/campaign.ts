@@ -39,7 +39,7 @@ const SITUATION_NAMES = ["a removed founder restarts alone", "three join at once
 
 export async function run(from: number, count: number, log: Log): Promise<{ readonly kept: boolean }> {
   needTool("strace");
-  if (!isInsideNamespace()) return restartInNamespace("agree", from, count);
+  if (!isInsideNamespace()) return restartInNamespace();
   const plan = { from, count, faults: FAULTS, plants: Object.keys(PLANTS) as Plant[], faultMs: 5_000, thinkMs: 10 };
   const site = await Site.open(3);
   const { broken } = await runCampaign(plan, log, site).finally(() => site.close());

@@ -22,7 +22,7 @@ export interface Fault {
   begin(scene: Scene): Promise<() => unknown>;
 }
 
-function pause(...pids: number[]): () => void {
+export function pause(...pids: number[]): () => void {
   for (const pid of pids) process.kill(pid, "SIGSTOP");
   return () => pids.forEach((pid) => process.kill(pid, "SIGCONT"));
 }
