@@ -104,12 +104,17 @@ test("status: the primary, its second copy, nodes that differ, and past splits",
     differing: [{ name: "", address: "http://localhost:8003", why: "it runs without --primary" }],
     splits: [{ kept: "node2", yielded: "node1", fromMs: atMs, untilMs: atMs + 5_000 }],
   } as const;
-  t.deepEqual(renderStatus({ ...report, primary }, 0, plain).split("\n").slice(2, 6), [
-    "primary        The primary is node2, with a second copy on node1.",
-    "role           follower in term 4, with --primary=jobs --failover=3",
-    "differs        http://localhost:8003: it runs without --primary",
-    "two primaries  node2 and node1 from 2020-12-01 12:00:00 to 2020-12-01 12:00:05 (5 s)",
-  ]);
+  t.deepEqual(
+    renderStatus({ ...report, primary }, 0, plain)
+      .split("\n")
+      .slice(2, 6),
+    [
+      "primary        The primary is node2, with a second copy on node1.",
+      "role           follower in term 4, with --primary=jobs --failover=3",
+      "differs        http://localhost:8003: it runs without --primary",
+      "two primaries  node2 and node1 from 2020-12-01 12:00:00 to 2020-12-01 12:00:05 (5 s)",
+    ],
+  );
   const alone = renderStatus({ ...report, primary: { ...primary, hasSecondCopy: false } }, 0, coloured);
   t.true(alone.includes("\u001b[31mThe primary is node2, and it has no second copy."));
 });

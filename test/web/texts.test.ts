@@ -277,7 +277,10 @@ test("the summary and the findings name the primary, and what is wrong with it",
   t.regex(findingsOf(withPrimary("a", undefined), withPrimary("b", undefined)), /^! There is no primary: /);
 
   const others = [withPrimary("c", "a", {}, "jobs"), node("d")];
-  t.regex(findingsOf(a, b, ...others), /^! The nodes differ in --primary: a and b: --primary=mymaster; c: --primary=jobs; d: no --primary\. /);
+  t.regex(
+    findingsOf(a, b, ...others),
+    /^! The nodes differ in --primary: a and b: --primary=mymaster; c: --primary=jobs; d: no --primary\. /,
+  );
   t.regex(findingsOf(a, withPrimary("b", "a", { failoverMs: 500 })), /^! .*: a: --failover=3; b: --failover=0\.5\. /);
 
   const splits = [{ kept: "a", yielded: "b", fromMs: NOW_MS - 90_000, untilMs: NOW_MS - 60_000 }];

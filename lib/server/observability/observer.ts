@@ -214,7 +214,13 @@ function createStoreEvents(
 
   const about = (): object => {
     const { root, count, keyCount, siblingCount } = kv.stores.totals();
-    return { ...view.describe(storeHash(root, count)), keys: keyCount, values: keyCount + siblingCount, agreement: preview?.group(), role: primary?.status().role };
+    return {
+      ...view.describe(storeHash(root, count)),
+      keys: keyCount,
+      values: keyCount + siblingCount,
+      agreement: preview?.group(),
+      role: primary?.status().role,
+    };
   };
   const keys = (): object => ({ ...showKeys(kv, view.partitionOf), shownAgreed: preview?.shown });
   const emitChanges = (): void => {

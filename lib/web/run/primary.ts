@@ -82,7 +82,9 @@ function pastSplits({ nodes, nowMs }: Cluster): Finding[] {
 /** Workers that have moved from one node to another do not count: the periods of the pops must overlap. */
 function sharedQueues(nodes: readonly ClusterNode[]): Finding[] {
   const pops = nodes.flatMap((node) => (node.status!.history?.popped ?? []).map((popped) => ({ ...popped, node })));
-  const shared = pops.filter((a) => pops.some((b) => a.key === b.key && a.node !== b.node && a.fromMs <= b.untilMs && b.fromMs <= a.untilMs));
+  const shared = pops.filter((a) =>
+    pops.some((b) => a.key === b.key && a.node !== b.node && a.fromMs <= b.untilMs && b.fromMs <= a.untilMs),
+  );
   const keys = [...new Set(shared.map(({ key }) => key))];
   if (keys.length === 0) return [];
   const places = keys

@@ -48,5 +48,6 @@ export async function redisBenchmark(url: string, requests: number, what: readon
 }
 
 function addressOf(url: string): string[] {
-  return ["-h", "127.0.0.1", "-p", new URL(url).port];
+  const { hostname, port } = new URL(url);
+  return ["-h", hostname, "-p", port];
 }

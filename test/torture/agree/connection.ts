@@ -47,7 +47,9 @@ export class Connection {
       .then(async ({ statusCode, headers, body }) => ({ status: statusCode, text: await body.text(), tag: String(headers["etag"]) }))
       .catch(({ code, message }: NodeJS.ErrnoException) => Promise.reject(new (code === "ECONNREFUSED" ? NotApplied : Unknown)(message)));
     if (expected.includes(answer.status)) return answer;
-    throw new ([503, 507].includes(answer.status) ? NotApplied : answer.status === 504 ? Unknown : Error)(`${answer.status} ${answer.text}`);
+    throw new ([503, 507].includes(answer.status) ? NotApplied : answer.status === 504 ? Unknown : Error)(
+      `${answer.status} ${answer.text}`,
+    );
   }
 
   /** Any failure closes the connection, so that no transaction is left half open. `continues`: a new connection would lack the WATCH. */

@@ -76,7 +76,8 @@ async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: nu
 
   const problems: string[] = [];
   const failures = seen.flatMap((one, at) => one.failures.slice(failedBefore[at]));
-  if (fault.isUnnoticed === true && failures.length > 0) problems.push(`clients of the others saw errors: ${[...new Set(failures)].join("; ")}`);
+  if (fault.isUnnoticed === true && failures.length > 0)
+    problems.push(`clients of the others saw errors: ${[...new Set(failures)].join("; ")}`);
   if (successor !== undefined && current !== successor) problems.push(`${current.name} took the role from ${successor.name} afterwards`);
   if (fault.splits === true) await waitFor("a report of the split", async () => (await splitsAt(primary)) > splitsBefore, { nodes });
   return { pauseMs: Math.max(...seen.map(({ pauseMs }) => pauseMs)), problems };

@@ -1,0 +1,63 @@
+/**
+ * The application on one machine: ioredis in its Sentinel mode, with the same settings for both systems. It writes at a fixed rate without
+ * waiting for replies, and never repeats a write. The arguments are its name and the Sentinels as HOST:PORT.
+ */
+import { Redis } from "ioredis";
+
+/** What the client was told. It sends this to its parent when asked. */
+export interface Told {
+  readonly members: string[];
+  readonly numbers: number[];
+  errors: number;
+  /** The longest time between two acknowledged writes. */
+  pauseMs: number;
+}
+
+const EVERY_MS = 10;
+const RETRY_MS = 50;
+const SILENCE_MS = 500;
+
+const [name = "", ...addresses] = process.argv.slice(2);
+const redis = new Redis({
+  name: "mymaster",
+  sentinels: addresses.map((address) => ({ host: address.split(":")[0]!, port: Number(address.split(":")[1]) })),
+  failoverDetector: true,
+  enableOfflineQueue: false,
+  autoResendUnfulfilledCommands: false,
+  connectTimeout: SILENCE_MS,
+  disconnectTimeout: RETRY_MS,
+  sentinelCommandTimeout: SILENCE_MS,
+  commandTimeout: 10_000,
+  retryStrategy: () => RETRY_MS,
+  sentinelRetryStrategy: () => RETRY_MS,
+  reconnectOnError: ({ message }) => message.startsWith("READONLY"),
+});
+redis.on("error", () => undefined);
+
+const told: Told = { members: [], numbers: [], errors: 0, pauseMs: 0 };
+let lastMs: number | undefined;
+let sent = 0;
+
+function write(): void {
+  const member = `${name}.${sent++}`;
+  const onError = (): void => void told.errors++;
+  redis.incr("counter").then((number) => told.numbers.push(number), onError);
+  redis.sadd("writes", member).then(() => onWritten(member), onError);
+}
+
+function onWritten(member: string): void {
+  const nowMs = performance.now();
+  told.members.push(member);
+  told.pauseMs = Math.max(told.pauseMs, nowMs - (lastMs ?? nowMs));
+  lastMs = nowMs;
+}
+
+redis.once("ready", () => {
+  setInterval(write, EVERY_MS);
+  process.send!("ready");
+});
+process.once("message", () => {
+  told.pauseMs = Math.max(told.pauseMs, performance.now() - (lastMs ?? 0));
+  process.send!(told, () => process.exit());
+});
+process.once("disconnect", () => process.exit());
