@@ -100,7 +100,9 @@ test("status: the primary, its second copy, nodes that differ, and past splits",
   const atMs = Date.parse("2020-12-01T12:00:00");
   const primary = {
     ...{ name: "jobs", failoverMs: 3_000, term: 4, primary: { name: "node2", address: "http://localhost:8002" }, reached: [] },
-    ...{ role: "follower", hasSecondCopy: true, copies: ["node1"] },
+    role: "follower",
+    hasSecondCopy: true,
+    copies: ["node1"],
     differing: [{ name: "", address: "http://localhost:8003", why: "it runs without --primary" }],
     splits: [{ kept: "node2", yielded: "node1", fromMs: atMs, untilMs: atMs + 5_000 }],
   } as const;
