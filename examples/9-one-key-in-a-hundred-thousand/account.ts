@@ -21,6 +21,8 @@ const PART_OF: Readonly<Record<Message["kind"], Exclude<Part, "headers" | "entri
   bundle: "questions",
   "bundle-answer": "answers",
   pong: "pings",
+  heartbeat: "pings",
+  "heartbeat-ack": "pings",
   push: "questions",
   "push-ack": "answers",
   "repair-request": "questions",

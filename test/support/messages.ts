@@ -5,6 +5,7 @@ import { Context } from "../../lib/core/data/context.ts";
 import { compareDots, COUNTER_MAX, type Dot } from "../../lib/core/data/dot.ts";
 import type { Sibling, Siblings } from "../../lib/core/data/entry.ts";
 import type { Extras } from "../../lib/core/wire/extras.ts";
+import type { Standing } from "../../lib/core/wire/heartbeat.ts";
 import type {
   BundlePart,
   CopyMessage,
@@ -137,6 +138,19 @@ function bundle<Kind extends string>(kind: Kind, shared: fc.Arbitrary<CopyMessag
   return record({ kind: fc.constant(kind), exchange, origin: chars(8), partitions: fc.constant(256), parts });
 }
 
+const claim = record({ term: fc.nat(), id: chars(8), instance: chars(8) });
+const service = record({
+  ...{ sinceMs: fc.nat(), isHolding: fc.boolean(), followers: fc.nat(), hasSecondCopy: fc.boolean() },
+  copies: fc.array(chars(8), { maxLength: 3 }),
+});
+const standing: fc.Arbitrary<Standing> = record({
+  ...{ instance: chars(8), number: fc.nat(), claim, readiness: fc.nat({ max: 255 }), successor: chars(8) },
+  role: fc.constantFrom("searching", "follower", "candidate", "primary"),
+  cause: fc.constantFrom("election", "takeover", "handover", "merge"),
+  service: fc.option(service, { nil: undefined }),
+  split: fc.option(record({ kept: name, yielded: name, fromMs: fc.nat(), untilMs: fc.nat() }), { nil: undefined }),
+});
+
 const plainMessage: fc.Arbitrary<Message> = fc.oneof(
   record({ kind: fc.constantFrom("ping" as const, "pong" as const), exchange, name, address: name, instance: chars(8), summary }),
   push,
@@ -151,6 +165,7 @@ const plainMessage: fc.Arbitrary<Message> = fc.oneof(
     publications: fc.array(record({ channel: bytes, message: bytes }), { maxLength: 3 }),
   }),
   record({ kind: fc.constant("publish-ack" as const), exchange }),
+  record({ kind: fc.constantFrom("heartbeat" as const, "heartbeat-ack" as const), exchange, standing, summary }),
   request,
   answer,
 );
@@ -186,7 +201,15 @@ const ring: fc.Arbitrary<RingReport> = record({
 });
 
 export const anyExtras: fc.Arbitrary<Extras> = optional(
-  record({ id: chars(8), hasJustMet: fc.boolean(), reads: fc.nat({ max: 255 }), time, ring }),
+  record({
+    id: chars(8),
+    hasJustMet: fc.boolean(),
+    reads: fc.nat({ max: 255 }),
+    time,
+    ring,
+    claim,
+    primary: record({ name, failoverMs: ms }),
+  }),
 );
 
 export const anyMessage: fc.Arbitrary<Message> = fc

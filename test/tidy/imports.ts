@@ -14,7 +14,7 @@ interface Layer {
   readonly node: boolean | Readonly<Record<string, readonly string[]>>;
 }
 
-const PURE = ["core", "cluster/repair", "cluster/membership", "cluster/replica", "cluster/ring", "cluster/node"];
+const PURE = ["core", "cluster/repair", "cluster/membership", "cluster/primary", "cluster/replica", "cluster/ring", "cluster/node"];
 
 /** A layer is a folder or file of lib/, or cmd. A file belongs to the layer with the longest matching name. */
 const layers: Readonly<Record<string, Layer>> = {
@@ -29,9 +29,10 @@ const layers: Readonly<Record<string, Layer>> = {
   },
   "cluster/repair": { from: ["core"], node: false },
   "cluster/membership": { from: ["core"], node: false },
-  "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership"], node: false },
+  "cluster/primary": { from: ["core", "cluster/repair", "cluster/membership"], node: false },
+  "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership", "cluster/primary"], node: false },
   "cluster/ring": { from: ["core", "cluster/repair", "cluster/membership", "cluster/replica"], node: false },
-  "cluster/node": { from: ["core", "cluster/replica"], node: false },
+  "cluster/node": { from: ["core", "cluster/replica"], typesFrom: ["cluster/primary"], node: false },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
   storage: { from: ["core"], node: true },

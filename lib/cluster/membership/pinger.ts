@@ -114,6 +114,11 @@ export class Pinger {
     return members.filter(({ isUp }) => isUp).map((member) => this.#ping(member, summary, now));
   }
 
+  /** Pings a member that is not up, unless a ping is on its way. */
+  probe(member: ClusterMember, summary: Summary, now: Now): Output[] {
+    return this.#pingNow(member, member.route, summary, now);
+  }
+
   /** Resends the outstanding ping, in case it or its pong was lost. A reply to any of the copies counts. */
   #repeatPing({ ping, isUp }: ClusterMember, summary: () => Summary, { monotonicMs }: Now): Output[] {
     const repeatMs = Math.max(LOST_AFTER_MS, this.#options.timeoutMs / REPEATS - HALF_A_TICK_MS);

@@ -22,6 +22,7 @@ import type { Transport } from "../../core/wire/transport.ts";
 import type { OnApplied } from "../replica/input.ts";
 import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { PendingRequests } from "./pending-requests.ts";
+import { NodePrimary } from "./primary.ts";
 import { SpaceCheck } from "./space-check.ts";
 import { isSlow, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
 import { NodeReplication } from "./replication.ts";
@@ -65,8 +66,7 @@ export class Node {
   readonly replica: Replica;
   readonly reservations: Reservations;
   readonly replication: NodeReplication;
-  /** Undefined without the replica option `primary`. */
-  readonly primary: Primary | undefined;
+  readonly #primary: NodePrimary | undefined;
   readonly #deps: NodeDeps;
   #listeners: NodeListeners;
   readonly #pending = new PendingRequests();
@@ -90,6 +90,14 @@ export class Node {
     this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later });
     this.replication = new NodeReplication(deps.replica, deps.clock, () => this.tick("wake"));
     this.#space = new SpaceCheck(deps.replica.placement.reader, deps.storage, (queued) => this.#enqueue(queued));
+    const mode = deps.replica.primary;
+    const handOver = (to: string | undefined, retires: boolean) => this.#request((ticket) => ({ type: "hand-over", ticket, to, retires }));
+    this.#primary = mode && new NodePrimary({ mode, clock: deps.clock, handOver });
+  }
+
+  /** Undefined without the replica option `primary`. */
+  get primary(): Primary | undefined {
+    return this.#primary;
   }
 
   /** For listeners that are built over this node. Call it before the first input. */
@@ -189,6 +197,7 @@ export class Node {
   async stop(): Promise<void> {
     this.#stopped ??= new ConcordError("stopping", "the node is stopping");
     if (!this.#isIdle) await new Promise<void>((resolve) => this.#onIdle.push(resolve));
+    this.#primary?.stop();
     this.#pending.rejectAll(new ConcordError("stopping", "the node stopped before enough copies were made; the write is stored"), 1);
   }
 
@@ -233,6 +242,8 @@ export class Node {
         this.#decide(queued, now);
         if (isSlow(queued.input)) break;
       }
+      // A confirmation releases replies at once. They do not wait for the batch that it is in.
+      this.#primary?.notify();
       if (this.#canPersist) this.#persist((batch) => this.#send(batch));
     } while (this.#deps.defer === undefined && this.#canCollect);
     this.#isScheduled = false;
@@ -307,6 +318,7 @@ export class Node {
   #send(batch: WriteBatch): void {
     for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);
     this.replication.notify();
+    this.#primary?.notify();
     this.#inFlight = undefined;
     this.#schedule();
   }
@@ -326,6 +338,7 @@ export class Node {
       case "arrived":
         return listeners.onArrivals?.(output.keys);
       case "event":
+        if (output.event.kind === "primary-changed") this.#primary?.onChanged(output.event.primary);
         listeners.onEvent?.(output.event);
         if (output.event.kind === "scrub-failed") this.#fail(rebuildNeeded(output.event.problem));
         return;
@@ -345,6 +358,7 @@ export class Node {
     this.#inbox = [];
     for (const { reply } of unanswered) reply?.(undefined);
     this.#pending.rejectAll(cause instanceof ConcordError ? cause : new ConcordError("storage-failed", cause.message, { cause }), 0);
+    this.#primary?.stop();
     for (const resolve of this.#onIdle.splice(0)) resolve();
     this.#listeners.onFailure?.(cause);
   }

@@ -113,6 +113,8 @@ export type Input =
    * they are, unless a member that is up has a complete copy. The result is a `declared-lost` event.
    */
   | { readonly type: "declare-lost"; readonly partitions: readonly number[] }
+  /** Hands the primary's role to this member, or to the best one. `retires`: this node never takes the role again. */
+  | { readonly type: "hand-over"; readonly ticket: number; readonly to: string | undefined; readonly retires: boolean }
   | { readonly type: "tick" }
   /** Starts a scrub of all stored data. */
   | { readonly type: "scrub"; readonly reason: ScrubReason }

@@ -97,6 +97,7 @@ export class MemberExchange implements GossipView {
   readonly #sent = new Map<string, string>();
   /** The state at the last `members-changed` event. */
   #lastAnnounced = "";
+  #term: number | undefined;
 
   constructor(
     deps: Deps,
@@ -108,6 +109,7 @@ export class MemberExchange implements GossipView {
     this.#expectsOthers = expectsOthers;
     this.#gossipPeers = gossipPeers;
     this.#joins = joins;
+    this.#term = remembered?.term;
     this.#aloneAtMs = now.monotonicMs + ALONE_MS[joins ? "join" : "peers"];
     this.#refusals = new RefusedNodes(Math.max(REJECTION_MS_MIN, 3 * pings.pingEveryMs));
     this.#identity = new ClusterIdentity(cluster, remembered?.cluster, deps.isNew());
@@ -202,7 +204,14 @@ export class MemberExchange implements GossipView {
       const storesMembers = membership.findNode({ id: row.id, instance: "" })?.storesMembers;
       return storesMembers === undefined ? row : { ...row, storesMembers };
     };
-    return { cluster: this.#identity.saved, members: this.#memberList.saved.filter(shouldSave).map(withSupport) };
+    const members = this.#memberList.saved.filter(shouldSave).map(withSupport);
+    return { cluster: this.#identity.saved, members, ...(this.#term !== undefined && { term: this.#term }) };
+  }
+
+  /** The term of the primary is saved with the member list. */
+  saveTerm(term: number): Output[] {
+    this.#term = term;
+    return [eventOf({ kind: "members-changed" })];
   }
 
   onPing(ping: Ping, now: Now): GossipResult {

@@ -91,6 +91,10 @@ export class PeerPings {
     return this.#pinger.pingThese(idle, this.#summary(), now);
   }
 
+  probe(member: ClusterMember, now: Now): Output[] {
+    return this.#deps.members.hasLeft ? [] : this.#pinger.probe(member, this.#summary(), now);
+  }
+
   setReport(text: string, now: Now): Output[] {
     this.reports.set(text);
     const members = this.reports.takeUninformed(this.#deps.membership.members());

@@ -65,11 +65,11 @@ export interface Load {
   readonly wantedPulls: number;
 }
 
-type NodeInputType = "message" | "discovered" | "unreachable" | "hung-up" | "moving" | "base-pong" | "report" | "tick";
+type NodeInputType = "message" | "discovered" | "unreachable" | "hung-up" | "moving" | "base-pong" | "report" | "tick" | "hand-over";
 
 export type DataInput = Exclude<Input, { readonly type: NodeInputType }>;
 
-export type DataMessage = Exclude<Message, { readonly kind: "ping" | "pong" | "publish" | "publish-ack" }>;
+export type DataMessage = Exclude<Message, { readonly kind: "ping" | "pong" | "publish" | "publish-ack" | "heartbeat" | "heartbeat-ack" }>;
 
 export interface Placement extends DataListener {
   readonly data: PendingData;

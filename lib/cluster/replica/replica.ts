@@ -7,7 +7,7 @@
  *
  * This lets the simulator run thousands of replicas through any order of events, and reproduce each run exactly.
  */
-import { assert } from "../../core/errors.ts";
+import { assert, ConcordError } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import type { PrimaryOptions } from "../../core/interface/primary.ts";
 import type { Now, Random } from "../../core/ports.ts";
@@ -16,11 +16,15 @@ import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
 import type { PingerOptions } from "../membership/pinger.ts";
+import { Confirmations } from "../primary/confirmations.ts";
+import { PrimaryMode } from "../primary/primary-mode.ts";
 import type { Copy, CopyOptions } from "./copy.ts";
 import { FullCopy, fullCopyOf } from "./full-copy.ts";
 import { Identity, type IdentityOptions } from "./identity.ts";
 import type { Input } from "./input.ts";
 import { MemberExchange, type MemberExchangeOptions } from "./member-exchange.ts";
+import { rejectClient } from "./operations.ts";
+import { withPingExtras } from "./ping-extras.ts";
 import { PeerPings } from "./peer-pings.ts";
 import type { Load, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
 import { TimeExchange } from "./time-exchange.ts";
@@ -46,6 +50,8 @@ export class Replica {
   readonly time: TimeExchange;
   /** This node's data, and all work on it. */
   readonly placement: Placement;
+  /** Undefined without the option. */
+  readonly primary: PrimaryMode | undefined;
   readonly #peers: PeerPings;
   #exchange = 0;
   /** A `continue` output is outstanding: it has not come back as an input yet. */
@@ -54,7 +60,9 @@ export class Replica {
   /** `data`: a store with all keys, or a ring's copies. `time`: the shared cluster time, if enabled. Every `now` is then based on it. */
   constructor(data: Store | PlacementPlan, options: ReplicaOptions, random: Random, now: Now, time?: ClusterTime) {
     const plan = "peering" in data ? data : fullCopyOf(data);
-    const { peering } = plan;
+    const primary = "peering" in data ? undefined : options.primary;
+    // Any node may become the primary, which pushes to all others.
+    const peering = primary === undefined ? plan.peering : { ...plan.peering, pingsEverybody: true };
     const nextExchange = () => (this.#exchange = (this.#exchange + 1) >>> 0);
     // Starts at a random value, so that a late response from before a restart does not match a new request.
     this.#exchange = random.uint32();
@@ -65,10 +73,16 @@ export class Replica {
     const { self, membership } = this;
     const members = new MemberExchange({ self, membership, random, isNew: () => plan.isNew(), peering }, options, now);
     this.members = members;
-    this.time = new TimeExchange(time, membership, instance);
+    this.time = new TimeExchange(time, membership, instance, (at) => (this.primary?.route(at.monotonicMs) ?? "here") === "here");
     const shared = { self, membership, members, options, nextExchange };
     this.#peers = new PeerPings({ ...shared, isCompared: peering.isCompared, data: () => this.placement });
     this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, random }, now);
+    if (primary === undefined) return;
+    const { copy } = this;
+    const terms = { storedTerm: options.remembered?.term ?? 0, storeTerm: (term: number) => members.saveTerm(term) };
+    const probe = this.#peers.probe.bind(this.#peers);
+    const confirmations = new Confirmations(copy.store, copy.pusher, membership);
+    this.primary = new PrimaryMode({ self, membership, options: primary, copy, confirmations, nextExchange, probe, ...terms }, now);
   }
 
   /** The only copy of an unpartitioned node. */
@@ -117,14 +131,17 @@ export class Replica {
   step(input: Input, now: Now): Output[] {
     if (input.type === "continue") this.#isContinuePending = false;
     const sender = input.type === "message" ? this.#peers.nameOf(input.from, input.message) : undefined;
-    const outputs = this.placement.step(sender, now, () => this.#dispatch(input, sender ?? "", now));
+    const { primary } = this;
+    const outputs = this.placement.step(sender, now, () =>
+      primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
+    );
     const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(outputs)), now);
     return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers)), now);
   }
 
   /** Call after the last input of a write batch. Pushes the new writes, in one message per peer. */
   endBatch(now: Now): Output[] {
-    return this.#peers.addressed(this.placement.endBatch(now));
+    return this.#peers.addressed(this.primary?.endBatch(now, () => this.placement.endBatch(now)) ?? this.placement.endBatch(now));
   }
 
   /** Keeps at most one `continue` outstanding. All background tasks share it and run in alternation. */
@@ -136,6 +153,20 @@ export class Replica {
     return [...others, { type: "continue" }];
   }
 
+  /** With a primary, a write needs the role, and any other input may change it. */
+  #dispatchWith(primary: PrimaryMode, input: Input, sender: string, now: Now): Output[] {
+    if (input.type === "write") {
+      // A deletion that has begun must not be reported as not done.
+      const isNew = input.operations.some(({ collection }) => collection?.continuesClearing !== true);
+      if (!isNew || primary.route(now.monotonicMs) === "here") return this.#dispatch(input, sender, now);
+      return rejectClient(input.ticket, new ConcordError("elsewhere", "this node does not serve as the primary now; nothing was done"));
+    }
+    const outputs = primary.observe(this.#dispatch(input, sender, now));
+    const isPush = input.type === "message" && (input.message.kind === "push" || input.message.kind === "push-ack");
+    if (isPush && primary.election.serving?.isHolding !== true) return outputs;
+    return withPingExtras([...outputs, ...primary.decide(now)], () => ({ primary: primary.options }));
+  }
+
   /** `sender`: the peer's name, if the input is a message. */
   #dispatch(input: Input, sender: string, now: Now): Output[] {
     switch (input.type) {
@@ -143,9 +174,17 @@ export class Replica {
         return this.#onMessage(input.message, sender, input.from, now);
       case "discovered":
         return this.#peers.onDiscovered(input, now);
-      case "unreachable":
-        return this.#peers.onUnreachable(input.to, input.why, now);
+      case "unreachable": {
+        const outputs = this.#peers.onUnreachable(input.to, input.why, now);
+        this.primary?.onUnreachable(input.to, input.why, now);
+        return outputs;
+      }
+      case "hand-over":
+        assert(this.primary !== undefined, "only a node with a primary hands over");
+        if (input.retires) this.primary.election.retire();
+        return this.primary.handOver(input.ticket, input.to, now);
       case "hung-up":
+        this.primary?.onHungUp(input.to, now);
         return this.#peers.onHungUp(input.to, now);
       case "moving":
         return this.#peers.onProgress(input, now);
@@ -170,6 +209,13 @@ export class Replica {
         return [...this.#peers.onPing(message, now), ...this.#afterPing(message, now)];
       case "pong":
         return [...this.#peers.onPong(address, message, now), ...this.#afterPing(message, now)];
+      case "heartbeat":
+      case "heartbeat-ack":
+        return this.primary?.onHeartbeat(sender, message, now) ?? [];
+      case "push-ack": {
+        const deliver = () => this.placement.onMessage(message, sender, now);
+        return this.primary?.onPushAck(sender, message, now, deliver) ?? deliver();
+      }
       // Handled by the node (lib/cluster/node/node.ts).
       case "publish":
       case "publish-ack":
@@ -181,6 +227,8 @@ export class Replica {
 
   #afterPing(ping: Ping, now: Now): Output[] {
     const member = this.membership.findNode({ id: "", instance: ping.instance });
-    return member?.isUp === true ? this.placement.onPing(ping, member, now) : [];
+    if (member?.isUp !== true) return [];
+    this.primary?.onPing(ping, member, now);
+    return this.placement.onPing(ping, member, now);
   }
 }

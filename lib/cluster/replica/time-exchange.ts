@@ -14,9 +14,11 @@ export class TimeExchange {
   readonly #time: ClusterTime | undefined;
   readonly #membership: Membership;
   readonly #instance: string;
+  readonly #decides: (now: Now) => boolean;
 
-  /** `time`: undefined if the machine's own clock is used. */
-  constructor(time: ClusterTime | undefined, membership: Membership, instance: string) {
+  /** `time`: undefined if the machine's own clock is used. `decides`: false while another node is the one to remove expired values. */
+  constructor(time: ClusterTime | undefined, membership: Membership, instance: string, decides: (now: Now) => boolean) {
+    this.#decides = decides;
     this.#time = time;
     this.#membership = membership;
     this.#instance = instance;
@@ -41,9 +43,9 @@ export class TimeExchange {
     this.#time?.onTick(1 + this.#membership.members().length, now.monotonicMs);
   }
 
-  /** Whether the time is certain enough to remove expired values. */
+  /** Whether it is for this node to remove expired values, and the time is certain enough. */
   mayRemove(now: Now): boolean {
-    return this.#time?.mayRemove(now.monotonicMs) !== false;
+    return this.#decides(now) && this.#time?.mayRemove(now.monotonicMs) !== false;
   }
 
   /**

@@ -51,12 +51,17 @@ export interface Primary {
   status(): PrimaryStatus;
 }
 
+/** A `candidate` is taking over. A node is `searching` while it knows no live primary. */
+export type PrimaryRole = "primary" | "candidate" | "follower" | "searching";
+
+/** Why a node has made its claim. `election`: it knew no primary before. `merge`: it has met another primary, and kept the role. */
+export type PrimaryCause = "election" | "takeover" | "handover" | "merge";
+
 export interface PrimaryStatus {
   readonly name: string;
   readonly failoverMs: number;
-  /** A `candidate` is taking over. A node is `searching` while it knows no live primary. */
-  readonly role: "primary" | "candidate" | "follower" | "searching";
-  /** The highest term that this node has seen. */
+  readonly role: PrimaryRole;
+  /** The highest term that this node has accepted. */
   readonly term: number;
   readonly primary: NamedNode | undefined;
   /** Whether a follower holds every acknowledged write. A follower reports what the primary last told it. */
@@ -82,12 +87,12 @@ export interface Split {
 }
 
 export type PrimaryEvent =
-  /** A node has begun to serve under a new claim. Every node reports it. `election`: this node knew no primary before. */
+  /** A node has begun to serve under a new claim. Every node reports it. */
   | {
       readonly kind: "primary-changed";
       readonly primary: PrimaryNode;
       readonly previous: NamedNode | undefined;
-      readonly why: "election" | "takeover" | "handover" | "merge";
+      readonly why: PrimaryCause;
     }
   /** This node no longer reaches the primary. */
   | { readonly kind: "primary-lost"; readonly primary: NamedNode; readonly why: string }

@@ -9,6 +9,8 @@
  */
 import { ByteReader, ByteWriter, malformed } from "../data/bytes.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
+import type { PrimaryOptions } from "../interface/primary.ts";
+import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
 import { readRingReport, writeRingReport, type RingReport } from "./ring-report.ts";
 
@@ -39,6 +41,10 @@ export interface Extras {
   readonly report?: NodeReport | undefined;
   /** In a ping of a partitioned node: its layout table and its copies. */
   readonly ring?: RingReport | undefined;
+  /** In a ping: the sender runs with a primary, with these settings. */
+  readonly primary?: PrimaryOptions | undefined;
+  /** In its acknowledgement of a push: the highest claim that it had accepted then. */
+  readonly claim?: Claim | undefined;
   /** In a publish message: the channels whose subscribers the receiver is to count. */
   readonly channels?: readonly Uint8Array[] | undefined;
   /** In its acknowledgement: the number of subscribers of each of those channels. */
@@ -104,6 +110,8 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
     read: (reader) => Array.from({ length: reader.varint(RECEIPTS_MAX) }, () => reader.fixedChars(8)),
   },
   ring: { number: 64, write: writeRingReport, read: readRingReport },
+  primary: { number: 96, write: writePrimaryOptions, read: readPrimaryOptions },
+  claim: { number: 97, write: writeClaim, read: readClaim },
   report: {
     number: 80,
     write(writer, { version, text }) {

@@ -90,6 +90,8 @@ export interface SavedCluster {
 export interface Remembered {
   readonly cluster: SavedCluster;
   readonly members: readonly SavedMember[];
+  /** The highest term of a primary that this node has accepted, if any. */
+  readonly term?: number | undefined;
 }
 
 /** More than a node communicates with. */
@@ -174,15 +176,16 @@ export function readCluster(reader: ByteReader): ClusterGossip {
 }
 
 /** A few human-readable lines. */
-export function encodeRemembered({ cluster, members }: Remembered): string {
+export function encodeRemembered({ cluster, members, term }: Remembered): string {
   const rows = members.map((row) => JSON.stringify({ ...row, id: formatIncarnation(row.id), instance: formatIncarnation(row.instance) }));
-  return `{"cluster":${JSON.stringify({ ...cluster, ids: cluster.ids.map(formatIncarnation) })},"members":[${rows.length === 0 ? "" : `\n${rows.join(",\n")}\n`}]}\n`;
+  const start = term === undefined ? "{" : `{"term":${term},`;
+  return `${start}"cluster":${JSON.stringify({ ...cluster, ids: cluster.ids.map(formatIncarnation) })},"members":[${rows.length === 0 ? "" : `\n${rows.join(",\n")}\n`}]}\n`;
 }
 
 /** Undefined for invalid text. The node then rediscovers the members from its configured peers. */
 export function decodeRemembered(text: string): Remembered | undefined {
   try {
-    const { cluster, members } = JSON.parse(text) as Remembered;
+    const { cluster, members, term } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers } = row;
       const isValid =
@@ -202,7 +205,11 @@ export function decodeRemembered(text: string): Remembered | undefined {
     });
     const ids = cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf);
     const named = typeof cluster.name === "string" ? { name: cluster.name } : {};
-    return { cluster: { ids, isAlone: cluster.isAlone === true, ...named }, members: rows };
+    return {
+      cluster: { ids, isAlone: cluster.isAlone === true, ...named },
+      members: rows,
+      ...(Number.isSafeInteger(term) && term! > 0 && { term }),
+    };
   } catch {
     return undefined;
   }

@@ -8,6 +8,7 @@ import type { Hash128 } from "../data/digest.ts";
 import type { Dot } from "../data/dot.ts";
 import { assert } from "../errors.ts";
 import type { Extras } from "./extras.ts";
+import type { Standing } from "./heartbeat.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { Partition } from "../data/placement.ts";
 import type { RelativeContext } from "../data/relative-context.ts";
@@ -150,6 +151,14 @@ export interface Publish extends WithExtras {
 export interface PublishAck extends WithExtras {
   readonly kind: "publish-ack";
   readonly exchange: number;
+}
+
+/** Between nodes that run with a primary. The request and its answer have the same fields. */
+export interface Heartbeat extends WithExtras {
+  readonly kind: "heartbeat" | "heartbeat-ack";
+  readonly exchange: number;
+  readonly standing: Standing;
+  readonly summary: Summary;
 }
 
 /** The messages that concern one copy of the data. In a ring they travel in bundles. */

@@ -1,7 +1,7 @@
 /**
  * The table of all messages between nodes: their purpose, sender and encoding.
  *
- * There are six request-reply pairs. Any node may send any request to any other:
+ * There are seven request-reply pairs. Any node may send any request to any other:
  *
  *   request           reply            purpose
  *   ping              pong             identify the peer, and compare summaries
@@ -10,6 +10,7 @@
  *   read-request      read-answer      fetch one key
  *   publish           publish-ack      forward pub/sub messages to the peer's subscribers
  *   bundle            bundle-answer    in a ring: pushes, repairs and reads, each with its partition
+ *   heartbeat         heartbeat-ack    with a primary: who holds the role, and who follows
  *
  * Messages may be lost, duplicated, delayed or reordered. This is safe because merging is commutative and idempotent.
  *
@@ -20,10 +21,12 @@ import { NAME_BYTES_MAX, readContext, writeContext, type ByteReader, type ByteWr
 import { readBundle, writeBundle } from "./frame-bundle.ts";
 import { readDots, readEntry, readFlag, readKey, readSummary, writeDots, writeEntry, writeSummary } from "./frame-parts.ts";
 import { readRepairAnswer, readRepairRequest, writeRepairAnswer, writeRepairRequest } from "./frame-repair.ts";
+import { readStanding, writeStanding } from "./heartbeat.ts";
 import type {
   Bundle,
   BundleAnswer,
   CopyMessage,
+  Heartbeat,
   Ping,
   Publication,
   Publish,
@@ -50,7 +53,7 @@ export type {
   RepairAnswer,
   RepairRequest,
 } from "./message-types.ts";
-export type { Bundle, BundleAnswer, BundlePart, CopyMessage, SketchFound, Summary, WireEntry } from "./message-types.ts";
+export type { Bundle, BundleAnswer, BundlePart, CopyMessage, Heartbeat, SketchFound, Summary, WireEntry } from "./message-types.ts";
 
 /** Incremented when the meaning of a message changes. A node rejects an unknown version with an error. */
 export const PROTOCOL_VERSION = 2;
@@ -144,10 +147,21 @@ export const MESSAGES = {
     write: (writer, bundle): void => writeBundle(writer, bundle, copyRowOf),
     read: (reader, exchange): BundleAnswer => ({ kind: "bundle-answer", exchange, ...readBundle(reader, COPY_REPLIES, copyRowOf) }),
   }),
+  /** Several times per failover time, to the peers whose pings show that they run with a primary (lib/cluster/primary/). */
+  heartbeat: row<Heartbeat>({
+    ...{ number: 12, answer: "heartbeat-ack", onlyLatest: true },
+    write: writeHeartbeat,
+    read: (reader, exchange) => readHeartbeat(reader, "heartbeat", exchange),
+  }),
+  "heartbeat-ack": row<Heartbeat>({
+    number: 13,
+    write: writeHeartbeat,
+    read: (reader, exchange) => readHeartbeat(reader, "heartbeat-ack", exchange),
+  }),
 };
 
 /** The highest message number that this node reads, advertised in pings. 0.1.0 treats numbers above 7 as malformed. */
-export const NEWEST_MESSAGE = 11;
+export const NEWEST_MESSAGE = 13;
 
 export type MessageName = keyof typeof MESSAGES;
 
@@ -200,6 +214,15 @@ function readPing(reader: ByteReader, kind: Ping["kind"], exchange: number): Pin
   const name = reader.text(NAME_BYTES_MAX);
   const address = reader.text(ADDRESS_BYTES_MAX);
   return { kind, exchange, name, address, instance: reader.fixedChars(8), summary: readSummary(reader) };
+}
+
+function writeHeartbeat(writer: ByteWriter, { standing, summary }: Heartbeat): void {
+  writeStanding(writer, standing);
+  writeSummary(writer, summary);
+}
+
+function readHeartbeat(reader: ByteReader, kind: Heartbeat["kind"], exchange: number): Heartbeat {
+  return { kind, exchange, standing: readStanding(reader), summary: readSummary(reader) };
 }
 
 /** Publications per message. */

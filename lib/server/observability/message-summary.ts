@@ -29,6 +29,9 @@ export function summarizeMessage(message: Message): object {
       return { key: keyFromBytes(message.entry.key) };
     case "publish":
       return { publications: message.publications.length };
+    case "heartbeat":
+    case "heartbeat-ack":
+      return { role: message.standing.role, term: message.standing.claim.term };
     case "publish-ack":
       return {};
     case "bundle":

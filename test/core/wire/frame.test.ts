@@ -15,7 +15,7 @@ import { holds } from "../../support/property.ts";
 
 const KINDS: readonly Message["kind"][] = [
   ...(["ping", "pong", "push", "push-ack", "repair-request", "repair-answer"] as const),
-  ...(["read-request", "read-answer", "publish", "publish-ack", "bundle", "bundle-answer"] as const),
+  ...(["read-request", "read-answer", "publish", "publish-ack", "bundle", "bundle-answer", "heartbeat", "heartbeat-ack"] as const),
 ];
 
 function problemOf(frame: Uint8Array): string {

@@ -1,0 +1,152 @@
+/** Implements `Primary` over the replica's state: it turns changes of that state into promises and calls of listeners. */
+import { ConcordError } from "../../core/errors.ts";
+import type { WriteResult } from "../../core/interface/output.ts";
+import type { Primary, PrimaryNode, PrimaryOptions, PrimaryRoute, PrimaryStatus } from "../../core/interface/primary.ts";
+import type { Clock } from "../../core/ports.ts";
+import type { PrimaryMode } from "../primary/primary-mode.ts";
+import type { Tenure } from "../primary/tenure.ts";
+
+interface Deps {
+  readonly mode: PrimaryMode;
+  readonly clock: Clock;
+  readonly handOver: (to: string | undefined, retires: boolean) => Promise<WriteResult>;
+}
+
+interface Waiter {
+  readonly resolve: () => void;
+  readonly reject: (error: Error) => void;
+}
+
+/** The replies that wait for one position. */
+interface Gate extends Waiter {
+  readonly term: number;
+  readonly position: number;
+  readonly opened: Promise<void>;
+}
+
+export class NodePrimary implements Primary {
+  readonly options: PrimaryOptions;
+  readonly #deps: Deps;
+  readonly #listeners = new Set<() => void>();
+  /** Requests that wait for a route, each with its deadline. */
+  readonly #unrouted = new Map<Waiter, number>();
+  readonly #gates: Gate[] = [];
+  /** The last primary whose takeover is durable here. Reads go to the storage, so they must not begin before that. */
+  #durable: PrimaryNode | undefined;
+  #reported: { readonly current: PrimaryNode | undefined; readonly route: PrimaryRoute } = { current: undefined, route: "wait" };
+  #isStopped = false;
+
+  constructor(deps: Deps) {
+    this.options = deps.mode.options;
+    this.#deps = deps;
+  }
+
+  get current(): PrimaryNode | undefined {
+    return this.#deps.mode.election.current;
+  }
+
+  get route(): PrimaryRoute {
+    const route = this.#deps.mode.route(this.#nowMs);
+    return this.#isStopped || (route === "here" && this.current !== this.#durable) ? "wait" : route;
+  }
+
+  get #nowMs(): number {
+    return this.#deps.clock.now().monotonicMs;
+  }
+
+  routed(timeoutMs: number): Promise<void> {
+    if (this.#isStopped) return Promise.reject(stopping());
+    if (this.route !== "wait") return Promise.resolve();
+    return new Promise((resolve, reject) => this.#unrouted.set({ resolve, reject }, this.#nowMs + timeoutMs));
+  }
+
+  confirmed(term: number): Promise<void> | undefined {
+    const position = this.#tenureOf(term)?.position ?? 0;
+    const last = this.#gates.at(-1);
+    if (last?.term === term && last.position === position) return last.opened;
+    if (last === undefined && this.#verdict(term, position) === "confirmed") return undefined;
+    let waiter!: Waiter;
+    const opened = new Promise<void>((resolve, reject) => (waiter = { resolve, reject }));
+    this.#gates.push({ ...waiter, term, position, opened });
+    this.#settleGates();
+    return opened;
+  }
+
+  async handOver(to?: string): Promise<PrimaryNode> {
+    const result = await this.#deps.handOver(to, false);
+    if (!result.ok) throw result.error;
+    if (this.current === undefined) throw new ConcordError("unavailable", "the successor has failed; another node is taking over");
+    return this.current;
+  }
+
+  async retire(): Promise<void> {
+    await this.#deps.handOver(undefined, true);
+  }
+
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  status(): PrimaryStatus {
+    return this.#deps.mode.status(this.#nowMs);
+  }
+
+  /** The batch in which the primary changed is durable. */
+  onChanged(primary: PrimaryNode): void {
+    this.#durable = primary;
+  }
+
+  /** The node calls this whenever the replica's state may have changed. */
+  notify(): void {
+    this.#settleGates();
+    const { current, route } = this;
+    for (const [waiter, deadlineMs] of this.#unrouted) {
+      if (route === "wait" && !this.#isStopped && this.#nowMs < deadlineMs) continue;
+      this.#unrouted.delete(waiter);
+      if (route !== "wait") waiter.resolve();
+      else waiter.reject(this.#isStopped ? stopping() : new ConcordError("unavailable", "no primary is in reach; nothing was done"));
+    }
+    if (current === this.#reported.current && route === this.#reported.route) return;
+    this.#reported = { current, route };
+    for (const listener of this.#listeners) listener();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.notify();
+  }
+
+  #tenureOf(term: number): Tenure | undefined {
+    return this.#deps.mode.election.tenures.findLast(({ claim }) => claim.term === term);
+  }
+
+  #verdict(term: number, position: number): "confirmed" | "pending" | "unknown" {
+    const tenure = this.#tenureOf(term);
+    if (tenure?.end !== undefined) return tenure.end === "drained" ? "confirmed" : "unknown";
+    if (this.#isStopped || this.current?.isSelf !== true || this.current.term !== term) return "unknown";
+    // A candidate has no tenure yet.
+    return tenure !== undefined && tenure.released >= position && this.#deps.mode.isSure(this.#nowMs) ? "confirmed" : "pending";
+  }
+
+  #settleGates(): void {
+    for (let gate = this.#gates[0]; gate !== undefined; gate = this.#gates[0]) {
+      const verdict = this.#verdict(gate.term, gate.position);
+      if (verdict === "pending") return;
+      if (verdict === "confirmed") gate.resolve();
+      else gate.reject(unknownOutcome());
+      this.#gates.shift();
+    }
+  }
+}
+
+function stopping(): ConcordError {
+  return new ConcordError("stopping", "the node is stopping");
+}
+
+function unknownOutcome(): ConcordError {
+  return new ConcordError(
+    "unknown-outcome",
+    "this node is no longer the primary, and no follower has confirmed the request; it may or may not take effect",
+  );
+}

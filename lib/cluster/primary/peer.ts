@@ -1,0 +1,112 @@
+/** A member as the heartbeats show it. All times are monotonic. */
+import type { NamedNode, PrimaryOptions } from "../../core/interface/primary.ts";
+import { sameClaim, type Claim, type Standing } from "../../core/wire/heartbeat.ts";
+import type { Summary } from "../../core/wire/message.ts";
+import type { ClusterMember } from "../membership/member.ts";
+
+/** A heartbeat that has not been answered yet. */
+export interface Question {
+  readonly exchange: number;
+  readonly sentMs: number;
+  /** The position up to which the peer held this node's changes at that time. */
+  readonly held: number;
+}
+
+/** A peer that answers, so that its standing is known. */
+export type Reached = Peer & { readonly standing: Standing };
+
+export class Peer {
+  readonly member: ClusterMember;
+  /** From its pings. Undefined if it runs without a primary, or has not answered. */
+  options: PrimaryOptions | undefined;
+  standing: Standing | undefined;
+  /** Its data, when it reported that standing. */
+  summary: Summary | undefined;
+  /** Its address refuses connections, so its process has ended. */
+  isRefusing = false;
+  /** When this node last sent it a heartbeat or a ping. */
+  askedMs = -Infinity;
+  readonly #failoverMs: number;
+  /** When the last answered heartbeat was sent. An answer may be delayed, so its arrival proves nothing. */
+  #answeredMs = -Infinity;
+  /** Since when this node has been asking. */
+  #sinceMs: number;
+  #questions: Question[] = [];
+
+  constructor(member: ClusterMember, failoverMs: number, nowMs: number) {
+    this.member = member;
+    this.#failoverMs = failoverMs;
+    this.#sinceMs = nowMs;
+  }
+
+  get named(): NamedNode {
+    return { name: this.member.name, address: this.member.address };
+  }
+
+  /** It is up, and runs without a primary. */
+  get isOutside(): boolean {
+    return this.member.isUp && this.options === undefined;
+  }
+
+  get lastQuestion(): Question | undefined {
+    return this.#questions.at(-1);
+  }
+
+  isReached(nowMs: number): this is Reached {
+    return !this.isRefusing && !this.isOutside && nowMs - this.#answeredMs < this.#failoverMs;
+  }
+
+  /** The others go on without it. A peer that is neither reached nor absent is awaited. */
+  isAbsent(nowMs: number): boolean {
+    return this.isRefusing || this.isOutside || nowMs - Math.max(this.#answeredMs, this.#sinceMs) >= this.#failoverMs;
+  }
+
+  /** Whether its process may still act on this claim. */
+  holds(claim: Claim): boolean {
+    const { standing } = this;
+    if (standing === undefined || this.isRefusing || this.isOutside) return false;
+    return standing.instance === claim.instance && sameClaim(standing.claim, claim) && isClaimant(standing);
+  }
+
+  ask(question: Question): void {
+    this.askedMs = question.sentMs;
+    this.#questions = [...this.#questions.filter(({ sentMs }) => question.sentMs - sentMs < this.#failoverMs), question];
+  }
+
+  /** Returns the question, or undefined if the answer is late. Only an answer shows which process runs at the member's address. */
+  onAnswer(exchange: number, standing: Standing, summary: Summary): Question | undefined {
+    const at = this.#questions.findIndex((question) => question.exchange === exchange);
+    const question = this.#questions.splice(0, at + 1).at(-1);
+    if (question === undefined) return undefined;
+    this.#answeredMs = question.sentMs;
+    this.isRefusing = false;
+    if (standing.instance !== this.standing?.instance) this.standing = undefined;
+    this.update(standing, summary);
+    return question;
+  }
+
+  update(standing: Standing, summary: Summary): void {
+    if (standing.number < (this.standing?.number ?? 0)) return;
+    this.standing = standing;
+    this.summary = summary;
+  }
+
+  /** A new process has answered a ping, or the old one is back. */
+  onUp(nowMs: number): void {
+    if (this.isRefusing) this.restartTimers(nowMs);
+    this.askedMs = -Infinity;
+  }
+
+  /** Forgets the answers and the silence so far. */
+  restartTimers(nowMs: number): void {
+    this.isRefusing = false;
+    this.askedMs = -Infinity;
+    this.#answeredMs = -Infinity;
+    this.#sinceMs = nowMs;
+    this.#questions = [];
+  }
+}
+
+export function isClaimant({ role }: Standing): boolean {
+  return role === "candidate" || role === "primary";
+}

@@ -1,0 +1,153 @@
+/** The heartbeats of nodes that run with a primary (lib/cluster/primary/PROTOCOL.md), and their encoding. */
+import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
+import { NAME_BYTES_MAX } from "../data/codec.ts";
+import type { PrimaryCause, PrimaryOptions, PrimaryRole, Split } from "../interface/primary.ts";
+import { MEMBERS_MAX } from "./member-gossip.ts";
+
+/** A process's claim to be the primary. Claims are ordered by term, then by node id. */
+export interface Claim {
+  readonly term: number;
+  readonly id: string;
+  readonly instance: string;
+}
+
+/** The id and the instance of a claim that nobody holds. It is lower than every real claim of its term. */
+export const NOBODY = "\0".repeat(8);
+
+/** What a node tells its peers in each heartbeat and in each answer to one. */
+export interface Standing {
+  readonly instance: string;
+  /** Grows with each message of the process, so that a late one is ignored. */
+  readonly number: number;
+  readonly role: PrimaryRole;
+  /** The highest claim that the node has made or accepted. */
+  readonly claim: Claim;
+  /** Why the node has made its claim. */
+  readonly cause: PrimaryCause;
+  /** How well the node is suited to take over. 0 means not at all. */
+  readonly readiness: number;
+  /** The process to which the node has handed the role, or NOBODY. */
+  readonly successor: string;
+  /** Set by the primary. */
+  readonly service: Service | undefined;
+  /** The last split that the node knows of. */
+  readonly split: Split | undefined;
+}
+
+export interface Service {
+  /** In cluster time. */
+  readonly sinceMs: number;
+  /** New requests wait, because the claim is about to end. */
+  readonly isHolding: boolean;
+  readonly followers: number;
+  readonly hasSecondCopy: boolean;
+  /** The ids of the followers whose confirmations count. */
+  readonly copies: readonly string[];
+}
+
+export function compareClaims(a: Claim, b: Claim): number {
+  return a.term - b.term || Number(a.id > b.id) - Number(a.id < b.id);
+}
+
+export function sameClaim(a: Claim, b: Claim): boolean {
+  return a.term === b.term && a.instance === b.instance;
+}
+
+const ROLES: readonly PrimaryRole[] = ["searching", "follower", "candidate", "primary"];
+const CAUSES: readonly PrimaryCause[] = ["election", "takeover", "handover", "merge"];
+
+/** Leaves room to count on. */
+const TERM_MAX = 2 ** 48;
+
+export function writeClaim(writer: ByteWriter, { term, id, instance }: Claim): void {
+  writer.varint(term);
+  writer.fixedChars(id);
+  writer.fixedChars(instance);
+}
+
+export function readClaim(reader: ByteReader): Claim {
+  return { term: reader.varint(TERM_MAX), id: reader.fixedChars(8), instance: reader.fixedChars(8) };
+}
+
+export function writePrimaryOptions(writer: ByteWriter, { name, failoverMs }: PrimaryOptions): void {
+  writer.text(name);
+  writer.varint(Math.round(failoverMs));
+}
+
+export function readPrimaryOptions(reader: ByteReader): PrimaryOptions {
+  return { name: reader.text(reader.left), failoverMs: readNumber(reader) };
+}
+
+export function writeStanding(writer: ByteWriter, standing: Standing): void {
+  const { service, split } = standing;
+  writer.fixedChars(standing.instance);
+  writer.varint(standing.number);
+  writer.uint8(ROLES.indexOf(standing.role));
+  writeClaim(writer, standing.claim);
+  writer.uint8(CAUSES.indexOf(standing.cause));
+  writer.uint8(standing.readiness);
+  writer.fixedChars(standing.successor);
+  writer.uint8(Number(service !== undefined));
+  if (service !== undefined) writeService(writer, service);
+  writer.uint8(Number(split !== undefined));
+  if (split !== undefined) writeSplit(writer, split);
+}
+
+export function readStanding(reader: ByteReader): Standing {
+  return {
+    instance: reader.fixedChars(8),
+    number: readNumber(reader),
+    role: readOneOf(reader, ROLES),
+    claim: readClaim(reader),
+    cause: readOneOf(reader, CAUSES),
+    readiness: reader.uint8(),
+    successor: reader.fixedChars(8),
+    service: readBoolean(reader) ? readService(reader) : undefined,
+    split: readBoolean(reader) ? readSplit(reader) : undefined,
+  };
+}
+
+function writeService(writer: ByteWriter, { sinceMs, isHolding, followers, hasSecondCopy, copies }: Service): void {
+  writer.varint(sinceMs);
+  writer.uint8(Number(isHolding));
+  writer.varint(followers);
+  writer.uint8(Number(hasSecondCopy));
+  writer.varint(copies.length);
+  for (const id of copies) writer.fixedChars(id);
+}
+
+function readService(reader: ByteReader): Service {
+  return {
+    sinceMs: readNumber(reader),
+    isHolding: readBoolean(reader),
+    followers: readNumber(reader),
+    hasSecondCopy: readBoolean(reader),
+    copies: Array.from({ length: reader.varint(MEMBERS_MAX) }, () => reader.fixedChars(8)),
+  };
+}
+
+function writeSplit(writer: ByteWriter, { kept, yielded, fromMs, untilMs }: Split): void {
+  writer.text(kept);
+  writer.text(yielded);
+  writer.varint(fromMs);
+  writer.varint(untilMs);
+}
+
+function readSplit(reader: ByteReader): Split {
+  const [kept, yielded] = [reader.text(NAME_BYTES_MAX), reader.text(NAME_BYTES_MAX)];
+  return { kept, yielded, fromMs: readNumber(reader), untilMs: readNumber(reader) };
+}
+
+function readNumber(reader: ByteReader): number {
+  return reader.varint(Number.MAX_SAFE_INTEGER);
+}
+
+function readBoolean(reader: ByteReader): boolean {
+  return readOneOf(reader, [false, true]);
+}
+
+function readOneOf<T>(reader: ByteReader, values: readonly T[]): T {
+  const value = values[reader.uint8()];
+  if (value === undefined) throw malformed("a heartbeat with an unknown value");
+  return value;
+}
