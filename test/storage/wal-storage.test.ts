@@ -187,6 +187,17 @@ test("the value cache never returns a stale value", (t) => {
   );
 });
 
+test.serial("the value cache is dropped after an idle period, and kept after a busy one", async (t) => {
+  const recent = new ValueCache(300, 20);
+  recent.keep("a", undefined);
+  for (let lookups = 0; lookups < 2_000; lookups++) recent.get("a");
+  // Timers of equal length fire in the order of their start, however late they are.
+  await sleep(20);
+  t.is(recent.get("a"), null);
+  await sleep(20);
+  t.is(recent.get("a"), undefined);
+});
+
 /** The writes of one opening: batch sizes, and how many batches are submitted together. */
 const burst = fc.array(
   fc.array(fc.oneof({ weight: 9, arbitrary: fc.nat(300) }, { weight: 1, arbitrary: fc.nat(9_000) }), { maxLength: 6 }),

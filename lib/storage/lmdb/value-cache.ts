@@ -4,7 +4,7 @@
  * It mirrors LMDB only; the memtables take precedence over it.
  *
  * Two generations bound its memory. When the young one is full, the old one is dropped. A hit in the old generation copies the value to the
- * young one.
+ * young one. Both are dropped when the node is nearly idle.
  */
 import { kindOfKey } from "../../core/partitions/partition-rows.ts";
 import type { StorageBatch, StorageKey } from "../../core/ports.ts";
@@ -18,19 +18,30 @@ const SLOT_BYTES = 32;
 /** A larger value costs more to copy than it saves. */
 const VALUE_BYTES_MAX = 16 * 1024;
 
+/** With fewer than a hundred lookups per second, the cache saves no CPU time worth its memory. */
+const IDLE_MS = 15_000;
+const IDLE_LOOKUPS = 1_500;
+
 export class ValueCache {
   readonly #generationBytes: number;
   #young = new RowTable();
   #old = new RowTable();
   /** For each kind of row, whether such a key was ever cached. Most written rows are of kinds that are never looked up. */
   readonly #isCachedKind = new Uint8Array(256);
+  readonly #idleMs: number;
+  /** Runs while the cache holds anything. */
+  #idleCheck: NodeJS.Timeout | undefined;
+  /** Since the last check. */
+  #lookups = 0;
 
-  constructor(generationBytes = GENERATION_BYTES) {
+  constructor(generationBytes = GENERATION_BYTES, idleMs = IDLE_MS) {
     this.#generationBytes = generationBytes;
+    this.#idleMs = idleMs;
   }
 
   /** Null if the key is known to be missing, undefined on a cache miss. */
   get(key: StorageKey): Uint8Array | null | undefined {
+    this.#lookups++;
     const young = this.#young.get(key);
     if (young !== undefined) return young;
     const old = this.#old.get(key);
@@ -43,7 +54,7 @@ export class ValueCache {
     this.#isCachedKind[kindOfKey(key)] = 1;
     if (value !== undefined && value.length > VALUE_BYTES_MAX) return this.forget(key);
     this.#young.set(key, value);
-    this.#rotateWhenFull();
+    this.#limitMemory();
   }
 
   /** Applies a written batch. Rows of a pack are cached if their kind is `kept`, or if the young generation has their key. Other rows are evicted. */
@@ -59,7 +70,7 @@ export class ValueCache {
       const held = this.#young.findRow(batch, row);
       if ((held !== NO_ROW || batch.kindOf(row) === keptKind) && batch.valueBytes(row) <= VALUE_BYTES_MAX) {
         this.#young.setRow(batch, row, held);
-        this.#rotateWhenFull();
+        this.#limitMemory();
       } else {
         this.#young.forget(held);
         this.#old.forget(this.#old.findRow(batch, row));
@@ -71,7 +82,17 @@ export class ValueCache {
     for (const half of [this.#young, this.#old]) half.forget(half.find(key));
   }
 
-  #rotateWhenFull(): void {
+  #dropIfIdle(): void {
+    if (this.#lookups < IDLE_LOOKUPS) {
+      this.#young = new RowTable();
+      this.#old = new RowTable();
+      this.#idleCheck = undefined;
+    } else this.#idleCheck!.refresh();
+    this.#lookups = 0;
+  }
+
+  #limitMemory(): void {
+    this.#idleCheck ??= setTimeout(() => this.#dropIfIdle(), this.#idleMs).unref();
     const { end, length } = this.#young.rows;
     if (end + SLOT_BYTES * length <= this.#generationBytes) return;
     [this.#young, this.#old] = [this.#old, this.#young];
