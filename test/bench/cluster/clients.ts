@@ -6,6 +6,7 @@ import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { createHistogram } from "node:perf_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
 import { CLIENTS, type Timing } from "./redis-programs.ts";
 
 /** 80 bytes that do not compress. */
@@ -45,8 +46,8 @@ export function randomKey(keys: number): string {
   return keyAt(Math.floor(Math.random() * keys));
 }
 
-/** Each client runs the steps of one request after another, until `next` returns none. */
-export async function runClients(url: string, next: (elapsedMs: number) => readonly Step[] | undefined): Promise<Run> {
+/** Each client runs the steps of one request after another, until `next` returns none, and at most one request in `everyMs`. */
+export async function runClients(url: string, next: (elapsedMs: number) => readonly Step[] | undefined, everyMs = 0): Promise<Run> {
   const clients = await Promise.all(Array.from({ length: CLIENTS }, () => openClient(url)));
   const latencies = createHistogram();
   const perSecond: (number | undefined)[] = [];
@@ -63,6 +64,7 @@ export async function runClients(url: string, next: (elapsedMs: number) => reado
       lastMs = nowMs;
       const second = Math.floor((nowMs - beganMs) / 1_000);
       perSecond[second] = (perSecond[second] ?? 0) + 1;
+      if (everyMs > 0) await sleep(everyMs - (performance.now() % everyMs));
     }
   };
   await Promise.all(clients.map(work)).finally(() => clients.forEach((client) => client.close()));

@@ -3,17 +3,17 @@ import { parseArgs } from "node:util";
 import { oneOf, positive, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, sizesIn } from "../harness.ts";
 import { ROW_NAMES, type Setup } from "./setup.ts";
 import { runSize } from "./size.ts";
-import { runSustained } from "./sustained.ts";
+import { runMixed, runSustained } from "./sustained.ts";
 import { findRedis, versionOf } from "./systems.ts";
 import { runTable } from "./table.ts";
 
-const SECTIONS = { table: runTable, size: runSize, sustained: runSustained };
-const SECTION_NAMES = ["table", "size", "sustained"] as const;
+const SECTIONS = { table: runTable, size: runSize, sustained: runSustained, mixed: runMixed };
+const SECTION_NAMES = ["table", "size", "sustained", "mixed"] as const;
 
-const USAGE = `Usage: npm run bench -- cluster [table] [size] [sustained] [flags]
+const USAGE = `Usage: npm run bench -- cluster [table] [size] [sustained] [mixed] [flags]
   table                      the default; --rows=${ROW_NAMES.join(",")} --rounds=6 --keys=100000
   size                       --sizes=1000000,10000000
-  sustained                  --seconds=600 --keys=100000
+  sustained, mixed           --seconds=600 --keys=100000
 ${PROGRAM_USAGE}
 VALKEY_SERVER names the server to compare with. The default is valkey-server, or else redis-server.`;
 

@@ -1,6 +1,6 @@
 /** Writes to three nodes for minutes without a pause, and reports the worst second, the longest stall and the memory over time. */
 import { line, perSecondText } from "../measure.ts";
-import { randomKey, runClients, setStep } from "./clients.ts";
+import { command, randomKey, runClients, setStep, VALUE, type Step } from "./clients.ts";
 import { CLIENTS } from "./redis-programs.ts";
 import type { Setup } from "./setup.ts";
 import { remove, settle, startConcord } from "./systems.ts";
@@ -12,11 +12,42 @@ const WARM_UP_MS = 5_000;
 /** The memory is reported for this many equal periods. */
 const PERIODS = 5;
 
-export async function runSustained({ program, folder, keys, seconds }: Setup): Promise<void> {
-  console.log(`\nSET on three nodes for ${seconds} s; ${CLIENTS} clients, ${keys.toLocaleString("en")} keys, 80-byte values`);
+/** Each client of the mixed load sends one pipeline in this time, which makes 1,200 writes per second. */
+const MIXED_EVERY_MS = 500;
+
+export function runSustained(setup: Setup): Promise<void> {
+  return sustain(setup, "SET", () => setStep([randomKey(setup.keys)]));
+}
+
+/** A steady rate keeps the amount of live data level, so memory that grows is a leak. */
+export function runMixed(setup: Setup): Promise<void> {
+  return sustain(setup, "Strings, collections and TTLs", () => mixedStep(Math.ceil(setup.keys / 100)), MIXED_EVERY_MS);
+}
+
+function mixedStep(keys: number): Step {
+  const [key, unique, member] = [randomKey(keys), String(Math.random()), randomKey(5)];
+  const commands = [
+    ["SET", key, VALUE],
+    ["SET", `session:${unique}`, VALUE, "EX", "20"],
+    ["INCR", `count:${key}`],
+    ["HSET", `hash:${key}`, member, VALUE],
+    ["HINCRBY", `hash:${key}`, "visits", "1"],
+    ["HSET", `job:${unique}`, "data", VALUE],
+    ["EXPIRE", `job:${unique}`, "20"],
+    ["SADD", `set:${key}`, member],
+    ["SREM", `set:${randomKey(keys)}`, member],
+    ["ZADD", `zset:${key}`, unique, member],
+    ["LPUSH", `list:${key}`, VALUE],
+    ["LTRIM", `list:${key}`, "0", "4"],
+  ];
+  return { text: commands.map((words) => command(...words)).join(""), lines: commands.length, expected: /^([+:].*\r\n)+$/ };
+}
+
+async function sustain({ program, folder, keys, seconds }: Setup, what: string, step: () => Step, everyMs = 0): Promise<void> {
+  console.log(`\n${what} on three nodes for ${seconds} s; ${CLIENTS} clients, ${keys.toLocaleString("en")} keys, 80-byte values`);
   const concord = await startConcord(program, folder, 3);
   const { servers } = concord;
-  const write = (forMs: number) => runClients(servers[0]!.url, (ms) => (ms < forMs ? [setStep([randomKey(keys)])] : undefined));
+  const write = (forMs: number) => runClients(servers[0]!.url, (ms) => (ms < forMs ? [step()] : undefined), everyMs);
   await write(WARM_UP_MS);
   const samples: number[][] = [];
   const sampler = setInterval(() => samples.push(servers.map(memoryBytes)), 200);
@@ -29,7 +60,7 @@ export async function runSustained({ program, folder, keys, seconds }: Setup): P
   const worst = Math.min(...run.perSecond);
   line("mean", perSecondText(run.rate), `p99 ${run.p99.toFixed(1)} ms, ${cpu.toFixed(0)} µs CPU`);
   line("worst second", perSecondText(worst), `second ${run.perSecond.indexOf(worst) + 1}; ${(worst / run.rate).toFixed(2)} of the mean`);
-  line("longest stall", `${run.stallMs.toFixed(0)} ms`, `slowest request: ${run.maxMs.toFixed(0)} ms; aim: 250 ms`);
+  line("longest stall", `${run.stallMs.toFixed(0)} ms`, `slowest request: ${run.maxMs.toFixed(0)} ms`);
   line("all nodes equal after", `${catchUpMs.toFixed(0)} ms`);
   for (const [at] of servers.entries()) {
     const peaks = Array.from({ length: PERIODS }, (_, period) => {
