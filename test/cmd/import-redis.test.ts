@@ -13,7 +13,7 @@ import { needTool } from "../torture/tools.ts";
 import { secretFolder } from "../support/secrets.ts";
 import { runWithStreams } from "./terminal.ts";
 
-test("databases are copied one by one or all together, and unsupported types are reported", async (t) => {
+test("databases are copied one by one or all together, and a stream keeps its last id", async (t) => {
   needTool("redis-server");
   const port = await freePort();
   const server = spawn("redis-server", ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--dir", tmpdir()], {
@@ -25,7 +25,16 @@ test("databases are copied one by one or all together, and unsupported types are
   const redis = await createClient({ url })
     .on("error", () => undefined)
     .connect();
-  const commands = ["SET version 1.10", "RPUSH queue a 007", "ZADD ranks inf top 1.5 low", "XADD events * a 1", "SELECT 2", "MSET x 1 y 2"];
+  const commands = [
+    "SET version 1.10",
+    "RPUSH queue a 007",
+    "ZADD ranks inf top 1.5 low",
+    "XADD events 1-1 a 1",
+    "XADD events 2-0 b 2",
+    "XDEL events 2-0",
+    "SELECT 2",
+    "MSET x 1 y 2",
+  ];
   for (const command of commands) await redis.sendCommand(command.split(" "));
   redis.destroy();
   const node = await startTestNode(t, {});
@@ -34,12 +43,17 @@ test("databases are copied one by one or all together, and unsupported types are
   const { exitCode, stderr } = await run(`--from=${url}/0`);
   const reads = ["GET version", "LRANGE queue 0 -1", "ZRANGE ranks 0 -1 WITHSCORES", "SELECT 2", "DBSIZE"];
   t.deepEqual(await Promise.all(reads.map(send)), ["$1.10", "[$a $007]", "[$low $1.5 $top $inf]", "+OK", ":0"]);
-  t.is(exitCode, 1);
+  t.deepEqual(await Promise.all(["SELECT 0", "XRANGE events - +", "XADD events 2-* c 3", "SELECT 2"].map(send)), [
+    "+OK",
+    "[[$1-1 [$a $1]]]",
+    "$2-1",
+    "+OK",
+  ]);
+  t.is(exitCode, 0);
   t.regex(stderr, /warning: keys in database 2 were not imported; end the URL with \/2 for them \(2\)/);
-  t.regex(stderr, /refused: key "events": the Redis type stream is not supported/);
   t.notRegex(stderr, /database 0/);
 
-  t.regex((await run(`--from=${url}`)).stdout, /^2 new, 0 changed, 3 equal, 1 refused/m);
+  t.regex((await run(`--from=${url}`)).stdout, /^2 new, 1 changed, 3 equal/m);
   await run(`--from=${url}/2`, "--database=5", "--under=old:");
   t.deepEqual(await Promise.all(["KEYS *", "SELECT 5", "KEYS *"].map(send)), ["[$x $y]", "+OK", "[$old:x $old:y]"]);
 });

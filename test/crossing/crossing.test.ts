@@ -83,9 +83,12 @@ function wordsOf(reply: Resp): Words {
 
 async function writeKinds(t: ExecutionContext, { port }: TestNode): Promise<void> {
   const redis = await connectResp(t, port);
-  for (const { key, database = 0, writes } of KINDS) {
+  for (const { key, database = 0, type, writes } of KINDS) {
     await redis("SELECT", String(database));
-    for (const [name, ...words] of writes) t.notRegex(JSON.stringify(await redis(name!, key, ...words)), /^"-/, key);
+    const commands = writes.map(([name, ...words]) => [name!, key, ...words]);
+    // Each record takes a command, and MQTT would publish the states in between.
+    const sent = type === "stream" ? [["MULTI"], ...commands, ["EXEC"]] : commands;
+    t.notRegex(JSON.stringify(await Promise.all(sent.map((words) => redis(...words)))), /"-[A-Z]/, key);
   }
 }
 

@@ -51,6 +51,30 @@ function list(key: string, names: Words): Kind {
   return { key, type: "list", writes: [["RPUSH", ...elements]], reads: [[["LRANGE", "0", "-1"], elements]], value: elements };
 }
 
+/** Each record has one field twice. */
+function stream(key: string, names: Words): Kind {
+  const records = names.map((name, at) => ({ id: `${at + 1}-${at % 3}`, fields: ["f", name, "f", "again"] }));
+  const writes = records.map(({ id, fields }) => ["XADD", id, ...fields]);
+  const reads = [[["XRANGE", "-", "+"], records.flatMap(({ id, fields }) => [id, ...fields])]] as const;
+  return { key, type: "stream", writes, reads, value: records };
+}
+
+/** A stream whose last id is that of a deleted record. With `lengthMax` 0 it is empty, and still exists. */
+function trimmedStream(key: string, lengthMax: 0 | 1): Kind {
+  const lastId = "18446744073709551615-7";
+  const records = lengthMax === 0 ? [] : [{ id: "3-2", fields: ["f", "m", "f", "again"] }];
+  return {
+    key,
+    type: "stream",
+    writes: [...stream(key, FEW).writes, ["XADD", lastId, "f", "top"], ["XDEL", lastId], ["XTRIM", "MAXLEN", String(lengthMax)]],
+    reads: [
+      [["XRANGE", "-", "+"], records.flatMap(({ id, fields }) => [id, ...fields])],
+      [["XADD", lastId, "f", "again"], ["ERR The ID specified in XADD is equal or smaller than the target stream top item"]],
+    ],
+    value: [{ lastId, maxDeletedId: lastId, removed: 4 - lengthMax }, ...records],
+  };
+}
+
 function withTtl(kind: Kind): Kind {
   return { ...kind, writes: [...kind.writes, ["EXPIRE", TTL]], hasTtl: true };
 }
@@ -97,7 +121,7 @@ export const KINDS: readonly Kind[] = [
     ],
   },
   { ...string("fraction", "2.5", 2.5), writes: [["INCRBYFLOAT", "2.5"]] },
-  ...Object.entries({ hash, set, zset, list }).flatMap(([name, kind]) => [
+  ...Object.entries({ hash, set, zset, list, stream }).flatMap(([name, kind]) => [
     kind(`${name}:few`, FEW),
     kind(`${name}:some`, SOME),
     kind(`${name}:many`, MANY),
@@ -108,6 +132,10 @@ export const KINDS: readonly Kind[] = [
   withTtl(list("list:wide", WIDE)),
   zset("zset:wide", WIDE),
   { ...hash("hash:binary", [BINARY]), value: { [BINARY_AS_TEXT]: "v0" } },
+  stream("stream:wide", WIDE),
+  trimmedStream("stream:trimmed", 1),
+  trimmedStream("stream:empty", 0),
+  { ...stream("stream:binary", [BINARY]), value: [{ id: "1-0", fields: ["f", BINARY_AS_TEXT, "f", "again"] }] },
   withTtl(string("text:ttl", "brief")),
   withTtl({ ...string("counter:ttl", "3", 3), writes: [["INCRBY", "3"]] }),
   withFieldTtls(hash("hash:field-ttl", FEW)),

@@ -27,7 +27,6 @@ export const section: Section = {
     "cache-manager": "^7.2.9",
     "@keyv/redis": "^5.1.6",
     "rate-limiter-flexible": "^11.4.0",
-    bullmq: "^5.0.0",
   },
   async run(print) {
     const node = await startServer();
@@ -49,7 +48,6 @@ function checksOn(node: RunningNode): Check[] {
     { name: "connect-redis: express sessions", run: () => useSessions(url) },
     { name: "cacheable and cache-manager, through @keyv/redis", run: () => useCaches(url) },
     { name: "rate-limiter-flexible: with a Lua script", run: () => withIoredis(url, useRateLimiter) },
-    { name: "BullMQ: gets an error for unsupported streams", run: () => checkQueueIsRejected(node.port) },
   ];
 }
 
@@ -255,19 +253,4 @@ async function useRateLimiter(client: Redis): Promise<void> {
   const left = await Promise.all(Array.from({ length: 5 }, () => limiter.consume("ann").then(({ remainingPoints }) => remainingPoints)));
   assert.deepEqual(left.toSorted(), [0, 1, 2, 3, 4]);
   await assert.rejects(limiter.consume("ann"), (refused: { readonly msBeforeNext: number }) => refused.msBeforeNext > 0);
-}
-
-interface Queue {
-  on(event: "error", received: () => void): void;
-  add(name: string, data: object): Promise<unknown>;
-  close(): Promise<void>;
-}
-
-/** BullMQ reports the events of its jobs in a stream. */
-async function checkQueueIsRejected(port: number): Promise<void> {
-  const { Queue } = await load<{ readonly Queue: new (name: string, options: object) => Queue }>("bullmq");
-  const queue = new Queue("mail", { connection: { host: "127.0.0.1", port } });
-  queue.on("error", () => undefined);
-  await assert.rejects(queue.add("send", { to: "ann" }), /is not supported: there are no streams/);
-  await queue.close();
 }

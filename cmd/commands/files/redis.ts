@@ -163,7 +163,21 @@ const READERS: Readonly<Record<string, ReadValue>> = {
     const members = inPairs((await send("ZRANGE", name, "0", "-1", "WITHSCORES")) as Buffer[]);
     return `"value":{${members.map(([member, score]) => `${textOf(member)}:${scoreOf(score)}`).join(",")}},"collection":"zset"}`;
   },
+  async stream({ send }, name) {
+    const records = (await send("XRANGE", name, "-", "+")) as [id: Buffer, fields: Buffer[]][];
+    const texts = records.map(([id, fields]) => `{"id":${textOf(id)},"fields":[${fields.map(jsonOfBytes).join(",")}]}`);
+    const head = streamHeadIn((await send("XINFO", "STREAM", name)) as Buffer[], String(records.at(-1)?.[0]));
+    return `"value":[${[...head, ...texts].join(",")}],"collection":"stream"}`;
+  },
 };
+
+/** Empty if the records alone give the same stream. Redis before 7.0 reports only the last id. */
+function streamHeadIn(reply: readonly Buffer[], lastRecordId: string): string[] {
+  const info = new Map(inPairs(reply).map(([name, value]) => [String(name), String(value)]));
+  const [lastId, maxDeletedId = "0-0"] = [info.get("last-generated-id"), info.get("max-deleted-entry-id")];
+  const removed = Number(info.get("entries-added") ?? info.get("length")) - Number(info.get("length"));
+  return lastId === lastRecordId && maxDeletedId === "0-0" && removed === 0 ? [] : [JSON.stringify({ lastId, maxDeletedId, removed })];
+}
 
 async function fieldTtlsOf(send: Send, name: Buffer, members: readonly (readonly [Buffer, Buffer])[]): Promise<number[]> {
   const ttlsMs: number[] = [];

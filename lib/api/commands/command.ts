@@ -1,6 +1,7 @@
 /**
  * The Command type, and helpers that parse arguments. Commands do not depend on connections, so Redis, gRPC and the console can share them.
  */
+import type { Collection } from "../../core/interface/collections.ts";
 import type { Delete, Touch } from "../../core/interface/operation.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
@@ -20,7 +21,7 @@ import type { Values } from "./values.ts";
  * - `write`: submits its write as soon as it is called, so several can be pipelined.
  * - `change`: read-modify-write.
  * - `grouped`: read-modify-write through `CommandContext.groups`, so several can be pipelined.
- * - `blocking`: a pop that may wait.
+ * - `blocking`: a pop, or a read of streams, that may wait.
  */
 export type Effect = "read" | "write" | "change" | "grouped" | "blocking";
 
@@ -76,10 +77,12 @@ export interface Blocking {
 }
 
 export interface Pop {
-  readonly type: "list" | "zset";
+  readonly type: "list" | "zset" | "stream";
   /** The keys to pop from, in order of preference. */
   readonly keys: readonly Buffer[];
   readonly destination?: Buffer;
+  /** Only for streams, whose readers remove nothing and so need no turns: whether the key at this index has something to read. */
+  readonly hasNews?: (stream: Collection, index: number) => boolean;
   /** Pops from a key that has members. */
   take(draft: CommandContext, key: Buffer): Promise<Taken>;
 }
@@ -126,7 +129,7 @@ export interface Command {
   /** The allowed number of arguments. */
   readonly count: readonly [min: number, max: number];
   readonly effect: Effect;
-  /** For a write whose options can make it read. */
+  /** For a command whose options can make it read before it writes, or wait. */
   readonly effectWith?: (args: readonly Buffer[]) => Effect;
   /** The positions of the keys among the arguments, as COMMAND reports them. */
   readonly keys: readonly [first: number, last: number, step: number];

@@ -12,6 +12,8 @@ import { RANGE_COMMANDS } from "./collections/ranges.ts";
 import { SET_COMMANDS } from "./collections/sets.ts";
 import { SORT_COMMANDS } from "./collections/sort.ts";
 import { SORTED_SET_COMMANDS } from "./collections/sorted-sets.ts";
+import { STREAM_READ_COMMANDS } from "./collections/stream-reads.ts";
+import { STREAM_COMMANDS } from "./collections/streams.ts";
 import { scriptCommands } from "./scripting/commands.ts";
 import { MULTI_KEY_COMMANDS } from "./multi-key.ts";
 import { STRING_COMMANDS } from "./strings.ts";
@@ -30,6 +32,8 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...COMBINATION_COMMANDS,
     ...LIST_COMMANDS,
     ...POP_COMMANDS,
+    ...STREAM_COMMANDS,
+    ...STREAM_READ_COMMANDS,
     ...SORT_COMMANDS,
     ...MULTI_KEY_COMMANDS,
     PUBLISH,

@@ -35,7 +35,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [1, 1],
     effect: "read",
     keys: ONE_KEY,
-    about: "Returns the type of a key: string, hash, set, zset, list or none",
+    about: "Returns the type of a key: string, hash, set, zset, list, stream or none",
     run({ values }, [key]) {
       const current = values.get(key!);
       return new Status(current === undefined ? "none" : values.kindOf(keyOf(key!), current));
@@ -153,7 +153,7 @@ const KEYS_MAX = 100_000;
 /** EXISTS with up to this many keys is always atomic. */
 const EXISTS_AT_ONCE = 100;
 
-const ENCODINGS = { string: "raw", hash: "hashtable", set: "hashtable", zset: "skiplist", list: "quicklist" } as const;
+const ENCODINGS = { string: "raw", hash: "hashtable", set: "hashtable", zset: "skiplist", list: "quicklist", stream: "stream" } as const;
 
 /** The members from which the size of a collection is estimated. */
 const SAMPLES = 16;

@@ -30,6 +30,9 @@ export class Pairs {
   }
 }
 
+/** RESP3 encodes it as a map. RESP2 uses an array for each pair. */
+export class NestedMap extends Map<Buffer, Reply> {}
+
 /** An out-of-band message, such as a pub/sub message. */
 export class Push {
   readonly parts: readonly Reply[];
@@ -165,6 +168,7 @@ function write(reply: Reply, protocol: Protocol): void {
     return reply.parts.forEach((one) => write(one, protocol));
   }
   if (reply instanceof Pairs) return write(protocol === 3 ? reply.pairs : reply.pairs.flat(), protocol);
+  if (reply instanceof NestedMap && protocol === 2) return write([...reply], protocol);
   if (reply instanceof Map) {
     writeLine(protocol === 3 ? `%${reply.size}` : `*${reply.size * 2}`);
     for (const [name, value] of reply as ReadonlyMap<string, Reply>) {

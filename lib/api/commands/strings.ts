@@ -1,5 +1,6 @@
 /** String commands. */
 import type { Condition } from "../../core/data/condition.ts";
+import { canBeWhole } from "../../core/interface/collections.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { keepTtl, type Delete, type Put } from "../../core/interface/operation.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
@@ -197,7 +198,7 @@ const ABSENT: Condition = { kind: "absent" };
 const PRESENT: Condition = { kind: "present" };
 
 function isOrdered(value: KvValue | undefined): boolean {
-  return value?.collection?.type === "list" || value?.collection?.type === "zset";
+  return value?.collection !== undefined && !canBeWhole(value.collection.type);
 }
 
 /** A hash or a set reads as its JSON text, as over HTTP. */

@@ -2,7 +2,7 @@
 
 const PLACES = "there is no index of places: keep geohashes as scores in a sorted set";
 const SWAP = "a database is a key prefix: use MOVE for each key";
-const STREAMS = "there are no streams: write one key per event, and follow them with GET /v1/watch";
+const GROUPS = "there are no consumer groups: follow a stream with XREAD, or share work with BLMOVE";
 const SHARDS = "channels are not sharded: use the command without the S";
 const FUNCTIONS = "functions are not stored: send the script with EVAL";
 const BITS = "bitmaps have no merge rule: use a set";
@@ -10,7 +10,7 @@ const BITS = "bitmaps have no merge rule: use a set";
 const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^GEO[A-Z_]+$/, PLACES],
   [/^SWAPDB$/, SWAP],
-  [/^X[A-Z]+$/, STREAMS],
+  [/^X(?:GROUP|READGROUP|ACK|CLAIM|AUTOCLAIM|PENDING)$/, GROUPS],
   [/^S(?:SUBSCRIBE|UNSUBSCRIBE|PUBLISH)$/, SHARDS],
   [/^(?:FUNCTION|FCALL(?:_RO)?)$/, FUNCTIONS],
   [/^(?:[SG]ETBIT|BIT[A-Z_]+|PF[A-Z]+)$/, BITS],

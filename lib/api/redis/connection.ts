@@ -438,7 +438,7 @@ export class Connection implements Session, Subscriber, Client {
 
   #run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     this.#admit(command, args);
-    const waits = command.effect === "blocking";
+    const waits = effectOf(command, args) === "blocking";
     const reply = this.#measure(command.name, waits ? undefined : args, () => this.#runOrPage(command, args));
     if (waits && reply instanceof Promise) this.#beginWait();
     return reply;

@@ -31,9 +31,9 @@ export interface Parts {
 
 /** Undefined if the record is no collection, or fits into one part. */
 export function partsOf(record: ImportRecord): Parts | undefined {
-  const mayBeLarge = record.fields.length > 2 * PART_MEMBERS && /"(?:zset|list|fields|union)"/.test(record.fields);
+  const mayBeLarge = record.fields.length > 2 * PART_MEMBERS && /"(?:zset|list|stream|fields|union)"/.test(record.fields);
   const collection = mayBeLarge ? collectionIn(toImportLine(record)) : undefined;
-  const starts = collection === undefined ? [] : partStarts(collection.members);
+  const starts = collection === undefined ? [] : partStarts(collection);
   if (collection === undefined || starts.length < 2) return undefined;
   return {
     lines: starts.map((start, at) => toImportLine({ ...record, fields: partFields(collection, start, starts[at + 1]) })),
@@ -49,7 +49,7 @@ export function partsOf(record: ImportRecord): Parts | undefined {
 function collectionIn(line: string): CollectionText | undefined {
   const fields = new Map<string, string>();
   const pair = parsePair(line, { onMember: (_, name, json) => fields.set(name, json) });
-  const typeField = ["collection", "merge"].find((name) => /^"(zset|list|fields|union)"$/.test(fields.get(name) ?? ""));
+  const typeField = ["collection", "merge"].find((name) => /^"(zset|list|stream|fields|union)"$/.test(fields.get(name) ?? ""));
   if (!pair.ok || typeField === undefined || fields.has("siblings") || fields.has("continues")) return undefined;
   const about = { type: `"${typeField}":${fields.get(typeField)}`, ttl: fields.get("ttl") ?? fields.get("expiresIn") ?? "null" };
   const elements = elementsOf(pair.valueText);
@@ -63,12 +63,14 @@ function collectionIn(line: string): CollectionText | undefined {
 }
 
 /** The index of each part's first member. */
-function partStarts(members: readonly MemberText[]): number[] {
+function partStarts({ type, members }: CollectionText): number[] {
   const starts: number[] = [];
   let chars = Infinity;
   for (const [at, { text, ttl = "" }] of members.entries()) {
     chars += text.length + ttl.length;
     if (chars <= PART_CHARS && at - starts.at(-1)! < PART_MEMBERS) continue;
+    // Equal records of a stream are told apart by their order within one line.
+    if (type.endsWith('"stream"') && text === members[at - 1]?.text) continue;
     starts.push(at);
     chars = text.length + ttl.length;
   }

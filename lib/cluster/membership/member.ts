@@ -27,6 +27,8 @@ export class ClusterMember {
   takesDeltas = false;
   /** Whether it shows member entries as collections. Saved with the member list; undefined if it has never said. */
   storesMembers: boolean | undefined;
+  /** Whether it has announced that it knows streams. Saved with the member list. */
+  storesStreams = false;
   /** The last reported status. Only changes are reported. */
   status: MemberStatus = "unknown";
   /** The wall time at which the peer last went up or down. */

@@ -96,7 +96,7 @@ export class Pinger {
       const isPinged = this.#gossip?.isPinged(member.id) !== false;
       if (!isPinged) member.detector.onGossip(this.#gossip?.isUp(member.id, now));
       // In a large cluster this node never hears from most members, and assumes that they run the version of their neighbours.
-      if (!isPinged && member.isUp) member.storesMembers = true;
+      if (!isPinged && member.isUp) member.storesMembers = member.storesStreams = true;
       const isReachableByOthers = this.#gossip?.isSeenElsewhere(member) === true;
       if (isReachableByOthers && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
       const suffix = isReachableByOthers ? "; other nodes can reach it" : "";
@@ -278,6 +278,7 @@ export class Pinger {
     member.reads = pong.extras?.reads ?? 0;
     member.takesDeltas = pong.extras?.takesDeltas === true;
     member.storesMembers = pong.extras?.storesMembers === true;
+    member.storesStreams = pong.extras?.storesStreams === true;
     outputs.push(...this.#updateStatus(member, "", now));
     if (isFirst) member.differed = DIFFERENCES_BEFORE_REPAIR - 1;
     const pullFrom = this.#compare(member, pong, mine, outputs, now) ? member : undefined;
@@ -350,7 +351,7 @@ export class Pinger {
       address,
       instance,
       summary,
-      extras: { id, reads: NEWEST_MESSAGE, ...(kind === "pong" && { takesDeltas: true, storesMembers: true }) },
+      extras: { id, reads: NEWEST_MESSAGE, storesStreams: true, ...(kind === "pong" && { takesDeltas: true, storesMembers: true }) },
     };
   }
 

@@ -121,6 +121,17 @@ export class KvCollections {
       : "ready";
   }
 
+  /** Why the store of this key cannot get its first stream; undefined if it can. Every member must have announced that it knows streams. */
+  whyNoStream(key: EntryKey): string | undefined {
+    if (this.#stores.isHere(key) && this.#stores.storeOf(key).collections.streamEntries > 0) return undefined;
+    const members = this.#node.replica.membership.members();
+    const member = members.find(({ storesStreams, leadsToSelf }) => storesStreams !== true && !leadsToSelf);
+    if (member === undefined) return undefined;
+    return member.storesMembers === undefined
+      ? `${member.address} has not answered yet, and may run a version without streams; try again, start it, or forget it`
+      : `${member.address} last ran version 0.3.0 or older; upgrade it, or forget it`;
+  }
+
   /** The version vector in a collection's token; undefined for any other token. */
   seenIn(key: EntryKey, token: string): Dot[] | undefined {
     try {

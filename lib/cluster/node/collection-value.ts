@@ -15,7 +15,7 @@ import type { KvValue } from "../../core/interface/kv.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import type { Store } from "../../core/store/store.ts";
 
-const RULES = { hash: "fields", set: "union", zset: "latest", list: "latest" } as const;
+const RULES = { hash: "fields", set: "union", zset: "latest", list: "latest", stream: "latest" } as const;
 
 /** The writer and the time of a larger collection are those of the latest of its last members. */
 const EXAMINED_MAX = 128;

@@ -58,6 +58,11 @@ export class Translator {
     throw new ConcordError("invalid", message, { operation: at });
   }
 
+  #checkStreamsKnown(key: EntryKey, at: number): void {
+    const why = this.#deps.collections.whyNoStream(key);
+    if (why !== undefined) throw new ConcordError("invalid", `this key cannot hold a stream: ${why}`, { operation: at });
+  }
+
   #put(key: EntryKey, put: Put, at: number, nowMs: number): Operation {
     const { value, contentType = "", parts, writtenMs, keptExpiryMs, beside, condition } = put;
     const { seen, observed = beside === true ? [] : undefined } = this.#readToken(key, put.token);
@@ -92,6 +97,7 @@ export class Translator {
   #members(key: EntryKey, { collection: write, ttlMs, removesTtl, condition }: Members, at: number, nowMs: number): Operation {
     const { policies, valueBytesMax, collections } = this.#deps;
     checkCollectionWrite(write, policies.of(key), valueBytesMax, at);
+    if (write.type === "stream") this.#checkStreamsKnown(key, at);
     const expiresAtMs = ttlMs === undefined && removesTtl !== true ? undefined : expiryOf(ttlMs, nowMs);
     return { key, write: undefined, condition, collection: { peers: collections.peers, write, expiresAtMs } };
   }

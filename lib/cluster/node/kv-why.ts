@@ -8,10 +8,12 @@ import { additionsIn, memberIn, memberKey, placeOf, REMOVAL_MARK } from "../../c
 import { isHashed } from "../../core/collections/ids.ts";
 import { textOfBytes, valueJson } from "../../core/collections/member-json.ts";
 import type { Held as HeldMember } from "../../core/collections/source.ts";
+import { formatStreamId, HEAD_NAME, idInName } from "../../core/collections/stream-records.ts";
+import { Stream } from "../../core/collections/stream.ts";
 import { formatDot, includesDot, type Dot } from "../../core/data/dot.ts";
 import { byTime, isExpired, type Sibling, type Siblings } from "../../core/data/entry.ts";
 import { isMemberKey, membersPrefix } from "../../core/data/reserved-keys.ts";
-import { COLLECTION_TYPES, type Collection, type CollectionType } from "../../core/interface/collections.ts";
+import { COLLECTION_TYPES, TYPE_NAMES, type Collection, type CollectionType } from "../../core/interface/collections.ts";
 import type { KvHolder, KvValue, KvWhy, KvWhyGone, KvWhyWrite } from "../../core/interface/kv.ts";
 import { isTextType } from "../../core/json/text.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
@@ -87,7 +89,7 @@ function memberWrites({ showing, key, store }: WhyAbout, collection: Collection,
   const writes: KvWhyWrite[] = [];
   let [index, bytes] = [0, 0];
   for (const { id, name } of collection.members() as Iterable<HeldMember>) {
-    const member = type === "list" ? String(index) : textOfBytes(name);
+    const member = type === "list" ? String(index) : labelOf(type, name);
     const held = store.read(memberKey(key, type, id));
     for (const latest of additionsIn(held)) {
       const value = Buffer.from(valueJson(type, memberIn(type, id, [latest], 0)!));
@@ -105,6 +107,12 @@ function memberWrites({ showing, key, store }: WhyAbout, collection: Collection,
   }
   writes.sort(({ value: a }, { value: b }) => b.writtenMs - a.writtenMs || b.writtenTick! - a.writtenTick!);
   return { writes, isPartial: index < collection.count };
+}
+
+function labelOf(type: CollectionType, name: Buffer): string {
+  const text = textOfBytes(name);
+  if (type !== "stream") return text;
+  return text === HEAD_NAME ? "last id" : formatStreamId(idInName(text));
 }
 
 /** Leaves out deadlines and removal marks. */
@@ -130,7 +138,7 @@ function goneMemberOf({ dot, key, written }: Removal): Pick<KvWhyGone, "member" 
   const { part, id } = placeOf(key);
   const type = part as CollectionType;
   const old = written?.value && memberIn(type, id, [{ ...written, value: written.value, dot, expiresAtMs: 0, digest: "" }], 0);
-  const member = type === "list" || isHashed(type, id) ? "" : textOfBytes(Buffer.from(id, "latin1"));
+  const member = type === "list" || isHashed(type, id) ? "" : labelOf(type, Buffer.from(id, "latin1"));
   return { member, held: old && { contentType: "", value: Buffer.from(valueJson(type, old)) } };
 }
 
@@ -138,7 +146,8 @@ function becauseOf(shown: KvValue | undefined, siblings: Siblings, nowMs: number
   if (shown === undefined) return siblings.length === 0 ? "the key holds nothing" : "all values of the key have expired";
   if (shown.collection !== undefined) {
     const { type, count } = shown.collection;
-    return `a ${type === "zset" ? "sorted set" : type} of ${count}: each member is a write of its own, and stays until a write that has seen it removes it`;
+    const size = type === "stream" ? new Stream(shown.collection).length : count;
+    return `a ${TYPE_NAMES[type]} of ${size}: each member is a write of its own, and stays until a write that has seen it removes it`;
   }
   const isMerged = shown.rule === "fields" || shown.rule === "union" || shown.rule === "counter";
   if (isMerged || shown.siblings > 1) return EXPLANATIONS[shown.rule];

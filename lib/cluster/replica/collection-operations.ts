@@ -4,7 +4,7 @@
  * Planning validates the operation and changes nothing. Each case has a function that returns how to apply it.
  */
 import { additionOf, checkChangeCount } from "../../core/collections/changes.ts";
-import { differenceTo, listDifference, type Wanted } from "../../core/collections/difference.ts";
+import { differenceTo, listDifference, withNamesRead, type Wanted } from "../../core/collections/difference.ts";
 import { bytesOfText, collectionJson, membersInJson } from "../../core/collections/member-json.ts";
 import { SinceRead } from "../../core/collections/seen.ts";
 import { emptySource, type Held, type Source } from "../../core/collections/source.ts";
@@ -12,7 +12,13 @@ import { CollectionView } from "../../core/collections/view.ts";
 import { isMetBy, unmetText } from "../../core/data/condition.ts";
 import { allSeenDots } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { CollectionError, type CollectionType, type CollectionWrite, type MemberChange } from "../../core/interface/collections.ts";
+import {
+  CollectionError,
+  TYPE_NAMES,
+  type CollectionType,
+  type CollectionWrite,
+  type MemberChange,
+} from "../../core/interface/collections.ts";
 import { mergesValues, type Increments } from "../../core/policy/policy.ts";
 import { NOT_AN_OBJECT, notANumber, textOf } from "../../core/policy/stored.ts";
 import { checkIncarnationCapacity } from "../../core/store/capacity.ts";
@@ -186,8 +192,6 @@ function planPut(target: CollectionTarget, write: LocalWrite): Apply {
   return planDifference(target, type!, members, write, since);
 }
 
-const TYPE_NAMES = { hash: "hash", set: "set", zset: "sorted set", list: "list" } as const;
-
 /** The type that a JSON value is meant as. Throws if the client edits a hash or a set, and the key holds another collection. */
 function typeWritten(target: CollectionTarget, { parts }: LocalWrite, since: SinceRead | undefined): CollectionType | undefined {
   const { source, exists } = target.state;
@@ -263,6 +267,7 @@ function isBetterReplaced({ type, count }: Source, members: readonly Held[]): bo
 }
 
 function changesTo(current: Source, wanted: Wanted, nowMs: number): MemberChange[] {
+  if (current.type === "stream") return differenceTo(current, { ...wanted, members: withNamesRead(current, wanted) }, nowMs);
   if (current.type !== "list") return differenceTo(current, wanted, nowMs);
   if (wanted.since !== undefined) return listDifference(current, wanted.members, wanted.since);
   return wanted.members.map((element) => additionOf("list", element, nowMs));

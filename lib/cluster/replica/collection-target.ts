@@ -13,7 +13,7 @@ import { dotsOf } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX } from "../../core/data/reserved-keys.ts";
 import { ttlFrom, type Ttl } from "../../core/data/ttl-version.ts";
-import type { CollectionResult, CollectionType, CollectionWrite } from "../../core/interface/collections.ts";
+import { canBeWhole, type CollectionResult, type CollectionType, type CollectionWrite } from "../../core/interface/collections.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import { checkWrite } from "../../core/store/local-write.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -74,8 +74,7 @@ export class CollectionTarget {
     if (this.store.policies.of(this.key) === "agreed") return "it is under an agreed prefix";
     if (peers === "older") return "a member of the cluster last ran version 0.2.0 or older; upgrade it, or forget it";
     // A list cannot be stored whole, and is not refused because of a peer whose version was never learnt.
-    const mayWait = type === "hash" || type === "set";
-    return peers === "unknown" && mayWait ? "a member of the cluster has not answered yet" : undefined;
+    return peers === "unknown" && canBeWhole(type) ? "a member of the cluster has not answered yet" : undefined;
   }
 
   /** Treats the key's string value as a collection, if it is JSON of the shape that this policy merges. */

@@ -201,8 +201,8 @@ export class MemberExchange implements GossipView {
       // A peer that has pinged this node but not answered it yet is known only by its address.
       addresses.some((address) => membership.find(address)?.id === "");
     const withSupport = (row: SavedMember): SavedMember => {
-      const storesMembers = membership.findNode({ id: row.id, instance: "" })?.storesMembers;
-      return storesMembers === undefined ? row : { ...row, storesMembers };
+      const { storesMembers, storesStreams } = membership.findNode({ id: row.id, instance: "" }) ?? {};
+      return storesMembers === undefined ? row : { ...row, storesMembers, storesStreams };
     };
     const members = this.#memberList.saved.filter(shouldSave).map(withSupport);
     return { cluster: this.#identity.saved, members, ...(this.#term !== undefined && { term: this.#term }) };
@@ -510,9 +510,11 @@ export class MemberExchange implements GossipView {
 
   /** A list without a cluster name was saved by 0.2.0, so its members count as that old until they say otherwise. */
   #restoreSupport({ cluster, members }: Remembered): void {
-    for (const { id, storesMembers } of members) {
+    for (const { id, storesMembers, storesStreams } of members) {
       const member = this.#deps.membership.findNode({ id, instance: "" });
-      if (member !== undefined) member.storesMembers = cluster.name === undefined ? false : storesMembers;
+      if (member === undefined) continue;
+      member.storesMembers = cluster.name === undefined ? false : storesMembers;
+      member.storesStreams = storesStreams === true;
     }
   }
 
@@ -575,7 +577,9 @@ export class MemberExchange implements GossipView {
     const state = [
       ...cluster.ids,
       String(cluster.isAlone),
-      ...members.map(({ id, version, belongs, storesMembers }) => `${id},${version},${belongs},${storesMembers}`),
+      ...members.map(
+        ({ id, version, belongs, storesMembers, storesStreams }) => `${id},${version},${belongs},${storesMembers},${storesStreams}`,
+      ),
     ].join();
     if (state === this.#lastAnnounced) return [];
     this.#lastAnnounced = state;

@@ -17,6 +17,7 @@ import { PART_TTL_MS_MAX } from "../policy/parts.ts";
 import { idBetween, idOf, isListId, pushedId, wholeListId } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
 import { ChangedSource, NO_BYTES, type Held, type Source } from "./source.ts";
+import { checkStreamMember } from "./stream-records.ts";
 
 /** One change and its effect. Both members are undefined if it found nothing to remove or to expire. */
 export interface Step {
@@ -44,6 +45,7 @@ const ALLOWED: { readonly [Type in CollectionType]: readonly MemberChange["kind"
   set: ["set", "remove"],
   zset: ["set", "remove", "increment"],
   list: ["set", "remove", "push", "insert"],
+  stream: ["set", "remove"],
 };
 
 export function wrongType(): CollectionError {
@@ -62,6 +64,7 @@ export function planChanges(source: Source, write: Pick<CollectionWrite, "change
     if (source.type === "list" && !isListId(id)) throw new ConcordError("invalid", "the name of a list element must be its position");
     const before = change === given ? result.get(id) : undefined;
     const after = memberAfter(source.type, id, before, change, moment.nowMs);
+    if (source.type === "stream" && after !== undefined) checkStreamMember(id, after.value);
     result.set(id, before, after);
     return { change, id, before, after };
   });
@@ -112,6 +115,7 @@ function memberAfter(type: CollectionType, id: string, before: Held | undefined,
     const json = sumOf(before, change.by);
     return { id, name, value: Buffer.from(json), score: 0, expiresAtMs: keptMs, json };
   }
+  if (type === "stream") return { id, name, value: bufferOf(change.value ?? NO_BYTES), score: 0, expiresAtMs: 0 };
   const { json, ttlMs } = change;
   const value = type === "set" ? NO_BYTES : json === undefined ? bufferOf(change.value ?? NO_BYTES) : bytesOfJson(json);
   return { id, name, value, score: 0, expiresAtMs: type !== "hash" ? 0 : ttlMs === "keep" ? keptMs : expiryOf(ttlMs, nowMs), json };
@@ -154,7 +158,7 @@ export function additionOf(type: CollectionType, { name, value, score, json, exp
 /** No transaction could write more. */
 const COPIED_BYTES_MAX = 128 * 1024 * 1024;
 
-const PAGED_BY = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN", list: "LRANGE" } as const;
+const PAGED_BY = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN", list: "LRANGE", stream: "XRANGE" } as const;
 
 /** The write that makes a key a copy of the collection, without the key's TTL. Throws `too-large`. */
 export function copyOf(collection: Collection, nowMs: number): CollectionWrite {

@@ -51,6 +51,8 @@ export class DerivedRows {
   listed = 0;
   /** The number of `kv` rows. */
   mixed = 0;
+  /** The number of entries that are members of streams. */
+  streamEntries = 0;
   /** A deletion in steps may be under way. */
   mayBeClearing = false;
   /** Keys whose deletion in steps a client's write is waiting for. That write runs the steps. */
@@ -88,6 +90,7 @@ export class DerivedRows {
     // A version that records fewer numbers also keeps fewer rows.
     if (reader.left === 0) this.isStale = true;
     else this.mixed = reader.varint(Number.MAX_SAFE_INTEGER);
+    if (reader.left > 0) this.streamEntries = reader.varint(Number.MAX_SAFE_INTEGER);
   }
 
   /** What to add to the number of entries to get the number of keys that clients see. */
@@ -104,6 +107,7 @@ export class DerivedRows {
     writer.varint(this.listed);
     writer.varint(this.values);
     writer.varint(this.mixed);
+    writer.varint(this.streamEntries);
     this.overlay.set(TOTALS, this.entries === 0 ? undefined : writer.view());
   }
 
@@ -132,6 +136,7 @@ export class DerivedRows {
     this.entries += Math.sign(after.length) - Math.sign(before.length);
     this.values += after.length - before.length;
     const place = placeOf(entryKey);
+    if (place.part === "stream") this.streamEntries += Math.sign(after.length) - Math.sign(before.length);
     const [oldRow, newRow] = [orderRowOf(place, before), orderRowOf(place, after)];
     if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);
     if (newRow !== undefined && oldRow !== newRow) this.overlay.set(newRow, PRESENT);

@@ -7,6 +7,7 @@ import { idsBetween } from "./ids.ts";
 import { textOfBytes, valueJson } from "./member-json.ts";
 import type { SinceRead } from "./seen.ts";
 import { ALL_BY_NAME, type Held, type Source } from "./source.ts";
+import { HEAD_NAME, idInName, type StreamId } from "./stream-records.ts";
 
 export interface Wanted {
   readonly members: readonly Held[];
@@ -19,7 +20,7 @@ export interface Wanted {
 }
 
 /**
- * For a hash, a set or a sorted set. Members that the client sends back unchanged are not written, and members that it has not seen are
+ * For every type but a list. Members that the client sends back unchanged are not written, and members that it has not seen are
  * not removed.
  */
 export function differenceTo(current: Source, wanted: Wanted, nowMs: number): MemberChange[] {
@@ -28,9 +29,9 @@ export function differenceTo(current: Source, wanted: Wanted, nowMs: number): Me
   for (const old of current.walk(ALL_BY_NAME))
     if (!members.has(old.id) && wasSeen(old, wanted.since)) changes.push({ kind: "remove", name: old.name });
   const written = wanted.changed?.flatMap((at) => wanted.members[at] ?? []) ?? changedAmong([...members.values()], current, wanted);
-  for (const { name, score, json } of written) {
+  for (const { name, value, score, json } of written) {
     const expiresAtMs = wanted.expiries?.get(textOfBytes(name)) ?? 0;
-    changes.push({ kind: "set", name, score, json, ttlMs: expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) });
+    changes.push({ kind: "set", name, value, score, json, ttlMs: expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) });
   }
   return changes;
 }
@@ -59,6 +60,21 @@ function changedAmong(members: readonly Held[], current: Source, { since, expiri
 function isSame(type: CollectionType, a: Held, b: Held): boolean {
   const [first, second] = [valueJson(type, a), valueJson(type, b)];
   return first === second || canonicalPart(first) === canonicalPart(second);
+}
+
+/** JSON has no suffixes. So each wanted record of a stream takes the name of one with its id that the client has read: an equal one, if any. */
+export function withNamesRead(current: Source, { members, since }: Wanted): Held[] {
+  const read = new Map<string, Held | undefined>(since?.removed("stream"));
+  for (const record of current.walk(ALL_BY_NAME)) if (wasSeen(record, since)) read.set(record.id, record);
+  read.delete(HEAD_NAME);
+  const unmatched = new Map<StreamId, string[]>();
+  for (const name of read.keys()) unmatched.set(idInName(name), [...(unmatched.get(idInName(name)) ?? []), name]);
+  return members.map((member) => {
+    const names = member.id === HEAD_NAME ? [] : (unmatched.get(idInName(member.id)) ?? []);
+    const equal = names.findIndex((name) => read.get(name)?.value.equals(member.value) === true);
+    const [id = member.id] = names.splice(Math.max(0, equal), 1);
+    return { ...member, id, name: Buffer.from(id, "latin1") };
+  });
 }
 
 /**

@@ -8,7 +8,7 @@ import { ByteReader, ByteWriter } from "../data/bytes.ts";
 import type { Dot } from "../data/dot.ts";
 import { dotsOf, isExpired, type Sibling, type Siblings } from "../data/entry.ts";
 import { keyFromBytes, keyToBytes, type EntryKey } from "../data/layout.ts";
-import { membersPrefix, ownerOf } from "../data/reserved-keys.ts";
+import { membersPrefix, ownerOf, STREAM_PART } from "../data/reserved-keys.ts";
 import type { Stamp } from "../data/time.ts";
 import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.ts";
 import { addDecimals, decimalOf, isCountable, negative, textOfDecimal, ZERO } from "../policy/decimal.ts";
@@ -19,8 +19,9 @@ import { bufferOf, type Step } from "./changes.ts";
 import { isHashed } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
 import { NO_BYTES, type Held } from "./source.ts";
+import { decodeHead, encodeHead, HEAD_NAME, joinHeads } from "./stream-records.ts";
 
-const LETTERS = { hash: "h", set: "s", zset: "z", list: "l" } as const;
+const LETTERS = { hash: "h", set: "s", zset: "z", list: "l", stream: STREAM_PART } as const;
 const DEADLINE_LETTER = "t";
 
 /** Any bytes are stored as this type, because a counter can start from it. */
@@ -70,9 +71,15 @@ export function memberIn(type: CollectionType, id: string, siblings: Siblings, n
   const name = isNamed ? ((shown.latest as Named).name ?? NO_BYTES) : Buffer.from(id, "latin1");
   const origin = { dots: dotsOf(additions), stamp: shown.latest.stamp };
   if (type === "zset") return { id, name, value: NO_BYTES, score: Number(textOf(shown)) || 0, expiresAtMs: 0, origin };
+  if (type === "stream" && id === HEAD_NAME) return { id, name, value: headIn(additions), score: 0, expiresAtMs: 0, origin };
   const json = shown.contentType === "" ? textOf(shown) : undefined;
   const value = type === "set" ? NO_BYTES : json === undefined ? bufferOf(shown.value) : bytesOfJson(json);
   return { id, name, value, score: 0, expiresAtMs: shown.latest.expiresAtMs, json, origin };
+}
+
+function headIn(siblings: Siblings): Buffer {
+  if (siblings.length === 1) return bufferOf(siblings[0]!.value);
+  return encodeHead(siblings.map(({ value }) => decodeHead(value)).reduce(joinHeads));
 }
 
 /** What to store for a step that leaves a member. `held`: the siblings that it builds on. `dot` and `stamp` name the new write. */

@@ -64,6 +64,11 @@ export function suffixOf(random32: number): string {
   return digitsOf(BASE / 2 - 1, 1) + digitsOf(random32 * 2 + 1, 6);
 }
 
+/** The suffix of a stream's record that is written whole, after this many others with the same id. */
+export function wholeRecordSuffix(earlier: number, value: Uint8Array): string {
+  return digitsOf(earlier, RUN_DIGITS) + suffixFrom(value);
+}
+
 function suffixFrom(content: Uint8Array | string): string {
   return suffixOf(hash("sha256", content, "buffer").readUInt32BE());
 }

@@ -1,13 +1,26 @@
 /**
- * A collection as JSON: a hash is an object, a sorted set an object of scores, and a set or a list an array.
+ * A collection as JSON: a hash is an object, a sorted set an object of scores, and a set or a list an array. A stream is an array of
+ * its head, if it has one, and its records: `[{"lastId":"7-0","maxDeletedId":"0-0","removed":1},{"id":"7-0","fields":["n",1]}]`.
  *
  * Bytes become a number if they spell a small integer, and a string otherwise. Bytes that are not UTF-8 become a string of BINARY_MARK and
  * their base64, and so does text that starts with the mark. Any other JSON that a client writes is kept as it is.
  */
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
 import { canonicalPart, elementsOf, propertiesOf } from "../policy/slices.ts";
-import { idOf } from "./ids.ts";
+import { idOf, wholeRecordSuffix } from "./ids.ts";
 import { NO_BYTES, type Held } from "./source.ts";
+import {
+  decodeFields,
+  decodeHead,
+  encodeFields,
+  encodeHead,
+  formatStreamId,
+  HEAD_NAME,
+  idInName,
+  parseStreamId,
+  recordName,
+  type StreamId,
+} from "./stream-records.ts";
 
 /** Starts with a Unicode noncharacter, which ordinary text does not contain. */
 const BINARY_MARK = "\uFDD0base64:";
@@ -48,6 +61,7 @@ export function isObjectType(type: CollectionType): boolean {
 /** The member's value, score or element. */
 export function valueJson(type: CollectionType, { name, value, score, json }: CollectionMember): string {
   if (type === "zset") return Number.isFinite(score) ? String(score) : score > 0 ? '"inf"' : '"-inf"';
+  if (type === "stream") return streamMemberJson(name.toString("latin1"), value);
   return json ?? jsonOfBytes(type === "set" ? name : value);
 }
 
@@ -63,6 +77,7 @@ export function collectionJson(type: CollectionType, members: Iterable<Collectio
 
 /** The members in valid JSON text; undefined if it has another shape. List elements get no name. */
 export function membersInJson(type: CollectionType, json: string): Held[] | undefined {
+  if (type === "stream") return streamMembersIn(json);
   if (!isObjectType(type)) return elementsOf(json)?.map((element) => memberOfJson(type, "", element));
   const members = propertiesOf(json)?.map(({ name, value }) => memberOfJson(type, name, value));
   return members?.some(({ score }) => Number.isNaN(score)) === true ? undefined : members;
@@ -79,4 +94,48 @@ export function memberOfJson(type: CollectionType, nameJson: string, json: strin
 function scoreOfJson(json: string): number {
   if (json === '"inf"' || json === '"-inf"') return json === '"inf"' ? Infinity : -Infinity;
   return /^-?\d/.test(json) ? Number(json) : NaN;
+}
+
+function streamMemberJson(name: string, value: Buffer): string {
+  if (name !== HEAD_NAME) return `{"id":"${formatStreamId(idInName(name))}","fields":[${decodeFields(value).map(jsonOfBytes).join(",")}]}`;
+  const { lastId, maxDeletedId, removed } = decodeHead(value);
+  return JSON.stringify({ lastId: formatStreamId(lastId), maxDeletedId: formatStreamId(maxDeletedId), removed });
+}
+
+/** A record's name follows from its content, so nodes that write the same stream write the same entries. */
+function streamMembersIn(json: string): Held[] | undefined {
+  const members: Held[] = [];
+  const counts = new Map<StreamId, number>();
+  const elements = elementsOf(json);
+  for (const element of elements ?? []) {
+    const properties = new Map(propertiesOf(element)?.map(({ name, value }) => [JSON.parse(name) as string, value]));
+    const member = members.length === 0 && properties.has("lastId") ? headIn(properties) : recordIn(properties, counts);
+    if (member === undefined) return undefined;
+    members.push({ ...member, name: Buffer.from(member.id, "latin1"), score: 0, expiresAtMs: 0 });
+  }
+  return elements && members;
+}
+
+type Properties = ReadonlyMap<string, string>;
+
+function headIn(properties: Properties): Pick<Held, "id" | "value"> | undefined {
+  const [lastId, maxDeletedId] = [idInJson(properties.get("lastId")), idInJson(properties.get("maxDeletedId"))];
+  const removed = Number(properties.get("removed"));
+  if (properties.size !== 3 || lastId === undefined || maxDeletedId === undefined) return undefined;
+  return Number.isSafeInteger(removed) && removed >= 0
+    ? { id: HEAD_NAME, value: encodeHead({ lastId, maxDeletedId, removed }) }
+    : undefined;
+}
+
+/** `counts`: how many of the earlier records have each id. */
+function recordIn(properties: Properties, counts: Map<StreamId, number>): Pick<Held, "id" | "value"> | undefined {
+  const [id, words = []] = [idInJson(properties.get("id")), elementsOf(properties.get("fields") ?? "")];
+  if (properties.size !== 2 || id === undefined || id === 0n || words.length === 0 || words.length % 2 !== 0) return undefined;
+  const [value, earlier] = [encodeFields(words.map(bytesOfJson)), counts.get(id) ?? 0];
+  counts.set(id, earlier + 1);
+  return { id: recordName(id, wholeRecordSuffix(earlier, value)), value };
+}
+
+function idInJson(json = ""): StreamId | undefined {
+  return json.startsWith('"') ? parseStreamId(json.slice(1, -1)) : undefined;
 }

@@ -32,7 +32,7 @@ const SLICE_ROWS = 4_096;
 export function* rebuildDerived(derived: DerivedRows): Generator<void> {
   derived.isStale = true;
   derived.overlay.set(TOTALS, undefined);
-  derived.entries = derived.values = derived.listed = derived.mixed = 0;
+  derived.entries = derived.values = derived.listed = derived.mixed = derived.streamEntries = 0;
   for (const pass of [addMissingRows, removeSurplusRows]) {
     for (const slices = pass(derived); slices.next().done !== true; yield) derived.touch();
   }
@@ -58,6 +58,7 @@ function* addMissingRows(derived: DerivedRows): Generator<void> {
     const order = orderRowOf(place, siblings);
     if (order !== undefined) ensure(derived, order, PRESENT);
     derived.values += siblings.length;
+    if (place.part === "stream") derived.streamEntries++;
     if (++derived.entries % SLICE_ROWS === 0) yield;
   }
   if (current !== undefined) writeSummary(derived, current.key, current.summary);

@@ -18,7 +18,7 @@ import { Digest, type Hash128 } from "../data/digest.ts";
 import type { Incarnation } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
 import { MEMBERS } from "../data/reserved-keys.ts";
-import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.ts";
+import type { CollectionType } from "../interface/collections.ts";
 import type { StorageKey } from "../ports.ts";
 import type { Deadline } from "./deadline.ts";
 import { memberKey } from "./entries.ts";
@@ -56,7 +56,7 @@ export interface Summary {
 const ZERO_SUM = new Digest().toHash();
 
 export function emptySummary(): Summary {
-  const counts = { hash: 0, set: 0, zset: 0, list: 0 };
+  const counts = { hash: 0, set: 0, zset: 0, list: 0, stream: 0 };
   return {
     sum: ZERO_SUM,
     counts,
@@ -71,7 +71,7 @@ export function emptySummary(): Summary {
 }
 
 export function typeCount({ counts }: Summary): number {
-  return Math.sign(counts.hash) + Math.sign(counts.set) + Math.sign(counts.zset) + Math.sign(counts.list);
+  return Math.sign(counts.hash) + Math.sign(counts.set) + Math.sign(counts.zset) + Math.sign(counts.list) + Math.sign(counts.stream);
 }
 
 /** The number of live values, including removal marks and the deadline. */
@@ -83,13 +83,15 @@ export function valueCount({ writers }: Summary): number {
 
 const writer = new ByteWriter();
 
+const [IS_CLEARING, HAS_STREAM] = [1, 2];
+
 /** Undefined if the key needs no summary. */
 export function encodeSummary(summary: Summary): Uint8Array | undefined {
   const { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing } = summary;
   if (writers.size === 0 && !isClearing) return undefined;
   writer.reset();
   writer.fixedChars(sum);
-  for (const type of COLLECTION_TYPES) writer.varint(counts[type]);
+  for (const count of [counts.hash, counts.set, counts.zset, counts.list]) writer.varint(count);
   writer.varint(expiring);
   writer.varint(bytes);
   writer.varint(latestMs);
@@ -100,7 +102,8 @@ export function encodeSummary(summary: Summary): Uint8Array | undefined {
     writer.varint(live);
     writer.varint(highest);
   }
-  writer.uint8(Number(isClearing));
+  writer.uint8((isClearing ? IS_CLEARING : 0) | (counts.stream > 0 ? HAS_STREAM : 0));
+  if (counts.stream > 0) writer.varint(counts.stream);
   if (deadline !== undefined) {
     writer.varint(deadline.version);
     writer.varint(deadline.expiresAtMs);
@@ -115,12 +118,14 @@ export function decodeSummary(row: Uint8Array): Summary {
   const reader = new ByteReader(row);
   const number = (): number => reader.varint(Number.MAX_SAFE_INTEGER);
   const sum = reader.fixedChars(16);
-  const counts = { hash: number(), set: number(), zset: number(), list: number() };
+  const counts = { hash: number(), set: number(), zset: number(), list: number(), stream: 0 };
   const [expiring, bytes, latestMs] = [number(), number(), number()];
   const ends = counts.list > 0 ? { low: number(), high: number() } : NO_ENDS;
   const writers: Summary["writers"] = new Map();
   for (let left = number(); left > 0; left--) writers.set(reader.knownChars(8), { live: number(), highest: number() });
-  const isClearing = reader.uint8() === 1;
+  const flags = reader.uint8();
+  const isClearing = (flags & IS_CLEARING) !== 0;
+  if ((flags & HAS_STREAM) !== 0) counts.stream = number();
   const deadline = reader.left === 0 ? undefined : readDeadline(reader);
   return { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing };
 }

@@ -78,8 +78,8 @@ export class ChangedSource implements Source {
   #added = 0;
   /** The sort keys of the added members, from the first walk in that order on. */
   readonly #sorted = new Map<Order, string[]>();
-  /** The last walk began with changed members, up to `rest`. Without it, each of many pops would pass all earlier ones. */
-  #passed: { readonly span: Span; rest: Span } | undefined;
+  /** The last walk in each direction began with changed members, up to `rest`. Without it, each of many pops would pass all earlier ones. */
+  readonly #passed: ({ readonly span: Span; rest: Span } | undefined)[] = [];
 
   constructor(below: Source) {
     this.type = below.type;
@@ -127,9 +127,9 @@ export class ChangedSource implements Source {
   }
 
   *#unchanged(span: Span): Iterable<Held> {
-    const last = this.#passed?.span;
-    const isSame = last?.by === span.by && last.from === span.from && last.to === span.to && last.reverse === span.reverse;
-    const passed = (this.#passed = isSame ? this.#passed! : { span, rest: span });
+    const last = this.#passed[Number(span.reverse)];
+    const isSame = last?.span.by === span.by && last.span.from === span.from && last.span.to === span.to;
+    const passed = (this.#passed[Number(span.reverse)] = isSame ? last : { span, rest: span });
     let isAtStart = true;
     for (const member of this.#below.walk(passed.rest)) {
       if (!this.#changed.has(member.id)) {

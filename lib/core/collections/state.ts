@@ -1,7 +1,7 @@
 /**
  * What a key with member entries shows. The result depends only on the entries, so nodes that hold the same ones agree.
  *
- * Concurrent writes can leave several types in one key. One wins: the key's own value, then hash, set, sorted set and list in this order.
+ * Concurrent writes can leave several types in one key. One wins: the key's own value, then hash, set, sorted set, list and stream in this order.
  */
 import { dotsShown, tagOf } from "../data/condition.ts";
 import { siblingsIn } from "../data/codec.ts";

@@ -21,7 +21,7 @@ interface Expiry {
   readonly keptExpiryMs: number | undefined;
 }
 
-/** Throws for a list or a sorted set, with `why` as the reason. */
+/** Throws for any other type, with `why` as the reason. */
 export function wholeWritesOf({ steps, result }: Plan, why: string, { expiresAtMs, keptExpiryMs }: Expiry): WholeWrites {
   const parts = partsPolicyOf(result.type, why);
   const writtenIds = new Set(steps.filter(({ change }) => change.kind !== "increment").map(({ id }) => id));

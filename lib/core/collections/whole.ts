@@ -3,7 +3,7 @@
  * do agreed keys. Commands read and change them like any other collection, at a cost that grows with their size.
  */
 import { cachedParser } from "../data/parse-cache.ts";
-import { CollectionError, type Collection, type CollectionType } from "../interface/collections.ts";
+import { canBeWhole, CollectionError, TYPE_NAMES, type Collection, type CollectionType } from "../interface/collections.ts";
 import type { KvValue } from "../interface/kv.ts";
 import type { PartsPolicy, PolicyName } from "../policy/names.ts";
 import { textOf, type Stored } from "../policy/stored.ts";
@@ -55,10 +55,10 @@ const parseWhole = cachedParser((value): Source => {
   return sourceOf(type, membersInJson(type, textOf({ value })) ?? []);
 });
 
-/** The policy under which a whole value of this type merges. `because` completes the error for a list or a sorted set. */
+/** The policy under which a whole value of this type merges. `because` completes the error for a type that has none. */
 export function partsPolicyOf(type: CollectionType, because: string): PartsPolicy {
-  if (type === "hash" || type === "set") return type === "hash" ? "fields" : "union";
-  throw new CollectionError("unsupported", `this key cannot hold a ${type === "list" ? "list" : "sorted set"}: ${because}`);
+  if (canBeWhole(type)) return type === "hash" ? "fields" : "union";
+  throw new CollectionError("unsupported", `this key cannot hold a ${TYPE_NAMES[type]}: ${because}`);
 }
 
 /** The expiry times, by field name, that a whole value must be told after these steps; 0 means never. */

@@ -36,6 +36,13 @@ export function isMemberKey(key: EntryKey): boolean {
   return key.charCodeAt(0) === FIRST_BYTE && key.startsWith(MEMBERS);
 }
 
+/** The part letter of a stream's members. */
+export const STREAM_PART = "x";
+
+export function isStreamKey(key: EntryKey): boolean {
+  return isMemberKey(key) && key[OWNER_AT + ownerOf(key).length] === STREAM_PART;
+}
+
 /** The prefix of all entries of the collection at this key. */
 export function membersPrefix(key: EntryKey): EntryKey {
   return MEMBERS + String(key.length).padStart(LENGTH_DIGITS, "0") + key;

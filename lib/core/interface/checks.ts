@@ -69,7 +69,7 @@ export function checkCollectionWrite(
     const checked = json === undefined ? undefined : validateJson(json);
     if (checked?.ok === false) throw invalid(`a member is not JSON (${checked.problem})`);
     const value = json === undefined ? ("value" in change ? (change.value?.length ?? 0) : 0) : Buffer.byteLength(json) - 2;
-    const name = "name" in change && type !== "list" ? change.name.length : 0;
+    const name = "name" in change && type !== "list" && type !== "stream" ? change.name.length : 0;
     if (Math.max(name, value) > bytesMax && change.kind !== "remove") {
       const message = `a member has ${Math.max(name, value)} bytes; the limit on this node is ${bytesMax} (--max-value)`;
       throw new ConcordError("too-large", message, { operation });

@@ -1,5 +1,5 @@
 /**
- * Hashes, sets, sorted sets and lists, as commands read and change them (lib/core/collections/README.md).
+ * Hashes, sets, sorted sets, lists and streams, as commands read and change them (lib/core/collections/README.md).
  *
  * Read: `collectionOf(kv.get(key), policy)` (lib/core/collections/whole.ts). The value's `tag` and `expiresAtMs` are the collection's.
  * Write: `kv.write([{ key, collection: { type, changes } }])`, with a condition if the changes depend on a read. The receipt reports what
@@ -7,10 +7,18 @@
  */
 import { ConcordError } from "../errors.ts";
 
-export const COLLECTION_TYPES = ["hash", "set", "zset", "list"] as const;
+export const COLLECTION_TYPES = ["hash", "set", "zset", "list", "stream"] as const;
 
 export type CollectionType = (typeof COLLECTION_TYPES)[number];
 
+export const TYPE_NAMES = { hash: "hash", set: "set", zset: "sorted set", list: "list", stream: "stream" } as const;
+
+/** Whether a collection of this type can be stored as one JSON value, as agreed keys and very long keys are. */
+export function canBeWhole(type: CollectionType): type is "hash" | "set" {
+  return type === "hash" || type === "set";
+}
+
+/** The members of a stream have a format of their own (lib/core/collections/stream.ts). */
 export interface CollectionMember {
   /** A field name or an element. In a list: the element's position, which is opaque and sorts in list order. */
   readonly name: Buffer;

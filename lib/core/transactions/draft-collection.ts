@@ -11,7 +11,7 @@ import { keepTtl, type Delete, type Members, type Put } from "../interface/opera
 import type { PolicyName } from "../policy/names.ts";
 import { expiryAfter, NEVER, UNSTORED, type DraftedKey, type DraftOptions, type Expiry } from "./drafted-key.ts";
 
-const RULES: Record<CollectionType, PolicyName> = { hash: "fields", set: "union", zset: "latest", list: "latest" };
+const RULES: Record<CollectionType, PolicyName> = { hash: "fields", set: "union", zset: "latest", list: "latest", stream: "latest" };
 
 export interface MembersPlan extends Plan {
   /** The collection that is changed; undefined if the operation starts a new one. */

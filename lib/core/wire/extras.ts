@@ -27,6 +27,8 @@ export interface Extras {
   readonly takesDeltas?: boolean | undefined;
   /** In a pong: the sender shows member entries as collections (lib/core/collections/README.md). */
   readonly storesMembers?: boolean | undefined;
+  /** In a ping: the sender knows streams. */
+  readonly storesStreams?: boolean | undefined;
   /** In a ping: the sender's cluster identity. */
   readonly cluster?: ClusterGossip | undefined;
   /** In a ping: the sender's member list, or its hash. */
@@ -81,6 +83,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   takesDeltas: { number: 17, write: (writer, takes) => writer.uint8(takes ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   storesMembers: { number: 18, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   memberSum: { number: 19, write: (writer, sum) => writer.fixedChars(sum), read: (reader) => reader.fixedChars(16) },
+  storesStreams: { number: 20, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },

@@ -75,8 +75,9 @@ export interface ClusterGossip {
 export interface SavedMember extends GossipMember {
   /** When this node learned that the member is gone, by this machine's clock; 0 for a current member. */
   readonly goneMs: number;
-  /** What it last announced (`Extras.storesMembers`). */
+  /** What it last announced (`Extras`). */
   readonly storesMembers?: boolean | undefined;
+  readonly storesStreams?: boolean | undefined;
 }
 
 export interface SavedCluster {
@@ -187,7 +188,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
   try {
     const { cluster, members, term } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
-      const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers } = row;
+      const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams } = row;
       const isValid =
         typeof name === "string" && Number.isSafeInteger(version) && MEMBERSHIP_STATES.includes(belongs) && Number.isFinite(goneMs);
       if (!isValid || !addresses.every((address) => typeof address === "string")) throw malformed("an invalid member");
@@ -201,6 +202,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
         addresses,
         goneMs,
         ...(typeof storesMembers === "boolean" && { storesMembers }),
+        ...(storesStreams === true && { storesStreams }),
       };
     });
     const ids = cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf);

@@ -50,6 +50,7 @@ const READ_BACK: Step = {
     ...KEYS.flatMap((key) => ["TYPE", "TTL", "GET", "HGETALL", "SMEMBERS"].map((name) => [name, key])),
     ...["l", "m"].map((key) => ["LRANGE", key, "0", "-1"]),
     ...["z", "y"].map((key) => ["ZRANGE", key, "0", "-1", "WITHSCORES"]),
+    ...["x", "y"].map((key) => ["XINFO", "STREAM", key, "FULL", "COUNT", "0"]),
     ...["15", "1", "0"].flatMap((database) => [
       ["SELECT", database],
       ["KEYS", "*"],
@@ -105,12 +106,15 @@ function isSame(name: string, redis: Resp, node: Resp): boolean {
 const UNORDERED = /^(?:KEYS|HKEYS|HVALS|HRANDFIELD|SPOP|SRANDMEMBER|ZRANDMEMBER|SMEMBERS|SUNION|SINTER|SDIFF|SSCAN)$/;
 const UNORDERED_PAIRS = /^(?:HGETALL|HSCAN|ZSCAN)$/;
 
-/** Removes what Redis itself leaves unspecified: the order within a collection. */
+const MEMORY_SIZES = new Set<Resp | undefined>(["$radix-tree-keys", "$radix-tree-nodes"]);
+
+/** Removes what Redis itself leaves unspecified: the order within a collection, and the layout of a stream in memory. */
 function normalize(name: string, reply: Resp): unknown {
   if (typeof reply === "string") return reply;
-  const { type, items } = reply;
+  const { type } = reply;
+  const items = reply.items.filter((_, at) => name !== "XINFO" || !MEMORY_SIZES.has(reply.items[at - 1]));
   if (items.some((item) => typeof item !== "string")) return { type, items: items.map((item) => normalize(name, item)) };
   const texts = items as readonly string[];
   if (UNORDERED_PAIRS.test(name)) return { type, items: texts.flatMap((text, i) => (i % 2 === 0 ? `${text} ${texts[i + 1]}` : [])).sort() };
-  return UNORDERED.test(name) ? { type, items: texts.toSorted() } : reply;
+  return UNORDERED.test(name) ? { type, items: texts.toSorted() } : { type, items };
 }

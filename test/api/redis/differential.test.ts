@@ -7,7 +7,7 @@ import { startTestNode } from "../../support/nodes.ts";
 import { SEED, holdsAsync } from "../../support/property.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
 import { DIFFERENCES } from "./differences.ts";
-import { anyOrderedProgram, anyProgram, type Step } from "./random-commands.ts";
+import { anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
 import { connectResp, type Send } from "./resp-client.ts";
 
 const RUNS = Number(process.env["RUNS"] ?? 100);
@@ -46,6 +46,12 @@ for (const protocol of ["2", "3"]) {
     const property = fc.asyncProperty(anyOrderedProgram, (program) => assertSame(redis, node, program));
     await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
   });
+
+  test(`random programs with streams get the same replies in RESP${protocol}`, async (t) => {
+    const [redis, node] = await (await startBoth(t))(protocol);
+    const property = fc.asyncProperty(anyStreamProgram, (program) => assertSame(redis, node, program));
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+  });
 }
 
 const CORNER_CASES = [
@@ -64,6 +70,8 @@ const CORNER_CASES = [
   "RPUSH l 3 1 2; MSET w1 9 w2 8 w3 7; HSET h2 f x; SORT l; SORT l BY w* GET h*->f GET #; SORT_RO l BY nosort DESC; SORT l LIMIT 1",
   "SELECT 1; WATCH a; SELECT 0; SET a 1; MULTI; SELECT 15; SET a 2; EXEC; GET a; SELECT 1; WATCH a; SET a 1; DEL a; MULTI; SELECT 0; EXEC; GET a",
   "SELECT 1; RPUSH l x y; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('LMPOP',1,'l','LEFT')} 1 l; SET a 1; RANDOMKEY; SCAN 0",
+  "XADD x 1 f 1; XREAD BLOCK 0 STREAMS x 0; XREAD BLOCK 1 STREAMS x y $ 0; XREAD BLOCK -1 STREAMS x 0; MULTI; XREAD BLOCK 0 STREAMS x $; EXEC",
+  "XADD x 18446744073709551615-7 f 1; XADD x * f 2; XADD x MAXLEN ~ 0 * f 3; XADD x MAXLEN ~ 5 LIMIT 9 * f 4; XSETID x 1; XREAD STREAMS x >",
   "AUTH default secret; AUTH secret",
   "HMSET h f 1; APPEND h x; SETRANGE h 0 x; GETSET h x; GETDEL h; GETEX h; SET h x GET",
   "SET a 1 NX NX; GETEX a EX 0; SET a 2 EXAT 0; EXPIRE a 100000 NX NX; COPY a b REPLACE DB 0; SMOVE s a x",

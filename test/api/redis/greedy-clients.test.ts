@@ -28,6 +28,7 @@ const KEYS: Readonly<Record<string, readonly string[]>> = {
   set: ["SADD", LARGE],
   zset: ["ZADD", "1", LARGE],
   list: ["RPUSH", LARGE],
+  stream: ["XADD", "1", "f", LARGE],
 };
 
 const ORDINARY = { word: "f", number: "1", repeats: 1 };

@@ -10,7 +10,7 @@ export type Step =
 
 const utf8 = (text: string): string => Buffer.from(text).toString("latin1");
 
-export const KEYS = ["a", "b", "h", "s", utf8("{ü} *"), "l", "m", "z", "y"];
+export const KEYS = ["a", "b", "h", "s", utf8("{ü} *"), "l", "m", "z", "y", "x"];
 
 const JSON_LIKE = ['{"a": 1}', '{"f":1}', "{abc}", "{", "{}", "[]", "[1,2]", "[", '"quoted"', '"', "null", "true", "__proto__"];
 const NUMBERS = ["0", "1", "-1", "7", "10", "-0", "007", "+5", " 1", "1.0", "1.5", "-0.25", ".5", "5.", "1e3", "1E2"];
@@ -21,6 +21,8 @@ const BYTES = ["\xff\xfe", "\xc3", "\xed\xa0\x80"];
 const of = (...words: string[]): fc.Arbitrary<string> => fc.constantFrom(...words);
 const mostly = <T>(usual: fc.Arbitrary<T>, rare: fc.Arbitrary<T>): fc.Arbitrary<T> =>
   fc.oneof({ arbitrary: usual, weight: 6 }, { arbitrary: rare, weight: 1 });
+
+const UINT64_MAX = "18446744073709551615";
 
 const key = of(...KEYS);
 const value = fc.oneof(of(...JSON_LIKE), of(...NUMBERS), of(...NUMBERS.slice(0, 5)), of(...TEXTS), of(...BIG_NUMBERS, ...BYTES));
@@ -34,6 +36,13 @@ const PLACEHOLDERS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   set: mostly(of("s", KEYS[4]!), key),
   list: mostly(of("l", "l", "m"), key),
   zset: mostly(of("z", "z", "y"), key),
+  stream: mostly(of("x", "x", "y"), key),
+  id: mostly(
+    of("1", "1-1", "2-0", "2-5", "3", "5-1", "9-9", "10-0", "256-0"),
+    of("0", "0-1", "x", "1-", "-", `7-${UINT64_MAX}`, `${UINT64_MAX}-${UINT64_MAX}`, "18446744073709551616"),
+  ),
+  fresh: of("1-*", "2-*", "2-*", "7-*", "16-*", "0-*"),
+  edge: mostly(of("-", "+", "2", "(2", "2-1", "(2-1", "7", "(7-0"), of("(-", "(0-0", "x", `(${UINT64_MAX}-${UINT64_MAX}`)),
   item: mostly(of("f", "g", "1", "2"), value),
   // Sums and products of these are exact, so Redis 7.0 prints them as later versions do.
   score: mostly(of("0", "1", "1", "2", "-3", "1.5", "-0.25", "1e2"), of("inf", "-inf", "+inf", "nan", "x", "", " 1", "1e400")),
@@ -101,6 +110,16 @@ const ORDERED_TEMPLATES = `
   ZDIFF 2 zset zset WITHSCORES; ZUNIONSTORE zset 2 zset set; ZINTERSTORE key 2 zset zset WEIGHTS weight weight; ZDIFFSTORE zset 2 zset zset
   ZINTERCARD 2 zset zset LIMIT some; ZUNION some zset zset`;
 
+/** The id `*` depends on the clock, and trimming with `~` on Redis's memory layout. */
+const STREAM_TEMPLATES = `
+  XADD stream id field value; XADD stream fresh field value; XADD stream fresh f 1 f 2; XADD stream fresh field value field; XLEN stream
+  XADD stream MAXLEN some fresh field value; XADD stream MINID = id fresh f 1; XADD stream NOMKSTREAM MAXLEN = some id f 1
+  XADD stream MAXLEN 1 LIMIT 1 fresh f 1; XTRIM stream MAXLEN some; XTRIM stream MINID id; XTRIM stream MAXLEN 1 MINID 1; XTRIM stream LIMIT 1
+  XDEL stream id; XDEL stream 2-0 1-0 2-1 2-0; XSETID stream 16-3; XSETID stream 20 ENTRIESADDED some MAXDELETEDID id
+  XRANGE stream - +; XRANGE stream edge edge; XRANGE stream edge + COUNT some; XREVRANGE stream edge edge; XREVRANGE stream + edge COUNT some
+  XREAD STREAMS stream id; XREAD COUNT some STREAMS x y 0 id; XREAD STREAMS stream $; XREAD STREAMS x y 0; XINFO STREAM stream
+  XINFO STREAM stream FULL COUNT some; TYPE stream; EXISTS stream; COPY stream stream REPLACE; RENAME stream stream; DEL stream; EXPIRE stream time`;
+
 const DATABASE_TEMPLATES =
   "SELECT database; SELECT database; SELECT database; MOVE key database; COPY key key DB database REPLACE; FLUSHDB";
 
@@ -116,7 +135,9 @@ function programsOf(...templates: readonly string[]): fc.Arbitrary<readonly Step
   const commands = listOf(command.filter(([name]) => !["KEYS", "DBSIZE", "FLUSHDB"].includes(name!)));
   // Blocking commands run only in MULTI. Redis checks its timeouts only ten times a second, and 7.0 refuses them in scripts.
   const plain = listOf(command.filter(([name]) => !name!.startsWith("B")));
-  const isAwaited = (step: Step): boolean => step.kind === "multi" && step.watch !== undefined && step.commands[0]![0]!.startsWith("B");
+  // Redis 7.0 also fails to tell watchers of XSETID.
+  const isAwaited = (step: Step): boolean =>
+    step.kind === "multi" && step.watch !== undefined && /^(?:B|XSETID)/.test(step.commands[0]![0]!);
   const step: fc.Arbitrary<Step> = fc.oneof(
     fc.record({ kind: fc.constant("plain" as const), commands: plain }),
     fc.record({ kind: fc.constant("script" as const), commands: commands.map((all) => all.filter(([name]) => !name!.startsWith("B"))) }),
@@ -137,6 +158,11 @@ export const anyProgram = programsOf(TEMPLATES);
 export const anyOrderedProgram = fc.oneof(
   programsOf(ORDERED_TEMPLATES, "DEL key; EXPIRE key time; RENAME key key; SADD set element element"),
   programsOf(ORDERED_TEMPLATES, TEMPLATES, DATABASE_TEMPLATES, DATABASE_TEMPLATES),
+);
+
+export const anyStreamProgram = fc.oneof(
+  programsOf(STREAM_TEMPLATES),
+  programsOf(STREAM_TEMPLATES, "SET string value; GET key; SELECT database; MOVE stream database"),
 );
 
 /** Any two times of a program are at least this many seconds apart, so that no result depends on how fast it runs. */

@@ -52,8 +52,15 @@ function wordFor(command: string, placeholder: string, { key, word, number }: Fi
   const ends = command.includes("LEX") ? ["-", "+"] : ["-inf", "+inf"];
   const fixed: Readonly<Record<string, string>> = {
     ...{ destination: "other", new: "other", pattern: command.startsWith("SORT") ? "#" : "*", type: "set", cursor: "0", database: "1" },
+    ...{ id: command === "XADD" ? "*" : command === "XREAD" ? "0" : "1", first: "-", last: "+" },
     ...{ start: "0", stop: "-1", end: "-1", min: ends[0]!, max: ends[1]!, script: "return ARGV", flags: "", version: "3" },
-    ...{ seconds: command.startsWith("B") ? "0.001" : "100", milliseconds: "100000", microseconds: "100000", nodes: "0", local: "0" },
+    ...{
+      seconds: command.startsWith("B") ? "0.001" : "100",
+      milliseconds: command === "XREAD" ? "1" : "100000",
+      microseconds: "100000",
+      nodes: "0",
+      local: "0",
+    },
   };
   const found = fixed[placeholder];
   if (found === undefined) throw new Error(`${command} has the placeholder "${placeholder}": say here what it stands for`);

@@ -124,7 +124,7 @@ test.serial("errors name their cause", async (t) => {
     ["\nerror('mine')", /^-ERR user_script:2: mine$/],
     ["return 1 +", /^-ERR Error compiling script.*user_script:1: unexpected symbol/],
     ["return io", /^-ERR Script attempted to access nonexistent global variable 'io'$/],
-    ["return redis.call('XADD', 'a', 'b')", /XADD is not supported/],
+    ["return redis.call('XACK', 'a', 'b')", /XACK is not supported/],
     ["return redis.call('KEYS', '*')", /KEYS is not allowed in a script/],
     ["return struct.pack('>i8', 2^40)", /integers of up to 4 bytes/],
     ["redis.setresp(3)", /RESP2 only/],

@@ -1,9 +1,10 @@
 /**
- * The clients that wait in a blocking pop on this node.
+ * The clients that wait in a blocking pop or XREAD on this node.
  *
  * The node's watch wakes them, so it does not matter which node or protocol accepted the push. A woken client tries an ordinary pop, and
  * waits again if another was faster. Clients are served in the order of their arrival: none takes from a key while an earlier one waits.
  */
+import type { Collection } from "../../../core/interface/collections.ts";
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import type { Blocking, Pop, CommandContext, Taken } from "../command.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
@@ -27,9 +28,13 @@ const RECHECK_MS = 5_000;
 /** Pops without waiting. Resolves with `otherwise` if no key has members. */
 export function popFirst(store: CommandContext, pop: Pop, otherwise: Reply): Promise<Reply> {
   return store.groups.run(store, keysUsedBy(pop), async (draft) => {
-    const key = pop.keys.find((one) => readCollection(draft, pop.type, one).count > 0);
+    const key = pop.keys.find((one, index) => isReady(pop, readCollection(draft, pop.type, one), index));
     return key === undefined ? otherwise : (await pop.take(draft, key)).reply;
   });
+}
+
+function isReady({ hasNews }: Pop, collection: Collection, index: number): boolean {
+  return collection.count > 0 && hasNews?.(collection, index) !== false;
 }
 
 function keysUsedBy({ keys, destination }: Pop): readonly Buffer[] {
@@ -82,7 +87,7 @@ export class WaitingClients implements Blocking {
       waiter.isWoken = false;
       await store.groups.run(store, keysUsedBy(waiter.pop), async (draft) => {
         waiter.taken = undefined;
-        const key = signal.aborted ? undefined : waiter.pop.keys.find((one, i) => this.#mayTake(draft, waiter, one, waiter.names[i]!));
+        const key = signal.aborted ? undefined : waiter.pop.keys.find((_, index) => this.#mayTake(draft, waiter, index));
         if (key !== undefined) waiter.taken = await waiter.pop.take(draft, key);
         return null;
       });
@@ -95,23 +100,25 @@ export class WaitingClients implements Blocking {
   }
 
   /** As in Redis, a key of another type is an error only when the command arrives. */
-  #mayTake(draft: CommandContext, waiter: Waiter, key: Buffer, name: string): boolean {
-    const { type } = waiter.pop;
+  #mayTake(draft: CommandContext, waiter: Waiter, index: number): boolean {
+    const { type, keys } = waiter.pop;
+    const key = keys[index]!;
     const collection = waiter.isBlocked ? draft.values.get(key)?.collection : readCollection(draft, type, key);
-    if (collection?.type !== type || collection.count === 0) return false;
-    for (const earlier of this.#queues.get(name)!) {
+    if (collection?.type !== type || !isReady(waiter.pop, collection, index)) return false;
+    if (type === "stream") return true;
+    for (const earlier of this.#queues.get(waiter.names[index]!)!) {
       if (earlier === waiter) break;
       if (earlier.pop.type === type && earlier.taken === undefined) return false;
     }
     return true;
   }
 
-  /** Wakes as many waiters as the key has members. */
+  /** Wakes as many waiters as the key has members, or all readers of a stream. */
   #offer(name: string, value: KvValue | undefined): void {
     const queue = this.#queues.get(name);
     if (queue === undefined || value?.collection === undefined) return;
     const { type } = value.collection;
-    let { count } = value.collection;
+    let count = type === "stream" ? Infinity : value.collection.count;
     for (const waiter of queue) {
       if (waiter.pop.type !== type || waiter.taken !== undefined) continue;
       if (count-- === 0) return;

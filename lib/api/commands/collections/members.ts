@@ -1,5 +1,5 @@
 /**
- * What the commands of hashes, sets, sorted sets and lists share. A command is of one of three kinds:
+ * What the commands of hashes, sets, sorted sets, lists and streams share. A command is of one of three kinds:
  *
  * - It reads members.
  * - It writes without reading, and builds its reply from the receipt. Such writes are pipelined like SET.

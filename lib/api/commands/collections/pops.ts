@@ -23,7 +23,7 @@ import { pushesOf, type End } from "./lists.ts";
 import { describe, parseCount, parseIndex, readCollection, removalsOf, splitKeys, writeMembers, type Args, type Head } from "./members.ts";
 import { additionsOf, doubleIn, replyWith, scoreOf } from "./sorted-sets.ts";
 
-type Type = Pop["type"];
+type Type = "list" | "zset";
 
 /** The lowest scores are at the left end of a sorted set. */
 const ENDS = { list: ["LEFT", "RIGHT"], zset: ["MIN", "MAX"] } as const;

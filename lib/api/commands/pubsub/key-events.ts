@@ -21,7 +21,7 @@ export interface KeyEvents {
 
 const [TO_KEYSPACE, TO_KEYEVENT] = ["K", "E"];
 
-/** The event classes that `A` stands for. Streams and modules never produce events. */
+/** The event classes that `A` stands for. Modules never produce events. */
 const CLASSES = "g$lshzxetd";
 const OTHERS = "KEnm";
 
@@ -32,6 +32,7 @@ const EVENTS = {
   set: { event: "sadd", flag: "s" },
   zset: { event: "zadd", flag: "z" },
   list: { event: "rpush", flag: "l" },
+  stream: { event: "xadd", flag: "t" },
 } as const;
 const REMOVALS = { delete: { event: "del", flag: "g" }, expire: { event: "expired", flag: "x" } } as const;
 

@@ -1,7 +1,7 @@
 /** The format in which a command, a script or a transaction travels to the node that holds its keys, and in which the reply returns. */
 import { ConcordError } from "../../../core/errors.ts";
 import { parseDatabase } from "../databases.ts";
-import { CommandError, Double, MultiReply, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
+import { CommandError, Double, MultiReply, NestedMap, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
 
 export interface Forwarded {
   /** Each command with its name first. */
@@ -58,6 +58,7 @@ function pack(reply: Reply): Packed {
   if (reply instanceof Pairs) return ["pairs", reply.pairs.map((pair) => pair.map(pack))];
   if (reply instanceof Push) return ["push", reply.parts.map(pack)];
   if (reply instanceof MultiReply) return ["several", reply.replies.map(pack)];
+  if (reply instanceof NestedMap) return ["nested map", [...reply].map((pair) => pair.map(pack))];
   if (reply instanceof Map) return ["map", [...(reply as ReadonlyMap<string, Reply>)].map((pair) => pair.map(pack))];
   const parts: Iterable<Reply> = reply;
   return [reply instanceof Set ? "set" : "array", [...parts].map(pack)];
@@ -77,6 +78,7 @@ function unpack(packed: unknown): Reply {
   if (type === "push") return new Push(parts());
   if (type === "several") return new MultiReply(parts());
   if (type === "map") return new Map(pairs<[string, Reply]>());
+  if (type === "nested map") return new NestedMap(pairs<[Buffer, Reply]>());
   if (type === "set") return new Set(parts());
   if (type === "array") return parts();
   throw new Error(`unknown reply type ${type}`);

@@ -10,6 +10,7 @@ import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError, followMoves, gather, isElsewhere, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
 import {
   checkArity,
+  effectOf,
   isScript,
   keysOf,
   type Command,
@@ -118,7 +119,7 @@ function joinReplies({ name, effect }: Command, parts: Parts<Reply>): Reply {
 
 async function forward(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
   const request = encodeForwarded({ commands: [await wordsOf(store, { command, args })], databases: [store.database], watched: undefined });
-  const signal = command.effect === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
+  const signal = effectOf(command, args) === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
   return unlessError(
     decodeForwardedReply(await source.runCommands!(request, { isWrite: command.effect !== "read", hasScript: isScript(command), signal })),
   );

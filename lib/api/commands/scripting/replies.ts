@@ -1,5 +1,5 @@
 /** Converts between the replies of commands and the values that are exchanged with a Lua worker. */
-import { Double, ELEMENT_BYTES, NULL_ARRAY, Pairs, CommandError, Status, type Reply } from "../reply.ts";
+import { Double, ELEMENT_BYTES, NestedMap, NULL_ARRAY, Pairs, CommandError, Status, type Reply } from "../reply.ts";
 import { MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
 
 /** The RESP2 form of a reply. Throws CommandError before it copies more than the limit: MGET can name one large value thousands of times. */
@@ -16,6 +16,7 @@ export function toValue(whole: Reply): Value {
     if (reply instanceof Status) return { ok: binary(reply.text) };
     if (reply instanceof CommandError) return { err: binary(reply.message) };
     if (reply instanceof Pairs) return reply.pairs.flat().map(convert);
+    if (reply instanceof NestedMap) return [...reply].map(convert);
     if (reply instanceof Map) return [...(reply as ReadonlyMap<string, Reply>)].flatMap((pair) => pair.map(convert));
     return Array.from(reply as Iterable<Reply>, convert);
   };

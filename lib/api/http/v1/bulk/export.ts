@@ -32,7 +32,9 @@ const members = {
   encoding: v.optional(v.pipe(v.literal("base64"), v.description("Absent for JSON and for text."))),
   ttl: v.optional(v.pipe(v.number(), v.description("Seconds until the value expires."))),
   merge: v.optional(v.pipe(v.picklist(MERGES), v.description("The merge policy under which the value is merged with other writes."))),
-  collection: v.optional(v.pipe(v.picklist(["zset", "list"]), v.description("The value is a sorted set (an object of scores) or a list."))),
+  collection: v.optional(
+    v.pipe(v.picklist(["zset", "list", "stream"]), v.description("The value is a sorted set (an object of scores), a list or a stream.")),
+  ),
   fieldTtls: v.optional(
     v.pipe(v.record(v.string(), v.number()), v.description("With merge=fields: seconds until each property expires, by name.")),
   ),

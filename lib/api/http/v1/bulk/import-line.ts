@@ -86,7 +86,7 @@ function valueIn(members: Members, { valueBytesMax, onIgnored }: LineOptions): W
   const continues = members.has("continues") ? Number(members.get("continues")) : undefined;
   const collection = collectionIn(members, { contentType, value }, bytes !== undefined || continues !== undefined);
   if (continues !== undefined && (collection === undefined || !Number.isSafeInteger(continues) || continues < 1 || members.has("siblings")))
-    throw new HttpError(400, '"continues" must be the number of members in the earlier lines of a hash, set, sorted set or list');
+    throw new HttpError(400, '"continues" must be the number of members in the earlier lines of a collection');
   if (bytes !== undefined && collection === undefined)
     throw new HttpError(413, `the value has ${bytes} bytes; the limit is ${valueBytesMax}`);
   const seconds = members.get("ttl") ?? members.get("expiresIn") ?? "null";
@@ -145,11 +145,17 @@ function collectionIn(
 ): CollectionType | undefined {
   const type = stringIn(members, "collection");
   if (type === undefined) return isLarge ? TYPES_BY_MERGE.get(stringIn(members, "merge")) : undefined;
-  if (type !== "zset" && type !== "list")
-    throw new HttpError(400, `"collection" is ${JSON.stringify(type.slice(0, 60))}; use zset or list`);
+  if (type !== "zset" && type !== "list" && type !== "stream")
+    throw new HttpError(400, `"collection" is ${JSON.stringify(type.slice(0, 60))}; use zset, list or stream`);
   if (contentType === "" && membersInJson(type, Buffer.from(value).toString("utf8")) !== undefined) return type;
-  throw new HttpError(400, `"collection" is ${type}, so "value" must be ${type === "list" ? "an array" : "an object of numbers"}`);
+  throw new HttpError(400, `"collection" is ${type}, so "value" must be ${SHAPES[type]}`);
 }
+
+const SHAPES = {
+  zset: "an object of numbers",
+  list: "an array",
+  stream: 'an array of records such as {"id":"1-0","fields":["name","value"]}',
+};
 
 const TYPES_BY_MERGE = new Map<string | undefined, CollectionType>([
   ["fields", "hash"],

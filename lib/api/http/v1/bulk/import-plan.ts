@@ -52,7 +52,7 @@ export function planKey(kv: KeyReader, { key, values }: WantedKey, policy: Polic
 function planContinuation(key: string, wanted: WantedValue, current: Collection | undefined): KeyPlan {
   const type = wanted.collection!;
   const count = current?.type === type ? current.count : 0;
-  const hasEarlierLines = count >= (type === "list" ? wanted.continues! : 1);
+  const hasEarlierLines = count >= (type === "list" || type === "stream" ? wanted.continues! : 1);
   // The condition keeps a key that has just expired or been deleted from returning with its last members.
   const operations = inSlices(additionsIn(type, wanted)).map((changes): KeyOperation => ({
     kind: "members",

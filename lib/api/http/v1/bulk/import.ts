@@ -8,6 +8,7 @@ import { isUtf8 } from "node:buffer";
 import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
 import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
+import { canBeWhole } from "../../../../core/interface/collections.ts";
 import { checkCollectionWrite } from "../../../../core/interface/checks.ts";
 import type { KeyOperation } from "../../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
@@ -217,10 +218,9 @@ function problemWith(wanted: WantedKey, operations: readonly KeyOperation[], pol
   if (problem !== undefined) return problem;
   const collections = operations.flatMap((operation) => (operation.kind === "members" ? operation.collection : []));
   const isStoredWhole = policy === "agreed" || Buffer.byteLength(wanted.key) > COLLECTION_KEY_BYTES_MAX;
-  const needsMembers =
-    isContinuation(wanted) || collections.length > 1 || collections.some(({ type }) => type === "list" || type === "zset");
+  const needsMembers = isContinuation(wanted) || collections.length > 1 || collections.some(({ type }) => !canBeWhole(type));
   if (isStoredWhole && needsMembers)
-    return `an agreed key, or a key of over ${COLLECTION_KEY_BYTES_MAX} bytes, cannot hold a list, a sorted set or a collection of this size`;
+    return `an agreed key, or a key of over ${COLLECTION_KEY_BYTES_MAX} bytes, cannot hold a list, a sorted set, a stream or a collection of this size`;
   try {
     for (const collection of collections) checkCollectionWrite(collection, policy, bytesMax, 0);
     return undefined;
