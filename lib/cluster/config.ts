@@ -25,14 +25,14 @@ export const REPLICA_DEFAULTS: ReplicaDefaults = {
   firstStepEntries: 16,
   /** A few milliseconds when joining into a context with 100,000 ranges. */
   stepRangesMax: 16_384,
-  /** One or two seconds of writes at full speed. */
-  pushKeysMax: 16_384,
+  /** A few seconds of writes at full speed. The log holds no values, so it then takes about 15 MB. */
+  pushKeysMax: 65_536,
   /**
    * Applies only under load, and not to writes that wait for copies. Each batch costs a request and a disk write on the peer: at 25 ms,
    * three nodes on one machine accepted about 6% fewer writes.
    */
   pushEveryMs: 50,
-  /** A push normally takes milliseconds. After this time the batch counts as lost and is left to repair. */
+  /** A push normally takes milliseconds. After this time it is sent once more, and then left to repair. */
   pushTimeoutMs: 5_000,
   /** Shorter than the usual client timeout of ten seconds or more. */
   copiesTimeoutMs: 5_000,

@@ -36,7 +36,7 @@ const PATHS = [
     "repair-interrupted",
     "repair-behind",
   ],
-  ...["dropped", "new-incarnation", "incarnation-rotated", "push-dropped", "swept"],
+  ...["dropped", "new-incarnation", "incarnation-rotated", "push-dropped", "push-in-order", "gap-repaired", "swept"],
   ...["clock-far-ahead", "rebuilt", "peer-down", "peer-learned", "deletion-forgotten", "lost-for-good", "store-checked"],
   ...["visited", "told-visitor"],
   ...["healed-at-open", "scrubbed", "damage-touched", "set-apart", "read-refused", "refused-damaged", "all-refilled"],

@@ -134,9 +134,44 @@ const messages: readonly Mutant[] = [
   {
     name: "an acknowledgement that arrives twice counts for the next push",
     from: 15,
+    file: "lib/cluster/repair/push-stream.ts",
+    find: "if (push?.exchange !== exchange) return;",
+    replace: "if (push === undefined || exchange < 0) return;",
+  },
+  {
+    name: "stream: a push ends inside a write batch",
+    from: 14,
     file: "lib/cluster/repair/push.ts",
-    find: "if (this.#inFlight?.exchange !== exchange) return undefined;",
-    replace: "if (this.#inFlight === undefined || exchange < 0) return undefined;",
+    find: "const fits = count <= PUSH_ENTRIES_MAX &&",
+    replace: "const fits = count <= 2 &&",
+  },
+  {
+    name: "stream: the push after a lost one leaves out its changes",
+    from: 2,
+    file: "lib/cluster/repair/push-stream.ts",
+    find: "if (this.#isRepeating) this.skipTo(push.end, this.#sentMs);",
+    replace: "this.acknowledged = push.end;",
+  },
+  {
+    name: "stream: a refused push leaves no gap",
+    from: 74,
+    file: "lib/cluster/repair/push-stream.ts",
+    find: "else if (!accepted) this.skipTo(push.end, this.#sentMs);",
+    replace: "else if (!accepted) this.acknowledged = this.#start = push.end;",
+  },
+  {
+    name: "stream: any acknowledgement closes a gap",
+    from: 2,
+    file: "lib/cluster/repair/push-stream.ts",
+    find: "if (extras?.gap === this.gap) this.gap = undefined;",
+    replace: "this.gap = undefined;",
+  },
+  {
+    name: "stream: a gap is reported as repaired when the repair is only scheduled",
+    from: 2,
+    file: "lib/cluster/repair/puller.ts",
+    find: "if (this.#gaps.awaitedBy(peer) === undefined) return true;",
+    replace: "if (!isNew) return true;",
   },
   {
     name: "a reply claims dots that were written after it was built",
@@ -148,9 +183,9 @@ const messages: readonly Mutant[] = [
   {
     name: "a push queue without a limit",
     from: 8,
-    file: "lib/cluster/repair/push.ts",
-    find: "if (this.size >= this.#keysMax) droppedKeys",
-    replace: "if (this.size >= 1e6 * this.#keysMax) droppedKeys",
+    file: "lib/cluster/repair/pusher.ts",
+    find: "if (keys < this.#options.pushKeysMax) continue;",
+    replace: "if (keys < 1e6 * this.#options.pushKeysMax) continue;",
   },
 ];
 

@@ -13,7 +13,7 @@ import type { Message, Push, RepairAnswer, RepairRequest } from "../../lib/core/
 import type { Store } from "../../lib/core/store/store.ts";
 import { EntriesAnswer, answerRequest } from "../../lib/cluster/repair/answer.ts";
 import { Pull, type PullOptions, type PullResult } from "../../lib/cluster/repair/pull.ts";
-import { PushQueue } from "../../lib/cluster/repair/push.ts";
+import { PushLog } from "../../lib/cluster/repair/push.ts";
 import { START_MS } from "./deterministic.ts";
 import { inconsistencies, json, liveDots, openTestStore, stateOf, type TestStore } from "./stores.ts";
 
@@ -48,14 +48,15 @@ export class World {
   readonly #observed = new Set<string>();
   /** The tokens of earlier reads, for later writes on any node. */
   readonly #tokens: { readonly key: string; readonly dots: readonly Dot[] }[] = [];
-  readonly #queues: PushQueue[][];
+  /** Each side's log, and how far it has been sent to each other side. */
+  readonly #logs: { readonly log: PushLog; readonly sent: number[] }[];
   readonly #inFlight: { readonly to: number; readonly frame: Buffer }[] = [];
   readonly #sessions: (Session | undefined)[];
   #exchange = 0;
 
   private constructor(sides: TestStore[]) {
     this.sides = sides;
-    this.#queues = sides.map(() => sides.map(() => new PushQueue(1000)));
+    this.#logs = sides.map(({ store }) => ({ log: new PushLog(store), sent: [] }));
     this.#sessions = sides.map(() => undefined);
   }
 
@@ -103,10 +104,11 @@ export class World {
 
   /** Sends the next push. It may be delivered at any time, twice, or never. */
   push(from: number, to: number): void {
-    const queue = this.#queues[from]![to]!;
-    const push = queue.next(this.store(from), () => ++this.#exchange, 0);
-    if (push === undefined) return;
-    queue.finish(push.exchange);
+    const { log, sent } = this.#logs[from]!;
+    const { entries, context, end } = log.batchFrom(sent[to] ?? 0, String(to), { recent: [], takesDeltas: false });
+    if (from === to || entries.length === 0) return;
+    sent[to] = end;
+    const push = { kind: "push", exchange: ++this.#exchange, entries, context } as const;
     this.#inFlight.push({ to, frame: Buffer.from(encodeFrame(push)) });
   }
 
@@ -164,8 +166,8 @@ export class World {
   async restart(side: number): Promise<void> {
     await this.persist(side);
     this.giveUpPull(side);
-    for (const [to] of this.sides.entries()) this.#queues[side]![to] = new PushQueue(1000);
     this.sides[side] = await this.sides[side]!.reopen();
+    this.#logs[side] = { log: new PushLog(this.store(side)), sent: [] };
     assert.equal(this.sides[side].rebuilt, undefined);
   }
 
@@ -214,7 +216,7 @@ export class World {
   #note(side: number, change: Change, observed: readonly Dot[]): void {
     this.issued.push(formatDot(change.dot));
     for (const dot of observed) this.#observed.add(formatDot(dot));
-    for (const [to, queue] of this.#queues[side]!.entries()) if (to !== side) queue.add(change.key, change.entry.gone, undefined);
+    this.#logs[side]!.log.add(change.entry);
   }
 
   #token(key: string, choice: number): readonly Dot[] {

@@ -22,8 +22,8 @@ export class NodeReplication implements Replication {
 
   barrier(sinceMs: number, peers?: number): () => number {
     const { placement, membership } = this.#replica;
-    const nowMs = this.now();
-    const counts = [...placement.copies].flatMap(({ pusher }) => pusher.barrier(sinceMs, nowMs, peers) ?? []);
+    const now = this.#clock.now();
+    const counts = [...placement.copies].flatMap(({ pusher }) => pusher.barrier(sinceMs, now, peers) ?? []);
     if (counts.length === 0) return () => membership.members().filter(({ isUp }) => isUp).length;
     this.#wake();
     // Partitions have different holders.

@@ -24,9 +24,9 @@ export class Confirmations {
     return this.#membership.find(address)?.isUp === true ? this.#confirmed : -1;
   }
 
-  hurry(_peers: number, { monotonicMs }: Now): void {
+  hurry(_peers: number, now: Now): void {
     if ((this.#barriers.at(-1)?.position ?? this.#confirmed) === this.position) return;
-    const count = this.#pusher.barrier((this.#sinceMs ??= monotonicMs), monotonicMs) ?? (() => Infinity);
+    const count = this.#pusher.barrier((this.#sinceMs ??= now.monotonicMs), now) ?? (() => Infinity);
     this.#barriers.push({ position: this.position, count });
   }
 

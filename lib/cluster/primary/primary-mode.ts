@@ -162,9 +162,9 @@ export class PrimaryMode {
   #passOn(output: Output): Output[] {
     const { pusher } = this.#deps.copy;
     const events: Output[] = [];
-    for (const key of output.type === "arrived" ? output.keys : []) pusher.add(key, [], undefined, events);
+    for (const key of output.type === "arrived" ? output.keys : []) pusher.add(key, [], events);
     for (const change of output.type === "changed" ? output.changes : []) {
-      if ("theirs" in change) pusher.add(change.key, dotsOf(change.before.filter((old) => !holds(change.after, old))), undefined, events);
+      if ("theirs" in change) pusher.add(change.key, dotsOf(change.before.filter((old) => !holds(change.after, old))), events);
     }
     return events;
   }

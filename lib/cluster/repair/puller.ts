@@ -66,6 +66,8 @@ interface Session {
   readonly expected: number;
   /** The mark for which the peer awaited a receipt when the repair began. */
   readonly mark: string | undefined;
+  /** The gap in its pushes that the peer had announced when the repair began. */
+  readonly gap: string | undefined;
   exchange: number;
   /** A request is waiting for its response. */
   isAwaited: boolean;
@@ -92,6 +94,7 @@ export class Puller {
   #session: Session | undefined;
   readonly stalls = new Stalls();
   readonly receipts = new Receipts();
+  readonly #gaps = new Receipts();
   #isPaused = false;
   readonly #pageSize = new PageSize();
   #endedCount = 0;
@@ -163,6 +166,17 @@ export class Puller {
     return this.onTick(now);
   }
 
+  /** The peer has announced a gap in its pushes. Returns true if a repair that began after the announcement has closed it. */
+  onGap(peer: string, gap: number, now: Now): boolean {
+    const isNew = this.#gaps.awaitedBy(peer) !== String(gap);
+    this.#gaps.onMark(peer, String(gap));
+    if (this.#gaps.awaitedBy(peer) === undefined) return true;
+    // Clients wait for this repair, so the first attempt has no jitter.
+    if (isNew && this.#scheduled.get(peer)?.isManual === false) this.#scheduled.delete(peer);
+    if (!this.#scheduled.has(peer)) this.schedule(peer, !this.#behind.has(peer), now);
+    return false;
+  }
+
   /** This node's own data is frozen: the running repair ends, and none starts until `resume`. */
   pause(now: Now): Output[] {
     this.#isPaused = true;
@@ -226,6 +240,7 @@ export class Puller {
     this.#served.delete(peer);
     this.stalls.forget(peer);
     this.receipts.onMark(peer, undefined);
+    this.#gaps.onMark(peer, undefined);
     if (isManual) return [this.#ended({ peer, ...NEVER_STARTED, result: "interrupted", tookMs: 0, endedMs: now.wallMs })];
     return this.#session?.peer === peer && !this.#session.pull.hasLastPage ? this.#end("interrupted", now) : [];
   }
@@ -236,6 +251,7 @@ export class Puller {
    */
   abandon(now: Now): Output[] {
     this.receipts.revokeAll();
+    this.#gaps.revokeAll();
     const peer = this.#session?.peer;
     if (peer === undefined) return [];
     const outputs = this.#end("interrupted", now);
@@ -303,6 +319,7 @@ export class Puller {
         startedMs: now.monotonicMs,
         expected,
         mark,
+        gap: this.#gaps.awaitedBy(peer),
         exchange: 0,
         isAwaited: false,
         lastProgressMs: 0,
@@ -333,9 +350,10 @@ export class Puller {
   }
 
   #end(result: RepairReceipt["result"], now: Now, why?: string): Output[] {
-    const { peer, pull, startedMs, mark } = this.#session!;
+    const { peer, pull, startedMs, mark, gap } = this.#session!;
     pull.stop();
     if (result === "joined") this.receipts.onJoined(peer, mark, pull.mark);
+    if (result === "joined") this.#gaps.onJoined(peer, gap, gap);
     const refused: Output[] = pull.refused === undefined ? [] : [refusedOf(peer, pull.refused)];
     this.#session = undefined;
     if (result === "behind") this.#behind.set(peer, (this.#behind.get(peer) ?? 0) + 1);

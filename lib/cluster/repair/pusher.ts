@@ -3,6 +3,9 @@
  *
  * A client that requests two copies gets its reply when one peer has acknowledged the write as durable. On a timeout, the error reports how
  * many copies are confirmed. The write is not rolled back, and reaches the other nodes later.
+ *
+ * Under load, a push waits a few milliseconds to collect more changes. A client that waits for one more copy hurries only the push for the
+ * fastest peer. If that peer stalls, the push for the next one follows after the usual pause.
  */
 import type { Dot, Incarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -11,7 +14,9 @@ import type { PushAck } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
-import { PushQueue, recordsOf, type RecordOf } from "./push.ts";
+import { damageFound } from "./puller.ts";
+import { PushStream } from "./push-stream.ts";
+import { PUSH_ENTRIES_MAX, PushLog, type Batch, type LoggedChange } from "./push.ts";
 
 /** The part of the member list that the pusher needs. */
 export interface PushPeers {
@@ -22,16 +27,17 @@ export interface PushPeer {
   readonly address: string;
   readonly isUp: boolean;
   readonly takesDeltas?: boolean;
+  readonly instance?: string;
   /** When the peer last had the same summary as this copy. */
   readonly agreedMs?: number | undefined;
 }
 
 export interface PusherOptions {
-  /** Capacity of each peer's queue, in keys. */
+  /** A peer that lags by this many changes is left to repair. */
   readonly pushKeysMax: number;
-  /** The longest delay between batches that no client is waiting for. The first batch is sent immediately. */
+  /** The longest delay between pushes that no client is waiting for. The first is sent immediately. */
   readonly pushEveryMs: number;
-  /** An unacknowledged batch is abandoned after this long without progress. */
+  /** An unacknowledged push counts as lost after this long without progress. */
   readonly pushTimeoutMs: number;
   /** How long a write waits for its quorum. */
   readonly copiesTimeoutMs: number;
@@ -43,20 +49,20 @@ interface WaitingWrite {
   readonly dots: readonly (Dot | readonly Dot[] | undefined)[];
   readonly needed: number;
   readonly holders: Set<string>;
-  readonly parts: number;
-  /** For each peer, how many of the write's keys it has acknowledged. */
-  readonly acked: Map<string, number>;
+  /** Its part of the log. */
+  readonly from: number;
+  readonly to: number;
   readonly deadlineMs: number;
 }
-
-const NO_QUEUES: readonly PushQueue[] = [];
 
 export class Pusher {
   readonly #store: Store;
   readonly #peers: PushPeers;
   readonly #options: PusherOptions;
   readonly #nextExchange: () => number;
-  readonly #queues = new Map<string, PushQueue>();
+  readonly #log: PushLog;
+  readonly #streams = new Map<string, PushStream>();
+  /** In the order of the log, which is also that of the deadlines. */
   readonly #waiting = new Map<number, WaitingWrite>();
   /**
    * The incarnations whose values were added or removed here most recently, the latest last. Pushes from different nodes overtake each
@@ -70,31 +76,46 @@ export class Pusher {
   #wakeMs = -Infinity;
   /** The time of the last local change. Infinity until its batch ends. */
   #changedMs = -Infinity;
+  /** Until this time, peers with a gap are asked to repair at once and to report when they have. */
+  #asksUntilMs = -Infinity;
 
   constructor(store: Store, peers: PushPeers, options: PusherOptions, nextExchange: () => number) {
     this.#store = store;
     this.#peers = peers;
     this.#options = options;
     this.#nextExchange = nextExchange;
+    this.#log = new PushLog(store);
     store.listen(({ incarnation }) => this.#noteRecent(incarnation));
   }
 
+  /** The sequence number of the latest change, including those of the open write batch. */
+  get position(): number {
+    return this.#log.end;
+  }
+
+  /** The unsent changes, summed over the peers. */
   get queuedKeys(): number {
     let keys = 0;
-    for (const queue of this.#queues.values()) keys += queue.size;
+    for (const { sent } of this.#streams.values()) keys += this.position - sent;
     return keys;
   }
 
-  /** Backpressure signal: some peer's queue is at least half full. Background work should leave the remaining capacity to clients. */
+  /** Whether `flush` may have something to send. */
+  hasWork({ monotonicMs }: Now): boolean {
+    for (const stream of this.#streams.values()) if (this.#hasWorkFor(stream, monotonicMs)) return true;
+    return this.#store.touches.unsent.length > 0;
+  }
+
+  /** Backpressure signal: some peer's backlog is half of what a push can hold. Background work should leave the rest to clients. */
   get isCongested(): boolean {
-    const { pushKeysMax } = this.#options;
-    for (const queue of this.#queues.values()) if (2 * queue.size >= pushKeysMax) return true;
+    const limit = Math.min(this.#options.pushKeysMax, PUSH_ENTRIES_MAX);
+    for (const { acknowledged } of this.#streams.values()) if (2 * (this.position - acknowledged) >= limit) return true;
     return false;
   }
 
-  /** A client waits for some of the queued keys. */
+  /** A client waits for some of the unsent changes. */
   get isUrgent(): boolean {
-    for (const queue of this.#queues.values()) if (queue.isUrgent) return true;
+    for (const stream of this.#streams.values()) if (stream.isUrgent) return true;
     return false;
   }
 
@@ -102,105 +123,108 @@ export class Pusher {
     return this.#waiting.size;
   }
 
-  /** Queues a local change for the peers that hold the key. Appends any events to `outputs`. */
-  add(key: EntryKey, gone: readonly Dot[], ticket: number | undefined, outputs: Output[] = []): Output[] {
-    for (const { address, isUp } of this.#peers.members()) {
-      if (isUp) this.#addFor(address, key, gone, ticket, outputs);
-      else this.#noteLoss(address, Infinity);
-    }
+  /** The position up to which the peer durably holds everything; -1 while it is down or has a gap. */
+  confirmedBy(peer: string): number {
+    return this.#streams.get(peer)?.confirmedSince(-Infinity) ?? -1;
+  }
+
+  /** Logs a local change for the peers that hold the key. Appends any events to `outputs`. */
+  add(key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
+    this.#append({ key, gone }, outputs);
     this.#changedMs = Infinity;
-    return outputs;
   }
 
   /** Forwards a change received from one peer to the others. */
   forward(from: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
-    for (const { address, isUp } of this.#peers.members())
-      if (isUp && address !== from) this.#addFor(address, key, gone, undefined, outputs);
+    this.#append({ key, gone, isFor: (peer) => peer !== from }, outputs);
   }
 
-  /** Read repair: queues the key for one peer. Skips a peer that has left, because its queue would never be drained. */
+  /** Read repair: pushes the key to one peer. */
   addFor(address: string, key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
-    if (this.#peers.members().some((peer) => peer.address === address)) this.#addFor(address, key, gone, undefined, outputs);
+    if (this.#peers.members().some((peer) => peer.address === address))
+      this.#append({ key, gone, isFor: (peer) => peer === address }, outputs);
   }
 
-  /** Called after the write is applied locally. Returns the reply to the client, or undefined if it must wait for a quorum. */
-  replyOrWait(ticket: number, dots: WaitingWrite["dots"], copies: number, now: Now, pushedEntries?: number): Output | undefined {
-    const reply: Output = { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
-    if (copies <= 1) return reply;
-    const parts = pushedEntries ?? dots.filter((dot) => dot !== undefined).length;
-    if (parts === 0) return reply;
+  /** Call this after logging the changes of a write, which began at `from`. Returns the reply, or undefined if it must wait for a quorum. */
+  replyOrWait(ticket: number, dots: WaitingWrite["dots"], copies: number, from: number, now: Now): Output | undefined {
+    const to = this.position;
+    if (copies <= 1 || from === to) return { type: "answer-client", ticket, result: { ok: true, dots, copies: 1 } };
     if (this.#waiting.size >= this.#options.waitingWritesMax) {
       const error = new ConcordError("overloaded", "too many writes are waiting for copies; the write is stored on this node");
       return { type: "answer-client", ticket, result: { ok: false, error, copies: 1, dots } };
     }
-    for (const queue of this.#queues.values()) queue.want(copies - 1);
+    for (const stream of this.#streams.values()) stream.hurry(to, copies - 1);
     const deadlineMs = now.monotonicMs + this.#options.copiesTimeoutMs;
-    this.#waiting.set(ticket, { dots, needed: copies, holders: new Set(), parts, acked: new Map(), deadlineMs });
+    this.#waiting.set(ticket, { dots, needed: copies, holders: new Set(), from, to, deadlineMs });
     return undefined;
+  }
+
+  /**
+   * Has the next `flush` push to the fastest `peers`. If a gap keeps a peer from confirming the changes made from `sinceMs` on, it is asked
+   * to repair, for as long as a write would wait for its copies.
+   */
+  hurry(peers: number, { monotonicMs }: Now, sinceMs = -Infinity): void {
+    this.#openStreams();
+    for (const stream of this.#streams.values()) {
+      stream.hurry(this.position, peers);
+      if (stream.confirmedSince(sinceMs) < 0) this.#asksUntilMs = monotonicMs + this.#options.copiesTimeoutMs;
+    }
+  }
+
+  /** Returns a function that counts the peers which hold all local changes from `sinceMs` until now; undefined if there were none. */
+  barrier(sinceMs: number, now: Now, peers = Infinity): (() => number) | undefined {
+    if (this.#changedMs < sinceMs) return undefined;
+    this.hurry(peers, now, sinceMs);
+    const { position } = this;
+    const holds = ({ address, isUp }: PushPeer) => isUp && (this.#streams.get(address)?.confirmedSince(sinceMs) ?? -1) >= position;
+    return () => this.#peers.members().filter(holds).length;
+  }
+
+  /** Opens a gap for every peer. For a node that must know that its peers also hold what it has received from others. */
+  requireRepair(): void {
+    for (const stream of this.#streams.values()) stream.gap = this.#nextExchange();
   }
 
   /** Gives the changes since the last call their time. */
   stampChanges({ monotonicMs }: Now): void {
     if (this.#changedMs === Infinity) this.#changedMs = monotonicMs;
-    for (const queue of this.#queues.values()) if (queue.lostMs === Infinity) queue.lostMs = monotonicMs;
+    for (const stream of this.#streams.values()) if (stream.lostMs === Infinity) stream.lostMs = monotonicMs;
   }
 
-  /** Returns the batches that are due, and a `wake` output for the next ones. `mayPush` can hold back the batches for a peer. */
+  /** Call between write batches. Returns the pushes that are due, and a `wake` for the next. `mayPush` can hold back those for a peer. */
   flush(now: Now, mayPush?: (peer: string) => boolean): Output[] {
+    const { monotonicMs } = now;
     const outputs: Output[] = [];
-    for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, undefined, outputs);
+    for (const { key, entry } of this.#store.touches.unsent.splice(0)) this.add(key, entry.gone, outputs);
     this.stampChanges(now);
-    const recordOf = memoised(recordsOf(this.#store));
-    let nextMs = Infinity;
     const members = this.#peers.members();
     this.#recentMax = members.length + 2;
-    for (const { address, isUp, takesDeltas } of members) {
-      for (const queue of isUp && mayPush?.(address) !== false ? this.#queuesOf(address) : NO_QUEUES) {
-        const dueMs = queue.dueMs(this.#options.pushEveryMs, () => this.#fasterThan(address, now)) ?? Infinity;
-        if (dueMs > now.monotonicMs) nextMs = Math.min(nextMs, dueMs);
-        const push =
-          dueMs > now.monotonicMs
-            ? undefined
-            : queue.next(this.#store, this.#nextExchange, now.monotonicMs, { recordOf, recent: this.#recent, takesDeltas });
-        if (push !== undefined) outputs.push({ type: "send", to: address, message: push });
-      }
+    for (const peer of this.#streams.keys()) if (!members.some(({ address, isUp }) => isUp && address === peer)) this.onPeerDown(peer);
+    const built = new Map<string, Batch>();
+    let nextMs = Infinity;
+    for (const peer of members) {
+      const stream = this.#streams.get(peer.address);
+      if (stream === undefined || stream.isBusy || !this.#hasWorkFor(stream, monotonicMs) || mayPush?.(peer.address) === false) continue;
+      const dueMs = stream.dueMs(this.position, this.#options.pushEveryMs, () => this.#fasterThan(peer.address, now));
+      if (dueMs > monotonicMs) nextMs = Math.min(nextMs, dueMs);
+      else outputs.push(...this.#push(peer.address, stream, this.#batchFor(peer, stream, built), now));
     }
-    if (nextMs === Infinity || this.#wakeMs > now.monotonicMs) return outputs;
+    this.#trim();
+    if (nextMs === Infinity || this.#wakeMs > monotonicMs) return outputs;
     this.#wakeMs = nextMs;
-    outputs.push({ type: "wake", afterMs: nextMs - now.monotonicMs });
+    outputs.push({ type: "wake", afterMs: nextMs - monotonicMs });
     return outputs;
   }
 
-  /**
-   * Returns a function that counts the peers which hold all local changes from `sinceMs` until now; undefined if there were none. A peer
-   * that has missed a push counts again once its summary has equalled this copy's. `peers`: how many the caller waits for.
-   */
-  barrier(sinceMs: number, nowMs: number, peers?: number): (() => number) | undefined {
-    if (this.#changedMs < sinceMs) return undefined;
-    const barriers = new Map([...this.#queues.values()].map((queue) => [queue, queue.barrier(peers)]));
-    const holds = ({ address, isUp, agreedMs = -Infinity }: PushPeer): boolean => {
-      const queue = this.#queues.get(address);
-      const lostMs = queue?.lostMs ?? this.#changedMs;
-      const isAcknowledged = (lostMs < sinceMs || lostMs < agreedMs) && (queue && barriers.get(queue))?.() !== false;
-      return isUp && (isAcknowledged || agreedMs > nowMs);
-    };
-    return () => this.#peers.members().filter(holds).length;
-  }
-
   onAck(from: string, ack: PushAck, now: Now): Output[] {
-    const sender = this.#queuesOf(from).find(({ inFlight }) => inFlight?.exchange === ack.exchange);
-    const [finished] = this.#queuesOf(from).flatMap((queue) => queue.finish(ack.exchange) ?? []);
-    sender?.noteRoundTrip(ack.accepted, now.monotonicMs);
-    if (finished !== undefined && !ack.accepted) this.#queue(from).retryInFull(finished);
-    if (finished !== undefined && !ack.accepted) this.#noteLoss(from, now.monotonicMs);
-    if (finished === undefined || !ack.accepted) return [];
+    const stream = this.#streams.get(from);
+    if (stream === undefined) return [];
+    stream.onAck(ack, now.monotonicMs);
+    this.#trim();
     const outputs: Output[] = [];
-    for (const ticket of finished.tickets) {
-      const write = this.#waiting.get(ticket);
-      if (write === undefined) continue;
-      const acked = (write.acked.get(from) ?? 0) + 1;
-      write.acked.set(from, acked);
-      if (acked === write.parts) write.holders.add(from);
+    for (const [ticket, write] of this.#waiting) {
+      if (write.to > stream.acknowledged) break;
+      if (stream.holds(write.from, write.to)) write.holders.add(from);
       if (1 + write.holders.size < write.needed) continue;
       this.#waiting.delete(ticket);
       outputs.push({ type: "answer-client", ticket, result: { ok: true, dots: write.dots, copies: 1 + write.holders.size } });
@@ -208,43 +232,102 @@ export class Pusher {
     return outputs.concat(this.#failTimedOutWrites(now));
   }
 
+  /** A ping has named the peer's process. `isEqual`: its summary equals this copy's. */
+  onCompared({ address, instance }: PushPeer, isEqual: boolean): void {
+    this.#openStreams();
+    const stream = this.#streams.get(address);
+    stream?.onInstance(instance, this.#changedMs);
+    if (isEqual) stream?.onEqual(this.position);
+  }
+
   onPeerDown(peer: string): void {
-    this.#queues.delete(peer);
+    this.#streams.delete(peer);
+    this.#trim();
   }
 
-  /** The batch is slow but still making progress, so its timeout restarts. */
+  /** The push is slow but still making progress, so its timeout restarts. */
   onProgress(exchange: number, now: Now): void {
-    for (const { inFlight } of this.#allQueues()) if (inFlight?.exchange === exchange) inFlight.lastProgressMs = now.monotonicMs;
+    for (const stream of this.#streams.values()) stream.onProgress(exchange, now.monotonicMs);
   }
 
-  /** Times out batches and waiting writes. */
+  /** Times out pushes and waiting writes. */
   onTick(now: Now): Output[] {
-    for (const [peer, { queues }] of this.#queues) {
-      for (const queue of queues) {
-        const batch = queue.inFlight;
-        if (batch === undefined || now.monotonicMs - batch.lastProgressMs < this.#options.pushTimeoutMs) continue;
-        queue.finish(batch.exchange);
-        queue.noteRoundTrip(false, now.monotonicMs);
-        this.#noteLoss(peer, batch.lastProgressMs);
-      }
-    }
+    for (const stream of this.#streams.values()) stream.timeOut(now.monotonicMs - this.#options.pushTimeoutMs);
     return this.#failTimedOutWrites(now);
   }
 
-  /** The number of other peers that are expected to acknowledge a batch sooner. Ties go by address. */
-  #fasterThan(peer: string, { monotonicMs }: Now): number {
-    const ownMs = this.#queue(peer).latencyMs(monotonicMs);
-    const isFaster = ({ address, isUp }: PushPeer): boolean => {
-      const otherMs = this.#queues.get(address)?.latencyMs(monotonicMs) ?? Infinity;
-      return isUp && otherMs !== Infinity && (otherMs < ownMs || (otherMs === ownMs && address < peer));
-    };
-    return this.#peers.members().filter(isFaster).length;
+  #append(change: LoggedChange, outputs: Output[]): void {
+    this.#openStreams();
+    const { position } = this;
+    for (const [peer, stream] of this.#streams) {
+      const keys = position - stream.acknowledged;
+      if (keys < this.#options.pushKeysMax) continue;
+      stream.skipTo(position, this.#changedMs);
+      outputs.push({ type: "event", event: { kind: "push-dropped", peer, keys } });
+      this.#trim();
+    }
+    this.#log.add(change);
+    if (this.#streams.size === 0) this.#trim();
   }
 
-  /** A peer without a queue counts as having missed every change so far. */
-  #noteLoss(peer: string, untilMs: number): void {
-    const queue = this.#queues.get(peer);
-    if (queue !== undefined) queue.lostMs = Math.max(queue.lostMs, untilMs);
+  #openStreams(): void {
+    for (const { address, isUp, instance } of this.#peers.members()) {
+      if (!isUp || this.#streams.has(address)) continue;
+      this.#streams.set(address, new PushStream(this.position, this.#changedMs, instance, this.#nextExchange));
+    }
+  }
+
+  #trim(): void {
+    let needed = this.position;
+    for (const { acknowledged } of this.#streams.values()) needed = Math.min(needed, acknowledged);
+    this.#log.trim(needed);
+  }
+
+  #hasWorkFor(stream: PushStream, monotonicMs: number): boolean {
+    return stream.sent < this.position || this.#gapToAnnounce(stream, monotonicMs) !== undefined;
+  }
+
+  #gapToAnnounce({ gap }: PushStream, monotonicMs: number): number | undefined {
+    return monotonicMs < this.#asksUntilMs ? gap : undefined;
+  }
+
+  /** Peers at the same position share one batch, which is also encoded once (core/wire/frame-parts.ts). */
+  #batchFor(peer: PushPeer, { acknowledged, needsFullValues }: PushStream, built: Map<string, Batch>): Batch {
+    const takesDeltas = peer.takesDeltas === true && !needsFullValues;
+    const name = `${acknowledged} ${takesDeltas}`;
+    const batch = built.get(name) ?? this.#log.batchFrom(acknowledged, peer.address, { recent: this.#recent, takesDeltas });
+    if (batch.isShared) built.set(name, batch);
+    return batch;
+  }
+
+  #push(to: string, stream: PushStream, batch: Batch, { monotonicMs }: Now): Output[] {
+    const { entries, context, end, damage } = batch;
+    const outputs = damage === undefined ? [] : [damageFound(damage)];
+    if (damage !== undefined) stream.skipTo(end, monotonicMs);
+    const gap = this.#gapToAnnounce(stream, monotonicMs);
+    if (entries.length === 0 && gap === undefined) {
+      stream.acknowledged = end;
+      return outputs;
+    }
+    const exchange = this.#nextExchange();
+    stream.onSent(exchange, batch, this.position, monotonicMs);
+    return [
+      ...outputs,
+      { type: "send", to, message: { kind: "push", exchange, entries, context, ...(gap !== undefined && { extras: { gap } }) } },
+    ];
+  }
+
+  /** The number of other peers that are expected to confirm a push sooner. Ties go by address. */
+  #fasterThan(peer: string, { monotonicMs }: Now): number {
+    const latencyOf = (stream: PushStream) =>
+      this.#gapToAnnounce(stream, monotonicMs) === undefined ? stream.latencyMs(monotonicMs) : Infinity;
+    const ownMs = latencyOf(this.#streams.get(peer)!);
+    let faster = 0;
+    for (const [address, stream] of this.#streams) {
+      const otherMs = latencyOf(stream);
+      if (otherMs !== Infinity && (otherMs < ownMs || (otherMs === ownMs && address < peer))) faster++;
+    }
+    return faster;
   }
 
   #noteRecent(incarnation: Incarnation): void {
@@ -258,15 +341,10 @@ export class Pusher {
     }
   }
 
-  #addFor(address: string, key: EntryKey, gone: readonly Dot[], ticket: number | undefined, outputs: Output[]): void {
-    const droppedKeys = this.#queue(address).add(key, gone, ticket);
-    if (droppedKeys > 0) outputs.push({ type: "event", event: { kind: "push-dropped", peer: address, keys: droppedKeys } });
-  }
-
   #failTimedOutWrites(now: Now): Output[] {
     const outputs: Output[] = [];
     for (const [ticket, write] of this.#waiting) {
-      if (write.deadlineMs > now.monotonicMs) continue;
+      if (write.deadlineMs > now.monotonicMs) break;
       this.#waiting.delete(ticket);
       const copies = 1 + write.holders.size;
       const message = `${copies} of ${write.needed} nodes hold the write durably; it stays, and reaches the others when they are back`;
@@ -275,32 +353,4 @@ export class Pusher {
     }
     return outputs;
   }
-
-  #queuesOf(peer: string): readonly PushQueue[] {
-    return this.#queues.get(peer)?.queues ?? NO_QUEUES;
-  }
-
-  #allQueues(): PushQueue[] {
-    return [...this.#queues.values()].flatMap(({ queues }) => queues);
-  }
-
-  #queue(peer: string): PushQueue {
-    let queue = this.#queues.get(peer);
-    if (queue === undefined) {
-      queue = new PushQueue(this.#options.pushKeysMax);
-      queue.lostMs = this.#changedMs;
-      this.#queues.set(peer, queue);
-    }
-    return queue;
-  }
-}
-
-/** Memoises record reads, since most writes are sent to all peers at the same time. */
-function memoised(recordOf: RecordOf): RecordOf {
-  const records = new Map<EntryKey, Uint8Array>();
-  return (key) => {
-    let record = records.get(key);
-    if (record === undefined) records.set(key, (record = recordOf(key)));
-    return record;
-  };
 }

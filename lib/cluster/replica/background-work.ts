@@ -80,9 +80,9 @@ export class Sweeper {
     const changes = this.#store.sweep(now.wallMs, limit, now.wallMs);
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     const outputs: Output[] = [];
-    for (const { key, entry } of changes) this.#pusher.add(key, entry.gone, undefined, outputs);
+    for (const { key, entry } of changes) this.#pusher.add(key, entry.gone, outputs);
     const collections = this.#collections.slice(now, limit);
-    for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, undefined, outputs);
+    for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, outputs);
     const siblings = changes.length + collections.entries.length;
     this.#isBehind = 2 * siblings >= limit;
     this.#counter = this.#store.counter;

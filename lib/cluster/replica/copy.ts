@@ -27,6 +27,7 @@ export interface CopyOptions extends PullerOptions, AnswerOptions, PusherOptions
 }
 
 export interface CopyDeps {
+  readonly self: { readonly instance: string };
   readonly membership: Membership;
   readonly time: TimeExchange;
   readonly options: CopyOptions & { readonly pingEveryMs: number };
@@ -52,6 +53,8 @@ export class Copy {
   readonly pusher: Pusher;
   readonly comparer: Comparer;
   readonly reads: Reads;
+  readonly #instance: string;
+  readonly #membership: Membership;
   readonly #time: TimeExchange;
   readonly #sketchBuilder: SketchBuilder;
   readonly #sweeper: Sweeper;
@@ -60,9 +63,11 @@ export class Copy {
   readonly #reports = new MergeReports();
   readonly #hides: PushDeps["hides"];
 
-  constructor(store: Store, peers: CopyPeers, { membership, time, options, random, nextExchange }: CopyDeps, now: Now) {
+  constructor(store: Store, peers: CopyPeers, { self, membership, time, options, random, nextExchange }: CopyDeps, now: Now) {
     this.store = store;
     this.peers = peers;
+    this.#instance = self.instance;
+    this.#membership = membership;
     this.#time = time;
     store.removals.limit(options);
     this.sketches = new Sketches(store);
@@ -186,16 +191,21 @@ export class Copy {
   }
 
   #onPush(from: string, push: Push, now: Now): Output[] {
-    if (this.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted: false } }];
-    const outputs = receivePush(
-      { store: this.store, ownDots: this.#ownDots, reports: this.#reports, hides: this.#hides },
-      from,
-      push,
-      now.wallMs,
-    );
-    if (!this.peers.isSparse) return outputs;
-    const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
-    for (const { key, gone } of push.entries) if (news.has(key)) this.pusher.forward(from, key, gone, outputs);
+    const { exchange } = push;
+    if (this.isFrozen) return [{ type: "reply", message: { kind: "push-ack", exchange, accepted: false } }];
+    const deps = { store: this.store, ownDots: this.#ownDots, reports: this.#reports, hides: this.#hides };
+    const { outputs, accepted } = receivePush(deps, from, push, now.wallMs);
+    if (this.peers.isSparse) this.#forward(from, push, outputs);
+    const gap = push.extras?.gap;
+    const isRepaired = gap !== undefined && this.#membership.find(from)?.isUp === true && this.puller.onGap(from, gap, now);
+    if (gap !== undefined) outputs.push(...this.puller.onTick(now));
+    const extras = { instance: this.#instance, ...(isRepaired && { gap }) };
+    outputs.push({ type: "reply", message: { kind: "push-ack", exchange, accepted, extras } });
     return outputs;
+  }
+
+  #forward(from: string, { entries }: Push, outputs: Output[]): void {
+    const news = new Set(outputs.flatMap((output) => (output.type === "changed" ? output.changes.map(({ key }) => key) : [])));
+    for (const { key, gone } of entries) if (news.has(key)) this.pusher.forward(from, key, gone, outputs);
   }
 }

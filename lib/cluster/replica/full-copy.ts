@@ -3,7 +3,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import type { Now, StorageReader } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { Ping, Summary } from "../../core/wire/message.ts";
+import { sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import { Copy, type CopyPeers } from "./copy.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
@@ -127,6 +127,7 @@ export class FullCopy implements Placement {
 
   onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
     const why = ping.extras?.ring === undefined ? undefined : "it runs with --copies and this node does not";
+    if (why === undefined) this.copy.pusher.onCompared(member, sameSummary(ping.summary, this.summary()));
     return [...this.#node.members.noteLayout(member, ping, why), ...this.#leave.onPing(ping, member, now)];
   }
 

@@ -9,7 +9,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { faultOf, PeerFault } from "../../core/wire/fault.ts";
-import type { Push } from "../../core/wire/message.ts";
+import type { Push, WireEntry } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Store } from "../../core/store/store.ts";
 import { CounterDeltas } from "../../core/policy/counter-delta.ts";
@@ -25,19 +25,23 @@ export interface PushDeps {
   readonly hides: ((key: string) => boolean) | undefined;
 }
 
-export function receivePush({ store, ownDots, reports, hides }: PushDeps, from: string, push: Push, nowMs: number): Output[] {
+export interface Received {
+  readonly outputs: Output[];
+  readonly accepted: boolean;
+}
+
+/** Merges the whole push in one step, so that its entries become durable and visible together. */
+export function receivePush({ store, ownDots, reports, hides }: PushDeps, from: string, push: Push, nowMs: number): Received {
   const refused = ownDots.refuse(from, push.context);
-  const outputs: Output[] = refused ?? [];
+  if (refused !== undefined) return { outputs: refused, accepted: false };
+  const entries = withoutDeltas(store, push);
+  if (entries === undefined) return { outputs: [], accepted: false };
+  if (entries instanceof ConcordError) return { outputs: [refusedOf(from, entries)], accepted: false };
+  const outputs: Output[] = [];
   const merged: MergeOutcome[] = [];
-  let accepted = refused === undefined;
-  const deltas = new CounterDeltas(push.context);
-  let lacksShares = false;
-  for (const sent of accepted ? push.entries : []) {
+  let accepted = true;
+  for (const entry of entries) {
     try {
-      const record = deltas.restore(store.options.digestKey, sent.key, sent.record, () => store.read(sent.key));
-      lacksShares ||= record === undefined;
-      if (record === undefined) continue;
-      const entry = record === sent.record ? sent : { ...sent, record };
       checkDiskSpace(store.reader, entry);
       merged.push(store.merge(entry, push.context, nowMs));
     } catch (error) {
@@ -50,9 +54,24 @@ export function receivePush({ store, ownDots, reports, hides }: PushDeps, from: 
   }
   // A hidden value is stored, so that the digests agree, but it is no copy that the writer could read.
   const hasHidden = push.entries.some(({ key, record }) => record.length > 0 && hides?.(nameOfEntry(key)) === true);
-  accepted &&= !lacksShares && !hasHidden;
-  outputs.push(...reports.describe(from, merged), { type: "reply", message: { kind: "push-ack", exchange: push.exchange, accepted } });
-  return outputs;
+  return { outputs: outputs.concat(reports.describe(from, merged)), accepted: accepted && !hasHidden };
+}
+
+/** Undefined if a counter cannot be restored from the shares held here. The sender then repeats the push with full values. */
+function withoutDeltas(store: Store, { entries, context }: Push): WireEntry[] | ConcordError | undefined {
+  const deltas = new CounterDeltas(context);
+  const whole: WireEntry[] = [];
+  try {
+    for (const entry of entries) {
+      const record = deltas.restore(store.options.digestKey, entry.key, entry.record, () => store.read(entry.key));
+      if (record === undefined) return undefined;
+      whole.push(record === entry.record ? entry : { ...entry, record });
+    }
+  } catch (error) {
+    if (error instanceof ConcordError) return error;
+    throw error;
+  }
+  return whole;
 }
 
 /** Limit on the peers remembered as already reported for clock skew. */

@@ -29,7 +29,7 @@ export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated
   const dots: (Applied["dots"] | undefined)[] = [];
   const changes: Applied[] = [];
   const outputs: Output[] = [];
-  let pushed = 0;
+  const start = pusher.position;
   try {
     for (const operation of operations) {
       const applied =
@@ -39,8 +39,7 @@ export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated
       if (applied instanceof ConcordError) return [...outputs, ...rejectClient(ticket, applied, dots.length)];
       dots.push(applied?.dots);
       if (applied === undefined) continue;
-      pushed += applied.entries?.length ?? 1;
-      if (!local) for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, copies > 1 ? ticket : undefined, outputs);
+      if (!local) for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, outputs);
       if (applied.isSilent !== true && changes.push(applied) === 1) outputs.push({ type: "changed", changes });
     }
     input.onApplied?.(store, operations, now.wallMs);
@@ -48,6 +47,8 @@ export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated
     if (!(error instanceof DamagedRecordError)) throw error;
     return [...outputs, ...rejectClient(ticket, error, dots.length)];
   }
-  const reply = pusher.replyOrWait(ticket, dots, copies, now, pushed);
+  // No peer can confirm a write that is not pushed.
+  const from = local && dots.some((dot) => dot !== undefined) ? -1 : start;
+  const reply = pusher.replyOrWait(ticket, dots, copies, from, now);
   return reply === undefined ? outputs : [...outputs, reply];
 }

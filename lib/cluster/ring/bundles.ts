@@ -5,6 +5,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Bundle, BundleAnswer, BundlePart, CopyMessage, Push } from "../../core/wire/message.ts";
+import { CHANGES_AT_ONCE, PAUSE_MS_MIN } from "../repair/push-stream.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Copies, RingCopy } from "./copies.ts";
@@ -14,10 +15,6 @@ import { isComplete } from "./peers.ts";
 /** No further push is added to a bundle of this size. Merging it takes the peer a few milliseconds. */
 const BUNDLE_BYTES = 256 * 1024;
 const BUNDLE_ENTRIES = 1_024;
-
-/** As in repair/push.ts: the pause between bundles that no client waits for grows with their size. */
-const PAUSE_MS_MIN = 10;
-const KEYS_AT_ONCE = 512;
 
 interface Pushes {
   readonly parts: (BundlePart & { readonly message: Push })[];
@@ -147,7 +144,7 @@ export class Bundles {
 
   get #isUrgent(): boolean {
     for (const { pusher } of this.#copies.unpushed) if (pusher.waitingWrites > 0 || pusher.isUrgent) return true;
-    return this.#queuedKeys >= KEYS_AT_ONCE;
+    return this.#queuedKeys >= CHANGES_AT_ONCE;
   }
 
   #sendCollected({ monotonicMs }: Now): Output[] {
@@ -160,6 +157,7 @@ export class Bundles {
       return this.#send(to, exchange, parts);
     });
     this.#collected.clear();
+    // The pause between bundles that no client waits for grows with their size.
     if (outputs.length > 0) this.#nextFlushMs = monotonicMs + Math.min(this.#node.options.pushEveryMs, Math.max(PAUSE_MS_MIN, entriesMax));
     return outputs;
   }

@@ -26,6 +26,10 @@ class PushTarget implements PushPeer {
     return this.member.isUp;
   }
 
+  get instance(): string {
+    return this.member.instance;
+  }
+
   get takesDeltas(): boolean {
     return this.member.takesDeltas;
   }
@@ -163,7 +167,7 @@ export class Copies {
     }
     if (copy.hasBackgroundWork) this.busy.add(copy);
     copy.pusher.stampChanges(now);
-    if (copy.pusher.queuedKeys > 0 || copy.store.touches.unsent.length > 0) this.unpushed.add(copy);
+    if (copy.pusher.hasWork(now)) this.unpushed.add(copy);
     return outputs;
   }
 

@@ -73,7 +73,9 @@ export class Repairs {
       const theirs = peer.copies[copy.partition]!;
       const sinceMs = copy.differsSinceMs.get(address) ?? monotonicMs;
       copy.differsSinceMs.delete(address);
-      if (theirs.tag === copy.fingerprint) copy.onEqual(member, now);
+      const isEqual = theirs.tag === copy.fingerprint;
+      copy.pusher.onCompared(member, isEqual);
+      if (isEqual) copy.onEqual(member, now);
       else {
         differs = true;
         if (isFirst || monotonicMs - sinceMs >= this.#options.pingEveryMs / 2) copy.puller.schedule(address, true, now, hintFrom(theirs));

@@ -29,6 +29,10 @@ export interface Extras {
   readonly storesMembers?: boolean | undefined;
   /** In a ping: the sender knows streams. */
   readonly storesStreams?: boolean | undefined;
+  /** In a push: the receiver has missed changes, and is to repair. In its acknowledgement: it has (lib/cluster/repair/push-stream.ts). */
+  readonly gap?: number | undefined;
+  /** In the acknowledgement of a push: the process that holds the entries, as named in its pings. */
+  readonly instance?: string | undefined;
   /** In a ping: the sender's cluster identity. */
   readonly cluster?: ClusterGossip | undefined;
   /** In a ping: the sender's member list, or its hash. */
@@ -84,6 +88,8 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   storesMembers: { number: 18, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   memberSum: { number: 19, write: (writer, sum) => writer.fixedChars(sum), read: (reader) => reader.fixedChars(16) },
   storesStreams: { number: 20, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  gap: { number: 24, write: (writer, gap) => writer.uint32(gap), read: (reader) => reader.uint32() },
+  instance: { number: 25, write: (writer, instance) => writer.fixedChars(instance), read: (reader) => reader.fixedChars(8) },
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },

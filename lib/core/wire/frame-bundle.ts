@@ -1,7 +1,7 @@
 /** Encodes a bundle. Each part is its partition, its flags, and a message as in a frame, without the frame's header and checksum. */
 import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
 import { readExtras, writeExtras } from "./extras.ts";
-import { readEntries, writeEntry } from "./frame-parts.ts";
+import { encodedEntries, readEntries } from "./frame-parts.ts";
 import type { Bundle, BundlePart, CopyMessage, WireEntry } from "./message-types.ts";
 
 type Body = Pick<Bundle, "origin" | "partitions" | "parts">;
@@ -16,7 +16,7 @@ type RowOf = (kind: Kind) => {
 
 const PARTITIONS_MAX = 256;
 
-/** A partition has two push queues for each peer. */
+/** Nodes of 0.3.0 have two push queues for each partition and peer. */
 const PARTS_MAX = 2 * PARTITIONS_MAX;
 
 /** The entries and removed dots of all parts together, which bounds the memory of a decoded bundle. */
@@ -38,9 +38,7 @@ export function writeBundle(writer: ByteWriter, { origin, partitions, parts }: B
     writer.uint32(message.exchange);
     if (message.extras !== undefined) writeExtras(writer, message.extras);
     row.write(writer, message);
-    if (!("entries" in message)) continue;
-    writer.varint(message.entries.length);
-    for (const entry of message.entries) writeEntry(writer, entry);
+    if ("entries" in message) writer.raw(encodedEntries(message.entries));
   }
 }
 

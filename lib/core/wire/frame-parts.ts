@@ -1,6 +1,5 @@
 /** Encodings that several message kinds share: entries, lists of dots, and summaries. */
-import type { ByteReader, ByteWriter } from "../data/codec.ts";
-import { INCARNATIONS_MAX, KEY_BYTES_MAX, malformed, readDot, writeDot } from "../data/codec.ts";
+import { ByteWriter, INCARNATIONS_MAX, KEY_BYTES_MAX, malformed, readDot, writeDot, type ByteReader } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
 import type { Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
@@ -41,6 +40,19 @@ export function writeEntry(writer: ByteWriter, { key, gone, record }: WireEntry)
   writer.fixedChars(key);
   if (hasGone) writeDots(writer, gone);
   writer.bytes(record);
+}
+
+const ENCODED = new WeakMap<readonly WireEntry[], Uint8Array>();
+
+/** The entries of a push, with their count. Several peers get the same array, and it is encoded once. */
+export function encodedEntries(entries: readonly WireEntry[]): Uint8Array {
+  let bytes = ENCODED.get(entries);
+  if (bytes !== undefined) return bytes;
+  const writer = new ByteWriter(entriesBytes(entries) + 16);
+  writer.varint(entries.length);
+  for (const entry of entries) writeEntry(writer, entry);
+  ENCODED.set(entries, (bytes = writer.view()));
+  return bytes;
 }
 
 /** The bytes that these entries add to a frame without entries. */

@@ -7,7 +7,7 @@
 import { crc32 } from "node:zlib";
 import { ByteReader, ByteWriter, malformed } from "../data/codec.ts";
 import { ConcordError } from "../errors.ts";
-import { readEntries, writeEntry } from "./frame-parts.ts";
+import { encodedEntries, readEntries, writeEntry } from "./frame-parts.ts";
 import { readExtras, writeExtras } from "./extras.ts";
 import { EXTRAS_VERSION, MESSAGES, PROTOCOL_VERSION, rowOf, type Message, type MessageName, type WireEntry } from "./message.ts";
 
@@ -45,7 +45,8 @@ export function* encodeSteps(message: Message): Steps<Buffer> {
   if (message.extras !== undefined) writeExtras(writer, message.extras);
   row.write(writer, message);
   if (writer.length > LONG_BYTES) yield;
-  if ("entries" in message) yield* writeEntries(writer, message.entries);
+  if (message.kind === "push") writer.raw(encodedEntries(message.entries));
+  else if ("entries" in message) yield* writeEntries(writer, message.entries);
   writer.uint32(crc32(writer.view()));
   return writer.view();
 }

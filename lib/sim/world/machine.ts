@@ -371,6 +371,7 @@ export class Machine implements Receiver {
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
     const replica = new Replica(data.forReplica, options, random, clock.now(), clock.time);
     const view = data.observe(replica, clock);
+    this.#world.streams.watch(name, replica);
     const generation = this.#generation;
     const transport = {
       send: (to: string, message: Message) => {

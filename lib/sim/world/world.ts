@@ -6,6 +6,7 @@ import { Leaves } from "../checks/leaves.ts";
 import { Ledger } from "../checks/ledger.ts";
 import { Lifetimes } from "../checks/lifetimes.ts";
 import { Merging } from "../checks/merging.ts";
+import { StreamChecks } from "../checks/streams.ts";
 import type { Plan } from "../plan.ts";
 import { Prng } from "../prng.ts";
 import { MoveChecks } from "../ring/moves.ts";
@@ -27,6 +28,7 @@ export class World {
   readonly lifetimes: Lifetimes;
   readonly leaves: Leaves = new Leaves(this);
   readonly moves: MoveChecks = new MoveChecks(this);
+  readonly streams: StreamChecks = new StreamChecks(this);
   readonly disks = new Map<string, Disk>();
   /** The current addresses of machines that have moved. */
   readonly addresses = new Map<string, string>();

@@ -67,7 +67,8 @@ test("a push is acknowledged when it is durable here", async (t) => {
   await flushMicrotasks();
   t.deepEqual([replies, held.changed], [[], []]);
   await held.storage.release();
-  t.deepEqual([replies, held.changed], [[{ kind: "push-ack", exchange: 7, accepted: true }], ["k"]]);
+  const { instance } = held.node.replica.self;
+  t.deepEqual([replies, held.changed], [[{ kind: "push-ack", exchange: 7, accepted: true, extras: { instance } }], ["k"]]);
   held.node.receive("b", push, (reply) => replies.push(reply));
   t.is(replies.length, 2, "a push that changes nothing is acknowledged at once");
   t.deepEqual([held.storage.batches.length, held.changed], [1, ["k"]]);

@@ -43,39 +43,44 @@ test("a barrier waits for the batch in flight, the queued keys and large values,
   const count = replication.barrier(sinceMs);
   const counts = [count()];
   replication.onProgress(() => void count());
-  for (let pushes = 0; pushes < 3; pushes++) {
+  for (let pushes = 0; pushes < 2; pushes++) {
     await deliver();
     counts.push(count());
   }
-  t.deepEqual(counts, [0, 0, 0, 1]);
+  t.deepEqual(counts, [0, 0, 1]);
   t.truthy(b.kv.get("large"));
   await write("later");
   t.is(count(), 1);
 });
 
-test("after a lost push the peer counts for later writes at once, and for the lost one when it has been repaired", async (t) => {
-  const { b, held, clock, tick, deliver, write, replication } = await startPair({ pushTimeoutMs: 500 });
-  const beforeLost = replication.now();
+test("a lost push is repeated, and counts when it has arrived", async (t) => {
+  const { b, held, tick, deliver, write, replication } = await startPair({ pushTimeoutMs: 500 });
+  const sinceMs = replication.now();
   await write("lost");
   held.length = 0;
+  const count = replication.barrier(sinceMs);
   await tick();
+  t.is(count(), 0);
+  await deliver();
+  t.deepEqual([b.kv.get("lost") === undefined, count()], [false, 1]);
+});
+
+test("after an overflow the peer counts for later writes at once, and for all when it has repaired, also under load", async (t) => {
+  const { b, clock, deliver, write, replication } = await startPair({ pushKeysMax: 4 });
+  const sinceMs = replication.now();
+  for (let i = 0; i < 5; i++) await write(`k${i}`);
   clock.advance(1);
   const beforeNext = replication.now();
   await write("next");
-  const [both, onlyNext] = [replication.barrier(beforeLost), replication.barrier(beforeNext)];
-  await deliver();
-  t.deepEqual([b.kv.get("lost"), both(), onlyNext()], [undefined, 0, 1]);
-  for (let ticks = 0; ticks < 20 && both() === 0; ticks++) await tick();
-  t.is(both(), 1);
-  t.truthy(b.kv.get("lost"));
-});
-
-test("writes that overflowed the queue are not counted as delivered", async (t) => {
-  const { b, deliver, write, replication } = await startPair({ pushKeysMax: 4 });
-  const sinceMs = replication.now();
-  for (let i = 0; i < 7; i++) await write(`k${i}`);
-  const count = replication.barrier(sinceMs);
+  const onlyNext = replication.barrier(beforeNext);
   await deliver();
   await deliver();
-  t.deepEqual([b.kv.get("k1"), b.kv.get("k6") === undefined, count()], [undefined, false, 0]);
+  const all = replication.barrier(sinceMs);
+  t.deepEqual([b.kv.get("k1"), onlyNext(), all()], [undefined, 1, 0]);
+  // No ping is sent, so only the receipt can close the gap.
+  for (let i = 0; i < 3; i++) {
+    await write(`later${i}`);
+    await deliver();
+  }
+  t.deepEqual([b.kv.get("k1") === undefined, all()], [false, 1]);
 });

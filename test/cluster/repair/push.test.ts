@@ -1,154 +1,102 @@
-/** Push queues: they hold keys, are bounded, and have one batch in flight. A batch is a snapshot from when it was built. */
+/** The log of changes, and the pushes built from it: they cover whole write batches, within the limits of a frame. */
 import test from "ava";
 import { dotsOf } from "../../../lib/core/data/entry.ts";
 import { decodeSiblings } from "../../../lib/core/data/codec.ts";
-import type { Dot } from "../../../lib/core/data/dot.ts";
-import type { Push } from "../../../lib/core/wire/message.ts";
+import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { LARGE_BYTES, PUSH_BYTES, PushQueue } from "../../../lib/cluster/repair/push.ts";
+import { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX, PUSH_GONE_MAX, PushLog, type Batch } from "../../../lib/cluster/repair/push.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { dots, json, openTestStore, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;
+const OPTIONS = { recent: [], takesDeltas: false };
 
-function createExchanges(): () => number {
-  let last = 0;
-  return () => ++last;
+async function createLog(name = "a") {
+  const { store } = await openTestStore(name);
+  const log = new PushLog(store);
+  return { store, log, put: (key: string, text: string) => log.add(store.put(key, json(text), NOW).entry) };
 }
 
-function put(store: Store, queue: PushQueue, key: string, text: string, observed?: readonly Dot[]): void {
-  const change = store.put(key, json(text, observed === undefined ? {} : { observed }), NOW);
-  queue.add(key, change.entry.gone, undefined);
-}
+const merge = (into: Store, { entries, context }: Batch): void => entries.forEach((entry) => into.merge(entry, context, NOW));
 
-const merge = (into: Store, push: Push): void => push.entries.forEach((entry) => into.merge(entry, push.context, NOW));
+/** The batches that cover the log, each of which must be a valid frame. */
+function batchesOf(log: PushLog): Batch[] {
+  const batches: Batch[] = [];
+  for (let position = 0; position < log.end; position = batches.at(-1)!.end) {
+    const batch = log.batchFrom(position, "b", OPTIONS);
+    const decoded = decodeFrame(encodeFrame({ kind: "push", exchange: 1, entries: batch.entries, context: batch.context }));
+    if (!decoded.ok) throw new Error(decoded.problem);
+    batches.push(batch);
+  }
+  return batches;
+}
 
 test("values are read when the batch is built, so a hot key is sent once with all its removed dots", async (t) => {
-  const { store } = await openTestStore("a");
-  const queue = new PushQueue(100);
-  for (let n = 1; n <= 5; n++) put(store, queue, "k", `${n}`);
-  put(store, queue, "l", "1");
-  t.is(queue.size, 2);
-  const push = queue.next(store, createExchanges(), 0)!;
+  const { log, put } = await createLog();
+  for (let n = 1; n <= 5; n++) put("k", `${n}`);
+  put("l", "1");
+  const { entries, end } = log.batchFrom(0, "b", OPTIONS);
   t.deepEqual(
-    push.entries.map(({ key, record, gone }) => [key, dotsOf(decodeSiblings(record)).length, gone.map(({ counter }) => counter)]),
+    entries.map(({ key, record, gone }) => [key, dotsOf(decodeSiblings(record)).length, gone.map(({ counter }) => counter)]),
     [
       ["k", 1, [1, 2, 3, 4]],
       ["l", 1, []],
     ],
   );
-  t.is(queue.size, 0);
+  t.is(end, 6);
+  t.deepEqual(log.batchFrom(0, "c", OPTIONS).entries, entries, "building a batch leaves the log as it was");
 });
 
 test("a receiver that missed earlier batches drops the values that a batch supersedes", async (t) => {
-  const [a, b] = [(await openTestStore("a")).store, (await openTestStore("b")).store];
-  const [queue, exchanges] = [new PushQueue(100), createExchanges()];
-  put(a, queue, "k", "1");
-  merge(b, queue.next(a, exchanges, 0)!);
-  queue.finish(1);
-  put(a, queue, "k", "2");
-  put(a, queue, "k", "3");
-  a.remove("k", undefined, NOW);
-  queue.add("k", [], undefined);
-  merge(b, queue.next(a, exchanges, 0)!);
+  const { store, log, put } = await createLog();
+  const b = (await openTestStore("b")).store;
+  put("k", "1");
+  merge(b, log.batchFrom(0, "b", OPTIONS));
+  put("k", "2");
+  put("k", "3");
+  store.remove("k", undefined, NOW);
+  log.add({ key: "k", gone: [] });
+  log.trim(2);
+  merge(b, log.batchFrom(2, "b", OPTIONS));
   t.deepEqual(textsOf(b, "k"), []);
 });
 
-test("a large entry is sent separately and does not block the others", async (t) => {
-  const { store } = await openTestStore("a");
-  const [queue, exchanges] = [new PushQueue(100), createExchanges()];
-  const [, large] = queue.queues as [PushQueue, PushQueue];
-  const keysIn = (push: Push | undefined) => push?.entries.map(({ key }) => key);
-  put(store, queue, "large", "x".repeat(LARGE_BYTES));
-  put(store, queue, "k", "1");
-  t.deepEqual(keysIn(queue.next(store, exchanges, 0)), ["k"]);
-  t.deepEqual([queue.size, large.size], [1, 1]);
-  t.deepEqual(keysIn(large.next(store, exchanges, 0)), ["large"]);
-  queue.finish(1);
-  for (const key of ["l", "m"]) {
-    put(store, queue, key, "1");
-    const push = queue.next(store, exchanges, 0)!;
-    t.deepEqual(keysIn(push), [key], "while the large one is under way");
-    queue.finish(push.exchange);
-  }
-  put(store, queue, "large", "y".repeat(LARGE_BYTES));
-  t.is(queue.next(store, exchanges, 0), undefined);
-  t.is(large.next(store, exchanges, 0), undefined, "one large batch at a time");
-  t.is(queue.clear(), 1);
-  t.truthy(large.finish(2));
-  t.is(large.next(store, exchanges, 0), undefined);
-});
-
 test("the context of a batch does not grow with later writes, and is a lower bound", async (t) => {
-  const { store } = await openTestStore("a");
-  const queue = new PushQueue(100);
+  const [gappy, plain] = [await createLog("a"), await createLog("b")];
+  const { store } = gappy;
   for (let n = 1; n <= 100; n++) store.merge({ key: "x", record: new Uint8Array(), gone: dots("bbbbbbbb", 2 * n) }, store.context, NOW);
-  put(store, queue, "k", "1");
-  const push = queue.next(store, createExchanges(), 0, { recent: ["bbbbbbbb"] })!;
-  t.is(push.context.exceptionCount, 16);
-  t.true(store.context.covers(push.context));
-  const plain = (await openTestStore("b")).store;
-  put(plain, queue, "l", "1");
-  queue.finish(1);
-  const next = queue.next(plain, createExchanges(), 0)!;
-  for (const one of [store, plain]) one.put("k", json("2"), NOW);
-  t.deepEqual([push.context.highest(store.incarnation!), next.context.highest(plain.incarnation!)], [1, 1]);
+  for (const { put } of [gappy, plain]) put("k", "1");
+  const { context } = gappy.log.batchFrom(0, "c", { ...OPTIONS, recent: ["bbbbbbbb"] });
+  t.is(context.exceptionCount, 16);
+  t.true(store.context.covers(context));
+  const other = plain.log.batchFrom(0, "c", OPTIONS).context;
+  for (const { put } of [gappy, plain]) put("k", "2");
+  t.deepEqual([context.highest(store.incarnation!), other.highest(plain.store.incarnation!)], [1, 1]);
 });
 
-test("the next batch is sent only after the one in flight is acknowledged or abandoned", async (t) => {
-  const { store } = await openTestStore("a");
-  const [queue, exchanges] = [new PushQueue(100), createExchanges()];
-  put(store, queue, "k", "1");
-  t.is(queue.next(store, exchanges, 5)?.exchange, 1);
-  put(store, queue, "l", "1");
-  t.is(queue.next(store, exchanges, 6), undefined);
-  t.deepEqual(queue.inFlight, { exchange: 1, lastProgressMs: 5, tickets: [], retry: new Map() });
-  t.is(queue.finish(9), undefined, "a late acknowledgement of another batch");
-  t.is(queue.next(store, exchanges, 6), undefined);
-  t.is(queue.finish(1)?.exchange, 1);
-  t.is(queue.next(store, exchanges, 7)?.exchange, 2);
-  queue.finish(2);
-  t.is(queue.next(store, exchanges, 8), undefined, "nothing waits");
-});
-
-test("a batch exceeds its byte limit by at most one entry", async (t) => {
-  const { store } = await openTestStore("a");
-  const [queue, exchanges] = [new PushQueue(1000), createExchanges()];
-  for (let n = 0; n < 100; n++) {
-    store.put(`k${n}`, { contentType: "text/plain", value: Buffer.alloc(10_000), expiresAtMs: 0 }, NOW);
-    queue.add(`k${n}`, [], n);
-  }
-  const tickets: number[] = [];
-  for (let batches = 1; ; batches++) {
-    const push = queue.next(store, exchanges, 0);
-    if (push === undefined) break;
-    const bytes = push.entries.reduce((sum, { key, record }) => sum + key.length + record.length, 0);
-    t.true(bytes < PUSH_BYTES + 11_000 && (bytes > PUSH_BYTES || queue.size === 0), `${bytes}`);
-    tickets.push(...queue.finish(batches)!.tickets);
-  }
+test("large values travel with their neighbours, and only a backlog over a limit is split", async (t) => {
+  const large = await createLog();
+  const text = JSON.stringify("x".repeat(PUSH_BYTES_MAX / 8.5));
+  for (let n = 0; n < 20; n++) large.put(`k${n}`, n % 2 === 0 ? text : "1");
+  const sizesOf = (log: PushLog) => batchesOf(log).map(({ entries }) => entries.length);
+  t.deepEqual(sizesOf(large.log), [16, 4]);
+  const many = await createLog();
+  for (let n = 0; n <= PUSH_ENTRIES_MAX; n++) many.log.add({ key: `k${n}`, gone: [] });
+  t.deepEqual(sizesOf(many.log), [PUSH_ENTRIES_MAX, 1]);
+  const hot = await createLog();
+  for (let n = 1; n <= PUSH_GONE_MAX + 5; n++) hot.log.add({ key: "k", gone: dots("aaaaaaaa", n) });
   t.deepEqual(
-    tickets,
-    Array.from({ length: 100 }, (_, n) => n),
+    batchesOf(hot.log).map(({ entries }) => entries[0]!.gone.length),
+    [PUSH_GONE_MAX, 5],
   );
 });
 
-test("a full queue is cleared, reports the dropped keys, and accepts new ones", async (t) => {
-  const { store } = await openTestStore("a");
-  const queue = new PushQueue(3);
-  t.deepEqual(
-    ["k", "l", "m", "k", "n", "o"].map((key) => queue.add(key, [], undefined)),
-    [0, 0, 0, 0, 3, 0],
-  );
-  t.deepEqual(
-    queue.next(store, createExchanges(), 0)!.entries.map(({ key }) => key),
-    ["n", "o"],
-  );
-});
-
-test("the gone dots of a key are deduplicated and limited", async (t) => {
-  const { store } = await openTestStore("a");
-  const queue = new PushQueue(3);
-  for (let n = 1; n <= 2000; n++) for (let twice = 0; twice < 2; twice++) queue.add("k", dots("aaaaaaaa", n), undefined);
-  const [entry] = queue.next(store, createExchanges(), 0)!.entries;
-  t.deepEqual(entry!.gone, dots("aaaaaaaa", ...Array.from({ length: 1024 }, (_, n) => n + 1)));
+test("a change for one peer is left out for the others, and its batch is not shared", async (t) => {
+  const { log, put } = await createLog();
+  log.add({ key: "k", gone: [], isFor: (peer) => peer === "b" });
+  put("l", "1");
+  const describe = ({ entries, end, isShared }: Batch) => [entries.map(({ key }) => key).join(), end, isShared];
+  t.deepEqual(describe(log.batchFrom(0, "b", OPTIONS)), ["k,l", 2, false]);
+  t.deepEqual(describe(log.batchFrom(0, "c", OPTIONS)), ["l", 2, false]);
+  t.deepEqual(describe(log.batchFrom(1, "c", OPTIONS)), ["l", 2, true]);
 });

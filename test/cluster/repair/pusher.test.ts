@@ -1,9 +1,11 @@
 /** Pushing to all peers, and write quorums: a client gets its reply when enough peers hold the whole write, or at the timeout. */
 import test from "ava";
-import type { Message, PushAck } from "../../../lib/core/wire/message.ts";
+import fc from "fast-check";
+import type { Message, Push, PushAck } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
+import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/repair/push.ts";
 import { Pusher } from "../../../lib/cluster/repair/pusher.ts";
 import { at } from "../../support/deterministic.ts";
 import { json, openTestStore } from "../../support/stores.ts";
@@ -24,19 +26,18 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
   let exchange = 0;
   const given = { ...REPLICA_DEFAULTS, pushEveryMs: 0, ...options };
   const pusher = new Pusher(store, { members: () => peers }, given, () => ++exchange);
+  for (const peer of peers) pusher.onCompared(peer, true);
+  exchange = 0;
   return {
     store,
     pusher,
     peers,
     write(ticket, keys, copies, elapsedMs = 0) {
+      const [from, outputs] = [pusher.position, [] as Output[]];
       const changes = keys.map((key) => store.put(key, json(`${ticket}`), at(elapsedMs).wallMs));
-      const outputs = changes.flatMap(({ key, entry }) => pusher.add(key, entry.gone, copies > 1 ? ticket : undefined));
-      const settled = pusher.replyOrWait(
-        ticket,
-        changes.map(({ dot }) => dot),
-        copies,
-        at(elapsedMs),
-      );
+      for (const { key, entry } of changes) pusher.add(key, entry.gone, outputs);
+      const dots = changes.map(({ dot }) => dot);
+      const settled = pusher.replyOrWait(ticket, dots, copies, from, at(elapsedMs));
       return settled === undefined ? outputs : [...outputs, settled];
     },
   };
@@ -45,6 +46,7 @@ async function createBench(options: Partial<typeof REPLICA_DEFAULTS> = {}): Prom
 const ack = (exchange: number, accepted = true): PushAck => ({ kind: "push-ack", exchange, accepted });
 const sent = (outputs: readonly Output[]): [string, Message][] =>
   outputs.flatMap((one) => (one.type === "send" ? [[one.to, one.message]] : []));
+const pushes = (outputs: readonly Output[]): Push[] => sent(outputs).flatMap(([, message]) => (message.kind === "push" ? message : []));
 /** For each reply: its ticket, whether it succeeded, and the number of copies. */
 const settled = (outputs: readonly Output[]): string[] =>
   outputs.flatMap(({ ...one }) =>
@@ -64,6 +66,10 @@ test("a write is pushed to every peer that is up, in one batch each", async (t) 
       ["c", ["k", "l"]],
     ],
   );
+  t.is(
+    ...(batches.map(([, message]) => (message as Push).entries) as [unknown, unknown]),
+    "both get the same array, which is encoded once",
+  );
   t.is(pusher.queuedKeys, 0);
   t.deepEqual(pusher.flush(at(0)), []);
 });
@@ -71,7 +77,7 @@ test("a write is pushed to every peer that is up, in one batch each", async (t) 
 test("a write with one copy and a deletion of nothing get an immediate reply", async (t) => {
   const { pusher, write } = await createBench();
   t.deepEqual(settled(write(1, ["k"], 1)), ["1 ok 1"]);
-  t.deepEqual(settled([pusher.replyOrWait(2, [undefined], 2, at(0))!]), ["2 ok 1"]);
+  t.deepEqual(settled([pusher.replyOrWait(2, [undefined], 2, pusher.position, at(0))!]), ["2 ok 1"]);
   t.is(pusher.waitingWrites, 0);
 });
 
@@ -93,29 +99,21 @@ test("three copies: both peers are needed, and each counts once", async (t) => {
   t.deepEqual(settled(pusher.onAck("c", ack(2), at(1))), ["1 ok 3"]);
 });
 
-test("a write of several keys counts when a peer holds all of them", async (t) => {
-  const { store, pusher, write } = await createBench();
-  for (const key of ["big1", "big2"]) store.put(key, { contentType: "text/plain", value: Buffer.alloc(300_000), expiresAtMs: 0 }, 0);
-  const changes = ["big1", "big2"].map((key) =>
-    store.put(key, { contentType: "text/plain", value: Buffer.alloc(300_000), expiresAtMs: 0 }, 0),
+test("a write that is too large for one push counts when a peer holds all its parts", async (t) => {
+  const { pusher, peers, write } = await createBench();
+  peers.pop();
+  write(
+    1,
+    Array.from({ length: PUSH_ENTRIES_MAX + 1 }, (_, n) => `k${n}`),
+    2,
   );
-  for (const { key, entry } of changes) pusher.add(key, entry.gone, 1);
-  t.is(
-    pusher.replyOrWait(
-      1,
-      changes.map(({ dot }) => dot),
-      2,
-      at(0),
-    ),
-    undefined,
-  );
-  t.is(sent(pusher.flush(at(0))).length, 2, "the first batch holds one of them");
+  t.is(sent(pusher.flush(at(0))).length, 1);
   t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), []);
   t.is(sent(pusher.flush(at(1))).length, 1);
-  t.deepEqual(settled(pusher.onAck("b", ack(3), at(2))), ["1 ok 2"]);
+  t.deepEqual(settled(pusher.onAck("b", ack(2), at(2))), ["1 ok 2"]);
   t.deepEqual(settled(write(2, ["k", "k"], 2)), [], "a key twice in one write");
   pusher.flush(at(2));
-  t.deepEqual(settled(pusher.onAck("b", ack(4), at(3))), ["2 ok 2"]);
+  t.deepEqual(settled(pusher.onAck("b", ack(3), at(3))), ["2 ok 2"]);
 });
 
 test("a peer that rejected the batch does not count as a copy", async (t) => {
@@ -136,22 +134,85 @@ test("after a quorum timeout, the reply reports the confirmed copies", async (t)
   t.deepEqual(settled(pusher.onAck("c", ack(2), at(copiesTimeoutMs + 1))), [], "a late acknowledgement is ignored");
 });
 
-test("an unacknowledged batch is abandoned, and the next one is sent", async (t) => {
-  const { pusher, write } = await createBench();
+test("a lost push is repeated once with the later changes, and then leaves a gap", async (t) => {
+  const { pusher, peers, write } = await createBench();
+  peers.pop();
+  const keysAt = (ms: number) => {
+    pusher.onTick(at(ms));
+    return pushes(pusher.flush(at(ms))).map(({ entries }) => entries.map(({ key }) => key).join());
+  };
   write(1, ["k"], 1);
-  pusher.flush(at(0));
+  t.deepEqual(keysAt(0), ["k"]);
   write(2, ["l"], 1);
-  t.deepEqual(pusher.flush(at(1)), []);
-  pusher.onTick(at(pushTimeoutMs - 1));
-  t.deepEqual(pusher.flush(at(pushTimeoutMs - 1)), []);
-  pusher.onTick(at(pushTimeoutMs));
-  t.deepEqual(
-    sent(pusher.flush(at(pushTimeoutMs))).map(([to, message]) => [to, message.kind === "push" && message.entries.map(({ key }) => key)]),
-    [
-      ["b", ["l"]],
-      ["c", ["l"]],
-    ],
+  t.deepEqual(keysAt(pushTimeoutMs - 1), []);
+  t.deepEqual(keysAt(pushTimeoutMs), ["k,l"]);
+  t.is(pusher.confirmedBy("b"), 0);
+  write(3, ["m"], 1);
+  t.deepEqual(keysAt(2 * pushTimeoutMs), ["m"]);
+  t.is(pusher.confirmedBy("b"), -1);
+});
+
+test("after a gap a peer confirms nothing until it returns the receipt for that gap", async (t) => {
+  const { pusher, peers, write } = await createBench();
+  peers.pop();
+  const exchange = (ms: number, extras?: PushAck["extras"], accepted = true): Push => {
+    const [push] = pushes(pusher.flush(at(ms)));
+    pusher.onAck("b", { ...ack(push!.exchange, accepted), extras }, at(ms));
+    return push!;
+  };
+  write(1, ["k"], 1);
+  exchange(0, undefined, false);
+  write(2, ["l"], 1);
+  t.is(exchange(1).extras, undefined, "nobody needs a repair yet");
+  const [recent, all] = [pusher.barrier(at(1).monotonicMs, at(2))!, pusher.barrier(-Infinity, at(2))!];
+  t.deepEqual([recent(), all()], [1, 0]);
+  const { gap } = exchange(2).extras!;
+  pusher.requireRepair();
+  const next = exchange(3, { gap }).extras!.gap;
+  t.is(all(), 0, "the receipt was for an earlier gap");
+  exchange(4, { gap: next });
+  t.deepEqual([all(), pusher.confirmedBy("b"), pusher.flush(at(5))], [1, 2, []]);
+  write(3, ["m"], 1);
+  exchange(6, { instance: "restarted" });
+  t.is(pusher.confirmedBy("b"), -1, "another process may have lost the earlier writes");
+  pusher.onCompared({ ...peers[0]!, instance: "restarted" }, true);
+  t.is(pusher.confirmedBy("b"), 3);
+  pusher.onCompared({ ...peers[0]!, instance: "restarted again" }, false);
+  t.is(pusher.confirmedBy("b"), -1);
+});
+
+test("under any loss, delay and duplication, a follower without a gap holds a prefix of the transactions", async (t) => {
+  let advances = 0;
+  const keys = fc.subarray(["k", "l", "m", "n"], { minLength: 1 });
+  const action = fc.tuple(fc.constantFrom("write", "flush", "deliver", "acknowledge", "tick"), keys, fc.nat());
+  await fc.assert(
+    fc.asyncProperty(fc.array(action, { maxLength: 80, size: "max" }), async (actions) => {
+      const { store, pusher, peers, write } = await createBench();
+      peers.pop();
+      const follower = (await openTestStore("b")).store;
+      const [inTransit, acks] = [[] as Push[], [] as PushAck[]];
+      const states = [{ position: 0, root: store.summary().dotRoot }];
+      let ms = 0;
+      for (const [what, written, choice] of actions) {
+        if (what === "write") {
+          write(states.length, written, 1);
+          states.push({ position: pusher.position, root: store.summary().dotRoot });
+        } else if (what === "flush") inTransit.push(...pushes(pusher.flush(at(ms))));
+        else if (what === "tick") pusher.onTick(at((ms += pushTimeoutMs)));
+        else if (what === "acknowledge" && acks.length > 0) pusher.onAck("b", acks[choice % acks.length]!, at(ms));
+        else if (what === "deliver" && inTransit.length > 0) {
+          const { entries, context, exchange } = inTransit[choice % inTransit.length]!;
+          for (const entry of entries) follower.merge(entry, context, at(0).wallMs);
+          acks.push(ack(exchange));
+        }
+        if (pusher.confirmedBy("b") < 0) return;
+        const state = states.find(({ root }) => root === follower.summary().dotRoot);
+        if (state === undefined || state.position < pusher.confirmedBy("b")) throw new Error(`the follower is at ${state?.position}`);
+        if (pusher.confirmedBy("b") > 0) advances++;
+      }
+    }),
   );
+  t.true(advances > 0);
 });
 
 const wakes = (outputs: readonly Output[]): number[] => outputs.flatMap((one) => (one.type === "wake" ? [one.afterMs] : []));
@@ -237,7 +298,7 @@ test("a waiting client hurries the batches for as many peers as it needs, the fa
     t.deepEqual(receivers(quorum.pusher.flush(at(3))), expected);
     const { pusher, write } = await createMeasuredBench();
     write(2, ["l"], 1);
-    pusher.barrier(at(3).monotonicMs, at(3).monotonicMs, peers + 1);
+    pusher.barrier(at(3).monotonicMs, at(3), peers + 1);
     t.deepEqual(receivers(pusher.flush(at(3))), expected);
   }
 });
@@ -266,12 +327,12 @@ test("a peer that rejects batches or is down does not count as the fastest", asy
 
 test("an overflowing queue is dropped with an event, and its clients wait until the timeout", async (t) => {
   const { pusher, peers, write } = await createBench({ pushKeysMax: 2 });
-  peers.pop();
+  pusher.onPeerDown(peers.pop()!.address);
   write(1, ["k", "l"], 2);
   const outputs = write(2, ["m"], 2);
   t.deepEqual(outputs, [{ type: "event", event: { kind: "push-dropped", peer: "b", keys: 2 } }]);
-  pusher.flush(at(0));
-  t.deepEqual(settled(pusher.onAck("b", ack(1), at(1))), ["2 ok 2"]);
+  const [push] = pushes(pusher.flush(at(0)));
+  t.deepEqual(settled(pusher.onAck("b", ack(push!.exchange), at(1))), ["2 ok 2"]);
   t.deepEqual(settled(pusher.onTick(at(copiesTimeoutMs))), ["1 too-few-copies 1"]);
 });
 
@@ -297,6 +358,7 @@ test("beyond the limit of waiting writes, the error says that the write is store
 test("a late read response queues nothing for a peer that has left", async (t) => {
   const { pusher, peers } = await createBench();
   peers.pop();
+  pusher.onPeerDown("c");
   pusher.addFor("c", "k", [], []);
   t.is(pusher.queuedKeys, 0);
   pusher.addFor("b", "k", [], []);

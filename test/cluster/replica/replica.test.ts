@@ -125,7 +125,7 @@ test("a push that fails midway keeps the earlier entries, is reported, and is no
   const push: Push = { kind: "push", exchange: 4, entries: [a.wireEntry("k", []), broken, a.wireEntry("m", [])], context: a.context };
   const outputs = hear(b, "a", push);
   t.deepEqual(summarizeOutputs(outputs), ["refused a", "changed k", "reply push-ack"]);
-  t.deepEqual(messageIn(outputs, "push-ack"), { kind: "push-ack", exchange: 4, accepted: false });
+  t.deepEqual(messageIn(outputs, "push-ack"), { kind: "push-ack", exchange: 4, accepted: false, extras: { instance: b.self.instance } });
 });
 
 test("a new sibling is reported; a clock that is far ahead is counted, and reported once per peer", async (t) => {

@@ -39,7 +39,15 @@ export interface ReversePollInbox {
 const FRAME_TYPE = "application/octet-stream";
 
 /** The kinds that a peer may initiate. All others are replies. */
-const REQUESTS: ReadonlySet<Message["kind"]> = new Set(["ping", "push", "repair-request", "read-request", "publish", "bundle"]);
+const REQUESTS: ReadonlySet<Message["kind"]> = new Set([
+  "ping",
+  "push",
+  "repair-request",
+  "read-request",
+  "publish",
+  "bundle",
+  "heartbeat",
+]);
 
 /** Limit on concurrent multi-page responses. Each buffers two pages, even for a stalled peer. Further peers get one page per request. */
 const PAGES_OPEN_MAX = 8;

@@ -1,0 +1,152 @@
+/**
+ * One peer's progress through the log of changes (push.ts).
+ *
+ * One push is in flight at a time, and each begins where the last confirmed one ended. So the peer applies them in order on any transport,
+ * and a late duplicate holds nothing new. A push that gets no answer is repeated once, together with the changes made since.
+ *
+ * Changes that the peer will not get by a push leave a gap: it was down, lagged too far, or refused them. The stream continues after the
+ * gap, but proves nothing about earlier changes until the peer has repaired from this node or has shown an equal summary.
+ */
+import type { PushAck } from "../../core/wire/message.ts";
+import type { Batch } from "./push.ts";
+
+/** This many changes are sent without delay. */
+export const CHANGES_AT_ONCE = 512;
+
+/** The minimum delay between pushes that no client is waiting for. Each costs the peer a sync. */
+export const PAUSE_MS_MIN = 10;
+const PAUSE_MS_PER_KEY = 1;
+
+interface InFlight extends Pick<Batch, "end" | "hasDeltas"> {
+  readonly exchange: number;
+  /** When the push was sent, or last made progress. */
+  lastProgressMs: number;
+}
+
+export class PushStream {
+  /** The peer has acknowledged the log from `#start` to here. */
+  acknowledged: number;
+  /** Identifies the open gap. A receipt counts only if it repeats this number. */
+  gap: number | undefined;
+  /** The gap holds changes that were made up to this time. Infinity until the pusher has read the clock. */
+  lostMs: number;
+  /** The peer refused a push with deltas, so the next one has none. */
+  needsFullValues = false;
+  readonly #nextGap: () => number;
+  #instance: string | undefined;
+  #start: number;
+  /** The end of the log when the peer last had an equal summary. */
+  #equalAt = 0;
+  #inFlight: InFlight | undefined;
+  #isRepeating = false;
+  /** The most peers that a client needs for the unsent changes. */
+  #peersWanted = 0;
+  /** How long the last push took. Infinity if the peer did not accept it. */
+  #roundTripMs = 0;
+  #sentMs = -Infinity;
+  #pauseMs = 0;
+
+  /** A stream begins with a gap, because nothing is known about the changes before `position`. */
+  constructor(position: number, lostMs: number, instance: string | undefined, nextGap: () => number) {
+    this.acknowledged = this.#start = position;
+    this.lostMs = lostMs;
+    this.#instance = instance;
+    this.#nextGap = nextGap;
+    this.gap = nextGap();
+  }
+
+  /** The position up to which the changes have been sent. */
+  get sent(): number {
+    return Math.max(this.acknowledged, this.#inFlight?.end ?? 0);
+  }
+
+  get isBusy(): boolean {
+    return this.#inFlight !== undefined;
+  }
+
+  get isUrgent(): boolean {
+    return this.#peersWanted > 0;
+  }
+
+  /** The position up to which the peer holds all changes made from `sinceMs` on; -1 if the gap may hold one of them. */
+  confirmedSince(sinceMs: number): number {
+    return this.gap === undefined || this.lostMs < sinceMs ? Math.max(this.acknowledged, this.#equalAt) : -1;
+  }
+
+  /** Whether the peer has acknowledged this part of the log. */
+  holds(from: number, to: number): boolean {
+    return this.#start <= from && to <= this.acknowledged;
+  }
+
+  /** A client needs this many peers for the changes up to `position`. */
+  hurry(position: number, peers: number): void {
+    if (position > this.sent) this.#peersWanted = Math.max(this.#peersWanted, peers);
+  }
+
+  /** How long the peer is expected to take for a push. */
+  latencyMs(monotonicMs: number): number {
+    return Math.max(this.#roundTripMs, this.isBusy ? monotonicMs - this.#sentMs : 0);
+  }
+
+  /** When the next push is due: at once if it is large, or if a client needs more peers than `fasterPeers` counts. */
+  dueMs(logEnd: number, everyMs: number, fasterPeers: () => number): number {
+    const isAwaited = this.isUrgent && fasterPeers() < this.#peersWanted;
+    return isAwaited || logEnd - this.sent >= CHANGES_AT_ONCE ? -Infinity : this.#sentMs + Math.min(everyMs, this.#pauseMs);
+  }
+
+  /** The pause before the next push grows with the size of this one. */
+  onSent(exchange: number, { end, entries, hasDeltas }: Batch, logEnd: number, monotonicMs: number): void {
+    this.#inFlight = { exchange, end, hasDeltas, lastProgressMs: monotonicMs };
+    this.#sentMs = monotonicMs;
+    this.#pauseMs = end < logEnd ? 0 : Math.max(PAUSE_MS_MIN, entries.length * PAUSE_MS_PER_KEY);
+    if (end === logEnd) this.#peersWanted = 0;
+  }
+
+  onAck({ exchange, accepted, extras }: PushAck, monotonicMs: number): void {
+    const push = this.#inFlight;
+    if (push?.exchange !== exchange) return;
+    this.#inFlight = undefined;
+    this.#isRepeating = false;
+    this.#roundTripMs = accepted ? monotonicMs - this.#sentMs : Infinity;
+    this.onInstance(extras?.instance, this.#sentMs);
+    this.needsFullValues = !accepted && push.hasDeltas;
+    if (this.needsFullValues) this.#pauseMs = 0;
+    else if (!accepted) this.skipTo(push.end, this.#sentMs);
+    else this.acknowledged = Math.max(this.acknowledged, push.end);
+    if (extras?.gap === this.gap) this.gap = undefined;
+  }
+
+  onProgress(exchange: number, monotonicMs: number): void {
+    if (this.#inFlight?.exchange === exchange) this.#inFlight.lastProgressMs = monotonicMs;
+  }
+
+  /** Gives up on the push in flight if it has made no progress since `sinceMs`. */
+  timeOut(sinceMs: number): void {
+    const push = this.#inFlight;
+    if (push === undefined || push.lastProgressMs > sinceMs) return;
+    this.#inFlight = undefined;
+    this.#roundTripMs = Infinity;
+    if (this.#isRepeating) this.skipTo(push.end, this.#sentMs);
+    this.#isRepeating = !this.#isRepeating;
+  }
+
+  /** Leaves the changes before `position`, the last of which was made by `lostMs`, to a repair. */
+  skipTo(position: number, lostMs: number): void {
+    this.acknowledged = this.#start = Math.max(this.acknowledged, position);
+    this.lostMs = Math.max(this.lostMs, lostMs);
+    this.gap = this.#nextGap();
+  }
+
+  /** The peer has named its process. A new one may have started on an empty or older folder. */
+  onInstance(instance: string | undefined, lostMs: number): void {
+    if (instance === undefined || instance === this.#instance) return;
+    this.#instance = instance;
+    this.skipTo(this.acknowledged, lostMs);
+  }
+
+  /** The peer holds exactly what this node holds at `position`. */
+  onEqual(position: number): void {
+    this.#equalAt = position;
+    this.gap = undefined;
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * Checks the order of pushes.
+ *
+ *   torn-push            after a push, a follower without a gap holds every earlier write of the sender, so also all of each transaction
+ *   confirmed-with-gap   a peer that counts as having confirmed a position durably holds every write before it
+ */
+import type { Copy } from "../../cluster/replica/copy.ts";
+import type { Input, Replica } from "../../cluster/replica/replica.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import type { Output } from "../../core/interface/output.ts";
+import type { CopyMessage, Message } from "../../core/wire/message.ts";
+import type { Coverage } from "../coverage.ts";
+import { machineAt } from "../world/address-aliases.ts";
+import type { Disk } from "../world/disk.ts";
+import type { Ledger, WriteRecord } from "./ledger.ts";
+
+/** The part of the world that these checks need. */
+interface World {
+  readonly plan: { readonly seed: number };
+  readonly events: { readonly nowMs: number };
+  readonly coverage: Coverage;
+  readonly ledger: Ledger;
+  readonly disks: ReadonlyMap<string, Disk>;
+  readonly lastLossMs: number;
+  readonly lastMoveMs: number;
+  fail(check: string, detail: string): void;
+}
+
+interface Logged {
+  readonly record: WriteRecord;
+  readonly position: number;
+  readonly atMs: number;
+}
+
+export class StreamChecks {
+  readonly #world: World;
+  /** By exchange number: the writes that the receiver of a push must hold afterwards. */
+  readonly #promised = new Map<number, readonly Logged[]>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** Observes one process lifetime of a node. */
+  watch(node: string, replica: Replica): void {
+    const { ledger, plan } = this.#world;
+    const logs = new Map<Copy, Logged[]>();
+    const [step, endBatch] = [replica.step.bind(replica), replica.endBatch.bind(replica)];
+    this.#log(
+      logs,
+      replica,
+      ledger.records.filter((record) => record.node === node && record.state === "durable"),
+    );
+    replica.step = (input, now) => {
+      const issued = ledger.records.length;
+      const outputs = step(input, now);
+      if (input.type === "write") this.#log(logs, replica, ledger.records.slice(issued));
+      // As WAIT does. It makes peers with a gap repair and return a receipt.
+      if (input.type === "write" && (plan.seed + input.ticket) % 4 === 0) for (const { pusher } of logs.keys()) pusher.hurry(1, now);
+      if (input.type === "message") this.#checkReceived(node, replica, input, outputs);
+      if (input.type === "message") for (const [copy, log] of logs) this.#checkConfirmed(node, copy, log);
+      return outputs;
+    };
+    replica.endBatch = (now) => {
+      const outputs = endBatch(now);
+      for (const output of outputs) if (output.type === "send") this.#noteSent(logs, replica, output.to, output.message);
+      return outputs;
+    };
+  }
+
+  #log(logs: Map<Copy, Logged[]>, replica: Replica, records: readonly WriteRecord[]): void {
+    const atMs = this.#world.events.nowMs;
+    for (const copy of replica.placement.copies) {
+      const own = records.filter(({ dot, isClients }) => isClients && copy.store.context.has(dot));
+      logs.set(copy, [...(logs.get(copy) ?? []), ...own.map((record) => ({ record, position: copy.pusher.position, atMs }))]);
+    }
+  }
+
+  #noteSent(logs: Map<Copy, Logged[]>, replica: Replica, to: string, sent: Message): void {
+    const peer = replica.membership.find(to)?.address ?? to;
+    for (const { partition, message } of partsOf(sent)) {
+      const copy = copyOf(replica, partition);
+      if (message?.kind === "push" && copy!.pusher.confirmedBy(peer) >= 0) this.#promised.set(message.exchange, logs.get(copy!) ?? []);
+    }
+  }
+
+  #checkReceived(node: string, replica: Replica, input: Extract<Input, { type: "message" }>, outputs: readonly Output[]): void {
+    if (partsOf(input.message)[0]?.message?.kind === "push-ack") return this.#countReceipts(input.message);
+    for (const { partition, message } of outputs.flatMap((output) => (output.type === "reply" ? partsOf(output.message) : []))) {
+      const promised = message?.kind === "push-ack" && message.accepted ? this.#promised.get(message.exchange) : undefined;
+      if (promised === undefined) continue;
+      this.#world.coverage.count("push-in-order");
+      const { context } = copyOf(replica, partition)!.store;
+      const missing = promised.find((logged) => this.#isMissing(logged, node, (dot) => context.has(dot)));
+      if (missing !== undefined) this.#fail("torn-push", `${node} has applied a push`, missing);
+    }
+  }
+
+  #countReceipts(acks: Message): void {
+    for (const { message } of partsOf(acks)) if (message?.extras?.gap !== undefined) this.#world.coverage.count("gap-repaired");
+  }
+
+  #checkConfirmed(node: string, { peers, pusher }: Copy, log: readonly Logged[]): void {
+    for (const { address } of peers.members()) {
+      // The address of a peer that polls ends with its id.
+      const peer = machineAt(address.split("#")[0]!);
+      const confirmed = pusher.confirmedBy(address);
+      const knows = (dot: Dot) => this.#world.disks.get(peer)!.knows(dot);
+      const missing = log.findLast((logged) => logged.position <= confirmed && this.#isMissing(logged, peer, knows));
+      if (missing !== undefined) this.#fail("confirmed-with-gap", `${node} counts ${peer} as a copy up to ${confirmed}`, missing);
+    }
+  }
+
+  /** A push leaves out a write that another node's write has replaced meanwhile. Lost and moved data is the matter of other checks. */
+  #isMissing({ record, atMs }: Logged, peer: string, knows: (dot: Dot) => boolean): boolean {
+    const { ledger, disks, lastLossMs, lastMoveMs } = this.#world;
+    if (Math.max(lastLossMs, lastMoveMs) >= atMs || knows(record.dot) || ledger.isSuperseded(record.dot, undefined)) return false;
+    return [record.node, peer].every((name) => !disks.get(name)!.damage.happened);
+  }
+
+  #fail(check: string, what: string, { record }: Logged): void {
+    this.#world.fail(check, `${what}, but ${this.#world.ledger.label(record.dot)} of ${record.key} is missing there`);
+  }
+}
+
+function partsOf(message: Message): readonly { readonly partition?: number; readonly message: Message | CopyMessage | undefined }[] {
+  return "parts" in message ? message.parts : [{ message }];
+}
+
+function copyOf(replica: Replica, partition: number | undefined): Copy | undefined {
+  return [...replica.placement.copies].find((copy) => !("partition" in copy) || copy.partition === partition);
+}
