@@ -6,6 +6,7 @@
  */
 import { FAULT_NAMES, formatFault, formatOperation, RING_FAULT_NAMES, type FaultName, type Plan } from "../../lib/sim/plan.ts";
 import { runSeeds, shrinkFailure, type Campaign } from "../../lib/sim/campaign.ts";
+import type { Mode } from "../../lib/sim/coverage.ts";
 import { generatePlan, type PlanLimits } from "../../lib/sim/generate/generate.ts";
 import { RING_ROUNDS_MAX, ROUNDS_MAX, simulate, type Outcome } from "../../lib/sim/simulate.ts";
 import { createCommand } from "../cli/command.ts";
@@ -36,6 +37,7 @@ export const simulateCommand = createCommand({
     from: { type: "string", description: "The first seed.", valueHint: "1", default: "1" },
     seed: { type: "string", description: "Runs this seed twice and prints the transcript.", valueHint: "42" },
     ring: { type: "boolean", description: "Simulates rings, whose nodes join and leave while copies move." },
+    primary: { type: "boolean", description: "Simulates clusters with a primary, which fails or hands over while clients work." },
     nodes: { type: "string", description: "Nodes per cluster, 1 to 9, or to 20 with --ring. Default: chosen by the seed.", valueHint: "3" },
     ops: { type: "string", description: "Client operations per run. Default: chosen by the seed.", valueHint: "100" },
     faults: { type: "string", description: "Comma-separated faults to inject, or none.", valueHint: "loss,crash" },
@@ -52,6 +54,8 @@ export const simulateCommand = createCommand({
     ["rule", "nodes"],
     ["rule", "ops"],
     ["rule", "ring"],
+    ["rule", "primary"],
+    ["ring", "primary"],
     ["rule", "faults"],
   ],
   examples: [
@@ -59,6 +63,7 @@ export const simulateCommand = createCommand({
     ["concord simulate --seed=42", "print the transcript of one run"],
     ["concord simulate --seeds=100 --nodes=5 --faults=split,restart-empty", "inject only some faults"],
     ["concord simulate --ring --seeds=500", "simulate 500 rings of 3 to 20 nodes"],
+    ["concord simulate --primary --faults=none", "test the promise of a primary, with one failure at a time"],
     ["concord simulate --rule=data/rule.ts", "test your own merge rule and explain any failure step by step"],
     ["npm run sim -- --seeds 2000", "simulate 2,000 clusters in a clone of the repository"],
   ],
@@ -70,6 +75,7 @@ export const simulateCommand = createCommand({
     const isRing = values.ring === true;
     const limits: PlanLimits = {
       ring: isRing,
+      primary: values.primary,
       nodes: values.nodes === undefined ? undefined : integer("nodes", values.nodes, 1, isRing ? 20 : 9),
       operations: values.ops === undefined ? undefined : integer("ops", values.ops, 0, 10_000),
       faults: values.faults === undefined ? undefined : faultsOf(values.faults, isRing ? RING_FAULT_NAMES : FAULT_NAMES),
@@ -81,11 +87,17 @@ export const simulateCommand = createCommand({
     const perSecond = campaign.seeds / ((performance.now() - startedMs) / 1000);
     if (campaign.failed !== undefined) return showFailure(campaign.failed.plan, campaign.failed.outcome, values.shrink, stdout);
     const free = limits.nodes === undefined && limits.operations === undefined && limits.faults === undefined;
-    return showSuccess(campaign, perSecond, { isRing, mustCover: free && count >= COVERAGE_FROM_SEEDS, quiet: values.quiet }, stdout);
+    const mode = modeOf(limits);
+    return showSuccess(campaign, perSecond, { mode, mustCover: free && count >= COVERAGE_FROM_SEEDS, quiet: values.quiet }, stdout);
   },
 });
 
 const SEED_MAX = Number.MAX_SAFE_INTEGER;
+
+function modeOf({ ring, primary }: Plan | PlanLimits): Mode {
+  if (ring !== undefined && ring !== false) return "ring";
+  return primary !== undefined && primary !== false ? "primary" : "full-copy";
+}
 
 async function replay(plan: Plan, stdout: Output): Promise<number> {
   const outcome = await simulate(plan, { transcript: true });
@@ -108,12 +120,12 @@ async function showFailure(plan: Plan, outcome: Outcome, shrinks: boolean, stdou
   if (shrinks) stdout.write(`shrunk from ${from} to ${to}\n`);
   stdout.write(`${["", ...linesOf(smallest), "", ...transcript, ""].join("\n")}\n`);
   stdout.write(`seed ${plan.seed} violates a guarantee: ${failure?.check}: ${failure?.detail}\n`);
-  stdout.write(`full transcript: ${plan.ring === undefined ? "" : "--ring "}--seed ${plan.seed}\n`);
+  stdout.write(`full transcript: ${modeOf(plan) === "full-copy" ? "" : `--${modeOf(plan)} `}--seed ${plan.seed}\n`);
   return EXIT.checkFailed;
 }
 
 interface Showing {
-  readonly isRing: boolean;
+  readonly mode: Mode;
   readonly mustCover: boolean;
   readonly quiet: boolean;
 }
@@ -121,12 +133,13 @@ interface Showing {
 function showSuccess(
   { seeds, coverage, rounds }: Campaign,
   perSecond: number,
-  { isRing, mustCover, quiet }: Showing,
+  { mode, mustCover, quiet }: Showing,
   stdout: Output,
 ): number {
-  const missing = mustCover ? coverage.missing(isRing) : [];
+  const isRing = mode === "ring";
+  const missing = mustCover ? coverage.missing(mode) : [];
   const slowest = Math.max(0, ...rounds.keys());
-  if (!quiet) stdout.write(`${coverage.lines(isRing).join("\n")}\n`);
+  if (!quiet) stdout.write(`${coverage.lines(mode).join("\n")}\n`);
   if (missing.length > 0) stdout.write(`never happened in ${seeds} seeds: ${missing.join(", ")}\n`);
   const speed = `${perSecond.toFixed(0)} seeds/s`;
   const equal = `all ${isRing ? "copies" : "nodes"} equal within ${slowest} rounds of pings (${isRing ? RING_ROUNDS_MAX : ROUNDS_MAX} are allowed)`;

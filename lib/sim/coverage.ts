@@ -47,7 +47,17 @@ const MOVES = [
   ...["demoted", "declared-lost", "retire", "set-copies", "crash-in-move", "elsewhere", "split-batch"],
 ] as const;
 
-export type Covered = (typeof MOVES)[number] | (typeof FAULTS)[number] | (typeof OPERATIONS)[number] | (typeof PATHS)[number];
+const ROLES = [
+  ...["election", "takeover", "handover", "merge", "alone", "two-primaries", "unknown-outcome", "no-primary", "second-copy-checked"],
+  ...["kill-of-primary", "lose-disk-of-primary", "pause-of-primary", "stall-of-primary", "fill-disk-of-primary", "stop-of-primary"],
+  ...["kill-of-follower", "lose-disk-of-follower", "pause-of-follower", "stall-of-follower", "fill-disk-of-follower", "stop-of-follower"],
+  ...["leave-of-primary", "leave-of-follower", "hand-over-of-primary", "cut-off-of-follower"],
+] as const;
+
+/** What kind of cluster a run simulates. */
+export type Mode = "full-copy" | "ring" | "primary";
+
+export type Covered = (typeof ROLES)[number] | (typeof MOVES)[number] | (typeof FAULTS)[number] | (typeof OPERATIONS)[number] | (typeof PATHS)[number];
 
 const GROUPS: Readonly<Record<string, readonly Covered[]>> = { faults: FAULTS, operations: OPERATIONS, paths: PATHS };
 
@@ -56,6 +66,8 @@ const RING_GROUPS: typeof GROUPS = {
   changes: ["leave-for-good", "leave-and-return", "leave-given-up", "forgotten", "restart-empty", "crash-lost", "crash-kept"],
   moves: MOVES,
 };
+
+const REQUIRED: Readonly<Record<Mode, typeof GROUPS>> = { "full-copy": GROUPS, ring: RING_GROUPS, primary: { roles: ROLES } };
 
 export class Coverage {
   readonly #counts = new Map<Covered, number>();
@@ -72,15 +84,15 @@ export class Coverage {
     for (const [name, times] of other.#counts) this.count(name, times);
   }
 
-  missing(isRing = false): Covered[] {
-    return Object.values(isRing ? RING_GROUPS : GROUPS)
+  missing(mode: Mode = "full-copy"): Covered[] {
+    return Object.values(REQUIRED[mode])
       .flat()
       .filter((name) => this.of(name) === 0);
   }
 
   /** One line for each group. */
-  lines(isRing = false): string[] {
-    return Object.entries(isRing ? { ...GROUPS, moves: MOVES } : GROUPS).map(
+  lines(mode: Mode = "full-copy"): string[] {
+    return Object.entries({ ...GROUPS, ...(mode === "ring" && { moves: MOVES }), ...(mode === "primary" && { roles: ROLES }) }).map(
       ([group, names]) => `${group}: ${names.map((name) => `${name} ${this.of(name)}`).join(", ")}`,
     );
   }

@@ -10,6 +10,8 @@ export interface Plan {
   readonly settings: Settings;
   /** Set if the nodes run with `--copies`. */
   readonly ring?: PlannedRing;
+  /** Set if the nodes run with `--primary`. */
+  readonly primary?: PlannedPrimary;
   /** Sorted by time. */
   readonly operations: readonly PlannedOperation[];
   /** Sorted by time. */
@@ -35,6 +37,21 @@ export interface PlannedRing {
   readonly dropRowsMax: number;
   /** As in `RingOptions`. */
   readonly moveRest?: number;
+}
+
+export interface PlannedPrimary {
+  readonly failoverMs: number;
+  /** The plan has no faults but failures, and they happen one at a time. */
+  readonly hasSingleFailures: boolean;
+}
+
+/** A failure of the node that has a role at that moment. `stall`: its disk stops. `cut-off`: from the primary. `stop`: as by SIGTERM. */
+export interface PlannedFailure {
+  readonly kind: "failure";
+  readonly atMs: number;
+  readonly how: "kill" | "lose-disk" | "pause" | "stall" | "fill-disk" | "cut-off" | "stop" | "leave" | "hand-over";
+  readonly victim: "primary" | "follower";
+  readonly forMs: number;
 }
 
 /** Many plans set these limits low, so that a few dozen keys reach code that needs millions in production. */
@@ -85,6 +102,7 @@ export interface PlannedPart {
 export type DiskFate = "kept" | "empty" | "copy" | "lost-entries" | "flipped-bits" | "twin";
 
 export type PlannedFault =
+  | PlannedFailure
   | {
       readonly kind: "loss" | "duplicate" | "reorder" | "delay" | "stale-sketch";
       readonly atMs: number;
@@ -183,6 +201,11 @@ export const RING_FAULT_NAMES: readonly FaultName[] = [
   "set-copies",
   "crash-in-move",
 ];
+
+export function losesFolder(fault: PlannedFault): boolean {
+  if (fault.kind === "failure") return fault.how === "lose-disk";
+  return fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin");
+}
 
 export function formatFault(fault: PlannedFault): string {
   const { kind, atMs, ...rest } = fault;

@@ -16,6 +16,7 @@ import { Network } from "./world/network.ts";
 import { checkAllKnown, checkPeers, expectMeeting } from "./checks/peers.ts";
 import { machineAt } from "./world/address-aliases.ts";
 import type { Plan } from "./plan.ts";
+import { checkOnePrimary, playPrimary } from "./primary/primary.ts";
 import { checkRing, operateRing, whyUnsettled } from "./ring/convergence.ts";
 import { World, type Failure } from "./world/world.ts";
 
@@ -69,8 +70,9 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
     keepTicking(world, machine);
   }
   expectMeeting(world, [...machines.values()]);
-  for (const fault of plan.faults) world.events.at(fault.atMs, () => faults.perform(fault));
+  for (const fault of plan.faults) if (fault.kind !== "failure") world.events.at(fault.atMs, () => faults.perform(fault));
   for (const operation of plan.operations) world.events.at(operation.atMs, () => clients.perform(operation));
+  if (plan.primary !== undefined) playPrimary(world, machines, faults);
   if (hasCollections(plan)) scheduleCollectionClients(world, [...machines.values()]);
   if (hasExpiringCollections(plan)) scheduleExpiringClients(world, [...machines.values()]);
   await drain();
@@ -113,6 +115,7 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
       for (const machine of machines) checkSwept(world, machine);
       await run(world, equalMs + ROUNDS_TO_KNOW_ALL * ROUND_MS);
       checkAllKnown(world, machines);
+      if (world.plan.primary !== undefined) checkOnePrimary(world, machines);
       return rounds;
     }
     if (rounds > (isRing ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;

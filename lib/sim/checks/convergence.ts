@@ -7,7 +7,7 @@ import { sameSummary } from "../../core/wire/message.ts";
 import { sharedRows } from "../world/disk.ts";
 import { SESSIONS_MAX } from "../generate/sessions.ts";
 import type { Machine } from "../world/machine.ts";
-import type { PlannedFault } from "../plan.ts";
+import { losesFolder, type PlannedFault } from "../plan.ts";
 import { isOfCollection } from "./collections.ts";
 import { read } from "./reading.ts";
 import { checkTouches } from "./touches.ts";
@@ -64,8 +64,7 @@ const SWEPT_WITHIN_MS = 5_000;
 
 /** A node that loses its data directory also loses its saved cluster time. */
 function mayLoseTime(fault: PlannedFault): boolean {
-  if (fault.kind === "restart") return fault.disk === "empty" || fault.disk === "twin";
-  return fault.kind === "clock" || fault.kind === "restart-clock";
+  return losesFolder(fault) || fault.kind === "clock" || fault.kind === "restart-clock";
 }
 
 /** Checks only one holder of each key, because all are equal. */

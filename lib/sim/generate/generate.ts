@@ -3,12 +3,14 @@
  * With everything enabled at once, faults mask each other; a run with only restarts finds different bugs than a run with only lost
  * deletions.
  */
+import { FAILOVER_MS } from "../../core/interface/primary.ts";
 import type { FaultName, Plan, PlannedFault, PlannedNode, PlannedOperation, PlannedPart, Settings } from "../plan.ts";
 import { FAULT_NAMES } from "../plan.ts";
 import { generateMerging } from "./merging.ts";
 import { generateSessions, isSessions } from "./sessions.ts";
 import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
+import { generateFailures } from "./primary.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
 import { Prng } from "../prng.ts";
 
@@ -21,10 +23,13 @@ export interface PlanLimits {
   readonly faults?: readonly FaultName[] | undefined;
   /** The nodes run with `--copies`. */
   readonly ring?: boolean | undefined;
+  /** The nodes run with `--primary`. */
+  readonly primary?: boolean | undefined;
 }
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   if (limits.ring === true) return generateRingPlan(seed, limits);
+  if (limits.primary === true) return generatePrimaryPlan(seed, limits);
   const prng = new Prng(`plan ${seed}`);
   const chosen = chooseFaults(prng.fork("faults chosen"), limits.faults);
   if (limits.faults === undefined && hasLeaves(seed)) chosen.add("leave");
@@ -42,6 +47,15 @@ export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   const faults = generateFaults(chosen, { prng: prng.fork("faults"), names, endMs, diskMs: settings.diskMs, operations });
   const leaves = chosen.has("leave") ? generateLeaves(prng.fork("leaves"), { names, endMs, operations, faults }) : [];
   return { seed, nodes, settings, operations, faults: [...faults, ...leaves].sort((a, b) => a.atMs - b.atMs), endMs };
+}
+
+/** Odd seeds test the promise for single failures. Even seeds add failures to the faults of an ordinary plan. */
+function generatePrimaryPlan(seed: number, limits: PlanLimits): Plan {
+  const hasSingleFailures = limits.faults === undefined ? seed % 2 === 1 : limits.faults.length === 0;
+  const plan = generatePlan(seed, { ...limits, primary: false, faults: hasSingleFailures ? [] : limits.faults });
+  const failures = generateFailures(new Prng(`primary ${seed}`), plan.endMs, FAILOVER_MS, hasSingleFailures);
+  const faults = [...plan.faults, ...failures].sort((a, b) => a.atMs - b.atMs);
+  return { ...plan, faults, primary: { failoverMs: FAILOVER_MS, hasSingleFailures } };
 }
 
 function generateRingPlan(seed: number, limits: PlanLimits): Plan {

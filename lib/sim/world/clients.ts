@@ -6,6 +6,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation, KvReceipt } from "../../core/interface/kv.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
+import { atPrimary } from "../primary/routing.ts";
 import type { Machine } from "./machine.ts";
 import { formatOperation, type PlannedOperation, type PlannedPart } from "../plan.ts";
 import { readTwo } from "../checks/read-two.ts";
@@ -31,6 +32,8 @@ export class Clients {
 
   perform(operation: PlannedOperation): void {
     if (this.#world.plan.ring !== undefined) return this.#performInRing(operation);
+    if (this.#world.plan.primary !== undefined)
+      return atPrimary(this.#world, this.#machines, operation.node, (primary) => this.#perform(operation, primary));
     const machine = this.#machines.get(operation.node);
     machine?.whenAwake(() => this.#perform(operation, machine));
   }
@@ -168,11 +171,12 @@ export class Clients {
     const isRing = this.#world.plan.ring !== undefined;
     // The route was outdated, or the table has changed while the request was queued.
     if (isRing && (code === "elsewhere" || (code === "invalid" && operation.copies > 1))) return this.#world.coverage.count("elsewhere");
+    if (code === "elsewhere" && this.#world.plan.primary !== undefined) return this.#world.coverage.count("elsewhere");
     // The other node may just have left or been forgotten.
     if (
       code === "invalid" &&
       operation.copies > 1 &&
-      this.#world.plan.faults.some(({ kind }) => ["forgotten", "left", "leave"].includes(kind))
+      this.#world.plan.faults.some(({ kind }) => ["forgotten", "left", "leave", "failure"].includes(kind))
     )
       return;
     // A key that accumulates siblings through stale tokens may reach its limit.

@@ -10,6 +10,7 @@ import { firstAtOrAfter } from "../../core/data/bytes.ts";
 import { ByteReader, readRanges } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
 import { dotKey, type Dot } from "../../core/data/dot.ts";
+import type { Bounded } from "../../core/rows/disk-space.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { CONTEXT, ENTRY, entryAt, INDEX, markAt, type EntryKey } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
@@ -48,6 +49,8 @@ interface Pending {
 
 export type DiskState = "well" | "failed" | "full";
 
+const LARGE_BYTES = 1024 * 1024;
+
 export class Disk {
   readonly #deps: DiskDeps;
   #rows = new Map<StorageKey, Uint8Array>();
@@ -66,6 +69,8 @@ export class Disk {
   #generation = 0;
   #copy: ReadonlyMap<StorageKey, Uint8Array> | undefined;
   state: DiskState = "well";
+  /** Until then it has no space for a value of the largest size. The small values of the simulated clients still fit. */
+  fullUntilMs = 0;
   /** For a failing disk: whether the failed batch is nevertheless stored. */
   appliesFailing = false;
   readonly damage = new Damage();
@@ -216,7 +221,7 @@ export class Disk {
     return count;
   }
 
-  open(listener: BatchListener): Storage {
+  open(listener: BatchListener): Storage & Bounded {
     const generation = ++this.#generation;
     let error: ConcordError | undefined;
     return {
@@ -225,6 +230,7 @@ export class Disk {
         return this.#rows.get(key);
       },
       range: (from, to, limit) => this.#range(from, to, limit),
+      hasSpace: (bytes) => bytes < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs,
       write: (batch) =>
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;

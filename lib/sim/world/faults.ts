@@ -5,7 +5,7 @@ import { allPartitions } from "../../core/partitions/slots.ts";
 import { haveFormedSeparately } from "../checks/peers.ts";
 import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
-import { formatFault, type PlannedFault } from "../plan.ts";
+import { formatFault, type PlannedFailure, type PlannedFault } from "../plan.ts";
 import type { World } from "./world.ts";
 
 /** A restart within this time is too fast for the peers' failure detectors to notice. */
@@ -36,7 +36,7 @@ export class Faults {
     world.onMoved = (node) => this.#onMoved(node);
   }
 
-  perform(fault: PlannedFault): void {
+  perform(fault: Exclude<PlannedFault, PlannedFailure>): void {
     const { events, coverage } = this.#world;
     this.#world.log(() => `fault ${formatFault(fault).replace(/^\S+ /, "")}`);
     // The network applies this fault from the start (network.ts).
@@ -101,6 +101,12 @@ export class Faults {
       default:
         return this.#changeRing(machine, fault);
     }
+  }
+
+  /** Stops a node that has shut down. After the end of all faults it starts again at once. */
+  restart(machine: Machine, downMs: number): void {
+    this.#stop(machine);
+    this.#world.events.after(this.#isHealed ? 0 : downMs, () => this.#startAgain(machine));
   }
 
   #onMoved(node: string): void {

@@ -63,6 +63,7 @@ export class Machine implements Receiver {
   #pausedUntilMs = 0;
   #slowUntilMs = 0;
   #slowMs = 0;
+  #stalledUntilMs = 0;
   /** What has happened to the data directory since the last start. */
   #fate: DiskFate = "kept";
   #openFailed = false;
@@ -81,7 +82,8 @@ export class Machine implements Receiver {
     this.clock = new MachineClock(world.events);
     const diskPrng = this.#prng.fork("disk");
     const delayMs = () => diskPrng.skewed(1, world.plan.settings.diskMs) + (world.events.nowMs < this.#slowUntilMs ? this.#slowMs : 0);
-    const after = (delay: number, callback: () => void) => world.events.after(delay, () => this.whenAwake(callback));
+    const after = (delay: number, callback: () => void) =>
+      world.events.at(Math.max(world.events.nowMs + delay, this.#stalledUntilMs), () => this.whenAwake(callback));
     const ring = world.plan.ring && {
       partitions: world.plan.ring.partitions,
       onMoved: () => {
@@ -304,6 +306,15 @@ export class Machine implements Receiver {
     this.#pausedUntilMs = Math.max(this.#pausedUntilMs, untilMs);
   }
 
+  /** The disk completes no write until then, while the process runs on. */
+  stall(untilMs: number): void {
+    this.#stalledUntilMs = untilMs;
+  }
+
+  get isAwake(): boolean {
+    return this.isRunning && this.#world.events.nowMs >= this.#pausedUntilMs;
+  }
+
   slow(untilMs: number, delayMs: number): void {
     this.#slowUntilMs = untilMs;
     this.#slowMs = delayMs;
@@ -367,6 +378,7 @@ export class Machine implements Receiver {
       id: (this.id ??= newIncarnation(random)),
       remembered: this.remembered,
       cluster: this.#world.clusterName,
+      primary: this.#world.plan.primary && { name: "sim", failoverMs: this.#world.plan.primary.failoverMs },
     };
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
     const replica = new Replica(data.forReplica, options, random, clock.now(), clock.time);
@@ -397,6 +409,7 @@ export class Machine implements Receiver {
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);
+          this.#world.onEvent?.(name, event);
           if (event.kind === "leave-ended") this.#onLeaveEnded(event.result);
         },
         onChanges: (changes) => kv.onChanges(changes),

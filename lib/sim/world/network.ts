@@ -238,6 +238,9 @@ function describe(message: Message): string {
       const keys = message.entries.length > 6 ? `${message.entries.length} keys` : message.entries.map(({ key }) => key).join(" ");
       return `repair-answer with ${keys || "nothing"}${message.more ? " and more to come" : ""} (${message.exchange})`;
     }
+    case "heartbeat":
+    case "heartbeat-ack":
+      return `${message.kind} of a ${message.standing.role} in term ${message.standing.claim.term} (${message.exchange})`;
     case "bundle":
     case "bundle-answer":
       return message.parts.map((part) => `partition ${part.partition}: ${part.message ? describe(part.message) : "no copy"}`).join("; ");

@@ -1,4 +1,5 @@
 /** The shared state of a simulation: virtual time, randomness, the ledger, coverage, the first failure and the transcript. */
+import type { ReplicaEvent } from "../../core/interface/output.ts";
 import { Coverage } from "../coverage.ts";
 import type { Disk } from "./disk.ts";
 import { Events } from "../events.ts";
@@ -7,7 +8,7 @@ import { Ledger } from "../checks/ledger.ts";
 import { Lifetimes } from "../checks/lifetimes.ts";
 import { Merging } from "../checks/merging.ts";
 import { StreamChecks } from "../checks/streams.ts";
-import type { Plan } from "../plan.ts";
+import { losesFolder, type Plan } from "../plan.ts";
 import { Prng } from "../prng.ts";
 import { MoveChecks } from "../ring/moves.ts";
 
@@ -48,6 +49,7 @@ export class World {
   onForeignPeer = (detail: string): void => this.fail("peer-foreign", detail);
   /** Called when the state of a copy has changed on the disk of this node. */
   onMoved: ((node: string) => void) | undefined;
+  onEvent: ((node: string, event: ReplicaEvent) => void) | undefined;
   failure: Failure | undefined;
   /** A promise was resolved, and its continuations must run before the next event. */
   hasPromisesToRun = false;
@@ -55,7 +57,7 @@ export class World {
   constructor(plan: Plan, withTranscript: boolean) {
     this.plan = plan;
     // If several nodes lose their folders, no node may remember the cluster. The manual recommends a name for that case.
-    const losses = plan.faults.filter((fault) => fault.kind === "restart" && (fault.disk === "empty" || fault.disk === "twin"));
+    const losses = plan.faults.filter(losesFolder);
     this.clusterName = losses.length > (plan.ring === undefined ? 1 : 0) ? "sim" : "";
     this.prng = new Prng(`run ${plan.seed}`);
     this.lifetimes = new Lifetimes(this);

@@ -1,0 +1,144 @@
+/**
+ * Injects the failures that aim at a role. In a plan of single failures each waits until the cluster is whole and the status shows a second
+ * copy. The role must then move only when its holder fails, in time, and without errors if it is handed over.
+ */
+import type { PrimaryEvent } from "../../core/interface/primary.ts";
+import type { Covered } from "../coverage.ts";
+import type { PlannedFailure } from "../plan.ts";
+import type { Faults } from "../world/faults.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+
+const RETRY_MS = 20;
+
+/** What a takeover may take beyond the failover time, on a fast network. */
+const TAKEOVER_MS = 2_000;
+
+export class Failures {
+  readonly #world: World;
+  readonly #machines: ReadonlyMap<string, Machine>;
+  readonly #faults: Faults;
+  readonly #isSingle: boolean;
+  /** Until when the last failure lasts. */
+  #untilMs = 0;
+  /** The node that must keep the role. */
+  #keeper: Machine | undefined;
+  /** The primary that was last paused. It may not know the outcome of its requests. */
+  #paused: Machine | undefined;
+  #changes = 0;
+
+  constructor(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults) {
+    this.#world = world;
+    this.#machines = machines;
+    this.#faults = faults;
+    this.#isSingle = world.plan.primary?.hasSingleFailures === true;
+  }
+
+  perform(failure: PlannedFailure): void {
+    const { events, plan, prng, coverage } = this.#world;
+    const machines = [...this.#machines.values()];
+    const primary = machines.find(({ isRunning, running }) => isRunning && running!.node.primary!.route === "here");
+    if (events.nowMs + failure.forMs >= plan.endMs || machines.length < 2) return;
+    if (primary === undefined || (this.#isSingle && !this.#isWhole(primary))) return events.after(RETRY_MS, () => this.perform(failure));
+    const follower = prng.fork(`follower ${failure.atMs}`).pick(machines.filter((machine) => machine !== primary));
+    const isAtPrimary = failure.how === "hand-over" || (failure.victim === "primary" && failure.how !== "cut-off");
+    const victim = isAtPrimary ? primary : follower;
+    // With two nodes, a cut is a network split.
+    if (failure.how === "cut-off" && this.#isSingle && machines.length === 2) return;
+    this.#world.log(() => `failure: ${failure.how} of ${victim.name} for ${failure.forMs} ms`);
+    coverage.count(`${failure.how}-of-${isAtPrimary ? "primary" : "follower"}` as Covered);
+    this.#untilMs = events.nowMs + failure.forMs + 1;
+    this.#keeper = isAtPrimary ? undefined : primary;
+    this.#paused = isAtPrimary && (failure.how === "pause" || failure.how === "stall") ? primary : undefined;
+    if (isAtPrimary) this.#expectTakeover(failure);
+    this.#inject(failure, victim, isAtPrimary ? follower : primary);
+  }
+
+  onEvent(machine: Machine, event: PrimaryEvent): void {
+    if (event.kind === "primary-split") this.#world.coverage.count("two-primaries");
+    if (event.kind === "primary-alone") this.#world.coverage.count("alone");
+    if (event.kind === "primary-split" && this.#isSingle) this.#world.fail("two-primaries", `${machine.name} reports a split`);
+    if (event.kind !== "primary-changed" || !event.primary.isSelf) return;
+    this.#world.coverage.count(event.why);
+    if (this.#isSingle && (this.#keeper ?? machine) !== machine)
+      this.#world.fail("needless-takeover", `${machine.name} takes the role from ${this.#keeper?.name}, which has not failed`);
+    this.#changes++;
+    this.#keeper = machine;
+  }
+
+  onUnknownOutcome(machine: Machine): void {
+    this.#world.coverage.count("unknown-outcome");
+    if (this.#isSingle && machine !== this.#paused) this.#world.fail("needless-error", `${machine.name} does not know an outcome`);
+  }
+
+  #isWhole(primary: Machine): boolean {
+    const { term, hasSecondCopy } = primary.running!.node.primary!.status();
+    const follows = ({ isAwake, isLeaving, running }: Machine): boolean => {
+      const status = running?.node.primary!.status();
+      return isAwake && !isLeaving && status?.term === term && status.reached.length === this.#machines.size - 1;
+    };
+    return this.#world.events.nowMs >= this.#untilMs && hasSecondCopy && [...this.#machines.values()].every(follows);
+  }
+
+  #expectTakeover({ how, forMs }: PlannedFailure): void {
+    const { events, plan } = this.#world;
+    const limitMs = plan.primary!.failoverMs + TAKEOVER_MS;
+    const isFast = plan.settings.linkMs <= 5 && plan.settings.diskMs <= 20;
+    if (!this.#isSingle || !isFast || forMs < limitMs || how === "stall") return;
+    const changes = this.#changes;
+    events.after(limitMs, () => this.#changes === changes && this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`));
+  }
+
+  /** `other`: the primary, or a follower if the victim is the primary. */
+  #inject({ how, forMs }: PlannedFailure, victim: Machine, other: Machine): void {
+    const { events } = this.#world;
+    const [node, atMs, untilMs] = [victim.name, events.nowMs, events.nowMs + forMs];
+    switch (how) {
+      case "kill":
+      case "lose-disk":
+        return this.#faults.perform({ kind: "restart", atMs, node, downMs: forMs, disk: how === "kill" ? "kept" : "empty" });
+      case "pause":
+        return this.#faults.perform({ kind: "pause", atMs, node, forMs });
+      case "stall":
+        return victim.stall(untilMs);
+      case "fill-disk":
+        victim.disk.fullUntilMs = untilMs;
+        return;
+      case "cut-off": {
+        const links = [[node, other.name] as const, [other.name, node] as const];
+        return this.#faults.perform({ kind: "cut", shape: "cut-asymmetric", atMs, untilMs, links });
+      }
+      case "leave":
+        return this.#afterHandover(victim, undefined, () =>
+          this.#faults.perform({ kind: "leave", atMs, node, timeoutMs: 10_000, returnsAfterMs: forMs }),
+        );
+      case "stop":
+        return this.#stop(victim, forMs);
+      case "hand-over":
+        return this.#afterHandover(victim, other.name, () => undefined);
+    }
+  }
+
+  #afterHandover(machine: Machine, to: string | undefined, then: () => void): void {
+    const { events } = this.#world;
+    const untilMs = this.#untilMs;
+    const end = (): void => {
+      this.#untilMs = Math.max(untilMs, events.nowMs + 1);
+      if (events.nowMs < this.#world.plan.endMs) then();
+    };
+    this.#untilMs = Infinity;
+    machine.whenAwake(() => void machine.running?.node.primary!.handOver(to).then(end, end));
+  }
+
+  /** As on SIGTERM. */
+  #stop(machine: Machine, downMs: number): void {
+    const { events } = this.#world;
+    const { running } = machine;
+    const exit = (): void => {
+      this.#untilMs = events.nowMs + downMs + 1;
+      if (machine.running === running) this.#faults.restart(machine, downMs);
+    };
+    this.#untilMs = Infinity;
+    machine.whenAwake(() => void running?.node.primary!.retire().then(() => events.after(1, exit)));
+  }
+}

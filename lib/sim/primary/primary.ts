@@ -1,0 +1,29 @@
+/** Adds the clients, the failures and the checks of a cluster with a primary to a simulation. */
+import type { Faults } from "../world/faults.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+import { Failures } from "./failures.ts";
+import { SecondCopies } from "./second-copy.ts";
+import { Workers } from "./workers.ts";
+
+export function playPrimary(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults): void {
+  const failures = new Failures(world, machines, faults);
+  const copies = new SecondCopies(world, [...machines.values()]);
+  new Workers({ world, machines, copies, onUnknownOutcome: (machine) => failures.onUnknownOutcome(machine) }).start();
+  for (const fault of world.plan.faults) if (fault.kind === "failure") world.events.at(fault.atMs, () => failures.perform(fault));
+  world.onEvent = (name, event) => {
+    const machine = machines.get(name);
+    if (machine === undefined) return;
+    if (event.kind === "members-changed") copies.onSaved(machine);
+    if (event.kind === "primary-changed" || event.kind === "primary-alone" || event.kind === "primary-split") failures.onEvent(machine, event);
+  };
+}
+
+/** Once the faults are over, one node serves, with a second copy, and all others follow it. */
+export function checkOnePrimary(world: World, machines: readonly Machine[]): void {
+  const states = machines.map(({ name, running }) => ({ name, route: running?.node.primary?.route, ...running?.node.primary?.status() }));
+  const serving = states.filter(({ route }) => route === "here");
+  const isSettled = serving.length === 1 && states.every(({ route, term }) => route !== "wait" && term === serving[0]!.term);
+  if (!isSettled) world.fail("no-single-primary", states.map(({ name, role, term }) => `${name} is ${role} in term ${term}`).join(", "));
+  else if (machines.length > 1 && serving[0]!.hasSecondCopy !== true) world.fail("still-alone", `${serving[0]!.name} has no second copy`);
+}

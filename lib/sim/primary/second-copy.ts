@@ -1,0 +1,56 @@
+/**
+ * Checks each reply of a primary that claims a second copy, under any faults. One other node must hold all that this reply and the earlier
+ * ones have shown, and must have held it before it accepted a later claim. Otherwise the next primary could miss it.
+ */
+import type { Tenure } from "../../cluster/primary/tenure.ts";
+import { Context } from "../../core/data/context.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+
+/** A confirmation from before the loss of a disk may be on its way for this long. */
+const IN_FLIGHT_MS = 30_000;
+
+export class SecondCopies {
+  readonly #world: World;
+  readonly #machines: readonly Machine[];
+  readonly #shown = new WeakMap<Tenure, Context>();
+  /** What each machine had seen when it accepted a term, in the order of the terms. */
+  readonly #accepted = new Map<Machine, { readonly term: number; readonly seen: Context }[]>();
+
+  constructor(world: World, machines: readonly Machine[]) {
+    this.#world = world;
+    this.#machines = machines;
+  }
+
+  /** Call this when the machine has saved its member list, and with it its term. */
+  onSaved(machine: Machine): void {
+    const [term, seen] = [machine.remembered?.term ?? 0, machine.store?.context];
+    const accepted = this.#accepted.get(machine) ?? [];
+    if (seen === undefined || accepted.at(-1)?.term === term) return;
+    this.#accepted.set(machine, [...accepted.filter((earlier) => earlier.term < term), { term, seen: seen.clone() }]);
+  }
+
+  /** Call this when a request begins on the primary. Returns the check of its reply. */
+  begin(primary: Machine): (dots: readonly Dot[]) => void {
+    const { node } = primary.running!;
+    const tenure = node.replica.primary!.election.serving!;
+    const { hasSecondCopy } = node.primary!.status();
+    const beganMs = this.#world.events.nowMs;
+    return (dots) => {
+      const shown = this.#shown.get(tenure) ?? new Context();
+      this.#shown.set(tenure, shown);
+      for (const dot of dots) shown.add(dot);
+      const mayBeLost = this.#world.lastLossMs > beganMs - IN_FLIGHT_MS || this.#machines.some(({ disk }) => disk.damage.happened);
+      if (!hasSecondCopy || tenure.isAlone || mayBeLost) return;
+      this.#world.coverage.count("second-copy-checked");
+      if (!this.#machines.some((other) => other !== primary && this.#held(other, tenure.claim.term, shown)))
+        this.#world.fail("no-second-copy", `${primary.name} replies under term ${tenure.claim.term} with what no follower holds`);
+    };
+  }
+
+  #held(machine: Machine, term: number, shown: Context): boolean {
+    const later = this.#accepted.get(machine)?.find((accepted) => accepted.term > term);
+    return later === undefined ? machine.disk.knewAllUntilNow(shown) : later.seen.covers(shown);
+  }
+}

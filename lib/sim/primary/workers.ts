@@ -1,0 +1,135 @@
+/** Clients that keep a primary busy, so that every failure meets requests in flight. Their replies wait as the server's do. */
+import { decodeSiblings } from "../../core/data/codec.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import { dotsOf } from "../../core/data/entry.ts";
+import { ConcordError, type ErrorCode } from "../../core/errors.ts";
+import type { KvOperation } from "../../core/interface/kv.ts";
+import type { WriteRecord } from "../checks/ledger.ts";
+import type { Prng } from "../prng.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+import { History } from "./history.ts";
+import { atPrimary } from "./routing.ts";
+import type { SecondCopies } from "./second-copy.ts";
+
+const WORKERS = 3;
+const PAIR = ["pair/a", "pair/b"];
+const NUMBER = "count/numbers";
+
+/** A client that has no answer after this time goes on with its next request. */
+const PATIENCE_MS = 1_500;
+
+const EXPECTED: ReadonlySet<ErrorCode> = new Set(["elsewhere", "unknown-outcome", "storage-failed", "disk-full", "stopping", "damaged"]);
+
+/** A request that has run: the writes that its reply shows, and what the client does with that reply. */
+interface Result {
+  readonly dots: readonly Dot[];
+  readonly onReply: () => void;
+}
+
+export interface WorkersDeps {
+  readonly world: World;
+  readonly machines: ReadonlyMap<string, Machine>;
+  readonly copies: SecondCopies;
+  readonly onUnknownOutcome: (machine: Machine) => void;
+}
+
+export class Workers {
+  readonly #deps: WorkersDeps;
+  /** Undefined if failures may overlap, so that the promise does not apply. */
+  readonly #history: History | undefined;
+  readonly #prng: Prng;
+  #written = 0;
+
+  constructor(deps: WorkersDeps) {
+    const { world } = deps;
+    this.#deps = deps;
+    this.#history = world.plan.primary?.hasSingleFailures === true ? new History(world) : undefined;
+    this.#prng = world.prng.fork("workers");
+  }
+
+  start(): void {
+    for (let worker = 0; worker < WORKERS; worker++) this.#next();
+  }
+
+  #next(): void {
+    const { world, machines } = this.#deps;
+    const atMs = world.events.nowMs + this.#prng.between(1, 400);
+    if (atMs >= world.plan.endMs) return;
+    let isOver = false;
+    const end = (): void => {
+      if (!isOver) this.#next();
+      isOver = true;
+    };
+    const { name } = this.#prng.pick(world.plan.nodes);
+    world.events.at(atMs, () => atPrimary(world, machines, name, (machine) => void this.#request(machine).then(end)));
+    world.events.at(atMs + PATIENCE_MS, end);
+  }
+
+  async #request(machine: Machine): Promise<void> {
+    const { world, copies, onUnknownOutcome } = this.#deps;
+    const primary = machine.running!.node.primary!;
+    const { term } = primary.current!;
+    const checkCopy = copies.begin(machine);
+    try {
+      const { dots, onReply } = await this.#run(machine);
+      await primary.confirmed(term);
+      world.log(() => `${machine.name} replies under term ${term} with ${dots.map((dot) => world.ledger.label(dot)).join(" ")}`);
+      onReply();
+      checkCopy(dots);
+    } catch (error) {
+      if (!(error instanceof ConcordError) || !EXPECTED.has(error.code)) world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
+      else if (error.code === "unknown-outcome") onUnknownOutcome(machine);
+    }
+  }
+
+  #run(machine: Machine): Result | Promise<Result> {
+    switch (this.#prng.pick(["write", "write", "delete", "read", "read", "increment", "increment", "count"] as const)) {
+      case "write":
+        return this.#writePair(machine, String(++this.#written));
+      case "delete":
+        return this.#writePair(machine, undefined);
+      case "read": {
+        const [check, values] = [this.#history?.beginRead(), PAIR.map((key) => textOf(machine, key))];
+        return { dots: PAIR.flatMap((key) => dotsAt(machine, key)), onReply: () => check?.(values) };
+      }
+      case "increment":
+        return this.#increment(machine);
+      case "count": {
+        const [check, number] = [this.#history?.beginNumber(false), Number(textOf(machine, NUMBER) ?? 0)];
+        return { dots: dotsAt(machine, NUMBER), onReply: () => check?.(number) };
+      }
+    }
+  }
+
+  async #writePair(machine: Machine, text: string | undefined): Promise<Result> {
+    const records: WriteRecord[] = [];
+    const mayArriveLate = () => machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot));
+    const acknowledge = this.#history?.beginWrite(text, mayArriveLate);
+    const operations = PAIR.map((key) => ({ key, value: text === undefined ? undefined : Buffer.from(text) }));
+    await write(machine, operations, records);
+    return { dots: records.map(({ dot }) => dot), onReply: () => acknowledge?.() };
+  }
+
+  async #increment(machine: Machine): Promise<Result> {
+    const records: WriteRecord[] = [];
+    const check = this.#history?.beginNumber(true);
+    const { values } = await write(machine, [{ key: NUMBER, value: undefined, increment: 1 }], records);
+    return { dots: records.map(({ dot }) => dot), onReply: () => check?.(Number(Buffer.from(values![0]!.value).toString())) };
+  }
+}
+
+function write({ running }: Machine, operations: readonly KvOperation[], records: WriteRecord[]) {
+  running!.view.submit(operations.map(({ key }) => ({ key, observed: undefined, records })));
+  return running!.kv.write(operations, { withValues: true });
+}
+
+function textOf({ running }: Machine, key: string): string | undefined {
+  const value = running!.kv.get(key);
+  return value && Buffer.from(value.value).toString();
+}
+
+function dotsAt({ disk }: Machine, key: string): readonly Dot[] {
+  const record = disk.entry(key);
+  return record === undefined ? [] : dotsOf(decodeSiblings(record));
+}
