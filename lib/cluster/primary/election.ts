@@ -14,7 +14,6 @@ import { compareClaims, NOBODY, sameClaim, type Claim, type Standing } from "../
 import type { Self } from "../membership/pinger.ts";
 import type { Puller } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
-import type { Confirmations } from "./confirmations.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { Peer, Reached } from "./peer.ts";
 import { bestOf, compareClaimants, contenderOf, followerOfUnreached, READINESS, strongestClaimant } from "./rules.ts";
@@ -25,7 +24,6 @@ export interface ElectionDeps {
   readonly self: Self;
   readonly options: PrimaryOptions;
   readonly copy: { readonly store: Store; readonly puller: Puller; readonly pusher: Pusher; readonly isFrozen: boolean };
-  readonly confirmations: Confirmations;
   /** The highest term of this node's earlier runs. */
   readonly storedTerm: number;
   readonly storeTerm: (term: number) => Output[];
@@ -214,7 +212,7 @@ export class Election {
     for (const peer of reached) if (sameClaim(peer.standing.claim, this.claim)) this.#outputs.push(...catchUp.fetchFrom(peer, now));
     if (isAnyAwaited(peers, now.monotonicMs) || (gone !== undefined && isFromAbsent(gone))) return;
     if (!reached.every((peer) => catchUp.isDone(peer))) return;
-    const tenure = new Tenure(this.claim, this.#deps.confirmations, options.failoverMs, now);
+    const tenure = new Tenure(this.claim, copy.pusher, options.failoverMs, now);
     this.tenures = [...this.tenures.slice(-1), tenure];
     this.#state = { is: "primary", tenure };
     this.#isCurrent = true;
@@ -240,8 +238,8 @@ export class Election {
     tenure.isHolding = successor !== undefined || state.outbidMs !== undefined;
     if (state.outbidMs !== undefined) return this.#renew(tenure, state.outbidMs, reached, nowMs);
     if (successor === undefined) return;
-    this.#deps.confirmations.hurry(peers.length, now);
-    if (tenure.confirmedBy(successor, nowMs) < this.#deps.confirmations.position) return;
+    this.#deps.copy.pusher.hurry(peers.length, now);
+    if (tenure.confirmedBy(successor, nowMs) < this.#deps.copy.pusher.position) return;
     this.#handover!.successor = successor.standing.instance;
     tenure.end = "drained";
     this.#resign();

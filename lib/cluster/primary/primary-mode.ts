@@ -113,7 +113,7 @@ export class PrimaryMode {
 
   /** Runs `deliver`, which passes the acknowledgement to the pusher. It confirms only if its sender had accepted no other claim. */
   onPushAck(from: string, { extras }: PushAck, { monotonicMs }: Now, deliver: () => Output[]): Output[] {
-    const pusher = this.#deps.confirmations;
+    const { pusher } = this.#deps.copy;
     const before = pusher.confirmedBy(from);
     const outputs = deliver();
     const [tenure, peer, held] = [this.election.serving, this.#peerAt(from, monotonicMs), pusher.confirmedBy(from)];
@@ -225,7 +225,7 @@ export class PrimaryMode {
     // A connection may have broken while the process lives.
     if (!member.isUp && !peer.isReached(now.monotonicMs)) return ping;
     const exchange = nextExchange();
-    const held = this.election.serving === undefined ? -1 : this.#deps.confirmations.confirmedBy(member.address);
+    const held = this.election.serving === undefined ? -1 : this.#deps.copy.pusher.confirmedBy(member.address);
     peer.ask({ exchange, sentMs: now.monotonicMs, held });
     return [...ping, { type: "send", to: member.address, message: this.#heartbeat("heartbeat", exchange, standing) }];
   }

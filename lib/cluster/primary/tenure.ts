@@ -5,7 +5,7 @@
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import type { Now } from "../../core/ports.ts";
 import { sameClaim, type Claim, type Service } from "../../core/wire/heartbeat.ts";
-import type { Confirmations as Pusher } from "./confirmations.ts";
+import type { Pusher } from "../repair/pusher.ts";
 import type { Peer, Question } from "./peer.ts";
 
 /** The share of a follower's promise on which the primary relies. The rest allows for clocks that run at different speeds. */

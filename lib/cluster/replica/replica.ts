@@ -16,7 +16,6 @@ import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
 import type { PingerOptions } from "../membership/pinger.ts";
-import { Confirmations } from "../primary/confirmations.ts";
 import { PrimaryMode } from "../primary/primary-mode.ts";
 import type { Copy, CopyOptions } from "./copy.ts";
 import { FullCopy, fullCopyOf } from "./full-copy.ts";
@@ -81,8 +80,7 @@ export class Replica {
     const { copy } = this;
     const terms = { storedTerm: options.remembered?.term ?? 0, storeTerm: (term: number) => members.saveTerm(term) };
     const probe = this.#peers.probe.bind(this.#peers);
-    const confirmations = new Confirmations(copy.store, copy.pusher, membership);
-    this.primary = new PrimaryMode({ self, membership, options: primary, copy, confirmations, nextExchange, probe, ...terms }, now);
+    this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, ...terms }, now);
   }
 
   /** The only copy of an unpartitioned node. */

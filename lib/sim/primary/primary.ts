@@ -21,7 +21,7 @@ export function playPrimary(world: World, machines: ReadonlyMap<string, Machine>
 
 /** Once the faults are over, one node serves, with a second copy, and all others follow it. */
 export function checkOnePrimary(world: World, machines: readonly Machine[]): void {
-  const states = machines.map(({ name, running }) => ({ name, route: running?.node.primary?.route, ...running?.node.primary?.status() }));
+  const states = machines.map(({ name, running }) => ({ ...running?.node.primary?.status(), name, route: running?.node.primary?.route }));
   const serving = states.filter(({ route }) => route === "here");
   const isSettled = serving.length === 1 && states.every(({ route, term }) => route !== "wait" && term === serving[0]!.term);
   if (!isSettled) world.fail("no-single-primary", states.map(({ name, role, term }) => `${name} is ${role} in term ${term}`).join(", "));
