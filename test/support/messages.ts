@@ -140,7 +140,8 @@ function bundle<Kind extends string>(kind: Kind, shared: fc.Arbitrary<CopyMessag
 
 const claim = record({ term: fc.nat(), id: chars(8), instance: chars(8) });
 const service = record({
-  ...{ sinceMs: fc.nat(), isHolding: fc.boolean(), followers: fc.nat(), hasSecondCopy: fc.boolean() },
+  ...{ sinceMs: fc.nat(), isHolding: fc.boolean(), hasSecondCopy: fc.boolean() },
+  followers: fc.array(chars(8), { maxLength: 3 }),
   copies: fc.array(chars(8), { maxLength: 3 }),
 });
 const standing: fc.Arbitrary<Standing> = record({

@@ -16,7 +16,7 @@ import type { Puller } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { Peer, Reached } from "./peer.ts";
-import { bestOf, compareClaimants, contenderOf, followerOfUnreached, READINESS, strongestClaimant } from "./rules.ts";
+import { bestOf, compareStrength, contenderOf, followerOfUnreached, READINESS, strongestClaimant } from "./rules.ts";
 import { Splits } from "./splits.ts";
 import { Tenure } from "./tenure.ts";
 
@@ -163,7 +163,7 @@ export class Election {
   }
 
   #search(peers: readonly Peer[], reached: readonly Reached[], { monotonicMs: nowMs }: Now): void {
-    if (strongestClaimant(reached) !== undefined) return this.#followStrongest(reached, nowMs);
+    if (this.#strongest(reached) !== undefined) return this.#followStrongest(reached, nowMs);
     if (this.#isBound(nowMs) || isAnyAwaited(peers, nowMs)) return;
     if (reached.some(({ standing }) => standing.role === "follower")) return;
     const { id, instance } = this.#deps.self;
@@ -174,8 +174,12 @@ export class Election {
     else this.#makeClaim(this.#announced === undefined ? "election" : "takeover", reached);
   }
 
+  #strongest(reached: readonly Reached[]): ReturnType<typeof strongestClaimant> {
+    return strongestClaimant(reached, { id: this.#deps.self.id, claim: this.claim });
+  }
+
   #followStrongest(reached: readonly Reached[], nowMs: number): void {
-    const leader = strongestClaimant(reached);
+    const leader = this.#strongest(reached)?.peer;
     if (leader === undefined) return;
     const { claim } = leader.standing;
     if (!sameClaim(claim, this.claim) && (this.#isBound(nowMs) || compareClaims(claim, this.claim) < 0)) return;
@@ -200,8 +204,8 @@ export class Election {
 
   #asCandidate(catchUp: CatchUp, peers: readonly Peer[], reached: readonly Reached[], now: Now): void {
     const { self, copy, options } = this.#deps;
-    const rival = strongestClaimant(reached);
-    const isBeaten = rival !== undefined && compareClaimants(rival.standing, { claim: this.claim, service: undefined }) > 0;
+    const rival = this.#strongest(reached);
+    const isBeaten = rival !== undefined && compareStrength(rival, { claim: this.claim, followers: -1 }) > 0;
     if (isBeaten || this.#readiness === READINESS.never) return this.#resign();
     if (followerOfUnreached(reached, self.instance) !== undefined) return this.#resign();
     if (this.#isOutbid(reached)) return this.#makeClaim(this.#cause, reached);
@@ -216,6 +220,7 @@ export class Election {
     this.tenures = [...this.tenures.slice(-1), tenure];
     this.#state = { is: "primary", tenure };
     this.#isCurrent = true;
+    copy.store.foreignRows.rewind();
     this.#announce(this.#cause);
   }
 
@@ -227,10 +232,10 @@ export class Election {
   #asPrimary(state: Extract<State, { is: "primary" }>, peers: readonly Peer[], reached: readonly Reached[], now: Now): void {
     const { tenure } = state;
     const nowMs = now.monotonicMs;
-    const own = { claim: this.claim, service: tenure.service(peers, nowMs) };
-    const rival = strongestClaimant(reached);
-    if (rival !== undefined && compareClaimants(rival.standing, own) > 0) return this.#yieldTo(rival.standing, tenure, peers, now);
-    const witness = own.service.followers === 0 ? followerOfUnreached(reached, this.#deps.self.instance) : undefined;
+    const own = { claim: this.claim, followers: tenure.service(peers, nowMs).followers.length };
+    const rival = this.#strongest(reached);
+    if (rival !== undefined && compareStrength(rival, own) > 0) return this.#yieldTo(rival.peer.standing, tenure, peers, now);
+    const witness = own.followers === 0 ? followerOfUnreached(reached, this.#deps.self.instance) : undefined;
     if (witness !== undefined) return this.#yieldTo(witness.standing, tenure, peers, now);
     state.outbidMs = rival === undefined && this.#isOutbid(reached) ? (state.outbidMs ?? nowMs) : undefined;
     if (rival === undefined && state.outbidMs === undefined) this.#report(...tenure.review(peers, now));

@@ -148,10 +148,10 @@ export class PrimaryMode {
   }
 
   /** Takes note of a step's outputs, and adds this node's claim to the acknowledgement of a push. */
-  observe(outputs: Output[]): Output[] {
+  observe(outputs: Output[], now: Now): Output[] {
     const { claim, serving } = this.election;
     this.election.observe(outputs);
-    const events = serving === undefined ? [] : outputs.flatMap((output) => this.#passOn(output));
+    const events = serving === undefined ? [] : outputs.flatMap((output) => this.#passOn(output, now));
     return [...outputs, ...events].map((output) => {
       if (output.type !== "reply" || output.message.kind !== "push-ack") return output;
       return { ...output, message: { ...output.message, extras: { ...output.message.extras, claim } } };
@@ -159,12 +159,17 @@ export class PrimaryMode {
   }
 
   /** Replies may show what the primary has merged from a peer, so that needs a second copy like its own writes. */
-  #passOn(output: Output): Output[] {
-    const { pusher } = this.#deps.copy;
+  #passOn(output: Output, { wallMs }: Now): Output[] {
+    const { pusher, store } = this.#deps.copy;
     const events: Output[] = [];
-    for (const key of output.type === "arrived" ? output.keys : []) pusher.add(key, [], events);
-    for (const change of output.type === "changed" ? output.changes : []) {
-      if ("theirs" in change) pusher.add(change.key, dotsOf(change.before.filter((old) => !holds(change.after, old))), events);
+    if (output.type === "arrived") {
+      for (const key of output.keys) pusher.add(key, [], events);
+      store.foreignRows.rewind();
+    }
+    const merged = output.type === "changed" ? output.changes.filter((change) => "theirs" in change) : [];
+    for (const { key, before, after } of merged) {
+      pusher.add(key, dotsOf(before.filter((old) => !holds(after, old))), events);
+      if (after.some(({ expiresAtMs }) => expiresAtMs !== 0 && expiresAtMs <= wallMs)) store.foreignRows.rewind();
     }
     return events;
   }

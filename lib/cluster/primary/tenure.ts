@@ -83,7 +83,7 @@ export class Tenure {
     return {
       sinceMs: this.sinceMs,
       isHolding: this.isHolding,
-      followers: peers.filter((peer) => this.#isFollowing(peer, nowMs)).length,
+      followers: peers.filter((peer) => this.#isFollowing(peer, nowMs)).map(({ member }) => member.id),
       hasSecondCopy: this.#secondCopy(peers, nowMs) !== undefined,
       copies: peers.filter((peer) => this.confirmedBy(peer, nowMs) >= 0).map(({ member }) => member.id),
     };

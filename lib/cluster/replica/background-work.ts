@@ -85,6 +85,7 @@ export class Sweeper {
     for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, outputs);
     const siblings = changes.length + collections.entries.length;
     this.#isBehind = 2 * siblings >= limit;
+    if (this.#store.foreignRows.takeHasMore()) this.#isBehind = true;
     this.#counter = this.#store.counter;
     if (siblings === 0) return [];
     return [

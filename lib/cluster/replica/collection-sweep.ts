@@ -11,6 +11,7 @@ import { CollectionWriter, pendingState, type ChangedEntry } from "../../core/co
 import { prefixEnd, type EntryKey } from "../../core/data/layout.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Changed } from "../../core/store/change.ts";
+import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../membership/member.ts";
 
@@ -54,7 +55,7 @@ export class CollectionSweep {
     const keysIn = (prefix: string, end = prefixEnd(prefix)): string[] =>
       store.reader.range(prefix, end, limit).rows.map(({ key }) => key.slice(prefix.length));
     for (const key of keysIn(CLEARING)) if (!store.collections.driven.has(key)) run(key, (writer) => writer.continueClearing());
-    for (const row of keysIn(DUE, DUE + scoreChars(this.#deliveredUntil(now) + 1))) {
+    const expire = (row: string): void => {
       const key = row.slice(SCORE_BYTES);
       run(key, (writer) => {
         const state = pendingState(store, key, now.wallMs);
@@ -64,7 +65,15 @@ export class CollectionSweep {
         else writer.removeExpired();
         if (!state.isString) swept.changes.push({ key, before: state.own, after: store.read(key), isExpiry: true });
       });
-    }
+    };
+    const deliveredMs = this.#deliveredUntil(now);
+    for (const row of keysIn(DUE, DUE + scoreChars(deliveredMs + 1))) expire(row);
+    store.foreignRows.take(DUE, DUE + scoreChars(deliveredMs + 1 + SWEEP_FOREIGN_AFTER_MS), limit, ({ key: row }) => {
+      if (swept.entries.length >= limit) return false;
+      const { hasExpired, hasPartlyExpired } = pendingState(store, row.slice(DUE.length + SCORE_BYTES), deliveredMs);
+      if (hasExpired || hasPartlyExpired) expire(row.slice(DUE.length));
+      return true;
+    });
     const leftovers = (this.#leftovers ??= { keys: keysIn(LEFTOVER), sinceMs: now.monotonicMs });
     const isSettled = this.#peers().every(({ agreedMs = -Infinity }) => agreedMs > leftovers.sinceMs);
     if (!isSettled && leftovers.keys.length > 0 && this.#deliveredUntil(now, false) < now.wallMs - (now.monotonicMs - leftovers.sinceMs))

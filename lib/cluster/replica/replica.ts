@@ -159,7 +159,7 @@ export class Replica {
       if (!isNew || primary.route(now.monotonicMs) === "here") return this.#dispatch(input, sender, now);
       return rejectClient(input.ticket, new ConcordError("elsewhere", "this node does not serve as the primary now; nothing was done"));
     }
-    const outputs = primary.observe(this.#dispatch(input, sender, now));
+    const outputs = primary.observe(this.#dispatch(input, sender, now), now);
     const isPush = input.type === "message" && (input.message.kind === "push" || input.message.kind === "push-ack");
     if (isPush && primary.election.serving?.isHolding !== true) return outputs;
     return withPingExtras([...outputs, ...primary.decide(now)], () => ({ primary: primary.options }));

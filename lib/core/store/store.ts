@@ -24,10 +24,11 @@ import { Quarantine } from "./quarantine.ts";
 import { RemovalGuard, RotationGuard } from "./guards.ts";
 import { checkJoinCapacity } from "./capacity.ts";
 import { contentHash, type Digest, type DigestKey } from "../data/digest.ts";
-import type { Dot, Incarnation } from "../data/dot.ts";
+import { dotOfKey, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
+import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
-import { contextAt, entryAt, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
+import { contextAt, dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
 import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
@@ -52,6 +53,7 @@ export class Store {
   readonly recentDeletions: RecentDeletions;
   readonly recentRemovals: RecentRemovals;
   readonly touches: TouchState;
+  readonly foreignRows: ForeignRows;
   readonly collections: DerivedRows;
   readonly removals = new RemovalGuard();
   readonly rotations = new RotationGuard();
@@ -84,6 +86,7 @@ export class Store {
     this.#stamps = new Stamps(meta?.stamp);
     this.#live = new LiveSet(this.#overlay, this.tally, options.name, meta === undefined, options.budget);
     this.recentRemovals = this.#live.recentRemovals;
+    this.foreignRows = new ForeignRows(this.#overlay);
     this.touches = new TouchState(this.#overlay, options.budget);
   }
 
@@ -260,6 +263,12 @@ export class Store {
         const change = this.remove(key, [dot], nowMs);
         if (change !== undefined) changes.push(change);
         this.#touch();
+      });
+      this.foreignRows.take(EXPIRY, expiryAfter(expiredBeforeMs + SWEEP_FOREIGN_AFTER_MS), limit - changes.length, (row) => {
+        const [key, dot] = [keyOfRow(row.value), dotOfKey(dotAtEnd(row.key))];
+        const isExpired = this.read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
+        if (isExpired) changes.push(this.remove(key, [dot], nowMs)!);
+        return true;
       });
     } catch (error) {
       // Return the deletions made before the damaged record, so that peers and watchers receive them. The next sweep starts at that record

@@ -39,7 +39,8 @@ export interface Service {
   readonly sinceMs: number;
   /** New requests wait, because the claim is about to end. */
   readonly isHolding: boolean;
-  readonly followers: number;
+  /** Node ids. */
+  readonly followers: readonly string[];
   readonly hasSecondCopy: boolean;
   /** The ids of the followers whose confirmations count. */
   readonly copies: readonly string[];
@@ -110,19 +111,18 @@ export function readStanding(reader: ByteReader): Standing {
 function writeService(writer: ByteWriter, { sinceMs, isHolding, followers, hasSecondCopy, copies }: Service): void {
   writer.varint(sinceMs);
   writer.uint8(Number(isHolding));
-  writer.varint(followers);
+  writeIds(writer, followers);
   writer.uint8(Number(hasSecondCopy));
-  writer.varint(copies.length);
-  for (const id of copies) writer.fixedChars(id);
+  writeIds(writer, copies);
 }
 
 function readService(reader: ByteReader): Service {
   return {
     sinceMs: readNumber(reader),
     isHolding: readBoolean(reader),
-    followers: readNumber(reader),
+    followers: readIds(reader),
     hasSecondCopy: readBoolean(reader),
-    copies: Array.from({ length: reader.varint(MEMBERS_MAX) }, () => reader.fixedChars(8)),
+    copies: readIds(reader),
   };
 }
 
@@ -136,6 +136,15 @@ function writeSplit(writer: ByteWriter, { kept, yielded, fromMs, untilMs }: Spli
 function readSplit(reader: ByteReader): Split {
   const [kept, yielded] = [reader.text(NAME_BYTES_MAX), reader.text(NAME_BYTES_MAX)];
   return { kept, yielded, fromMs: readNumber(reader), untilMs: readNumber(reader) };
+}
+
+function writeIds(writer: ByteWriter, ids: readonly string[]): void {
+  writer.varint(ids.length);
+  for (const id of ids) writer.fixedChars(id);
+}
+
+function readIds(reader: ByteReader): string[] {
+  return Array.from({ length: reader.varint(MEMBERS_MAX) }, () => reader.fixedChars(8));
 }
 
 function readNumber(reader: ByteReader): number {

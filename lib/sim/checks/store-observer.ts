@@ -316,7 +316,7 @@ export class StoreObserver {
       this.#world.lifetimes.checkSwept(this.#node, sibling);
       const own = (sibling.touched?.by ?? sibling.writer) === this.#node;
       this.#world.coverage.count("swept");
-      const dueMs = sibling.expiresAtMs + (own ? 0 : SWEEP_FOREIGN_AFTER_MS);
+      const dueMs = sibling.expiresAtMs + (own || this.#world.plan.primary !== undefined ? 0 : SWEEP_FOREIGN_AFTER_MS);
       const early = dueMs - this.#clock.now().wallMs;
       if (sibling.expiresAtMs === 0 || early > 0) this.#fail("swept-early", `${this.#name(sibling.dot)} was swept ${early} ms early`);
     }
