@@ -15,7 +15,7 @@ import { judgeRule, SCHEDULES } from "./simulate-rule.ts";
 import type { Output } from "../cli/terminal.ts";
 
 /** Runs with at least this many seeds must reach full coverage. */
-const COVERAGE_FROM_SEEDS = 400;
+const COVERAGE_FROM_SEEDS: Readonly<Record<Mode, number>> = { "full-copy": 400, ring: 400, primary: 60 };
 
 /** Default for --seeds. */
 const SEEDS = 200;
@@ -88,7 +88,7 @@ export const simulateCommand = createCommand({
     if (campaign.failed !== undefined) return showFailure(campaign.failed.plan, campaign.failed.outcome, values.shrink, stdout);
     const free = limits.nodes === undefined && limits.operations === undefined && limits.faults === undefined;
     const mode = modeOf(limits);
-    return showSuccess(campaign, perSecond, { mode, mustCover: free && count >= COVERAGE_FROM_SEEDS, quiet: values.quiet }, stdout);
+    return showSuccess(campaign, perSecond, { mode, mustCover: free && count >= COVERAGE_FROM_SEEDS[mode], quiet: values.quiet }, stdout);
   },
 });
 

@@ -57,7 +57,12 @@ const ROLES = [
 /** What kind of cluster a run simulates. */
 export type Mode = "full-copy" | "ring" | "primary";
 
-export type Covered = (typeof ROLES)[number] | (typeof MOVES)[number] | (typeof FAULTS)[number] | (typeof OPERATIONS)[number] | (typeof PATHS)[number];
+export type Covered =
+  | (typeof ROLES)[number]
+  | (typeof MOVES)[number]
+  | (typeof FAULTS)[number]
+  | (typeof OPERATIONS)[number]
+  | (typeof PATHS)[number];
 
 const GROUPS: Readonly<Record<string, readonly Covered[]>> = { faults: FAULTS, operations: OPERATIONS, paths: PATHS };
 

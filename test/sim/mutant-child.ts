@@ -16,6 +16,7 @@ export interface Search {
   readonly count: number;
   readonly faults: readonly FaultName[] | undefined;
   readonly ring?: boolean | undefined;
+  readonly primary?: boolean | undefined;
   readonly laws?: boolean | undefined;
 }
 
@@ -25,13 +26,13 @@ let current = { seeds: 0, seed: 0 };
 process.on("unhandledRejection", (error) => report({ ...current, check: CRASHED, detail: String(error) }));
 process.on("message", (request: Search) => void search(request));
 
-async function search({ bug, from, count, faults, ring, laws }: Search): Promise<void> {
+async function search({ bug, from, count, faults, ring, primary, laws }: Search): Promise<void> {
   Object.assign(globalThis, { plantedBug: bug });
   const onSeed = (done: number): void => void (current = { seeds: done + 1, seed: from + done });
   onSeed(0);
   if (laws === true) return report(await checkLaws(from, Math.min(count, LAW_SEEDS_MAX)));
   // Four nodes are enough for every move, and keep a run short.
-  const limits = ring === true ? { faults, ring, nodes: 4 } : { faults };
+  const limits = ring === true ? { faults, ring, nodes: 4 } : { faults, primary };
   const { seeds, failed } = await runSeeds({ from, count, limits, onSeed });
   // Deferred, so that a pending unhandled rejection is reported first.
   setImmediate(report, { seeds, seed: failed?.plan.seed, check: failed?.outcome.failure?.check, detail: failed?.outcome.failure?.detail });

@@ -11,6 +11,7 @@ import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
 import { PEER_MUTANTS } from "./mutants-of-peers.ts";
+import { PRIMARY_MUTANTS } from "./mutants-of-primary.ts";
 import { REPAIR_MUTANTS, type Mutant } from "./mutants-of-repair.ts";
 import { REVERSE_POLL_MUTANTS } from "./mutants-of-reverse-poll.ts";
 import { TIME_MUTANTS } from "./mutants-of-time.ts";
@@ -344,6 +345,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PEER_MUTANTS,
   ...LEAVING_MUTANTS,
   ...MOVING_MUTANTS,
+  ...PRIMARY_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,
   ...COLLECTION_MUTANTS,

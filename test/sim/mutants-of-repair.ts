@@ -10,6 +10,8 @@ export interface Mutant {
   readonly faults?: readonly FaultName[];
   /** The bug shows only in rings. */
   readonly ring?: boolean;
+  /** The bug shows only with a primary. */
+  readonly primary?: boolean;
   /** The bug is sought with the laws of test/core/collections/schedule-laws.ts instead of the simulator. */
   readonly laws?: boolean;
   /** The first seed to try. Default: 1. Set it to a seed that is known to catch the bug, to save time. */

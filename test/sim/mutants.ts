@@ -104,16 +104,16 @@ async function runMutant(mutant: Mutant): Promise<Row> {
 }
 
 function searchFor(mutant: Mutant): Promise<MutantResult | string> {
-  const { name, file, find, replace, from = 1, faults, ring, laws } = mutant;
-  const search = { bug: name, from, count: SEEDS_MAX, faults, ring, laws };
+  const { name, file, find, replace, from = 1, faults, ring, primary, laws } = mutant;
+  const search = { bug: name, from, count: SEEDS_MAX, faults, ring, primary, laws };
   if (!isolated.has(mutant)) return shared.search(search);
   const own = createCopy("own", new Map([[file, textOf(file).replace(find, () => replace)]]));
   return own.search(search).finally(() => own.close());
 }
 
-async function runUnchanged(seed: number, { faults, ring, laws }: Mutant): Promise<string | undefined> {
-  const name = `${seed} ${ring} ${laws} ${faults?.join(" ") ?? ""}`;
-  if (!unchanged.has(name)) unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults, ring, laws }));
+async function runUnchanged(seed: number, { faults, ring, primary, laws }: Mutant): Promise<string | undefined> {
+  const name = `${seed} ${ring} ${primary} ${laws} ${faults?.join(" ") ?? ""}`;
+  if (!unchanged.has(name)) unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults, ring, primary, laws }));
   return failedCheckOf(unchanged.get(name)!);
 }
 

@@ -2,7 +2,17 @@
 import type { PlannedFailure } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 
-const WAYS: readonly PlannedFailure["how"][] = ["kill", "lose-disk", "pause", "stall", "fill-disk", "cut-off", "stop", "leave", "hand-over"];
+const WAYS: readonly PlannedFailure["how"][] = [
+  "kill",
+  "lose-disk",
+  "pause",
+  "stall",
+  "fill-disk",
+  "cut-off",
+  "stop",
+  "leave",
+  "hand-over",
+];
 
 /** A failure lasts for less or for more than the failover time, and often for about that long. */
 export function generateFailures(prng: Prng, endMs: number, failoverMs: number, isSingle: boolean): PlannedFailure[] {

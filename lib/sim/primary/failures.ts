@@ -86,7 +86,10 @@ export class Failures {
     const isFast = plan.settings.linkMs <= 5 && plan.settings.diskMs <= 20;
     if (!this.#isSingle || !isFast || forMs < limitMs || how === "stall") return;
     const changes = this.#changes;
-    events.after(limitMs, () => this.#changes === changes && this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`));
+    events.after(
+      limitMs,
+      () => this.#changes === changes && this.#world.fail("slow-takeover", `no new primary ${limitMs} ms after ${how}`),
+    );
   }
 
   /** `other`: the primary, or a follower if the victim is the primary. */

@@ -15,7 +15,8 @@ export function playPrimary(world: World, machines: ReadonlyMap<string, Machine>
     const machine = machines.get(name);
     if (machine === undefined) return;
     if (event.kind === "members-changed") copies.onSaved(machine);
-    if (event.kind === "primary-changed" || event.kind === "primary-alone" || event.kind === "primary-split") failures.onEvent(machine, event);
+    if (event.kind === "primary-changed" || event.kind === "primary-alone" || event.kind === "primary-split")
+      failures.onEvent(machine, event);
   };
 }
 

@@ -78,7 +78,8 @@ export class Workers {
       onReply();
       checkCopy(dots);
     } catch (error) {
-      if (!(error instanceof ConcordError) || !EXPECTED.has(error.code)) world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
+      if (!(error instanceof ConcordError) || !EXPECTED.has(error.code))
+        world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
       else if (error.code === "unknown-outcome") onUnknownOutcome(machine);
     }
   }

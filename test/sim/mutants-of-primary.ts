@@ -1,0 +1,80 @@
+/** The planted bugs of the primary: each skips one of the rules in lib/cluster/primary/PROTOCOL.md. */
+import type { Mutant } from "./mutants-of-repair.ts";
+
+const ELECTION = "lib/cluster/primary/election.ts";
+const MODE = "lib/cluster/primary/primary-mode.ts";
+const TENURE = "lib/cluster/primary/tenure.ts";
+
+/** Without other faults, failures happen one at a time, and the clients' histories are checked. */
+const bugs: readonly Mutant[] = [
+  {
+    name: "a candidate serves before it has repaired",
+    file: ELECTION,
+    find: "catchUp.isDone(peer)",
+    replace: "sameClaim(peer.standing.claim, this.claim)",
+  },
+  {
+    name: "a batch of an older claim is confirmed",
+    file: MODE,
+    find: "extras?.claim !== undefined && sameClaim(extras.claim, tenure.claim)",
+    replace: "true",
+    faults: ["cut-one-way", "cut-asymmetric"],
+  },
+  {
+    name: "a follower confirms after a gap",
+    file: "lib/cluster/repair/pusher.ts",
+    find: "confirmedSince(-Infinity)",
+    replace: "confirmedSince(Infinity)",
+  },
+  {
+    name: "a read is answered before its batch is confirmed",
+    file: "lib/cluster/node/primary.ts",
+    find: "return last.opened;",
+    replace: "return undefined;",
+  },
+  {
+    name: "a node takes over while a peer still reaches the primary",
+    file: ELECTION,
+    find: "const reached = peers.filter((peer) => peer.isReached(now.monotonicMs));",
+    replace: `const all = peers.filter((peer) => peer.isReached(now.monotonicMs));
+    const reached = all.filter((peer) => followerOfUnreached(all, this.#deps.self.instance) === undefined || peer.standing.role !== "follower");`,
+  },
+  {
+    name: "a node acts on its timers after a pause",
+    file: MODE,
+    find: "if (wasPaused) this.#restartTimers(nowMs);",
+    replace: "",
+  },
+  {
+    name: "the role is handed over before the successor has caught up",
+    file: ELECTION,
+    find: "tenure.confirmedBy(successor, nowMs) < this.#deps.copy.pusher.position",
+    replace: "false",
+  },
+  {
+    name: "a lease never ends",
+    file: MODE,
+    find: "this.election.serving?.isSure(nowMs) === true && !this.#isPaused(nowMs)",
+    replace: "this.election.serving !== undefined",
+  },
+  {
+    name: "followers count without holding what the new primary has fetched",
+    file: TENURE,
+    find: "pusher.requireRepair();",
+    replace: "",
+  },
+  {
+    name: "what the primary has merged gets no second copy",
+    file: MODE,
+    find: "serving === undefined ? [] : outputs.flatMap(",
+    replace: "true ? [] : outputs.flatMap(",
+  },
+  {
+    name: "followers that have left count for a paused primary",
+    file: "lib/cluster/primary/rules.ts",
+    find: "!hasLeft(id)",
+    replace: "true",
+  },
+];
+
+export const PRIMARY_MUTANTS = bugs.map((bug): Mutant => ({ faults: [], ...bug, name: `primary: ${bug.name}`, primary: true }));
