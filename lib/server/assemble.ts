@@ -10,7 +10,7 @@ import { runCommandLine } from "../api/commands/cli-syntax.ts";
 import { createGrpcEndpoint } from "../api/grpc/handler.ts";
 import { createApp } from "../api/http/app.ts";
 import type { BrowsersOptions } from "../api/http/browsers.ts";
-import { REFUSING_RING_API, ringApiOf } from "../api/http/peer/ring.ts";
+import { ringApiOf } from "../api/http/peer/ring.ts";
 import { clusterSupportOf, STANDALONE } from "../api/redis/cluster.ts";
 import { createRedisServer } from "../api/redis/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
@@ -37,7 +37,7 @@ import { createAgreedKeys, type AgreedPlan } from "./agreed/keys.ts";
 import { linkToBroker } from "./broker.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
-import { forwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
+import { ringForwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
 import { createLinks } from "./links.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
@@ -47,8 +47,9 @@ import type { NodeTime } from "./node-time.ts";
 import { lineOf } from "./observability/log-lines.ts";
 import { createObserver } from "./observability/observer.ts";
 import { createReports } from "./observability/reports.ts";
-import { definedOf, type NodeOptions } from "./options.ts";
+import { definedOf, primarySettingsOf, type NodeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
+import { primaryPartOf } from "./primary/part.ts";
 import { partitionedLineOf, partitionedView } from "./ring/events.ts";
 import { placementOf, RING_LINK_LIMITS, type NodeData } from "./ring/open-data.ts";
 import { ringOperationsOf, type RingOperations } from "./ring/operations.ts";
@@ -88,14 +89,15 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const stopping = shutdown.signal;
   const base = { ...resources, ...core, replica, gate, stopping };
 
-  const forwarding = forwardingOf(base, options);
+  const primary = primaryPartOf(base, options);
+  const forwarding = primary ?? ringForwardingOf(base, options);
   const ring = ringOperationsOf(base);
   const agreement = options.agree && createAgreement({ ...base, allAreKnown: () => !links.isStarting, onRound: () => round.check() });
   const agreed = createAgreedKeys({ ...base, agreement, stored: forwarding?.stored ?? new Keyspace(kv) }, options);
   parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
-  const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.kv });
+  const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.copy });
   const { runner, broadcast } = createCommands({ ...base, keyspace, transport: links.transport, later });
   const members = createMembers({ ...base, group: agreement });
   const view = resources.data.ring && partitionedView(resources.data.ring.stores);
@@ -114,7 +116,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
   const reports = createReports({ ...base, version: VERSION, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
-  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, maintenance, members, events: observer });
+  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, maintenance, members, primary, events: observer });
 
   node.listen({
     onEvent: (event) => parts.onEvent(event),
@@ -156,7 +158,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
     address,
     url: server.url,
     port: server.port,
-    kv: keyspace.kv,
+    kv: keyspace.copy,
     keys: createClusterKv(keyspace, () => nextTurn()),
     command: (line) => runCommandLine(runner, line),
     ready: gate.opened,
@@ -171,8 +173,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
 /** What Redis clients, HTTP clients and the log get from a full copy, or from a ring. */
 function servicesOf({ kv }: Keyspace, admin: RingOperations | undefined, forwarding: Forwarding | undefined) {
   if (admin === undefined || forwarding === undefined)
-    return { cluster: STANDALONE, logLineOf: lineOf, http: { ring: REFUSING_RING_API, hash: () => kv.hash() } };
-  const http = { ring: ringApiOf({ admin, forwarding }), hash: () => admin.hash() };
+    return { cluster: STANDALONE, logLineOf: lineOf, http: { ring: ringApiOf(undefined, forwarding), hash: () => kv.hash() } };
+  const http = { ring: ringApiOf(admin, forwarding), hash: () => admin.hash() };
   return { cluster: clusterSupportOf(forwarding), logLineOf: partitionedLineOf, http };
 }
 
@@ -220,10 +222,21 @@ function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }:
 
 function replicaOptionsOf({ name, address, id, peers }: Resources, options: NodeOptions): ReplicaOptions {
   const { pingEveryMs, timeoutMs, join: others = [], cluster, gossipPeers, mqtt, folder } = options;
+  const primary = primarySettingsOf(options);
   const joins = others.length > 0;
   const remembered = folder === undefined ? undefined : readMembersFile(folder);
   const memberOptions = { cluster, gossipPeers, joins, expectsOthers: joins || mqtt !== undefined, remembered };
-  return { ...REPLICA_DEFAULTS, ...options.tuning, ...definedOf({ pingEveryMs, timeoutMs }), name, address, id, peers, ...memberOptions };
+  return {
+    ...REPLICA_DEFAULTS,
+    ...options.tuning,
+    ...definedOf({ pingEveryMs, timeoutMs }),
+    name,
+    address,
+    id,
+    peers,
+    primary,
+    ...memberOptions,
+  };
 }
 
 /** Saves the node id and the member list for the next start. */

@@ -83,7 +83,7 @@ export function createLinks({ replica, clock, log, limits = {}, ...options }: Li
     const memory = createBaseMemory(keyspace);
     const request: (typeof http)["request"] = (to, peerRequest) => http.request(to, peerRequest);
     const answered = (from: string): void => node.answeredBase(from);
-    return { memory, basePeers: createBasePeers({ kv: keyspace.kv, memory, log, request, answered, receive, unreachable }) };
+    return { memory, basePeers: createBasePeers({ kv: keyspace.copy, memory, log, request, answered, receive, unreachable }) };
   };
   let base: ReturnType<typeof open>;
   return {

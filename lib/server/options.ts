@@ -12,6 +12,7 @@ import { isPartitionCount, PARTITIONS_MAX } from "../core/partitions/slots.ts";
 import { CLUSTERPB_SCHEMAS } from "./clusterpb.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";
 import type { KvOperation } from "../core/interface/kv.ts";
+import { FAILOVER_MS, type PrimaryOptions } from "../core/interface/primary.ts";
 import type { KeyRouter } from "../core/interface/remote.ts";
 import type { Log, Storage } from "../core/ports.ts";
 import { ENTRY_BYTES_MAX } from "../core/store/capacity.ts";
@@ -149,14 +150,8 @@ export function checkNodeOptions(options: NodeOptions): void {
   }
 }
 
-export interface PrimarySettings {
-  /** The master's name for Redis Sentinel clients. */
-  readonly name: string;
-  readonly failoverMs: number;
-}
-
 /** Undefined if the cluster has no primary. */
-export function primarySettingsOf({ primary = false, failoverMs = 3_000 }: NodeOptions): PrimarySettings | undefined {
+export function primarySettingsOf({ primary = false, failoverMs = FAILOVER_MS }: Partial<NodeOptions>): PrimaryOptions | undefined {
   return primary === false ? undefined : { name: primary === true ? "mymaster" : primary, failoverMs };
 }
 

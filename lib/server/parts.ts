@@ -35,6 +35,8 @@ export interface NodePart {
   /** Called about once a second. */
   onTick?(): void;
 
+  /** Before shutdown, while the node still serves: hand its duties to other nodes. Never rejects. */
+  retire?(): Promise<void>;
   /** Shutdown begins: accept no new work. */
   drain?(): void;
   /** The pending writes are done: stop all timers. */
@@ -86,6 +88,12 @@ export class NodeParts {
 
   onEvent(event: ReplicaEvent): void {
     for (const part of this.#parts) part.onEvent?.(event);
+  }
+
+  /** Undefined if there is nothing to wait for. */
+  retire(): Promise<unknown> | undefined {
+    const retiring = this.#parts.flatMap((part) => part.retire?.() ?? []);
+    return retiring.length === 0 ? undefined : Promise.all(retiring);
   }
 
   notify(hook: "onTick" | "drain" | "stop"): void {

@@ -29,6 +29,8 @@ interface Running {
 }
 
 export async function shutDown({ shutdown, parts, node, server, links, storage }: Running): Promise<void> {
+  const retiring = parts.retire();
+  if (retiring !== undefined) await retiring;
   const deadlineMs = performance.now() + STOP_DEADLINE_MS;
   shutdown.abort(new ConcordError("stopping", "the node is stopping"));
   parts.notify("drain");

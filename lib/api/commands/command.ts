@@ -3,6 +3,7 @@
  */
 import type { Collection } from "../../core/interface/collections.ts";
 import type { Delete, Touch } from "../../core/interface/operation.ts";
+import type { Source } from "../../core/interface/remote.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Transactions } from "../../core/transactions/transactions.ts";
@@ -72,6 +73,8 @@ export interface Blocking {
    * a transaction cannot wait, and any other caller could leave unnoticed and lose the element.
    */
   pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;
+  /** Has every client look at its keys again, because they may have moved. */
+  recheck(): void;
   /** Ends every wait with an error, now and from now on. */
   stop(): void;
 }
@@ -97,6 +100,8 @@ export interface Taken {
 export interface CommandRouting {
   /** Whether this node stores all keys of the command. Only then does a write take effect in the order of the calls. */
   isLocal(command: Command, args: readonly Buffer[]): boolean;
+  /** The source to which the command can travel in a pipeline (routing/pipeline.ts); undefined if it must run alone. */
+  pipelineTo(command: Command, args: readonly Buffer[]): Source | undefined;
   /** Like `command.run`. A read of local keys returns without a promise. */
   run(store: CommandContext, command: Command, args: readonly Buffer[]): Reply | Promise<Reply>;
   runTogether(store: CommandContext, together: Together): Promise<Reply>;
@@ -119,6 +124,8 @@ export interface Together {
   readonly wasCreated?: () => boolean;
   /** The holder's notes for the absent keys that another node stored at the time of WATCH. */
   readonly notes?: ReadonlyMap<string, string>;
+  /** The primary's claim at the time of WATCH. The transaction aborts under any other. */
+  readonly claim?: string | undefined;
 }
 
 export interface Command {

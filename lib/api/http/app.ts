@@ -15,7 +15,7 @@ import { HttpError, httpErrorOf } from "./exchange/errors.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { UnreadBudget } from "./exchange/unread-budget.ts";
 import { createBodies } from "./exchange/body.ts";
-import { createOperatorRoutes, type Health, type Maintenance } from "./operator.ts";
+import { createOperatorRoutes, createPrimaryRoute, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
 import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
 import { createRingPeerRoutes } from "./peer/ring.ts";
@@ -121,6 +121,7 @@ function bindRoutes(deps: AppDeps): (route: Route) => Handler {
     peer: createPeerRoute(deps.inbox, bodies),
     ring: createRingPeerRoutes(ring, bodies),
     operator: createOperatorRoutes(kv, deps.health, deps.maintenance, about),
+    primary: createPrimaryRoute(deps.primary),
     clientCode: createClientFileRoute("client.js", log),
     clientTypes: createClientFileRoute("client.d.ts", log),
     page: createPageRoute(log),

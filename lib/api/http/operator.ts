@@ -1,5 +1,6 @@
 /** Routes for operators and monitoring: health checks, metrics, status, and maintenance of the data. */
 import type { Kv } from "../../core/interface/kv.ts";
+import type { NamedNode } from "../../core/interface/primary.ts";
 import { namedHandlers, type Handler, type HttpContext } from "./exchange/context.ts";
 import { HttpError, RETRY } from "./exchange/errors.ts";
 import { errorResponse, json, respond, respondWithStream } from "./exchange/response.ts";
@@ -32,6 +33,24 @@ export const alive: Handler = (c) => json(c, { alive: true });
 const REPAIR_PARAMETERS: ReadonlySet<string> = new Set(["peer", "dryRun", "acceptRemovals"]);
 
 /** `about` returns extra fields for GET /status. */
+export interface PrimaryAdmin {
+  /** Whether this node serves as the primary now. */
+  isPrimary(): boolean;
+  /** Works on any node. Without `to`, the primary chooses. Resolves with the successor once it serves, or rejects with ConcordError. */
+  handOver(to?: string): Promise<NamedNode & { readonly term: number }>;
+}
+
+export const NO_PRIMARY = "this cluster has no single primary: start its nodes with --primary, and without --copies";
+
+/** GET /primary, for load balancers: 200 only on the primary. */
+export function createPrimaryRoute(primary: PrimaryAdmin | undefined): Handler {
+  return (c) => {
+    if (primary === undefined) throw new HttpError(404, NO_PRIMARY);
+    const isPrimary = primary.isPrimary();
+    return json(c, { primary: isPrimary }, isPrimary ? 200 : 503);
+  };
+}
+
 export function createOperatorRoutes(
   kv: Kv,
   health: Health,

@@ -25,6 +25,7 @@ export interface Handlers {
   readonly peer: Handler;
   readonly ring: ReturnType<typeof createRingPeerRoutes>;
   readonly operator: ReturnType<typeof createOperatorRoutes>;
+  readonly primary: Handler;
   readonly clientCode: Handler;
   readonly clientTypes: Handler;
   readonly page: Handler;
@@ -76,6 +77,7 @@ export const ROUTES: readonly Route[] = [
   // For operators.
   { method: "GET",    path: "/livez",        who: "anybody", urgent: true, handle: ({ operator }) => operator.alive },
   { method: "GET",    path: "/readyz",       who: "anybody", urgent: true, statusIsResult: true, handle: ({ operator }) => operator.ready },
+  { method: "GET",    path: "/primary",      who: "anybody", urgent: true, statusIsResult: true, handle: ({ primary }) => primary },
   { method: "GET",    path: "/health",       who: "anybody", urgent: true, handle: ({ operator }) => operator.health },
   { method: "GET",    path: "/metrics",      who: "reader",  urgent: true, exposesNoData: true, handle: ({ operator }) => operator.metrics },
   { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, exposesNoData: true, handle: ({ operator }) => operator.status },
@@ -122,6 +124,7 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, exposesNoData: true, operation: "members" },
   { method: "POST",   path: "/v1/members/leave",      who: "peer or writer", operation: "leave" },
   { method: "POST",   path: "/v1/members/forget",     who: "writer", operation: "forget" },
+  { method: "POST",   path: "/v1/primary",            who: "writer", operation: "handOver" },
   { method: "GET",    path: "/v1/ring",               who: "reader", urgent: true, exposesNoData: true, operation: "ring" },
   { method: "GET",    path: "/v1/ring/routes",        who: "reader", urgent: true, exposesNoData: true, operation: "ringRoutes" },
   { method: "POST",   path: "/v1/ring/copies",        who: "writer", operation: "ringCopies" },

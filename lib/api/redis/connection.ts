@@ -3,14 +3,18 @@
  *
  * Pipelined writes are submitted without waiting for each other, so they share a group commit. A command that reads waits until the writes
  * before it are durable, and so sees them. Pipelined commands that read and write collections form a group of their own.
+ * With a primary, commands on keys run in batches instead (commands/routing/pipeline.ts).
  */
 import type { Socket } from "node:net";
 import { OverBudgetError } from "../../core/interface/reply-budget.ts";
 import type { Log } from "../../core/ports.ts";
+import { confirming } from "../../core/routing/confirmed.ts";
 import type { Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
 import { checkArity, effectOf, runRouted, type Command, type Effect, type CommandContext } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { argumentsIn, parseDatabase } from "../commands/databases.ts";
+import { mayJoin } from "../commands/routing/in-order.ts";
+import { Pipeline } from "../commands/routing/pipeline.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
 import { unknownCommandMessage } from "../commands/unsupported.ts";
 import { CommandError, MultiReply, OK, sizeOfReply, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
@@ -114,6 +118,7 @@ export class Connection implements Session, Subscriber, Client {
   readonly #deps: ConnectionDeps;
   readonly #reader: CommandReader;
   readonly #output: Output;
+  readonly #pipeline = new Pipeline();
   readonly #writeTracker = new WriteTracker();
   /** Aborted when the client has gone. It ends a command that waits. */
   readonly #gone = new AbortController();
@@ -130,7 +135,7 @@ export class Connection implements Session, Subscriber, Client {
   /** The running command must finish before the next one starts. */
   #isExclusive = false;
   /** The effect of the running commands. */
-  #running: Effect = "read";
+  #running: Effect | "piped" = "read";
   #runningArguments = 0;
   /** When the latest command began. Turns and statistics share one reading of the clock. */
   #begunMs = 0;
@@ -274,7 +279,8 @@ export class Connection implements Session, Subscriber, Client {
   }
 
   #reportMemory(): void {
-    const commandBytes = this.#reader.heldBytes + this.#exclusiveBytes + this.#transactionBytes + this.subscriptions.bytes;
+    const commandBytes =
+      this.#reader.heldBytes + this.#exclusiveBytes + this.#pipeline.bytes + this.#transactionBytes + this.subscriptions.bytes;
     this.#deps.memory.set(this, this.#socket.destroyed ? 0 : commandBytes + this.#output.unreadBytes);
   }
 
@@ -298,6 +304,7 @@ export class Connection implements Session, Subscriber, Client {
     if (this.#isWorking || this.#socket.destroyed) return;
     this.#isWorking = true;
     const hasMore = this.#runCommands();
+    if (!this.#socket.writableNeedDrain) this.#pipeline.flush(this.store);
     this.#isWorking = false;
     this.#reportMemory();
     if (this.#output.hasBuffered) this.#flushSoon();
@@ -381,18 +388,21 @@ export class Connection implements Session, Subscriber, Client {
       this.#reply(this.#errorReply(new CommandError(`ERR Can't execute '${name.slice(0, 40).toLowerCase()}': ${SUBSCRIBED_MODE_HINT}`)));
       return true;
     }
-    const { transactions, routed, groups, database } = this.store;
+    const { routed, database } = this.store;
     const effect = command === undefined ? "read" : effectOf(command, args);
     const stored = command === undefined ? args : argumentsIn(database, command, args);
-    // A write that goes to another node could be overtaken by the next one.
-    const isOrdered = (effect === "write" || effect === "grouped") && routed.isLocal(command!, stored);
-    const mayPipeline = isOrdered && effect === this.#running && (effect === "write" ? !transactions.isReserving : groups.isOpen);
+    const isPiped = command !== undefined && routed.pipelineTo(command, stored) !== undefined;
+    // Any other write that goes to another node could be overtaken by the next one.
+    const isOrdered = isPiped || ((effect === "write" || effect === "grouped") && routed.isLocal(command!, stored));
+    const running = this.#running;
+    const mayPipeline =
+      running === "piped" ? isPiped && !this.#pipeline.isFull : isOrdered && !isPiped && mayJoin(this.store, running, effect);
     if (this.#slots.length === 0) this.#runningArguments = 0;
     else if (!mayPipeline || this.#runningArguments >= PIPELINED_ARGUMENTS_MAX) return false;
     // Pipelined writes only submit their work, and stay together for their commit.
     if (effect !== "write" && !mayPipeline && !this.#hasTurn()) return false;
-    this.#running = effect;
-    this.#runningArguments += args.length;
+    this.#running = isPiped ? "piped" : effect;
+    if (!isPiped) this.#runningArguments += args.length;
     this.#isPoppingHere = effect === "blocking" && routed.isLocal(command!, stored);
     try {
       const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, stored);
@@ -445,12 +455,15 @@ export class Connection implements Session, Subscriber, Client {
   }
 
   #runOrPage(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+    if (this.#running === "piped") return this.#pipeline.add(command, args);
     try {
       return runRouted(this.store, command, args);
     } catch (error) {
       if (!(error instanceof OverBudgetError) || command.inPages === undefined) throw error;
       // A read starts only after all earlier replies, so it can write its own.
-      return this.#output.sendPages(command.inPages(this.store, args)).then(() => ALREADY_SENT);
+      const pages = command.inPages(this.store, args);
+      const sent = this.#output.sendPages(async (onPage) => confirming(this.store.keyspace.primacy, "read", () => pages(onPage)));
+      return sent.then(() => ALREADY_SENT);
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * The places that store keys: this node, etcd for agreed keys, and other nodes for the partitions of a ring.
+ * The places that store keys: this node, etcd for agreed keys, the primary, and other nodes for the partitions of a ring.
  *
  * A `KeyRouter` says where a key is, and a `Source` reads and writes it there. Calls reject with a ConcordError:
  * - `unavailable`: the source cannot be reached, and a write is known NOT to have been applied. The message names who is missing.
@@ -39,6 +39,8 @@ export interface RemoteReadOptions {
   readonly withSiblings?: boolean | undefined;
   /** A source may stop once the values reach this many bytes, and then returns only the first values, at least one. */
   readonly bytesMax?: number | undefined;
+  /** The caller does not read the members of collections, so a source need not send them. */
+  readonly omitsMembers?: boolean | undefined;
 }
 
 export interface RemoteSnapshot {
@@ -101,7 +103,9 @@ export interface Source<Operation = KeyOperation> {
   why(key: string): Promise<KvWhy>;
   holders(key: string): Promise<KvHolder[]>;
   /** An `agreed` source is linearizable. A write may not mix its keys with others, and is never split unless the caller allows it. */
-  readonly kind?: "agreed" | "ring";
+  readonly kind?: "agreed" | "ring" | "primary";
+  /** Whether `runCommands` should get whole pipelines, and scripts by their SHA. */
+  readonly takesPipelines?: boolean;
   /** The most keys that one `read` or `write` accepts, and the most bytes of keys and values in one `write`. No limit by default. */
   readonly limits?: { readonly keys: number; readonly bytes: number } | undefined;
   /** Whether a write of the last `withinMs` was accepted by another holder than the one that answers now. */
@@ -123,7 +127,24 @@ export function isLinearizable(source: Source): boolean {
   return source.kind === "agreed";
 }
 
+/** What the keyspace needs from the router of a cluster with a primary (routing/confirmed.ts). */
+export interface Primacy {
+  /** Whether requests run on this node now. */
+  readonly isServing: boolean;
+  /** The term of this node's claim; undefined unless it is the primary. */
+  readonly ownTerm: number | undefined;
+  /** Changes whenever the primary or its term does. */
+  readonly claim: string;
+  /** Whichever node is the primary at the time of a call. */
+  readonly source: Source;
+  /** As `Primary.confirmed`. */
+  confirmed(term: number): Promise<void> | undefined;
+  /** The value as it is now. A collection otherwise reads its members on demand. */
+  keep(value: KvValue): KvValue;
+}
+
 export interface KeyRouter<Operation = KeyOperation> {
+  readonly primacy?: Primacy;
   /**
    * The source of the key, or undefined if this node stores it. It is called for every key of every request, so it must be fast, and it
    * never throws: an unreachable source rejects its calls instead. Keys with the same source object may share one call.

@@ -4,29 +4,35 @@
  * This node is one source among others, but it answers reads at once, without a promise.
  */
 import { ConcordError } from "../errors.ts";
-import type { KvCountOptions, KvHolder, KvListing, KvListOptions, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
+import type { KvCountOptions, KvEvent, KvHolder, KvListing, KvListOptions, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
 import { toKeyOperation, type KeyOperation, type LocalKv } from "../interface/operation.ts";
 import {
   isLinearizable,
   type KeyRouter,
   type KeyWatcher,
   type MaybePromise,
+  type Primacy,
   type RemoteListing,
   type RemoteRangeOptions,
 } from "../interface/remote.ts";
+import { confirmedEvents, confirmedSource } from "./confirmed.ts";
 import { localSource } from "./local-source.ts";
 import { countAll, createPager, listAll, type BetweenSteps, type Pager, type PagerOptions, type Total } from "./routed-lists.ts";
 import { fetchKeys, type FetchOptions, type KeyReader } from "./routed-reads.ts";
 import { writeEach, writeRouted, type Rejections, type RoutedWriteOptions } from "./routed-writes.ts";
 import { Sources } from "./sources.ts";
-import { ElsewhereError } from "./spread.ts";
+import { ElsewhereError, followMoves } from "./spread.ts";
 
 export { andThen, type MaybePromise } from "../interface/remote.ts";
 
 export class Keyspace {
   /** The keys of this node. It throws `elsewhere` for any other key, instead of reading it as absent or storing a second copy. */
   readonly kv: LocalKv;
+  /** The same without a primary. With one, it reads this node's copy, which may lag or be unconfirmed, and writes at the primary. */
+  readonly copy: LocalKv;
   readonly sources: Sources;
+  /** Undefined unless the cluster has a primary. */
+  readonly primacy: Primacy | undefined;
   /** No key is ever stored elsewhere. Only for shortcuts: the general path must give the same result. */
   readonly storesAll: boolean;
 
@@ -34,7 +40,11 @@ export class Keyspace {
   constructor(kv: LocalKv, routers: readonly KeyRouter[] = [], stopping?: AbortSignal) {
     this.storesAll = routers.length === 0;
     this.kv = this.#guard(kv, stopping);
-    this.sources = new Sources(localSource(this.kv), routers);
+    this.primacy = routers.find(({ primacy }) => primacy !== undefined)?.primacy;
+    const local = localSource(this.kv);
+    this.sources = new Sources(this.primacy === undefined ? local : confirmedSource(local, this.primacy), routers);
+    const others = routers.filter(({ primacy }) => primacy === undefined);
+    this.copy = this.primacy === undefined ? this.kv : this.#withRoutedWrites(new Keyspace(kv, others).kv);
   }
 
   isLocal(key: string): boolean {
@@ -46,13 +56,15 @@ export class Keyspace {
   }
 
   get(key: string): MaybePromise<KvValue | undefined> {
-    return this.isLocal(key) ? this.kv.get(key) : fetchKeys(this.kv, this.sources, [key], {}).then((reader) => reader.get(key));
+    if (this.primacy === undefined && this.isLocal(key)) return this.kv.get(key);
+    return this.#fetch([key], {}).then((reader) => reader.get(key));
   }
 
   /** Makes the keys readable. Those of one source are read at one instant, as far as its limits allow. */
   reader(keys: readonly string[], options: FetchOptions = {}): MaybePromise<KeyReader> {
     const needsPeers = (options.copies ?? 1) > 1 || options.tokens?.some((token) => token !== undefined) === true;
-    return !needsPeers && keys.every((key) => this.isLocal(key)) ? this.kv : fetchKeys(this.kv, this.sources, keys, options);
+    const isLive = !needsPeers && this.primacy === undefined && keys.every((key) => this.isLocal(key));
+    return isLive ? this.kv : this.#fetch(keys, options);
   }
 
   /** Local operations reach the node before this returns. Rejects with `cross-slot` if keys that must change together cannot. */
@@ -66,35 +78,62 @@ export class Keyspace {
   }
 
   list(options: RemoteRangeOptions): MaybePromise<RemoteListing> {
-    return listAll(this.sources, options, (source) => source.list(options));
+    return followMoves(() => listAll(this.sources, options, (source) => source.list(options)));
   }
 
   /** For reading many pages in ascending order. */
   pager(options: PagerOptions): Pager {
-    return createPager(this.sources, options);
+    const nextPage = createPager(this.sources, options);
+    return () => followMoves(nextPage);
   }
 
   conflicts(options: KvListOptions): MaybePromise<KvListing> {
-    return listAll(this.sources, options, (source) => source.conflicts(options));
+    return followMoves(() => listAll(this.sources, options, (source) => source.conflicts(options)));
   }
 
   count(options: KvCountOptions, between: BetweenSteps): Promise<Total> {
-    return countAll(this.sources, options, between);
+    return followMoves(() => countAll(this.sources, options, between));
   }
 
   why(key: string): Promise<KvWhy> {
-    return this.sources.of(key).why(key);
+    return followMoves(() => this.sources.of(key).why(key));
   }
 
   holders(key: string): Promise<KvHolder[]> {
-    return this.sources.of(key).holders(key);
+    return followMoves(() => this.sources.of(key).holders(key));
   }
 
   /** Returns a function that stops watching. */
   watch(prefix: string, watcher: KeyWatcher): () => void {
-    const stopLocal = this.kv.watch(prefix, (event) => watcher.onEvent(event));
+    const stopLocal = this.#watchLocal(prefix, watcher);
     const stops = [stopLocal, ...this.sources.routersFor(prefix).map((router) => router.watch(prefix, watcher))];
     return () => stops.forEach((stop) => stop());
+  }
+
+  #fetch(keys: readonly string[], options: FetchOptions): Promise<KeyReader> {
+    return fetchKeys(this.primacy === undefined ? this.kv : undefined, this.sources, keys, options);
+  }
+
+  #watchLocal(prefix: string, watcher: KeyWatcher): () => void {
+    if (this.primacy === undefined) return this.kv.watch(prefix, (event) => watcher.onEvent(event));
+    let active: KeyWatcher | undefined = watcher;
+    const delayed = { onEvent: (event: KvEvent) => active?.onEvent(event), onGap: () => active?.onGap() };
+    const stop = this.kv.watch(prefix, confirmedEvents(this.primacy, delayed));
+    return () => {
+      active = undefined;
+      stop();
+    };
+  }
+
+  #withRoutedWrites(own: LocalKv): LocalKv {
+    const apply: LocalKv["apply"] = async (operations, options) => {
+      const receipt = await this.write(operations, options);
+      // The caller reads this copy next. The write has succeeded even if it cannot be fetched.
+      if (!this.areLocal(operations))
+        await Promise.allSettled(operations.map(({ key }, at) => own.refresh(key, { copies: 1, token: receipt.tokens[at] })));
+      return receipt;
+    };
+    return { ...own, apply, write: async (operations, options) => apply(operations.map(toKeyOperation), options) };
   }
 
   #guard(kv: LocalKv, stopping: AbortSignal | undefined): LocalKv {

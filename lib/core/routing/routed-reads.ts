@@ -25,7 +25,8 @@ interface Fetched {
   readonly siblings: readonly KvValue[];
 }
 
-export async function fetchKeys(kv: Kv, sources: Sources, keys: readonly string[], given: FetchOptions): Promise<KeyReader> {
+/** Without `kv`, the keys of this node are fetched like the others instead of being read live. */
+export async function fetchKeys(kv: Kv | undefined, sources: Sources, keys: readonly string[], given: FetchOptions): Promise<KeyReader> {
   const { tokens, ...options } = given;
   const { copies = 1, bytesMax = Infinity } = options;
   /** Undefined for a key that was left out. */
@@ -39,12 +40,12 @@ export async function fetchKeys(kv: Kv, sources: Sources, keys: readonly string[
     const { values, siblings } = await source.read(names, { ...options, token });
     for (const [at, value] of values.entries()) {
       fetched.set(names[at]!, { value, siblings: siblings?.[at] ?? (value === undefined ? [] : [value]) });
-      if (token === undefined) bytesFrom.set(source, (bytesFrom.get(source) ?? 0) + (value?.value.length ?? 0));
+      if (token === undefined && bytesMax !== Infinity) bytesFrom.set(source, (bytesFrom.get(source) ?? 0) + (value?.value.length ?? 0));
     }
   };
 
   const fetchFrom = async (source: Source, some: readonly Wanted[]): Promise<unknown> => {
-    if (source === sources.local) {
+    if (source === sources.local && kv !== undefined) {
       // A key may have moved here since an attempt to fetch it.
       for (const { key } of some) fetched.delete(key);
       const lagging = some.filter(({ token }) => copies > 1 || token !== undefined);
@@ -67,7 +68,7 @@ export async function fetchKeys(kv: Kv, sources: Sources, keys: readonly string[
 
   return {
     isLeftOut: (key) => fetched.has(key) && fetched.get(key) === undefined,
-    get: (key) => (fetched.get(key) ?? { value: kv.get(key) }).value,
-    siblings: (key) => fetched.get(key)?.siblings ?? kv.siblings(key),
+    get: (key) => (fetched.get(key) ?? { value: kv?.get(key) }).value,
+    siblings: (key) => fetched.get(key)?.siblings ?? kv?.siblings(key) ?? [],
   };
 }

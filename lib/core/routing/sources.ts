@@ -28,11 +28,15 @@ export class Sources {
     const source = this.of(first);
     if (keys.length === 1) return source;
     this.checkNotMixed(keys);
-    const slot = this.#slotOf(first);
-    const at = keys.findIndex((key) => this.#slotOf(key) !== slot || this.of(key) !== source);
+    const at = this.#firstApart(keys);
     if (at < 0) return source;
     const names = `${JSON.stringify(first)} and ${JSON.stringify(keys[at])}`;
     throw new ConcordError("cross-slot", `${names} don't hash to the same slot; give them the same {tag}`, { operation: at });
+  }
+
+  /** Whether the keys can change atomically. */
+  areTogether(keys: readonly string[]): boolean {
+    return keys.length <= 1 || this.#firstApart(keys) < 0;
   }
 
   /** Throws `cross-slot` if some of the keys are linearizable and others are not. */
@@ -56,6 +60,11 @@ export class Sources {
   routersFor(prefix: string): readonly KeyRouter[] {
     const last = this.#routers.findIndex((router) => router.covers?.(prefix) === true);
     return last < 0 ? this.#routers : this.#routers.slice(0, last + 1);
+  }
+
+  #firstApart(keys: readonly string[]): number {
+    const [source, slot] = [this.of(keys[0]!), this.#slotOf(keys[0]!)];
+    return keys.findIndex((key) => this.#slotOf(key) !== slot || this.of(key) !== source);
   }
 
   #slotOf(key: string): number | undefined {

@@ -3,6 +3,7 @@ import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
 import type { KvCount, KvCountOptions, KvHolder, KvOperation } from "../../core/interface/kv.ts";
+import type { PrimaryNode } from "../../core/interface/primary.ts";
 import type { RemoteRangeOptions, RemoteReadOptions, RemoteWriteOptions } from "../../core/interface/remote.ts";
 import type { SentEvent, SentListing, SentReceipt, SentSnapshot, SentWhy } from "./values.ts";
 
@@ -35,6 +36,7 @@ export type KeyCall =
       readonly mayBlock: boolean;
       readonly hasScript: boolean;
     }
+  | { readonly method: "hand-over"; readonly to: string | undefined }
   | { readonly method: "why"; readonly key: string }
   | { readonly method: "holders"; readonly key: string }
   | { readonly method: "list"; readonly scope: Scope; readonly options: RemoteRangeOptions }
@@ -71,6 +73,7 @@ interface Results {
   readonly read: SentSnapshot;
   readonly write: SentReceipt;
   readonly commands: Uint8Array;
+  readonly "hand-over": PrimaryNode;
   readonly why: SentWhy;
   readonly holders: KvHolder[];
   readonly list: SentListing;
@@ -124,12 +127,16 @@ export function unwrap({ result, error }: Outcome): unknown {
 
 export function isWrite(call: Call | WatchCall): boolean {
   if (call.method === "begin") return isWrite(call.call);
-  return call.method === "write" || (call.method === "commands" && call.isWrite);
+  return call.method === "write" || call.method === "hand-over" || (call.method === "commands" && call.isWrite);
 }
 
-/** Whether the call waits for other nodes, other clients or a script. It would hold up the calls that share its request. */
+/** Whether the call waits for other nodes or other clients. It would hold up the calls that share its request. */
 export function mayWait(call: KeyCall): boolean {
   if (call.method === "read") return (call.options.copies ?? 1) > 1 || call.options.token !== undefined;
   if (call.method === "write") return (call.options.copies ?? 1) > 1;
-  return call.method === "holders" || (call.method === "commands" && (call.mayBlock || call.hasScript));
+  return call.method === "holders" || call.method === "hand-over" || (call.method === "commands" && call.mayBlock);
+}
+
+export function hasScript(call: Call): boolean {
+  return call.method === "commands" && call.hasScript;
 }

@@ -1,20 +1,22 @@
-/** Builds both sides of forwarding for a node of a ring: the router for its clients, and the inbox for other nodes. */
+/** Builds both sides of forwarding: the router for its clients, and the inbox for other nodes. */
 import type { RingForwarding } from "../../api/http/peer/ring.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
+import type { KeyRouter } from "../../core/interface/remote.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import { OnceClient } from "../../net/transport/once.ts";
 import type { NodeAccess } from "../access.ts";
-import type { ServeOptions } from "../options.ts";
+import { primarySettingsOf, type ServeOptions } from "../options.ts";
 import type { NodePart } from "../parts.ts";
 import { MESSAGE_BYTES_MAX, type ForwardedWriteOptions } from "./calls.ts";
 import { clientAddressOf, printableId, routesOf } from "./directory.ts";
 import { Holder, type HolderDeps } from "./holder.ts";
 import { Inbox, type InboxDeps } from "./inbox.ts";
+import { RingServers } from "./ring-servers.ts";
 import { RingRouter } from "./router.ts";
-import { Servers } from "./servers.ts";
+import type { Servers } from "./servers.ts";
 
-export interface ForwardingDeps extends Omit<HolderDeps, "stores">, Pick<InboxDeps, "gate" | "log"> {
+export interface ForwardingDeps extends Pick<HolderDeps, "kv">, Pick<InboxDeps, "gate" | "log"> {
   readonly address: string;
   readonly access: Pick<NodeAccess, "outgoing">;
   readonly node: Node;
@@ -22,37 +24,22 @@ export interface ForwardingDeps extends Omit<HolderDeps, "stores">, Pick<InboxDe
 }
 
 export interface Forwarding extends RingForwarding, NodePart {
-  /** The keys in the partitions of all nodes, including those that an agreed prefix hides. */
+  /** The ordinary keys of the cluster, including those that an agreed prefix hides. */
   readonly stored: Pick<Keyspace, "list" | "write">;
 }
 
 /** Undefined if the node is not partitioned. */
-export function forwardingOf(deps: ForwardingDeps, options: Partial<ServeOptions>): Forwarding | undefined {
-  const { node, address, access, gate, log } = deps;
-  const ring = ringOf(node.replica);
+export function ringForwardingOf(deps: ForwardingDeps, options: Partial<ServeOptions>): Forwarding | undefined {
+  const { replica } = deps.node;
+  const ring = ringOf(replica);
   if (ring === undefined) return undefined;
-  const holder = new Holder({ ...deps, stores: ring.stores });
-  const id = (): string => node.replica.self.id;
-  const clientAddress = clientAddressOf(options, deps.server.port);
-  const inbox = new Inbox({ holder, gate, log, id, clientAddress, hasFailed: () => node.stopped !== undefined });
-  const client = new OnceClient({ address, ...access.outgoing, bytesMax: MESSAGE_BYTES_MAX });
-  const servers = new Servers(ring, holder, client, id);
-  const router = new RingRouter(ring.stores, servers);
-  const unguarded = new Keyspace(deps.kv, [router]);
-  const asLeftovers: ForwardedWriteOptions = { isLeftover: true };
+  const hasPrimaries = primarySettingsOf(options) !== undefined;
+  const { forwarding, holder, inbox, servers, router } = createForwarding(deps, options, ring.stores, (own, client) => {
+    const finder = new RingServers(ring, own, client, () => replica.self.id, hasPrimaries);
+    return { servers: finder, router: new RingRouter(ring.stores, finder) };
+  });
   return {
-    router,
-    stored: {
-      list: (range) => unguarded.list(range),
-      write: (operations, given) => unguarded.write(operations, { ...given, ...asLeftovers }),
-    },
-    nodeId: () => printableId(id()),
-    forwards: (key) => router.route(key) !== undefined,
-    routes: (localAddress) =>
-      routesOf({ replica: node.replica, servers, clientAddress }, ring.stores.partitions, localAddress?.replace(/^::ffff:/, "")),
-    bytesMax: MESSAGE_BYTES_MAX,
-    answer: (body, hangUp) => inbox.answer(body, hangUp),
-    start: (assembled) => holder.start(assembled),
+    ...forwarding,
     onEvent(event) {
       if (event.kind === "ring-routes") for (const part of [holder, servers, router]) part.onRoutes();
     },
@@ -61,9 +48,44 @@ export function forwardingOf(deps: ForwardingDeps, options: Partial<ServeOptions
       inbox.stop();
       router.stopWatching();
     },
-    close() {
+    async close() {
       servers.close();
-      return client.close();
+      await forwarding.close?.();
     },
   };
+}
+
+/** Builds what a ring and a cluster with a primary share. They differ in how a key finds its server. */
+export function createForwarding<Routing extends { readonly servers: Servers; readonly router: KeyRouter }>(
+  deps: ForwardingDeps,
+  options: Partial<ServeOptions>,
+  stores: HolderDeps["stores"],
+  createRouting: (holder: Holder, client: OnceClient) => Routing,
+) {
+  const { node, kv, address, access, gate, log } = deps;
+  const holder = new Holder({ kv, stores, primary: node.primary });
+  const id = (): string => node.replica.self.id;
+  const clientAddress = clientAddressOf(options, deps.server.port);
+  const inbox = new Inbox({ holder, gate, log, id, clientAddress, hasFailed: () => node.stopped !== undefined });
+  const client = new OnceClient({ address, ...access.outgoing, bytesMax: MESSAGE_BYTES_MAX });
+  const routing = createRouting(holder, client);
+  const { servers, router } = routing;
+  const unguarded = new Keyspace(kv, [router]);
+  const asLeftovers: ForwardedWriteOptions = { isLeftover: true };
+  const forwarding: Forwarding = {
+    router,
+    stored: {
+      list: (range) => unguarded.list(range),
+      write: (operations, given) => unguarded.write(operations, { ...given, ...asLeftovers }),
+    },
+    nodeId: () => printableId(id()),
+    forwards: (key) => router.route(key) !== undefined,
+    routes: (localAddress) =>
+      routesOf({ replica: node.replica, servers, clientAddress }, stores.partitions, localAddress?.replace(/^::ffff:/, "")),
+    bytesMax: MESSAGE_BYTES_MAX,
+    answer: (body, hangUp) => inbox.answer(body, hangUp),
+    start: (assembled) => holder.start(assembled),
+    close: () => client.close(),
+  };
+  return { ...routing, forwarding, holder, inbox };
 }

@@ -1,19 +1,24 @@
-/** Answers calls from the partitions of this node. It never forwards: for any other partition it throws `elsewhere`. */
+/** Answers calls from the keys of this node. It never forwards: for a key that another node decides, it throws `elsewhere`. */
 import { setImmediate } from "node:timers/promises";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
+import type { KvCount, KvCountOptions, KvValue } from "../../core/interface/kv.ts";
 import { toKeyOperation } from "../../core/interface/operation.ts";
+import type { Primary } from "../../core/interface/primary.ts";
+import type { Source } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import { confirming } from "../../core/routing/confirmed.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
+import { localSource } from "../../core/routing/local-source.ts";
 import type { Assembled } from "../parts.ts";
-import type { KeyCall, ResultOf, Scope, WatchCall } from "./calls.ts";
-import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, type SentEvent } from "./values.ts";
+import { isWrite, type KeyCall, type ResultOf, type Scope, type WatchCall } from "./calls.ts";
+import { mapListing, mapReceipt, mapSnapshot, mapWhy, sentValue, type SentEvent, type SentValue } from "./values.ts";
 
 export interface HolderDeps {
-  readonly stores: PartitionStores;
+  readonly stores: Pick<PartitionStores, "partitions" | "partitionOf" | "isServing">;
+  readonly primary: Pick<Primary, "handOver"> | undefined;
   readonly kv: NodeKv;
 }
 
@@ -31,7 +36,7 @@ const COUNT_MS = 50;
 export class Holder {
   readonly #deps: HolderDeps;
   readonly #watches = new Map<HolderWatcher, Set<Partition>>();
-  #node: Assembled | undefined;
+  #node: (Assembled & { readonly local: Source }) | undefined;
 
   constructor(deps: HolderDeps) {
     this.#deps = deps;
@@ -39,12 +44,13 @@ export class Holder {
 
   /** Call before the first `run`. */
   start(node: Assembled): void {
-    this.#node = node;
+    this.#node = { ...node, local: localSource(node.keyspace.kv) };
   }
 
   /** `signal` ends a blocking command. */
-  run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
-    return this.#run(call, signal) as Promise<ResultOf<C>>;
+  async run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+    const primacy = call.method === "hand-over" ? undefined : this.#node!.keyspace.primacy;
+    return confirming(primacy, isWrite(call) ? "write" : "read", () => this.#run(call, signal)) as Promise<ResultOf<C>>;
   }
 
   /** Returns a function that stops watching. Throws `elsewhere`. */
@@ -74,17 +80,19 @@ export class Holder {
   }
 
   async #run(call: KeyCall, signal: AbortSignal | undefined): Promise<ResultOf<KeyCall>> {
-    const { keyspace, runner } = this.#node!;
-    const { local } = keyspace.sources;
+    const { local, runner } = this.#node!;
     switch (call.method) {
       case "read":
-        return mapSnapshot(await local.read(call.keys, call.options), sentValue);
+        return mapSnapshot(await local.read(call.keys, call.options), senderFor(call.options));
       case "write": {
         const target = call.options.isLeftover === true ? { write: this.#deps.kv.apply } : local;
         return mapReceipt(await target.write(call.operations.map(toKeyOperation), call.options), sentValue);
       }
       case "commands":
         return runner.runForwarded(call.request, call.mayBlock ? signal : undefined);
+      case "hand-over":
+        if (this.#deps.primary === undefined) throw new ConcordError("elsewhere", "it runs without a primary");
+        return this.#deps.primary.handOver(call.to);
       case "why":
         return mapWhy(await local.why(call.key), sentValue);
       case "holders":
@@ -92,7 +100,7 @@ export class Holder {
       case "list":
       case "conflicts": {
         const page = this.#deps.kv.within(this.#partitionsOf(call.scope))[call.method](call.options);
-        return mapListing(keepPage(page), (value) => sentValue(value, call.options.omitsMembers === true ? -1 : Infinity));
+        return mapListing(keepPage(page), senderFor(call.options));
       }
       case "count":
         return this.#count(call.scope, call.options);
@@ -116,4 +124,8 @@ export class Holder {
     if (total === this.#deps.stores.partitions) return partitions;
     throw new ConcordError("elsewhere", `it has ${this.#deps.stores.partitions} partitions, not ${total}`);
   }
+}
+
+function senderFor({ omitsMembers }: { readonly omitsMembers?: boolean | undefined }): (value: KvValue) => SentValue {
+  return (value) => sentValue(value, omitsMembers === true ? -1 : Infinity);
 }

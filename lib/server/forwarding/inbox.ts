@@ -1,5 +1,6 @@
 /** Receives the requests of other nodes: checks them, passes their calls to the holder, and keeps their sessions. */
 import { randomUUID } from "node:crypto";
+import { setTimeout as pause } from "node:timers/promises";
 import { CommandError, NULL_ARRAY } from "../../api/commands/reply.ts";
 import { decodeForwardedReply } from "../../api/commands/routing/forwarded.ts";
 import type { Gate } from "../../api/http/app.ts";
@@ -23,6 +24,10 @@ export interface InboxDeps {
 /** Each peer has one session. Those that it has given up expire within seconds. */
 const SESSIONS_MAX = 1_024;
 
+/** Other nodes ask again within this time while they still take this node for the primary. */
+const QUIET_MS = 200;
+const FINISH_MS_MAX = 5_000;
+
 const STOPPING = "it is stopping";
 
 export class Inbox {
@@ -30,6 +35,7 @@ export class Inbox {
   readonly #sessions = new Map<string, Mailbox>();
   #schemas: { checkRequest(message: unknown): Request } | undefined;
   #isStopping = false;
+  #calledMs = -Infinity;
 
   constructor(deps: InboxDeps) {
     this.#deps = deps;
@@ -41,9 +47,22 @@ export class Inbox {
     const { to, calls } = (this.#schemas ??= await import("./schemas.ts")).checkRequest(decode(body));
     const run = async (call: Call): Promise<unknown> => {
       if (to !== this.#deps.id()) throw refusal("another node has its address");
+      if (call.method !== "poll") this.#calledMs = performance.now();
       return this.#run(call, hangUp);
     };
     return encode(await Promise.all(calls.map((call) => this.#outcomeOf(call, run(call)))));
+  }
+
+  /**
+   * After a handover: waits until the other nodes have fetched the results of their tasks and call no more. A request that met the closing
+   * port would have an unknown outcome.
+   */
+  async finish(): Promise<void> {
+    const startedMs = performance.now();
+    const isDone = (): boolean =>
+      performance.now() - Math.max(this.#calledMs, startedMs) > QUIET_MS && [...this.#sessions.values()].every(({ isEmpty }) => isEmpty);
+    if (this.#calledMs === -Infinity) return;
+    while (!isDone() && performance.now() - startedMs < FINISH_MS_MAX) await pause(QUIET_MS / 10);
   }
 
   /** Refuses new calls, and ends watches and blocking commands so that they go on at another holder. */

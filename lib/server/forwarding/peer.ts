@@ -1,7 +1,7 @@
 /** Another node, as the target of calls. */
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
-import { FORWARD_PATH, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
+import { FORWARD_PATH, hasScript, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
 import { RequestQueue } from "./request-queue.ts";
@@ -10,20 +10,30 @@ import { Session, type TaskListener } from "./session.ts";
 /** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
 const [READ_MS, WRITE_MS] = [3_000, 8_000];
 
+/** Scripts wait for each other, and each may run for seconds. */
+const SCRIPT_MS = 30_000;
+
 /** For this long after a failed request, other holders are preferred. By then the failure detector has decided. */
 const AVOID_MS = 30_000;
 
 export class Peer {
   readonly member: ClusterMember;
   readonly #client: OnceClient;
+  readonly #primaryMs: number | undefined;
   readonly #reads = new RequestQueue((calls) => this.#send(calls, READ_MS));
   readonly #writes = new RequestQueue((calls) => this.#send(calls, WRITE_MS));
+  readonly #scripts = new RequestQueue((calls) => this.#send(calls, SCRIPT_MS));
   readonly #polls = new RequestQueue((calls) => this.#send(calls, POLL_MS + READ_MS));
+  /** Rejects each request in flight. */
+  readonly #inFlight = new Set<(error: DeliveryError) => void>();
+  #ended: string | undefined;
   #session: Session | undefined;
   #failedMs = -Infinity;
   #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;
 
-  constructor(member: ClusterMember, client: OnceClient) {
+  /** `primaryMs` is given if the peer may be a primary: the time for which it may hold back any reply. */
+  constructor(member: ClusterMember, client: OnceClient, primaryMs?: number) {
+    this.#primaryMs = primaryMs;
     this.member = member;
     this.#client = client;
   }
@@ -34,7 +44,8 @@ export class Peer {
 
   /** Rejects with the holder's ConcordError, or with DeliveryError. `signal` ends a blocking command, which still has a result. */
   async run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
-    if (!mayWait(call)) return this.#call(call);
+    // A task costs a second request. On a primary, a slow script holds up the other scripts either way.
+    if (!mayWait(call) && !(hasScript(call) && this.#primaryMs === undefined)) return this.#call(call);
     let end: (outcome: Outcome | DeliveryError) => void;
     const ended = new Promise<Outcome | DeliveryError>((resolve) => (end = resolve));
     const cancel = await this.begin(call, {
@@ -64,14 +75,29 @@ export class Peer {
     return this.#session.begin(call, listener);
   }
 
+  /** Fails all calls, now and from now on, as if the connection had broken. */
+  end(why: string): void {
+    this.#ended = why;
+    for (const reject of this.#inFlight) reject(new DeliveryError(why, true));
+  }
+
   #call<C extends Call>(call: C): Promise<ResultOf<C>> {
+    if (hasScript(call)) return this.#scripts.call(call);
     return (call.method === "poll" ? this.#polls : isWrite(call) ? this.#writes : this.#reads).call(call);
   }
 
+  #post(body: Uint8Array, idleMs: number): Promise<Uint8Array> {
+    if (this.#ended !== undefined) throw new DeliveryError(this.#ended, false);
+    return new Promise((resolve, reject) => {
+      this.#inFlight.add(reject);
+      const posted = this.#client.post(this.member.route, FORWARD_PATH, body, idleMs);
+      void posted.then(resolve, reject).finally(() => this.#inFlight.delete(reject));
+    });
+  }
+
   async #send(calls: readonly Call[], idleMs: number): Promise<readonly Outcome[]> {
-    const { id, route } = this.member;
     try {
-      const outcomes = decode(await this.#client.post(route, FORWARD_PATH, encode({ to: id, calls }), idleMs));
+      const outcomes = decode(await this.#post(encode({ to: this.member.id, calls }), idleMs + (this.#primaryMs ?? 0)));
       if (!Array.isArray(outcomes) || outcomes.length !== calls.length) throw new Error("its answer does not match the request");
       this.#failedMs = -Infinity;
       return outcomes as Outcome[];

@@ -1,11 +1,11 @@
-/** The ring's `KeyRouter`: a key is local if this node serves its partition, and is forwarded otherwise. */
+/** The ring's `KeyRouter`: a key is local if this node serves its partition (with --primary: is its preferred holder). */
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { userKeyOf } from "../../core/data/reserved-keys.ts";
 import type { KeyRouter, KeyWatcher, Source } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { allPartitions, slotOf } from "../../core/partitions/slots.ts";
-import type { Servers } from "./servers.ts";
+import type { RingServers } from "./ring-servers.ts";
 import { sourceOf } from "./sources.ts";
 import { RingWatch } from "./watch.ts";
 
@@ -14,35 +14,40 @@ const WITH_TAG = /^[^{]*\{[^}]+\}/;
 
 export class RingRouter implements KeyRouter {
   readonly #stores: PartitionStores;
-  readonly #servers: Servers;
+  readonly #servers: RingServers;
   readonly #watches = new Set<RingWatch>();
   /** By the number of partitions, which a node without data may still change, and by partition. */
   readonly #byPartition: (Source | undefined)[][] = [];
   /** The sources of the last list. A pager recognises them, and keeps what they have sent. */
   #listed = new Map<string, Source>();
 
-  constructor(stores: PartitionStores, servers: Servers) {
+  constructor(stores: PartitionStores, servers: RingServers) {
     this.#stores = stores;
     this.#servers = servers;
   }
 
   route(key: string): Source | undefined {
     const partition = this.#stores.partitionOf(keyToBytes(key));
-    if (this.#stores.isServing(partition)) return undefined;
+    if (this.#servers.isLocal(partition)) return undefined;
     const total = this.#stores.partitions;
-    return ((this.#byPartition[total] ??= [])[partition] ??= sourceOf(this.#servers, { partitions: [partition], total }));
+    return ((this.#byPartition[total] ??= [])[partition] ??= this.#sourceOf([partition]));
   }
 
   sources(prefix: string): readonly Source[] {
     const total = this.#stores.partitions;
-    const away = this.#partitionsOf(prefix).filter((partition) => !this.#stores.isServing(partition));
+    const away = this.#partitionsOf(prefix).filter((partition) => this.covers() || !this.#stores.isServing(partition));
     const earlier = this.#listed;
     this.#listed = new Map();
     for (const partitions of this.#servers.group(away).values()) {
       const name = `${partitions.join()} of ${total}`;
-      this.#listed.set(name, earlier.get(name) ?? sourceOf(this.#servers, { partitions, total }));
+      this.#listed.set(name, earlier.get(name) ?? this.#sourceOf(partitions));
     }
     return [...this.#listed.values()];
+  }
+
+  /** The local store lists all partitions that it serves, also those for which another holder is preferred. */
+  covers(): boolean {
+    return this.#servers.hasPrimaries;
   }
 
   slotOf(key: string): number {
@@ -65,6 +70,11 @@ export class RingRouter implements KeyRouter {
 
   stopWatching(): void {
     for (const watch of this.#watches) watch.stop();
+  }
+
+  #sourceOf(partitions: readonly Partition[]): Source {
+    const traits = { kind: "ring", takesPipelines: this.#servers.hasPrimaries } as const;
+    return sourceOf(this.#servers, { partitions, total: this.#stores.partitions }, traits);
   }
 
   #partitionsOf(prefix: string): Partition[] {

@@ -47,10 +47,11 @@ const keyCalls = [
   v.object({
     method: v.literal("read"),
     keys: v.array(v.string()),
-    options: v.object({ copies: number, token: text, withSiblings: flag, bytesMax: number }),
+    options: v.object({ copies: number, token: text, withSiblings: flag, omitsMembers: flag, bytesMax: number }),
   }),
   v.object({ method: v.literal("write"), operations: v.array(operation), options: v.object({ copies: number, local: flag }) }),
   v.object({ method: v.literal("commands"), request: bytes, isWrite: v.boolean(), mayBlock: v.boolean(), hasScript: v.boolean() }),
+  v.object({ method: v.literal("hand-over"), to: text }),
   v.object({ method: v.picklist(["why", "holders"]), key: v.string() }),
   v.object({ method: v.picklist(["list", "conflicts"]), scope, options: range }),
   v.object({ method: v.literal("count"), scope, options: v.object({ prefix: text, start: text }) }),

@@ -1,4 +1,4 @@
-/** Some partitions of the ring as a `Source`. It finds their servers anew for each call, so it stays valid while they move. */
+/** The primary, or some partitions of a ring, as a `Source`. It finds their servers anew for each call, so it stays valid while they move. */
 import { toKvOperation } from "../../core/interface/operation.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { KvCount, KvCountOptions } from "../../core/interface/kv.ts";
@@ -9,7 +9,7 @@ import type { Server, Servers } from "./servers.ts";
 import { mapListing, mapReceipt, mapSnapshot, mapWhy, receivedValue } from "./values.ts";
 
 /** Calls about keys need a scope of one partition. */
-export function sourceOf(servers: Servers, scope: Scope): Source {
+export function sourceOf(servers: Servers, scope: Scope, traits: Pick<Source, "kind" | "takesPipelines">): Source {
   const { total } = scope;
 
   const list = async (method: "list" | "conflicts", options: RemoteRangeOptions): Promise<RemoteListing> => {
@@ -30,7 +30,7 @@ export function sourceOf(servers: Servers, scope: Scope): Source {
   };
 
   return {
-    kind: "ring",
+    ...traits,
     read: async (keys, options = {}) => mapSnapshot(await servers.call(scope, { method: "read", keys, options }), receivedValue),
     write: async (operations, { copies = 1, local = false, withValues, isLeftover }: ForwardedWriteOptions = {}) =>
       mapReceipt(

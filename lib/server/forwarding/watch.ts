@@ -7,12 +7,13 @@ import type { KeyWatcher } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Notice } from "./calls.ts";
 import { Peer } from "./peer.ts";
-import type { Server, Servers } from "./servers.ts";
+import type { RingServers } from "./ring-servers.ts";
+import type { Server } from "./servers.ts";
 import { receivedValue } from "./values.ts";
 
 export interface WatchDeps {
   readonly stores: PartitionStores;
-  readonly servers: Servers;
+  readonly servers: RingServers;
   /** The partitions that may hold keys with the prefix. */
   readonly partitions: () => readonly Partition[];
   readonly prefix: string;

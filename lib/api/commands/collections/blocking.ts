@@ -76,9 +76,13 @@ export class WaitingClients implements Blocking {
     }
   }
 
+  recheck(): void {
+    for (const waiter of this.#waiters) wake(waiter);
+  }
+
   stop(): void {
     this.#isStopped = true;
-    for (const waiter of this.#waiters) wake(waiter);
+    this.recheck();
   }
 
   async #wait(store: CommandContext, waiter: Waiter, untilMs: number, signal: AbortSignal): Promise<Taken | undefined> {

@@ -1,4 +1,4 @@
-/** The format in which a command, a script or a transaction travels to the node that holds its keys, and in which the reply returns. */
+/** The format in which a command, a pipeline or a transaction travels to the node that holds its keys, and in which the reply returns. */
 import { ConcordError } from "../../../core/errors.ts";
 import { parseDatabase } from "../databases.ts";
 import { CommandError, Double, MultiReply, NestedMap, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
@@ -8,28 +8,42 @@ export interface Forwarded {
   readonly commands: readonly (readonly Buffer[])[];
   /** The database of each command. */
   readonly databases: readonly number[];
-  /** For a transaction: the watched keys and their tags, undefined for an absent key. Undefined for a single command. */
+  /** For a transaction: the watched keys and their tags, undefined for an absent key. Otherwise undefined. */
   readonly watched: ReadonlyMap<string, string | undefined> | undefined;
   readonly notes?: ReadonlyMap<string, string> | undefined;
+  readonly claim?: string | undefined;
+  /** The commands run one after another. For each, the reply has a list with its reply, which is empty if it has not run. */
+  readonly isPipeline?: boolean | undefined;
+  /** For each command: the SHA of the script whose text is left out, or null. */
+  readonly shas?: readonly (string | null)[] | undefined;
 }
 
-export function encodeForwarded({ commands, databases, watched, notes }: Forwarded): Uint8Array {
+/** The reply to a request with `shas` that the holder does not know. Nothing has run. */
+export const MISSING_SCRIPT = new CommandError("NOSCRIPT the holder needs the text");
+
+export function encodeForwarded({ commands, databases, watched, notes, claim, isPipeline, shas }: Forwarded): Uint8Array {
   const words = commands.map((command) => command.map((word) => word.toString("base64")));
-  return Buffer.from(JSON.stringify({ commands: words, databases, watched: watched && [...watched], notes: notes && [...notes] }));
+  // Older releases ignore unknown fields, but refuse a request without `commands`.
+  const field = isPipeline === true || shas !== undefined ? "sequence" : "commands";
+  const conditions = { watched: watched && [...watched], notes: notes && [...notes], claim };
+  return Buffer.from(JSON.stringify({ [field]: words, databases, ...conditions, isPipeline, shas }));
+}
+
+interface Encoded extends Pick<Forwarded, "databases" | "claim" | "isPipeline" | "shas"> {
+  readonly commands: string[][];
+  readonly sequence?: string[][];
+  readonly watched?: [string, string | null][];
+  readonly notes?: [string, string][];
 }
 
 /** Throws `malformed`. */
 export function decodeForwarded(bytes: Uint8Array): Forwarded {
   return decode(bytes, (json) => {
-    const { commands, databases, watched, notes } = json as {
-      commands: string[][];
-      databases: number[];
-      watched?: [string, string | null][];
-      notes?: [string, string][];
-    };
+    const { sequence, commands = sequence!, databases, watched, notes, claim, isPipeline, shas } = json as Partial<Encoded>;
     return {
+      ...{ claim, isPipeline, shas },
       commands: commands.map((command) => command.map((word) => Buffer.from(word, "base64"))),
-      databases: commands.map((_, at) => parseDatabase(Buffer.from(String(databases[at])))),
+      databases: commands.map((_, at) => parseDatabase(Buffer.from(String(databases![at])))),
       watched: watched && new Map(watched.map(([key, tag]) => [key, tag ?? undefined])),
       notes: new Map(notes),
     };

@@ -46,8 +46,14 @@ export async function attempt(store: CommandContext, draft: Draft, body: Body): 
   return { reply, published };
 }
 
-export function publish({ channels }: CommandContext, { reply, published }: Outcome): Reply {
-  for (const publication of published) channels.publish(publication);
+export function publish({ channels, groups, keyspace: { primacy } }: CommandContext, { reply, published }: Outcome): Reply {
+  if (published.length === 0) return reply;
+  const send = (): void => published.forEach((publication) => channels.publish(publication));
+  // A message may tell of the writes, so a primary sends it only once they are confirmed.
+  const term = groups === IN_TRANSACTION ? undefined : primacy?.ownTerm;
+  const confirmed = term === undefined ? undefined : primacy!.confirmed(term);
+  if (confirmed === undefined) send();
+  else confirmed.then(send, () => undefined);
   return reply;
 }
 

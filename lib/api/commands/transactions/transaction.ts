@@ -67,9 +67,10 @@ export class Transaction {
   watch(keys: readonly Buffer[]): Reply | Promise<Reply> {
     if (this.#queue !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
     const [names, watched] = [[...new Set(keys.map(keyOf))], this.#watched];
-    return andThen(this.#store.keyspace.reader(names), (reader) => {
+    return andThen(this.#store.keyspace.reader(names, { omitsMembers: true }), (reader) => {
       // The connection may have closed meanwhile.
       if (watched !== this.#watched) return OK;
+      watched.claim ??= this.#store.keyspace.primacy?.claim;
       const absent = names.filter((name) => !watched.tags.has(name) && reader.get(name) === undefined);
       for (const name of names) watched.add(name, reader.get(name)?.tag);
       const remote = absent.filter((name) => !this.#store.keyspace.isLocal(name));
@@ -105,7 +106,7 @@ export class Transaction {
     try {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
       for (const wasCreated of watched.remoteChecks) if (await wasCreated()) return NULL_ARRAY;
-      const together = { queue, watched: watched.tags, notes: watched.notes, wasCreated: () => watched.wasCreated };
+      const together = { queue, watched: watched.tags, notes: watched.notes, claim: watched.claim, wasCreated: () => watched.wasCreated };
       return await this.#store.routed.runTogether(this.#store, together);
     } finally {
       watched.clear();

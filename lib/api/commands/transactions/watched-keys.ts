@@ -15,6 +15,8 @@ export class WatchedKeys {
   readonly remoteChecks: (() => Promise<boolean>)[] = [];
   /** For keys on other nodes of the ring, their holder checks these (absences.ts). */
   readonly notes = new Map<string, string>();
+  /** The primary's claim at the time of the first WATCH. */
+  claim: string | undefined;
   #stops: readonly (() => void)[] | undefined;
 
   constructor(kv: Kv) {
@@ -47,6 +49,7 @@ export class WatchedKeys {
     this.#wasCreated = false;
     this.remoteChecks.length = 0;
     this.notes.clear();
+    this.claim = undefined;
     this.#stops?.forEach((stop) => stop());
     this.#stops = undefined;
   }

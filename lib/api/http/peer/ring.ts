@@ -23,7 +23,7 @@ export interface RingAdmin {
 /** Answers the requests that other nodes forward, and tells clients how to avoid forwarding (lib/server/forwarding). */
 export interface RingForwarding {
   nodeId(): string;
-  /** Whether the key's partition is on other nodes. */
+  /** Whether another node answers for the key. */
   forwards(key: string): boolean;
   /** `localAddress` is the address of this machine to which the client has connected. */
   routes(localAddress: string | undefined): Promise<RingRoutes>;
@@ -34,41 +34,42 @@ export interface RingForwarding {
 
 /** What the routes about partitions call. Every node has these routes, so that an unpartitioned one can explain its refusal. */
 export interface RingApi {
-  forClients(): RingServices;
-  forPeers(): RingServices;
+  readonly forClients: RingServices;
+  readonly forPeers: RingServices;
   /** Middleware that adds headers to the responses of a route. */
   headersOf(path: string): Middleware | undefined;
 }
 
+/** Each throws if the node lacks it. A cluster with a primary has only the forwarding. */
 interface RingServices {
-  readonly admin: RingAdmin;
-  readonly forwarding: RingForwarding;
-}
-
-export function ringApiOf(services: RingServices): RingApi {
-  return { forClients: () => services, forPeers: () => services, headersOf: (path) => ringHeaders(services.forwarding, path) };
+  admin(): RingAdmin;
+  forwarding(): RingForwarding;
 }
 
 const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
 
-export const REFUSING_RING_API: RingApi = {
-  forClients() {
-    throw new ConcordError("invalid", NOT_PARTITIONED);
-  },
-  forPeers() {
-    throw new HttpError(404, NOT_PARTITIONED);
-  },
-  headersOf: () => undefined,
-};
+export function ringApiOf(admin: RingAdmin | undefined, forwarding: RingForwarding | undefined): RingApi {
+  const servicesOr = (refusal: () => Error): RingServices => {
+    const refuse = (): never => {
+      throw refusal();
+    };
+    return { admin: () => admin ?? refuse(), forwarding: () => forwarding ?? refuse() };
+  };
+  return {
+    forClients: servicesOr(() => new ConcordError("invalid", NOT_PARTITIONED)),
+    forPeers: servicesOr(() => new HttpError(404, NOT_PARTITIONED)),
+    headersOf: (path) => forwarding && ringHeaders(forwarding, path),
+  };
+}
 
 const BINARY = "application/octet-stream";
 
 export function createRingPeerRoutes(ring: RingApi, bodies: Bodies) {
-  const peers = (): RingAdmin["forPeers"] => ring.forPeers().admin.forPeers;
+  const peers = (): RingAdmin["forPeers"] => ring.forPeers.admin().forPeers;
   return namedHandlers({
     async forward(c) {
       const { incoming, outgoing } = c.env;
-      const { forwarding } = ring.forPeers();
+      const forwarding = ring.forPeers.forwarding();
       // A web page cannot send this type to another origin without a preflight.
       if (incoming.headers["content-type"] !== BINARY) throw new HttpError(415, `forwarded requests are sent as ${BINARY}`);
       const hangUp = new AbortController();

@@ -6,6 +6,7 @@ import * as v from "valibot";
 import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
+import { followMoves } from "../../../core/routing/spread.ts";
 import { HttpError } from "../exchange/errors.ts";
 import { json } from "../exchange/response.ts";
 import { isLargeCollection } from "../exchange/parts.ts";
@@ -34,7 +35,8 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
   return {
     lock: createOperation({
       summary: "Acquires or renews a lock",
-      description: "412 if the lock has another holder. On a cluster the key must be under an agreed prefix. Safe to repeat.",
+      description:
+        "412 if the lock has another holder. On a cluster without --primary the key must be under an agreed prefix. Safe to repeat.",
       query: { holder, ttl: schemas.ttl, fence: v.optional(fence) },
       headers: {},
       responses: {
@@ -62,10 +64,10 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
   };
 }
 
-/** Throws HttpError if two nodes could both grant this lock. */
+/** Throws HttpError if two nodes could both grant this lock. With a primary that takes a network split. */
 function storeOf({ keyspace, members, policies }: OperationDeps, key: string): Source {
   const source = keyspace.sources.of(key);
-  if (isLinearizable(source) || members.list().members.length <= 1) return source;
+  if (isLinearizable(source) || keyspace.primacy !== undefined || members.list().members.length <= 1) return source;
   const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
   const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;
   const remedy = agreed === undefined ? flags : `name it ${JSON.stringify(agreed + key)}, or ${flags}`;
@@ -110,7 +112,7 @@ async function release(kv: Source, key: string, by: string): Promise<boolean> {
 async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
-      return await attempt();
+      return await followMoves(async () => attempt());
     } catch (error) {
       if (!(error instanceof ConcordError && error.code === "condition-failed")) throw error;
     }

@@ -12,6 +12,7 @@ import { HttpError } from "../exchange/errors.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { RingApi } from "../peer/ring.ts";
 import type { NodeEvents } from "./node-events.ts";
+import type { PrimaryAdmin } from "../operator.ts";
 
 export interface OperationDeps {
   readonly keyspace: Keyspace;
@@ -23,6 +24,8 @@ export interface OperationDeps {
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberAdmin;
   readonly ring: RingApi;
+  /** Undefined unless the cluster has a primary. */
+  readonly primary?: PrimaryAdmin | undefined;
   /** Aborted when the node begins to stop. Watchers are then disconnected, so that they do not delay the shutdown. */
   readonly stopping: AbortSignal;
 }

@@ -16,6 +16,7 @@ import { createList } from "./list.ts";
 import { describeApi, type DescribedRoute, type OpenApi } from "./openapi/openapi.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import { BASE_ROUTES } from "./openapi/base-routes.ts";
+import { createHandOver } from "./primary.ts";
 import { createRead } from "./read.ts";
 import { createReadMany } from "./bulk/read-many.ts";
 import { createRemoveMany } from "./bulk/remove-many.ts";
@@ -62,6 +63,7 @@ function createKeyAndClusterOperations(deps: OperationDeps) {
     members: createMemberList(deps),
     leave: createLeave(deps),
     forget: createForget(deps),
+    handOver: createHandOver(deps),
     ...createRingOperations(deps),
   };
 }

@@ -56,7 +56,7 @@ function createRoutesOperation({ ring }: OperationDeps): Operation {
   return createOperation({
     summary: "Which node to ask for a key",
     description:
-      "Only for a cluster that was started with --copies. Any node answers any request, but a holder saves the forwarding. " +
+      "Only for a cluster that was started with --copies, or with --primary, which has one partition. Any node answers any request, but a holder saves the forwarding. " +
       "A key's partition is its Redis Cluster slot, times the number of partitions, divided by 16,384.",
     query: {},
     headers: {},
@@ -64,14 +64,14 @@ function createRoutesOperation({ ring }: OperationDeps): Operation {
     errorStatuses: [400],
     example: "curl localhost:8001/v1/ring/routes",
     async handle(c) {
-      const { forwarding } = ring.forClients();
+      const forwarding = ring.forClients.forwarding();
       return json(c, await forwarding.routes(c.env.incoming.socket.localAddress));
     },
   });
 }
 
 export function createRingOperations(deps: OperationDeps): Record<"ring" | "ringRoutes" | "ringCopies" | "ringLost", Operation> {
-  const admin = () => deps.ring.forClients().admin;
+  const admin = () => deps.ring.forClients.admin();
   return {
     ring: createOperation({
       summary: "Who holds which partitions",

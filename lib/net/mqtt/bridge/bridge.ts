@@ -68,7 +68,7 @@ const PAGE_KEYS = 200;
 const RETRY_MS = 1_000;
 
 /** The write is retried after these errors. */
-const TRANSIENT: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk-full"]);
+const TRANSIENT: ReadonlySet<ErrorCode> = new Set(["overloaded", "disk-full", "unavailable", "unknown-outcome", "elsewhere"]);
 
 /** The node is shutting down. The message stays unacknowledged, so the broker sends it again. */
 const FATAL: ReadonlySet<ErrorCode> = new Set(["stopping", "storage-failed"]);

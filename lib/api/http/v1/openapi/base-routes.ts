@@ -136,6 +136,12 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
     },
     { errorStatuses: [503] },
   ),
+  "GET /primary": describe(
+    "Whether this node is the primary, for load balancers",
+    "localhost:8001/primary",
+    { description: "It is. Any other node answers 503, and one without --primary 404.", schema: v.object({ primary: v.boolean() }) },
+    { errorStatuses: [404, 503] },
+  ),
   "GET /health": describe(
     "Whether the node has stopped",
     "localhost:8001/health",

@@ -1,0 +1,69 @@
+/** Runs the pipelined commands of one client on the node that stores their keys. */
+import { ElsewhereError, isElsewhere } from "../../../core/routing/spread.ts";
+import { effectOf, keysOf, type Command, type CommandContext, type Effect } from "../command.ts";
+import { CommandError, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
+import { isTurnOver, nextTurn } from "../turns.ts";
+
+export interface Piped {
+  readonly command: Command;
+  readonly args: readonly Buffer[];
+}
+
+/** By position. A command without a reply has not run, and may be sent again. */
+export type Replies = readonly (Reply | undefined)[];
+
+/** After either limit the remaining commands do not run, so that a call neither times out nor holds much memory. */
+const [REPLY_BYTES, RUN_MS] = [1024 * 1024, 500];
+
+/** Whether a command may start while earlier ones with the effect `running` are not durable yet. It then shares their commit. */
+export function mayJoin({ transactions, groups }: CommandContext, running: Effect, effect: Effect): boolean {
+  return effect === running && (effect === "write" ? !transactions.isReserving : effect === "grouped" && groups.isOpen);
+}
+
+/** Stops when keys have moved away. Rejects with `elsewhere` if no command has run. */
+export async function runInOrder(context: CommandContext, piped: readonly Piped[]): Promise<Replies> {
+  const store = { ...context, groups: context.groups.forClient() };
+  const replies: (Reply | undefined)[] = piped.map(() => undefined);
+  const untilMs = performance.now() + RUN_MS;
+  const started: Promise<void>[] = [];
+  let running: Effect = "read";
+  let moved: Error | undefined;
+  let bytes = 0;
+  const run = async ({ command, args }: Piped, at: number): Promise<void> => {
+    try {
+      replies[at] = await command.run(store, args);
+      bytes += sizeOfReply(replies[at]);
+    } catch (error) {
+      replies[at] = errorReplyOf(store, error, keysOf(command, args).map(String));
+      if (replies[at] === undefined) moved ??= error as Error;
+    }
+  };
+  for (const [at, one] of piped.entries()) {
+    const effect = effectOf(one.command, one.args);
+    if (at > 0 && !mayJoin(store, running, effect)) {
+      await Promise.all(started.splice(0));
+      const nowMs = performance.now();
+      if (moved !== undefined || bytes > REPLY_BYTES || nowMs > untilMs) break;
+      if (isTurnOver(nowMs)) await nextTurn();
+    }
+    running = effect;
+    started.push(run(one, at));
+  }
+  await Promise.all(started);
+  if (moved !== undefined && replies.every((reply) => reply === undefined)) throw moved;
+  return replies;
+}
+
+/** Undefined if the keys have moved away, and the command must follow them. Rethrows an error that is not meant for the client. */
+export function errorReplyOf({ keyspace }: CommandContext, error: unknown, declared: readonly string[]): CommandError | undefined {
+  if (error instanceof ElsewhereError && !declared.includes(error.key)) {
+    const { kind } = keyspace.sources.of(error.key);
+    if (kind === "agreed") return new CommandError(`CROSSSLOT ${JSON.stringify(error.key)} is an agreed key: declare it, and use no other kind of key`);
+    const hasMoved = keyspace.primacy !== undefined || declared.some((key) => !keyspace.isLocal(key));
+    if (!hasMoved) return new CommandError(`CROSSSLOT ${error.message}; give all keys of the script the same {tag}`);
+  }
+  if (isElsewhere(error)) return undefined;
+  const reply = toCommandError(error);
+  if (reply === undefined) throw error;
+  return reply;
+}

@@ -1,0 +1,63 @@
+/** Runs the commands that another node has forwarded (send.ts). */
+import { ConcordError } from "../../../core/errors.ts";
+import { ElsewhereError } from "../../../core/routing/spread.ts";
+import { checkArity, keysOf, type CommandContext } from "../command.ts";
+import { COMMANDS } from "../commands.ts";
+import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
+import { runTogether } from "../transactions/together.ts";
+import { WATCH_AT_HOLDER } from "../transactions/transaction.ts";
+import { keyOf } from "../values.ts";
+import { WAIT_AT_HOLDER } from "./copies.ts";
+import { decodeForwarded, encodeForwardedReply, MISSING_SCRIPT, type Forwarded } from "./forwarded.ts";
+import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";
+
+const BETWEEN_NODES = new Map([WAIT_AT_HOLDER, WATCH_AT_HOLDER].map((command) => [command.name, command]));
+
+/** Rejects with `elsewhere`, having written nothing, if this node does not store the keys. */
+export async function runForwarded(store: CommandContext, request: Uint8Array): Promise<Uint8Array> {
+  const forwarded = decodeForwarded(request);
+  let declared: readonly string[] = [];
+  try {
+    const queue = queueOf(store, forwarded);
+    declared = [...(forwarded.watched?.keys() ?? []), ...queue.flatMap(({ keys }) => keys.map(keyOf))];
+    const away = declared.find((key) => !store.keyspace.isLocal(key));
+    if (away !== undefined) throw new ElsewhereError(away);
+    return encodeForwardedReply(await run(store, forwarded, queue));
+  } catch (error) {
+    const reply = errorReplyOf(store, error, declared);
+    if (reply === undefined) throw error;
+    return encodeForwardedReply(reply);
+  }
+}
+
+type Received = Piped & { readonly keys: readonly Buffer[]; readonly database: number };
+
+/** Throws CommandError. */
+function queueOf({ scripts }: CommandContext, { commands, databases, shas }: Forwarded): Received[] {
+  return commands.map(([name, ...args], at) => {
+    const command = BETWEEN_NODES.get(String(name)) ?? COMMANDS.get(String(name));
+    if (command === undefined) throw new CommandError(`ERR the node that holds the key does not know ${String(name).slice(0, 40)}`);
+    checkArity(command, args);
+    const sha = shas?.[at];
+    if (typeof sha === "string") {
+      const script = scripts.find(Buffer.from(sha));
+      if (script === undefined) throw MISSING_SCRIPT;
+      args[0] = script.text;
+    }
+    return { command, args, keys: keysOf(command, args), database: databases[at]! };
+  });
+}
+
+async function run(store: CommandContext, { watched, notes, claim, isPipeline }: Forwarded, queue: readonly Received[]): Promise<Reply> {
+  if (watched !== undefined) {
+    if (claim !== undefined && claim !== store.keyspace.primacy?.claim) return NULL_ARRAY;
+    const wasCreated = () => [...watched].some(([key, tag]) => tag === undefined && !store.absences.isUnchanged(key, notes?.get(key)));
+    return runTogether(store, { queue, watched, wasCreated });
+  }
+  const [first] = queue;
+  if (first === undefined || (queue.length > 1 && isPipeline !== true))
+    throw new ConcordError("malformed", "several forwarded commands must be a transaction or a pipeline");
+  const selected = { ...store, database: first.database };
+  if (isPipeline !== true) return first.command.run(selected, first.args);
+  return (await runInOrder(selected, queue)).map((reply) => (reply === undefined ? [] : [reply]));
+}

@@ -1,0 +1,94 @@
+/** Sends commands to the node that holds their keys, where receive.ts runs them. */
+import { ConcordError } from "../../../core/errors.ts";
+import type { Source } from "../../../core/interface/remote.ts";
+import { effectOf, isScript, optionName, type Command, type CommandContext, type Queued, type Together } from "../command.ts";
+import { COMMANDS } from "../commands.ts";
+import { CommandError, NULL_ARRAY, unlessError, type Reply } from "../reply.ts";
+import type { Script } from "../scripting/scripts.ts";
+import { WAIT_AT_HOLDER } from "./copies.ts";
+import { decodeForwardedReply, encodeForwarded, MISSING_SCRIPT, type Forwarded } from "./forwarded.ts";
+import type { Piped, Replies } from "./in-order.ts";
+
+type Args = readonly Buffer[];
+type Sent = Omit<Queued, "keys">;
+
+const NO_TEXT = Buffer.alloc(0);
+
+export async function forward(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
+  const isWrite = command.effect !== "read";
+  const signal = effectOf(command, args) === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
+  return unlessError(await send(source, store, [{ command, args }], { watched: undefined }, { isWrite, signal }));
+}
+
+export async function forwardPipeline(source: Source, store: CommandContext, piped: readonly Piped[]): Promise<Replies> {
+  const isWrite = piped.some(({ command }) => command.effect !== "read");
+  try {
+    const replies = unlessError(await send(source, store, piped, { watched: undefined, isPipeline: true }, { isWrite }));
+    return (replies as readonly (readonly Reply[])[]).map(([reply]) => reply);
+  } catch (error) {
+    if (!isUnknownFormat(error)) throw error;
+    const [{ command, args }] = piped as [Piped];
+    return [await send(source, store, [{ command, args }], { watched: undefined }, { isWrite: command.effect !== "read" })];
+  }
+}
+
+/** Commands about the connection, such as PING, are answered here. */
+export async function forwardTogether(source: Source, store: CommandContext, together: Together): Promise<Reply> {
+  const { queue, watched, wasCreated, notes, claim } = together;
+  if (wasCreated?.() === true) return NULL_ARRAY;
+  const sent = queue.filter(({ command }) => COMMANDS.has(command.name));
+  const isWrite = sent.some(({ command }) => COMMANDS.get(command.name)!.effect !== "read");
+  const reply = unlessError(await send(source, store, sent, { watched, notes, claim }, { isWrite }));
+  if (reply === NULL_ARRAY) return reply;
+  const replies: Reply[] = [];
+  let next = 0;
+  for (const { command, args } of queue)
+    replies.push(COMMANDS.has(command.name) ? ((reply as readonly Reply[])[next++] as Reply) : await command.run(store, args));
+  return replies;
+}
+
+/** Scripts travel by their SHA. If the holder lacks one, it runs nothing, and gets their texts. */
+async function send(
+  source: Source,
+  store: CommandContext,
+  queue: readonly Sent[],
+  about: Omit<Forwarded, "commands" | "databases">,
+  options: { readonly isWrite: boolean; readonly signal?: AbortSignal | undefined },
+): Promise<Reply> {
+  const databases = queue.map(({ database = store.database }) => database);
+  const hasScript = queue.some(({ command }) => isScript(command));
+  const scripts: (Script | undefined)[] = [];
+  for (const sent of queue) scripts.push(isScript(sent.command) || sent.command.name === "SCRIPT" ? await cache(store, sent) : undefined);
+  const post = async (commands: readonly Args[], shas?: Forwarded["shas"]): Promise<Reply> =>
+    decodeForwardedReply(await source.runCommands!(encodeForwarded({ ...about, commands, databases, shas }), { ...options, hasScript }));
+  if (source.takesPipelines === true && scripts.some((script) => script !== undefined)) {
+    const commands = queue.map((sent, at) => wordsOf(sent, scripts[at] && NO_TEXT));
+    const shas = scripts.map((script) => script?.sha1 ?? null);
+    const reply = await post(commands, shas).catch((error: unknown) =>
+      isUnknownFormat(error) ? MISSING_SCRIPT : Promise.reject(error as Error),
+    );
+    if (!(reply instanceof CommandError && reply.message === MISSING_SCRIPT.message)) return reply;
+  }
+  return post(queue.map((sent, at) => wordsOf(sent, scripts[at]?.text)));
+}
+
+/** Keeps the scripts of this node's clients here too, because the next holder may not have them. Returns the one that the command runs. */
+async function cache({ scripts, values }: CommandContext, { command: { name }, args }: Sent): Promise<Script | undefined> {
+  // The holder reports a script that does not compile.
+  const load = (text: Buffer): Promise<Script | undefined> =>
+    scripts.load(text, scripts.threads[name === "EVAL_RO" ? "ro" : "rw"], scripts.budgetFor(values.kv)).catch(() => undefined);
+  if (name.startsWith("EVALSHA")) return scripts.find(args[0]!);
+  if (name !== "SCRIPT") return load(args[0]!);
+  if (optionName(args[0]) === "LOAD" && args.length === 2) await load(args[1]!);
+  if (optionName(args[0]) === "FLUSH") scripts.flush();
+  return undefined;
+}
+
+function wordsOf({ command: { name }, args }: Sent, text: Buffer | undefined): Args {
+  return text === undefined ? [Buffer.from(name), ...args] : [Buffer.from(name.replace("SHA", "")), text, ...args.slice(1)];
+}
+
+/** A holder of an older release has refused a pipeline or a SHA, and run nothing. */
+function isUnknownFormat(error: unknown): boolean {
+  return error instanceof ConcordError && error.code === "malformed" && error.cause === undefined;
+}

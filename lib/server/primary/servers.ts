@@ -1,0 +1,119 @@
+/** Finds the primary for each call. A call waits during a takeover, and goes to the next primary only if that is safe. */
+import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import { ConcordError } from "../../core/errors.ts";
+import type { Primary, PrimaryNode } from "../../core/interface/primary.ts";
+import { isElsewhere } from "../../core/routing/spread.ts";
+import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
+import type { KeyCall, ResultOf, Scope } from "../forwarding/calls.ts";
+import type { Holder } from "../forwarding/holder.ts";
+import { Peer } from "../forwarding/peer.ts";
+import { runOnce, Wakeups, type Server, type Servers } from "../forwarding/servers.ts";
+
+/** How long a call waits for a primary, beyond the failover time. */
+const TAKEOVER_MS = 5_000;
+
+/** The pauses before the same node is asked again. They start short, because a successor is announced just before it serves. */
+const [RETRY_MS_MIN, RETRY_MS_MAX] = [5, 100];
+
+export interface PrimaryServersDeps {
+  readonly primary: Primary;
+  readonly replica: Pick<Replica, "membership">;
+  readonly holder: Holder;
+  readonly client: OnceClient;
+}
+
+export class PrimaryServers implements Servers {
+  readonly #deps: PrimaryServersDeps;
+  readonly #peers = new WeakMap<ClusterMember, Peer>();
+  readonly #wakeups = new Wakeups();
+  #last: PrimaryNode | undefined;
+  #movedMs = -Infinity;
+  #isDraining = false;
+
+  constructor(deps: PrimaryServersDeps) {
+    this.#deps = deps;
+  }
+
+  async call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+    return (await this.cover(scope, (server) => runOnce(server, call, signal)))[0]!;
+  }
+
+  async cover<T>({ partitions }: Scope, work: (server: Server, partitions: readonly Partition[]) => Promise<T>): Promise<T[]> {
+    const { primary } = this.#deps;
+    let failedMs: number | undefined;
+    let failure: Error | undefined;
+    for (let pauseMs = RETRY_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
+      const { route, current } = primary;
+      const server = route === "wait" ? undefined : this.#serverOf(current);
+      const startedMs = performance.now();
+      try {
+        if (server !== undefined) return [await work(server, partitions)];
+      } catch (error) {
+        if (!isElsewhere(error) && !(error instanceof DeliveryError)) throw error;
+        failure = error;
+        // A blocking command may have waited for hours, and has the whole time again at each change of the primary.
+        if (isElsewhere(error) && performance.now() - startedMs > RETRY_MS_MAX && current !== primary.current) failedMs = undefined;
+      }
+      if (this.#isDraining) throw new ConcordError("stopping", "this node is stopping; ask another one");
+      const waitedMs = performance.now() - (failedMs ??= performance.now());
+      if (waitedMs > primary.options.failoverMs + TAKEOVER_MS) throw unavailable(primary.current, failure);
+      if (current === primary.current) await this.#wakeups.pause(pauseMs);
+    }
+  }
+
+  /** Only the node that accepted a write can count its copies. */
+  hasLeftWrites(_: Partition, withinMs: number): boolean {
+    return performance.now() - this.#movedMs <= withinMs;
+  }
+
+  allOf(): Server[] {
+    const server = this.#serverOf(this.#deps.primary.current);
+    return server === undefined ? [] : [server];
+  }
+
+  peerOf(member: ClusterMember): Peer {
+    const { client, primary } = this.#deps;
+    // The primary holds its replies for the failover time if its followers fall silent.
+    if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, client, primary.options.failoverMs));
+    return this.#peers.get(member)!;
+  }
+
+  /** Call when the primary or the route has changed. */
+  onChange(): void {
+    const [last, { current }] = [this.#last, this.#deps.primary];
+    if (current !== undefined) this.#last = current;
+    if (last !== undefined && current !== undefined && last.id !== current.id) {
+      this.#movedMs = performance.now();
+      this.#endCallsTo(last);
+    }
+    this.#wakeups.wakeAll();
+  }
+
+  /** Calls no longer wait for a primary. */
+  drain(): void {
+    this.#isDraining = true;
+    this.#wakeups.wakeAll();
+  }
+
+  /** A former primary that is in reach answers its calls itself, so that a handover leaves no outcome unknown. */
+  #endCallsTo({ isSelf, address }: PrimaryNode): void {
+    const { primary, replica } = this.#deps;
+    const member = isSelf ? undefined : replica.membership.find(address);
+    if (member === undefined || primary.status().reached.some((node) => node.address === address)) return;
+    this.#peers.get(member)?.end("it is no longer the primary");
+    this.#peers.delete(member);
+  }
+
+  #serverOf(node: PrimaryNode | undefined): Server | undefined {
+    if (node?.isSelf === true) return this.#deps.holder;
+    const member = node && this.#deps.replica.membership.find(node.address);
+    return member && this.peerOf(member);
+  }
+}
+
+function unavailable(current: PrimaryNode | undefined, failure: Error | undefined): ConcordError {
+  if (current === undefined) return new ConcordError("unavailable", "the cluster has no primary at present; see concord status");
+  const why = failure?.message ?? "it is taking over";
+  return new ConcordError("unavailable", `the primary, ${current.name} at ${current.address}, does not serve this node (${why})`);
+}
