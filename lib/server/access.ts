@@ -12,7 +12,7 @@ import { readTokens, type Tokens } from "../net/auth/tokens.ts";
 import { Verifier } from "../net/auth/verifier.ts";
 import { nonLocalReason } from "../net/auth/own-machine.ts";
 import type { Log } from "../core/ports.ts";
-import type { ConnectionAccess } from "../api/redis/connection.ts";
+import type { ConnectionAccess } from "../api/redis/login.ts";
 import type { HttpTransportOptions } from "../net/transport/http.ts";
 import { openCertificate } from "./certificate.ts";
 import { Reloadable } from "./reloadable.ts";

@@ -23,24 +23,9 @@ import { SESSION_COMMANDS } from "./session.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
 import { isTurnOver, nextTurn } from "../commands/turns.ts";
 import { TRANSACTION_BYTES_MAX, type Client, type ClientMemory } from "./client-memory.ts";
+import { Login, type ConnectionAccess } from "./login.ts";
 import { Output } from "./output.ts";
 import { WriteTracker } from "./wait.ts";
-
-export type Role = "metrics" | "ro" | "rw";
-
-/** The current tokens. The token file may change at any time. */
-export interface Tokens {
-  roleOf(token: string): Role | undefined;
-}
-
-/** The same rules as over HTTP. */
-export interface ConnectionAccess {
-  /** Undefined if clients need no token. */
-  readonly tokens: (() => Tokens | undefined) | undefined;
-  /** The reason to reject this connection, if any. */
-  denialFor(socket: Socket): string | undefined;
-  onDenied(from: string, problem: string): void;
-}
 
 /** Commands since startup. A failed command is counted under its kind and also in `refused`. */
 export interface CommandCounts {
@@ -122,10 +107,7 @@ export class Connection implements Session, Subscriber, Client {
   readonly #writeTracker = new WriteTracker();
   /** Aborted when the client has gone. It ends a command that waits. */
   readonly #gone = new AbortController();
-  #token: string | undefined;
-  #role: Role | undefined;
-  /** The token set from which `#role` was derived. */
-  #roleSource: Tokens | undefined;
+  readonly #login: Login;
   /** The arguments of the running exclusive command, and of MULTI and WATCH. */
   #exclusiveBytes = 0;
   #transactionBytes = 0;
@@ -157,6 +139,7 @@ export class Connection implements Session, Subscriber, Client {
     this.id = id;
     this.#socket = socket;
     this.#deps = deps;
+    this.#login = new Login(deps.access);
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
     this.localAddress = socket.localAddress;
     this.store = { ...deps.store, signal: this.#gone.signal, groups: deps.store.groups.forClient() };
@@ -189,7 +172,7 @@ export class Connection implements Session, Subscriber, Client {
 
   /** A token is required, and the client has not sent one. */
   get isUnauthenticated(): boolean {
-    return this.#deps.access?.tokens !== undefined && this.#token === undefined;
+    return this.#login.isMissing;
   }
 
   receive(packet: Buffer): void {
@@ -204,22 +187,8 @@ export class Connection implements Session, Subscriber, Client {
   }
 
   authenticate(token: string, namesUser: boolean): void {
-    const { access, limits } = this.#deps;
-    if (access?.tokens === undefined) {
-      // Like Redis, whose default user accepts any password until one is set.
-      if (namesUser) return;
-      throw new CommandError(
-        "ERR AUTH <password> called without any password configured for the default user: this node does not use tokens",
-      );
-    }
-    const tokens = access.tokens();
-    const role = dataRoleOf(tokens, token);
-    if (role === undefined) {
-      access.onDenied(this.#socket.remoteAddress ?? "a closed connection", "the token is not in this node's token file");
-      throw new CommandError("WRONGPASS invalid username-password pair: the token is not in this node's token file");
-    }
-    [this.#token, this.#role, this.#roleSource] = [token, role, tokens];
-    this.#reader.limits = limits;
+    this.#login.authenticate(token, namesUser, this.#socket.remoteAddress ?? "a closed connection");
+    this.#reader.limits = this.#deps.limits;
   }
 
   waitFor(peers: number, timeoutMs: number): number | Promise<number> {
@@ -244,25 +213,24 @@ export class Connection implements Session, Subscriber, Client {
 
   /** Disconnects the client if its token was revoked. A subscriber may never send another command that would be checked. */
   recheckToken(): void {
-    const tokens = this.#deps.access?.tokens;
-    if (tokens === undefined || this.#token === undefined || dataRoleOf(tokens(), this.#token) !== undefined) return;
+    if (!this.#login.isRevoked) return;
     this.#output.flush();
     this.#socket.end("-NOAUTH the token has been revoked\r\n", () => this.#socket.destroy());
   }
 
   checkAuthenticated(): void {
-    this.#checkRole("read");
+    this.#login.check("read");
   }
 
   checkWriter(): void {
-    this.#checkRole("write");
+    this.#login.check("write");
   }
 
   /** Sends a pub/sub message. */
   sendMessage(bytes: Buffer, receivers: number): void {
     if (this.#isEnding || !this.#socket.writable) return;
     try {
-      this.#checkRole("read");
+      this.#login.check("read");
     } catch (error) {
       return this.disconnect((error as Error).message);
     }
@@ -496,7 +464,7 @@ export class Connection implements Session, Subscriber, Client {
     const needed = command.effect === "read" ? "read" : "write";
     this.#deps.counts[needed]++;
     try {
-      this.#checkRole(needed);
+      this.#login.check(needed);
       checkArity(command, args);
       if (this.#hasNoDatabase && this.#queuedDatabase === undefined && !WITHOUT_DATABASE.has(command.name))
         throw new CommandError("ERR no database is selected, because the last SELECT failed: send SELECT with a number from 0 to 15");
@@ -516,7 +484,7 @@ export class Connection implements Session, Subscriber, Client {
     }
     const command = SESSION_TABLE.get(name);
     if (name === "SELECT") this.#hasNoDatabase = true;
-    if (command?.allowedBeforeAuth !== true) this.#checkRole("read");
+    if (command?.allowedBeforeAuth !== true) this.#login.check("read");
     if (command === undefined) throw new CommandError(unknownCommandMessage(name));
     checkArity(command, args);
     if (name === "WATCH") this.#holdForTransaction(args);
@@ -525,21 +493,6 @@ export class Connection implements Session, Subscriber, Client {
     const reply = this.#measure(name, undefined, () => command.run(this, argumentsIn(this.store.database, command, args)));
     if (command.waits === true && reply instanceof Promise) this.#beginWait();
     return reply;
-  }
-
-  /** Throws CommandError. */
-  #checkRole(needed: "read" | "write"): void {
-    const { access } = this.#deps;
-    if (access?.tokens === undefined) return;
-    const tokens = access.tokens();
-    if (tokens !== this.#roleSource) {
-      this.#roleSource = tokens;
-      this.#role = this.#token === undefined ? undefined : dataRoleOf(tokens, this.#token);
-    }
-    if (this.#role === undefined) throw new CommandError("NOAUTH Authentication required: send AUTH TOKEN");
-    if (this.#role === "ro" && needed === "write") {
-      throw new CommandError("NOPERM this token is read-only: use one that the token file lists with rw");
-    }
   }
 
   #reply(reply: Reply): void {
@@ -593,10 +546,4 @@ export class Connection implements Session, Subscriber, Client {
     this.#deps.log.write("error", `a command failed unexpectedly: ${text}`);
     return INTERNAL;
   }
-}
-
-/** A metrics token gives no access over Redis. */
-function dataRoleOf(tokens: Tokens | undefined, token: string): "ro" | "rw" | undefined {
-  const role = tokens?.roleOf(token);
-  return role === "metrics" ? undefined : role;
 }

@@ -19,10 +19,12 @@ export function confirming<T>(
   if (primacy === undefined) return run();
   if (!primacy.isServing) return Promise.reject(notPrimary());
   const term = primacy.ownTerm!;
+  // A blocking command may outlast a term, and then sees the writes of the next one.
+  const confirm = (): Promise<void> | undefined => primacy.confirmed(primacy.isServing ? primacy.ownTerm! : term);
   const after = (confirmed: Promise<void>, hasWritten: boolean, next: () => T): Promise<T> =>
     confirmed.then(next, (error: unknown) => Promise.reject(hasWritten ? (error as Error) : notPrimary()));
   const onResult = (result: T): MaybePromise<T> => {
-    const confirmed = primacy.confirmed(term);
+    const confirmed = confirm();
     if (confirmed === undefined) return result;
     const kept = keep === undefined ? result : keep(result);
     return after(confirmed, effect === "write", () => kept);
@@ -31,7 +33,7 @@ export function confirming<T>(
     const rethrow = (): never => {
       throw error;
     };
-    const confirmed = isElsewhere(error) || error instanceof OverBudgetError ? undefined : primacy.confirmed(term);
+    const confirmed = isElsewhere(error) || error instanceof OverBudgetError ? undefined : confirm();
     const wasRefused = error instanceof ConcordError && error.code === "condition-failed";
     return confirmed === undefined ? rethrow() : after(confirmed, effect === "write" && !wasRefused, rethrow);
   };

@@ -1,0 +1,81 @@
+/** The token of one Redis connection, and the role that the node's token file gives it at present. */
+import type { Socket } from "node:net";
+import { CommandError } from "../commands/reply.ts";
+
+export type Role = "metrics" | "ro" | "rw";
+
+/** The current tokens. The token file may change at any time. */
+export interface Tokens {
+  roleOf(token: string): Role | undefined;
+}
+
+/** The same rules as over HTTP. */
+export interface ConnectionAccess {
+  /** Undefined if clients need no token. */
+  readonly tokens: (() => Tokens | undefined) | undefined;
+  /** The reason to reject this connection, if any. */
+  denialFor(socket: Socket): string | undefined;
+  onDenied(from: string, problem: string): void;
+}
+
+export class Login {
+  readonly #access: ConnectionAccess | undefined;
+  #token: string | undefined;
+  #role: Role | undefined;
+  /** The token set from which `#role` was derived. */
+  #roleSource: Tokens | undefined;
+
+  /** Undefined disables access control. */
+  constructor(access: ConnectionAccess | undefined) {
+    this.#access = access;
+  }
+
+  /** A token is required, and the client has not sent one. */
+  get isMissing(): boolean {
+    return this.#access?.tokens !== undefined && this.#token === undefined;
+  }
+
+  get isRevoked(): boolean {
+    const tokens = this.#access?.tokens;
+    return tokens !== undefined && this.#token !== undefined && dataRoleOf(tokens(), this.#token) === undefined;
+  }
+
+  /** Throws CommandError. */
+  authenticate(token: string, namesUser: boolean, from: string): void {
+    const access = this.#access;
+    if (access?.tokens === undefined) {
+      // Like Redis, whose default user accepts any password until one is set.
+      if (namesUser) return;
+      throw new CommandError(
+        "ERR AUTH <password> called without any password configured for the default user: this node does not use tokens",
+      );
+    }
+    const tokens = access.tokens();
+    const role = dataRoleOf(tokens, token);
+    if (role === undefined) {
+      access.onDenied(from, "the token is not in this node's token file");
+      throw new CommandError("WRONGPASS invalid username-password pair: the token is not in this node's token file");
+    }
+    [this.#token, this.#role, this.#roleSource] = [token, role, tokens];
+  }
+
+  /** Throws CommandError. */
+  check(needed: "read" | "write"): void {
+    if (this.#access?.tokens === undefined) return;
+    const tokens = this.#access.tokens();
+    if (tokens !== this.#roleSource) {
+      this.#roleSource = tokens;
+      this.#role = this.#token === undefined ? undefined : dataRoleOf(tokens, this.#token);
+    }
+    if (this.#role === undefined) throw new CommandError("NOAUTH Authentication required: send AUTH TOKEN");
+    if (this.#role === "ro" && needed === "write") {
+      throw new CommandError("NOPERM this token is read-only: use one that the token file lists with rw");
+    }
+  }
+}
+
+/** A metrics token gives no access over Redis. */
+function dataRoleOf(tokens: Tokens | undefined, token: string): "ro" | "rw" | undefined {
+  const role = tokens?.roleOf(token);
+  return role === "metrics" ? undefined : role;
+}
