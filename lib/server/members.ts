@@ -36,7 +36,7 @@ export interface MembersDeps {
   readonly name: string;
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly node: Pick<Node, "operate" | "discovered">;
+  readonly node: Pick<Node, "operate" | "discovered" | "primary">;
   readonly links: Pick<Links, "request">;
   readonly group?: Group | undefined;
 }
@@ -203,6 +203,8 @@ function createOwnLeave({ replica: { membership }, node }: MembersDeps, group: G
   const run = async (): Promise<void> => {
     // First, because a group that loses a voter without notice may lose its majority.
     await group.resign();
+    // A follower has nothing to hand over, and without a successor the leave fails with its own message.
+    await node.primary?.handOver().catch(() => undefined);
     const result = await new Promise<LeaveResult>((resolve) => {
       onResult = resolve;
       node.operate({ type: "leave" });

@@ -22,7 +22,7 @@ export function primaryPartOf(deps: ForwardingDeps, options: Partial<ServeOption
   let assembled: Assembled | undefined;
   primary.onChange(() => {
     router.onChange();
-    servers.onChange();
+    servers.update();
     if (primary.route === "forward") assembled?.runner.store.blocking.recheck();
   });
   return {
@@ -33,6 +33,7 @@ export function primaryPartOf(deps: ForwardingDeps, options: Partial<ServeOption
       assembled = node;
       return forwarding.start?.(node);
     },
+    onTick: () => servers.update(),
     get isStarting() {
       return primary.route === "wait";
     },

@@ -27,6 +27,8 @@ export class PrimaryServers implements Servers {
   readonly #deps: PrimaryServersDeps;
   readonly #peers = new WeakMap<ClusterMember, Peer>();
   readonly #wakeups = new Wakeups();
+  /** The addresses of earlier primaries, which may still have calls. */
+  readonly #former = new Set<string>();
   #last: PrimaryNode | undefined;
   #movedMs = -Infinity;
   #isDraining = false;
@@ -79,14 +81,18 @@ export class PrimaryServers implements Servers {
     return this.#peers.get(member)!;
   }
 
-  /** Call when the primary or the route has changed. */
-  onChange(): void {
+  /** Call when the primary or the route has changed, and about once a second. */
+  update(): void {
     const [last, { current }] = [this.#last, this.#deps.primary];
-    if (current !== undefined) this.#last = current;
-    if (last !== undefined && current !== undefined && last.id !== current.id) {
-      this.#movedMs = performance.now();
-      this.#endCallsTo(last);
+    if (current !== undefined) {
+      this.#last = current;
+      if (last !== undefined && last.id !== current.id) {
+        this.#movedMs = performance.now();
+        if (!last.isSelf) this.#former.add(last.address);
+      }
+      this.#former.delete(current.address);
     }
+    for (const address of this.#former) this.#endCallsIfSilent(address);
     this.#wakeups.wakeAll();
   }
 
@@ -97,10 +103,12 @@ export class PrimaryServers implements Servers {
   }
 
   /** A former primary that is in reach answers its calls itself, so that a handover leaves no outcome unknown. */
-  #endCallsTo({ isSelf, address }: PrimaryNode): void {
+  #endCallsIfSilent(address: string): void {
     const { primary, replica } = this.#deps;
-    const member = isSelf ? undefined : replica.membership.find(address);
-    if (member === undefined || primary.status().reached.some((node) => node.address === address)) return;
+    if (primary.status().reached.some((node) => node.address === address)) return;
+    this.#former.delete(address);
+    const member = replica.membership.find(address);
+    if (member === undefined) return;
     this.#peers.get(member)?.end("it is no longer the primary");
     this.#peers.delete(member);
   }

@@ -58,7 +58,8 @@ export async function runInOrder(context: CommandContext, piped: readonly Piped[
 export function errorReplyOf({ keyspace }: CommandContext, error: unknown, declared: readonly string[]): CommandError | undefined {
   if (error instanceof ElsewhereError && !declared.includes(error.key)) {
     const { kind } = keyspace.sources.of(error.key);
-    if (kind === "agreed") return new CommandError(`CROSSSLOT ${JSON.stringify(error.key)} is an agreed key: declare it, and use no other kind of key`);
+    if (kind === "agreed")
+      return new CommandError(`CROSSSLOT ${JSON.stringify(error.key)} is an agreed key: declare it, and use no other kind of key`);
     const hasMoved = keyspace.primacy !== undefined || declared.some((key) => !keyspace.isLocal(key));
     if (!hasMoved) return new CommandError(`CROSSSLOT ${error.message}; give all keys of the script the same {tag}`);
   }

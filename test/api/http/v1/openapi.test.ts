@@ -22,7 +22,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
   const { json, text } = await send(url, "GET", "/openapi.json");
   const document = json as OpenApi;
   t.is(document.openapi, "3.1.0");
-  t.deepEqual(Object.keys(document.paths).slice(0, 24), [
+  t.deepEqual(Object.keys(document.paths).slice(0, 25), [
     "/v1/kv/{key}",
     "/v1/kv/{key}/touch",
     "/v1/kv",
@@ -41,6 +41,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
     "/v1/members",
     "/v1/members/leave",
     "/v1/members/forget",
+    "/v1/primary",
     "/v1/ring",
     "/v1/ring/routes",
     "/v1/ring/copies",
@@ -106,8 +107,8 @@ test("the examples work as written", async (t) => {
   const document = (await send(url, "GET", "/openapi.json")).json as OpenApi;
   const examples = Object.values(document.paths).flatMap((methods) => Object.values(methods).map((route) => route["x-example"]));
   await send(url, "PUT", "/v1/kv/hello", { body: "1" });
-  // Skip the examples that need the built client, a peer or partitions.
-  for (const example of examples.filter((line) => !/\/client\.|\/repair|name=node3|\/join|\/v1\/ring/.test(line))) {
+  // Skip the examples that need the built client, a peer, a primary or partitions.
+  for (const example of examples.filter((line) => !/\/client\.|\/repair|name=node3|\/join|\/primary|\/v1\/ring/.test(line))) {
     const seconds = example.includes("curl -N") ? 1 : 60;
     const quiet = `curl -s -m ${seconds} -o /dev/null -w '%{http_code}' `;
     const line = example.replaceAll("localhost:8001", `localhost:${port}`).replace("curl ", quiet);
