@@ -1,14 +1,11 @@
 /** The storage of a data folder: LMDB with a write-ahead log in front. */
 import { randomFillSync } from "node:crypto";
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { META } from "../core/data/layout.ts";
 import type { Storage } from "../core/ports.ts";
 import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
 import { storageError, recoveryAdvice } from "./failure.ts";
-import { EXTENDED_FORMAT, markFormat, PREFIXES_FILE } from "./folder.ts";
-import { holdsReservedRows, writesReservedRows } from "./reserved-rows.ts";
 import { growBallast } from "./ballast.ts";
 import { createAdmission, freeBytes, hasFreeSpace } from "./lmdb/free-space.ts";
 import { WAL_FILE, walFile } from "./wal/wal-file.ts";
@@ -33,11 +30,6 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     growBallast(folder, ballastBytes(folder), reserve);
     return freeBytes(file);
   };
-  let isExtended = false;
-  const extend = (): Promise<void> => {
-    isExtended = true;
-    return markFormat(folder, EXTENDED_FORMAT);
-  };
   try {
     const storage = await openWalStorage({
       below,
@@ -49,14 +41,14 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
       salt: [a, b],
       damaged: (detail) => damagedWal(folder, path, detail),
       failed: (cause) => storageError(folder, cause),
-      beforeWrite: (batches) => (!isExtended && batches.some(writesReservedRows) ? extend() : undefined),
     });
-    // Version 0.3.0 stores these without marking the folder.
-    if (holdsReservedRows(storage) || existsSync(join(folder, PREFIXES_FILE))) await extend();
     const compact = async (stopping: AbortSignal): Promise<Compaction> => {
       // Otherwise, rows whose deletion is only in the WAL would be copied.
       await storage.flush();
-      return below.compact(stopping);
+      const compaction = await below.compact(stopping);
+      // The next write adds the second copy of each origin (lean/origins.ts).
+      await storage.flush();
+      return compaction;
     };
     return Object.assign(storage, { compact, usage: below.usage });
   } catch (error) {

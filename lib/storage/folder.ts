@@ -10,16 +10,14 @@
 import { mkdir, open, readdir, readFile, realpath, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
+import { shrinkBallastUntil } from "./ballast.ts";
+import { diskSpace } from "./disk-space.ts";
 import { damagedStore, lockedFolder } from "./failure.ts";
 import { syncFile, syncFolder } from "./fsync.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 
-/** The format that this program writes. 1: keys and records. 2: adds the WAL. */
-export const STORAGE_FORMAT = 2;
-/** The format while the WAL may be longer than format 2 allows (wal/wal-file.ts). */
-export const LONG_WAL_FORMAT = 3;
-/** The folder may hold partitions, collections, other databases or agreed keys, which older releases would misread. Its WAL may be long. */
-export const EXTENDED_FORMAT = 4;
+/** The format that this program writes. It reads all older ones (README.md). */
+export const STORAGE_FORMAT = 5;
 export const MARKER_FILE = "concord-format.json";
 /** Lists the agreed prefixes (lib/server/agreed/folder.ts). */
 export const PREFIXES_FILE = "concord-agreed.json";
@@ -31,13 +29,15 @@ const HARMLESS = /^\.|^lost\+found$/;
 /** Only the node's user may access the data. */
 const FOLDER_MODE = 0o700;
 const FILE_MODE = 0o600;
+/** Enough for the draft on any file system. An older folder must open on a full disk too. */
+const MARKER_ROOM_BYTES = 64 * 1024;
 
 export interface Folder {
   /** The canonical path: absolute, without symbolic links. */
   readonly path: string;
   /** The folder had no store before, so the database may be missing. */
   readonly fresh: boolean;
-  /** Writes the marker durably. Call when the database exists. */
+  /** Writes the marker durably, with today's format. Call when the database exists, and before the first write. */
   markAsOurs(): Promise<void>;
   /** Allows this process to open the folder again. */
   release(): void;
@@ -56,8 +56,11 @@ export async function openFolder(folder: string): Promise<Folder> {
   try {
     const format = await checkMarker(path);
     const markAsOurs = async (): Promise<void> => {
-      if (format !== undefined && format >= STORAGE_FORMAT) return;
-      if (format !== undefined) await draftMarker(path);
+      if (format === STORAGE_FORMAT) return;
+      if (format !== undefined) {
+        shrinkBallastUntil(path, () => diskSpace(path).freeBytes >= MARKER_ROOM_BYTES);
+        await draftMarker(path);
+      }
       await placeMarker(path);
     };
     return { path, fresh: format === undefined, markAsOurs, release: () => held.delete(identity) };
@@ -126,9 +129,9 @@ function readMarker(path: string, text: string): number {
   if (typeof format !== "number" || !Number.isSafeInteger(format) || format < 1) {
     throw damagedStore(path, `${MARKER_FILE} names no format`);
   }
-  if (format > EXTENDED_FORMAT) {
+  if (format > STORAGE_FORMAT) {
     const message =
-      `${path} was written by a newer Concord (storage format ${format}; this one reads ${EXTENDED_FORMAT} at most): ` +
+      `${path} was written by a newer Concord (storage format ${format}; this one reads ${STORAGE_FORMAT} at most): ` +
       "use that version, or name another folder";
     throw new ConcordError("newer-format", message);
   }
@@ -145,26 +148,11 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
   throw damagedStore(path, `${MARKER_FILE} has invalid content`);
 }
 
-/** Changes the format in the marker of an open folder. A folder never returns from the extended format. */
-export function markFormat(path: string, format: number): Promise<void> {
-  const marked = lastMarking.then(async () => {
-    const old = readMarker(path, await readFile(join(path, MARKER_FILE), "utf8"));
-    if (old === format || old === EXTENDED_FORMAT) return;
-    await draftMarker(path, format);
-    await placeMarker(path);
-  });
-  lastMarking = marked.catch(() => undefined);
-  return marked;
-}
-
-/** Markings run one at a time, because they share the draft. */
-let lastMarking: Promise<void> = Promise.resolve();
-
-async function draftMarker(path: string, format = STORAGE_FORMAT): Promise<void> {
+async function draftMarker(path: string): Promise<void> {
   const note = "The data of one Concord node. Do not edit; copy only while the node is stopped.";
   const file = await open(join(path, MARKER_DRAFT), "w", FILE_MODE);
   try {
-    await file.writeFile(`${JSON.stringify({ name: MARKER_NAME, format, note })}\n`);
+    await file.writeFile(`${JSON.stringify({ name: MARKER_NAME, format: STORAGE_FORMAT, note })}\n`);
     await file.sync();
   } finally {
     await file.close();

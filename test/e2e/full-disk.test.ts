@@ -3,20 +3,43 @@ import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { appendFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
+import type { ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { releasedProgram } from "../released/releases.ts";
 import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { freePort } from "../support/ports.ts";
+import { pairs, putAll } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_BYTES = 60_000;
 /** More than a request of small values, so it cannot fit where that was rejected. */
 const LARGE_BYTES = 700_000;
 const PER_REQUEST = 10;
+
+async function mountLastingDisk(t: ExecutionContext) {
+  const folder = await temporaryFolder(t);
+  // This process keeps the disk mounted while the node restarts.
+  const [unshare, ...mount] = withSmallDisk(folder, 24 * MIB);
+  const holder = spawn(unshare, [...mount, "sh", "-c", "echo && exec cat"], { cwd: ROOT });
+  t.teardown(() => void holder.kill());
+  await once(holder.stdout, "data");
+  const wrap = [
+    "nsenter",
+    `--target=${holder.pid}`,
+    "--mount",
+    "--wd",
+    ...(unshareFlag() === "-rm" ? ["--user", "--preserve-credentials"] : []),
+  ];
+  const otherFile = `/proc/${holder.pid}/root${folder}/other`;
+  const takeFreeSpace = () => t.throwsAsync(appendFile(otherFile, Buffer.alloc(24 * MIB)), { code: "ENOSPC" });
+  return { folder, wrap, otherFile, takeFreeSpace };
+}
 
 testWithSmallDisk("a full disk returns 507 for writes, serves reads and deletions, and accepts large values after deletions", async (t) => {
   const folder = await temporaryFolder(t);
@@ -55,21 +78,7 @@ testWithSmallDisk("a full disk returns 507 for writes, serves reads and deletion
 
 for (const fill of ["until 507", "a little"] as const)
   testWithSmallDisk(`a node that was filled ${fill} starts, reads and deletes after another file has taken all free space`, async (t) => {
-    const folder = await temporaryFolder(t);
-    // This process keeps the disk mounted while the node restarts.
-    const [unshare, ...mount] = withSmallDisk(folder, 24 * MIB);
-    const holder = spawn(unshare, [...mount, "sh", "-c", "echo && exec cat"], { cwd: ROOT });
-    t.teardown(() => void holder.kill());
-    await once(holder.stdout, "data");
-    const wrap = [
-      "nsenter",
-      `--target=${holder.pid}`,
-      "--mount",
-      "--wd",
-      ...(unshareFlag() === "-rm" ? ["--user", "--preserve-credentials"] : []),
-    ];
-    const otherFile = `/proc/${holder.pid}/root${folder}/other`;
-    const takeFreeSpace = () => t.throwsAsync(appendFile(otherFile, Buffer.alloc(24 * MIB)), { code: "ENOSPC" });
+    const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
     const port = await freePort();
     const node = await new NodeProcess(t, port, { folder: join(folder, "data") }).start({ wrap });
     const value = "x".repeat(500);
@@ -96,6 +105,41 @@ for (const fill of ["until 507", "a little"] as const)
     t.is(await putGroup(0), 200, "values are accepted again");
     t.is((await node.end("SIGTERM")).code, 0);
   });
+
+testWithSmallDisk(
+  "a folder of 0.3.0 works on a full disk, survives one during its conversion, and converts when there is space",
+  async (t) => {
+    const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
+    const [port, options] = [await freePort(), { folder: join(folder, "data") }];
+    const old = await new NodeProcess(t, port, { ...options, program: await releasedProgram(t, "6f2023e") }).start({ wrap });
+    for (let part = 0; part < 10; part++) await putAll(old, pairs(`${part}/`, 1_000));
+    await old.end("SIGTERM");
+    await takeFreeSpace();
+    const node = await new NodeProcess(t, port, options).start({ wrap });
+    const lastCompaction = (number: number) =>
+      waitFor(`compaction ${number} to end`, async () => {
+        const { last } = (await node.client.status()).compaction!;
+        return last?.number === number && last;
+      });
+    t.regex((await lastCompaction(1)).why ?? "", /compaction needs \d+ MiB of free space/);
+    t.like(await (await fetch(`${node.url}/v1/kv?prefix=0/`, { method: "DELETE" })).json(), { deleted: 1_000 });
+    const hash = await node.client.hash();
+
+    await rm(otherFile);
+    const asked = runCommand(compact, [`--node=${node.url}`]);
+    await waitFor("the second attempt", () => node.lines.filter((line) => line.includes("converting the data file")).length === 2);
+    await takeFreeSpace();
+    await asked;
+    t.is(await node.client.hash(), hash);
+    await node.end("SIGKILL");
+
+    await rm(otherFile);
+    await node.start({ wrap });
+    await waitFor("a conversion to succeed", () => node.lines.some((line) => line.includes("compacted the data file")), { nodes: [node] });
+    t.like(await node.client.status(), { keys: 9_000, hash, scrub: { waiting: 0 } });
+    t.is(await node.client.get("9/999"), 999);
+  },
+);
 
 testWithSmallDisk("restore reports a full temporary folder, and explains how to choose another", async (t) => {
   const folder = await temporaryFolder(t);

@@ -1,14 +1,19 @@
 /** Data written by 0.2.0 and later still works: hashes and sets, a folder in storage format 3, backups and exports. */
+import { statSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { readMerge } from "../../cmd/cli/settings.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { restore } from "../../cmd/commands/restore.ts";
+import { scrub } from "../../cmd/commands/scrub.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { startTestNode } from "../support/nodes.ts";
+import { freePort } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { readCollections, writeCollections, type Replies } from "./collections.ts";
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
 import { unintended } from "./intended-changes.ts";
@@ -51,6 +56,31 @@ for (const release of releasesWith("burst.br")) {
     t.deepEqual({ keys, hash }, readRecorded(release, "burst.json"));
   });
 }
+
+test("a node that is killed while it converts its data file loses nothing, and converts it later", async (t) => {
+  const folder = await unpacked(t, "6f2023e", "burst.br");
+  const recorded = readRecorded<{ keys: number; hash: string }>("6f2023e", "burst.json");
+  const node = new NodeProcess(t, await freePort(), { folder });
+  const hasLogged = (words: string): boolean => node.lines.some((line) => line.includes(words));
+  const newBytes = (): number => statSync(join(folder, ".concord-compaction/data.mdb"), { throwIfNoEntry: false })?.size ?? 0;
+  const stages = [1, 2 ** 20];
+  for (const bytes of stages) {
+    await node.start();
+    await waitFor("the new file to grow", () => newBytes() >= bytes || hasLogged("compacted the data file"), { nodes: [node] });
+    await node.client.put(`written at ${bytes}`, bytes);
+    await node.end("SIGKILL");
+  }
+  await node.start();
+  await waitFor("the conversion to end", () => hasLogged("compacted the data file"), { nodes: [node] });
+  await node.end("SIGKILL");
+  t.true(hasLogged("converting the data file"));
+
+  await node.start();
+  for (const bytes of stages) t.true(await node.client.delete(`written at ${bytes}`));
+  t.like(await runCommand(scrub, [`--node=${node.url}`]), { exitCode: 0 });
+  const { keys, hash, compaction } = await node.client.status();
+  t.deepEqual([{ keys, hash }, compaction?.running, compaction?.last], [recorded, undefined, undefined]);
+});
 
 for (const release of releasesWith("files.br")) {
   test(`${release}: its backup restores into a folder with the same data`, async (t) => {

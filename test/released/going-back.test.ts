@@ -16,9 +16,9 @@ import { allUp, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { BEFORE_COLLECTIONS, releasedProgram, unpacked } from "./releases.ts";
+import { BEFORE_COLLECTIONS, releasedProgram, releases } from "./releases.ts";
 
-const [FIRST, SECOND] = BEFORE_COLLECTIONS;
+const [, SECOND] = BEFORE_COLLECTIONS;
 const THIRD = "6f2023e";
 
 const run = ({ url }: NodeProcess, command: string): Promise<string> => runRemoteCommand({ url }, command);
@@ -48,42 +48,54 @@ async function expectRefusal(t: ExecutionContext, release: string, folder: strin
   await old.launch();
   const isServing = async () => (await old.status()) !== undefined;
   await waitFor("the release to start or to refuse", async () => old.lines.some((line) => line.includes("newer")) || isServing());
-  t.regex(old.lines.join("\n"), /newer Concord \(storage format 4/);
+  t.regex(old.lines.join("\n"), /newer Concord \(storage format 5; this one reads \d at most\)/);
 }
 
-test.serial("0.2.0 opens a folder again until it holds a collection's member", async (t) => {
+test.serial("every release refuses a folder that this version has opened, and leaves its data alone", async (t) => {
   const { old, today } = (await machines(t, 1))[0]!;
   t.is(await run(await old.start(), "HINCRBY h n 10"), "(integer) 10");
   await old.end("SIGTERM");
-  t.is(await run(await today.start(), "INCRBY count 3"), "(integer) 3");
-  await today.end("SIGTERM");
-  t.is(await run(await old.start(), "GET count"), '"3"');
-  await old.end("SIGTERM");
+  await (await today.start()).end("SIGTERM");
+  for (const release of releases) await expectRefusal(t, release, old.options.folder!);
   t.is(await run(await today.start(), "HINCRBY h n 5"), "(integer) 15");
-  await today.end("SIGTERM");
-  for (const release of [FIRST, SECOND]) await expectRefusal(t, release, old.options.folder!);
-  t.is(await run(await today.start(), "HGET h n"), '"15"');
 });
 
-test.serial("0.2.0 refuses the folder of a node that only received members, and one that is restored from its backup", async (t) => {
-  const nodes = await Promise.all((await machines(t, 2)).map(({ today }) => today.start()));
-  const [writer, follower] = nodes as [NodeProcess, NodeProcess];
-  await allUp(nodes);
-  await run(writer, "RPUSH list a");
-  await sameHash(nodes);
+test.serial("0.2.0 refuses this version's backup, and 0.3.0 refuses a folder that this version has restored from it", async (t) => {
+  const node = await (await machines(t, 1))[0]!.today.start();
+  await run(node, "RPUSH list a");
   const [file, folder] = [join(await temporaryFolder(t), "backup"), await temporaryFolder(t)];
-  t.like(await runCommand(backup, [file, `--node=${follower.url}`]), { exitCode: 0 });
+  t.like(await runCommand(backup, [file, `--node=${node.url}`]), { exitCode: 0 });
   t.like(await runCommand(restore, [file, `--data=${folder}`]), { exitCode: 0 });
-  await follower.end("SIGTERM");
-  for (const refused of [follower.options.folder!, folder]) await expectRefusal(t, SECOND, refused);
+  await expectRefusal(t, THIRD, folder);
   const argv = [...(await releasedProgram(t, SECOND)), "restore", file, `--data=${await temporaryFolder(t)}`];
   t.regex(spawnSync(process.execPath, argv, { encoding: "utf8" }).stderr, /made by a newer Concord/);
 });
 
-test.serial("0.2.0 refuses a folder with collections of 0.3.0, once today's version has opened it", async (t) => {
-  const folder = join(await unpacked(t, THIRD, "unpartitioned.br"), "node0");
-  await (await new InProcessNode(t, await freePort(), { folder }).start()).end();
-  await expectRefusal(t, SECOND, folder);
+for (const [mode, extra] of Object.entries({ "a full copy": [], "a ring": ["--copies=1", "--partitions=8"] })) {
+  test.serial(`0.3.0 refuses the backup of ${mode} that holds a stream, and this version restores it`, async (t) => {
+    const node = await new InProcessNode(t, await freePort(), {}).start({ extra });
+    await waitFor("the node to be ready", async () => (await fetch(`${node.url}/readyz`)).ok);
+    await run(node, "XADD events 1-1 a b");
+    const [file, folder] = [join(await temporaryFolder(t), "backup"), await temporaryFolder(t)];
+    t.like(await runCommand(backup, [file, `--node=${node.url}`]), { exitCode: 0 });
+    const argv = [...(await releasedProgram(t, THIRD)), "restore", file, `--data=${folder}`];
+    t.regex(spawnSync(process.execPath, argv, { encoding: "utf8" }).stderr, /it holds streams, which need Concord 0.4.0 or newer/);
+    t.like(await runCommand(restore, [file, `--data=${folder}`]), { exitCode: 0 });
+    const restored = await new InProcessNode(t, await freePort(), { folder }).start({ extra });
+    await waitFor("the restored node to be ready", async () => (await fetch(`${restored.url}/readyz`)).ok);
+    t.is(await run(restored, "XLEN events"), "(integer) 1");
+  });
+}
+
+test.serial("a node goes back to 0.2.0 on an empty folder, while another still runs that release", async (t) => {
+  const [a, b] = (await machines(t, 2)) as [Machine, Machine];
+  await allUp(await Promise.all([a.today.start(), b.old.start()]));
+  await run(a.today, "HINCRBY h n 10");
+  await sameHash([a.today, b.old]);
+  await a.today.end("SIGTERM");
+  await rm(a.old.options.folder!, { recursive: true });
+  await sameHash([await a.old.start(), b.old]);
+  t.is(await run(a.old, "HINCRBY h n 5"), "(integer) 15");
 });
 
 test.serial("no member entry is written while a member that last ran 0.2.0 is away", async (t) => {

@@ -1,8 +1,10 @@
 /** In each mode, the folders and backups of a release open whole, and its nodes work beside today's in both directions. */
+import { execFile } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
+import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
 import { runCommand } from "../cmd/terminal.ts";
@@ -29,7 +31,7 @@ for (const release of releasesWith("modes.json")) {
   for (const mode of MODES) {
     const recorded = readRecorded<Recorded>(release, "modes.json")[mode];
 
-    test.serial(`${release}, ${mode}: its folders open whole, and their keys can be changed`, async (t) => {
+    test.serial(`${release}, ${mode}: its folders open whole, their keys can be changed, and a backup takes them back`, async (t) => {
       const home = await unpacked(t, release, `${mode}.br`);
       const cluster = await ModeCluster.create(t, mode, home, RECORDED_NODES[mode]);
       // The recorded ports may now belong to other tests.
@@ -43,7 +45,16 @@ for (const release of releasesWith("modes.json")) {
       const model = await startTestNode(t);
       await writeKinds(model.url, "old");
       t.deepEqual(await writeKinds(cluster.nodes[0]!.url, "new", "old"), await writeKinds(model.url, "new", "old"));
-      await expectKinds(t, cluster.nodes, "old", await readKinds(model.url, "old"));
+      const changed = await readKinds(model.url, "old");
+      await expectKinds(t, cluster.nodes, "old", changed);
+
+      const [program, back] = [await releasedProgram(t, release), await temporaryFolder(t)];
+      t.like(await runCommand(backup, [join(back, "backup"), `--node=${cluster.nodes[0]!.url}`]), { exitCode: 0 });
+      await cluster.stop();
+      await promisify(execFile)(process.execPath, [...program, "restore", join(back, "backup"), `--data=${join(back, "node0")}`]);
+      const restored = await ModeCluster.create(t, mode, back, 1);
+      await restored.start(program);
+      await expectKinds(t, restored.nodes, "old", changed);
     });
 
     test.serial(`${release}, ${mode}: its backup restores whole`, async (t) => {
@@ -54,24 +65,28 @@ for (const release of releasesWith("modes.json")) {
       await expectKinds(t, cluster.nodes, "old", recorded.read);
     });
 
-    test.serial(`${release}, ${mode}: each node serves every kind of key while one is upgraded, and after it goes back`, async (t) => {
-      const program = await releasedProgram(t, release);
-      const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);
-      const model = await startTestNode(t);
-      let before: string | undefined;
-      const writeAt = async (at: number, mark: string): Promise<void> => {
-        t.deepEqual(await writeKinds(cluster.nodes[at]!.url, mark, before), await writeKinds(model.url, mark, before));
-        for (const written of [mark, before ?? mark]) await expectKinds(t, cluster.nodes, written, await readKinds(model.url, written));
-        before = mark;
-      };
-      await cluster.start(program);
-      await writeAt(0, "released");
-      await cluster.start(undefined, [1]);
-      await writeAt(1, "upgraded");
-      await cluster.start(undefined, [2]);
-      await writeAt(0, "last");
-      await cluster.start(program, [1]);
-      await writeAt(1, "back");
-    });
+    test.serial(
+      `${release}, ${mode}: each node serves every kind of key while one is upgraded, and after it goes back on an empty folder`,
+      async (t) => {
+        const program = await releasedProgram(t, release);
+        const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);
+        const model = await startTestNode(t);
+        let before: string | undefined;
+        const writeAt = async (at: number, mark: string): Promise<void> => {
+          t.deepEqual(await writeKinds(cluster.nodes[at]!.url, mark, before), await writeKinds(model.url, mark, before));
+          for (const written of [mark, before ?? mark]) await expectKinds(t, cluster.nodes, written, await readKinds(model.url, written));
+          before = mark;
+        };
+        await cluster.start(program);
+        await writeAt(0, "released");
+        await cluster.start(undefined, [1]);
+        await writeAt(1, "upgraded");
+        await cluster.start(undefined, [2]);
+        await writeAt(0, "last");
+        await cluster.discardFolder(1);
+        await cluster.start(program, [1]);
+        await writeAt(1, "back");
+      },
+    );
   }
 }

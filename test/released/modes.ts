@@ -1,4 +1,5 @@
 /** Clusters in the three modes, whose nodes run a release or the current version. */
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { MemberView } from "../../lib/index.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
@@ -41,6 +42,12 @@ export class ModeCluster {
   async start(program?: readonly string[], positions: readonly number[] = this.ports.map((_, at) => at)): Promise<void> {
     await Promise.all(positions.map((at) => this.#startOne(at, program)));
     await waitFor(`the ${this.#mode} cluster to settle`, () => this.#isSettled(), { nodes: this.nodes });
+  }
+
+  /** Stops a node, and leaves it an empty folder. */
+  async discardFolder(at: number): Promise<void> {
+    await this.nodes[at]!.end("SIGTERM");
+    await rm(this.nodes[at]!.options.folder!, { recursive: true });
   }
 
   async stop(): Promise<void> {

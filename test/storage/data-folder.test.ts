@@ -63,17 +63,13 @@ for (const [batches, what] of [[1], [7], [60], [400], [25, "compact"], [90, "com
   });
 }
 
-test("data folder: a kill during a burst leaves format 3 and loses nothing; reopening returns to format 2", async (t) => {
+test("data folder: a kill during a burst loses nothing, and reopening shortens the WAL", async (t) => {
   const folder = join(await temporaryFolder(t), "data");
   const acknowledged = await killAfter(t, folder, 200, "burst");
-  const formatOf = async (): Promise<unknown> => ({
-    format: (JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")) as { format: number }).format,
-    isLong: await isWalLong(folder),
-  });
-  t.deepEqual(await formatOf(), { format: 3, isLong: true });
+  t.true(await isWalLong(folder));
   const storage = await openDiskStorage({ folder });
   t.teardown(() => storage.close());
-  t.deepEqual(await formatOf(), { format: 2, isLong: false });
+  t.false(await isWalLong(folder));
   const last = Number(text(storage.get("last")));
   t.true(last >= acknowledged, `${last} is there, ${acknowledged} was acknowledged`);
   for (let number = last - 79; number <= last; number++) {
@@ -88,9 +84,9 @@ test("data folder: format 1 opens and is upgraded, so that older programs reject
   await old.write([put("a", "old")]);
   await old.close();
   const marker = join(folder, MARKER_FILE);
-  await writeFile(marker, (await readFile(marker, "utf8")).replace('"format":2', '"format":1'));
+  await writeFile(marker, (await readFile(marker, "utf8")).replace('"format":5', '"format":1'));
   const storage = await openDiskStorage({ folder });
-  t.like(JSON.parse(await readFile(marker, "utf8")), { format: 2 });
+  t.like(JSON.parse(await readFile(marker, "utf8")), { format: 5 });
   await storage.write([put("b", "new")]);
   t.deepEqual(rowsOf(storage, "a", "z"), [
     ["a", "old"],

@@ -24,7 +24,7 @@ test("folder: created with its parents, private to the user, and marked", async 
   const folder = join(await temporaryFolder(t), "one", "two");
   await fillOnce(folder);
   t.deepEqual((await readdir(folder)).sort(), [MARKER_FILE, WAL_FILE, "data.mdb", "lock.mdb"]);
-  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { name: "concord storage", format: 2 });
+  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { name: "concord storage", format: 5 });
   t.is((await stat(folder)).mode & 0o077, 0);
   for (const name of ["data.mdb", WAL_FILE]) t.is((await stat(join(folder, name))).mode & 0o077, 0, name);
 });
@@ -82,8 +82,8 @@ test("folder: a foreign folder is rejected and left unchanged", async (t) => {
 
 test("folder: a newer format is rejected with both format numbers", async (t) => {
   const folder = await temporaryFolder(t);
-  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 5 }));
-  await refused(t, folder, "newer-format", /newer Concord \(storage format 5; this one reads 4 at most\): use that version/);
+  await writeFile(join(folder, MARKER_FILE), JSON.stringify({ name: "concord storage", format: 6 }));
+  await refused(t, folder, "newer-format", /newer Concord \(storage format 6; this one reads 5 at most\): use that version/);
 });
 
 for (const marker of [

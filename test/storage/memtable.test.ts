@@ -6,6 +6,8 @@ import { indexAt } from "../../lib/core/data/layout.ts";
 import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { Storage, StorageChange, StoragePage } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
+import { blockAt } from "../../lib/storage/lean/index-block.ts";
+import { LeanStorage } from "../../lib/storage/lean/lean-storage.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
@@ -107,22 +109,21 @@ test("a checkpoint gives the same result as writing each batch", async (t) => {
   );
 });
 
-test("a key written 1,000 times is checkpointed as one value and two index rows", async (t) => {
-  const tree = await storageOf([put(indexAt(ONE, 20), "k")]);
+test("a key written 1,000 times is checkpointed as one value and two index blocks", async (t) => {
+  const tree = createMemoryStorage();
+  const given: StorageChange[] = [];
+  const below = new LeanStorage({ ...tree, write: (rows) => (given.push(...rows), tree.write(rows)) });
+  await below.write([put(indexAt(ONE, 20), "k")]);
+  given.length = 0;
   const writes = Array.from({ length: 1_000 }, (_, i) => [
     put("ek", String(i)),
     { key: indexAt(ONE, 20 + i), value: undefined },
     put(indexAt(ONE, 21 + i), "k"),
   ]);
-  const given: StorageChange[] = [];
-  await checkpoint({ below: tree }, tableOf(...writes), [], (part) => given.push(...part));
+  await checkpoint({ below }, tableOf(...writes), []);
   t.deepEqual(
-    given.map((row) => [row.key, text(row.value)]),
-    [
-      ["ek", "999"],
-      [indexAt(ONE, 20), undefined],
-      [indexAt(ONE, 1_020), "k"],
-    ],
+    given.map((row) => row.key),
+    ["ek", blockAt(indexAt(ONE, 20)), blockAt(indexAt(ONE, 1_020))],
   );
 });
 

@@ -1,13 +1,13 @@
 /** The WAL and the data folder under the rows of partitions. */
-import { cp, readFile } from "node:fs/promises";
-import { join } from "node:path";
+import { cp } from "node:fs/promises";
 import test from "ava";
 import { indexAt, META } from "../../lib/core/data/layout.ts";
 import { prefixOf } from "../../lib/core/partitions/partition-rows.ts";
 import type { StorageBatch } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { EXTENDED_FORMAT, MARKER_FILE, markFormat } from "../../lib/storage/folder.ts";
+import { blockAt } from "../../lib/storage/lean/index-block.ts";
+import { LeanStorage } from "../../lib/storage/lean/lean-storage.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { checkpoint } from "../../lib/storage/wal/checkpoint.ts";
 import { Memtable } from "../../lib/storage/wal/memtable.ts";
@@ -66,17 +66,10 @@ test("index rows of a partition that come and go between checkpoints never reach
   const at = (counter: number): string => prefixOf(7) + indexAt("aaaaaaaa", counter);
   const table = new Memtable();
   for (let n = 1; n <= 100; n++) table.apply(RowPack.of([row(at(n), "k"), ...(n > 1 ? [{ key: at(n - 1), value: undefined }] : [])]));
+  const file = createMemoryStorage();
   const written: string[] = [];
-  await checkpoint({ below: createMemoryStorage() }, table, [], (part) => written.push(...Array.from(part, ({ key }) => key)));
-  t.deepEqual(written, [at(100)]);
+  const write = (batch: StorageBatch) => (written.push(...Array.from(batch, ({ key }) => key)), file.write(batch));
+  await checkpoint({ below: new LeanStorage({ ...file, write }) }, table, []);
+  t.deepEqual(written, [blockAt(at(100))]);
   t.false(table.mayKnow(`${prefixOf(7)}x`, `${prefixOf(7)}y`));
-});
-
-test("a partitioned folder keeps format 4 when its WAL is truncated", async (t) => {
-  const folder = await temporaryFolder(t);
-  const storage = await openDiskStorage({ folder });
-  await markFormat(folder, EXTENDED_FORMAT);
-  await storage.close();
-  await (await openDiskStorage({ folder })).close();
-  t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 4 });
 });

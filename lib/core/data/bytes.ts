@@ -215,6 +215,30 @@ export function putChars(bytes: Buffer, chars: string, at: number): number {
   return at + chars.length;
 }
 
+/** Returns the end offset in `target`. A native copy needs a view, which costs as much as a loop over about 100 bytes. */
+export function copyBytes(source: Uint8Array, from: number, to: number, target: Uint8Array, at: number): number {
+  if (to - from > 128) target.set(source.subarray(from, to), at);
+  else for (let done = 0; done < to - from; done++) target[at + done] = source[from + done]!;
+  return at + to - from;
+}
+
+/** The size of a varint below 2^32. */
+export function varintBytes(value: number): number {
+  return value < 0x80 ? 1 : 1 + varintBytes(value >>> 7);
+}
+
+/** Writes a varint below 2^32 and returns where it ends. */
+export function putVarint(bytes: Uint8Array, value: number, at: number): number {
+  for (; value >= 0x80; value >>>= 7) bytes[at++] = value | 0x80;
+  bytes[at] = value;
+  return at + 1;
+}
+
+export function afterVarint(bytes: Uint8Array, at: number): number {
+  while (bytes[at]! >= 0x80) at++;
+  return at + 1;
+}
+
 export function bytesOfChars(chars: string): Buffer {
   const bytes = Buffer.allocUnsafe(chars.length);
   putChars(bytes, chars, 0);

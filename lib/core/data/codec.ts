@@ -6,7 +6,7 @@
  *
  * Numbers are varints (LEB128) unless a fixed size is stated. Texts and byte strings have a length prefix.
  */
-import { ByteReader, ByteWriter, knownChars, malformed, uint32At } from "./bytes.ts";
+import { afterVarint, ByteReader, ByteWriter, knownChars, malformed, uint32At } from "./bytes.ts";
 import { Context } from "./context.ts";
 import { compareDots, type Dot } from "./dot.ts";
 import { NO_SIBLINGS, type Sibling, type Siblings } from "./entry.ts";
@@ -181,11 +181,6 @@ export function firstDotIn(record: Uint8Array): Dot {
 /** The header fields of a record's first sibling. */
 export function firstHeadIn(record: Uint8Array): Head {
   return readHead(new ByteReader(record.subarray(1)));
-}
-
-function afterVarint(record: Uint8Array, at: number): number {
-  while (record[at]! >= 0x80) at++;
-  return at + 1;
 }
 
 const CLOSING_BRACKET = 0x29;

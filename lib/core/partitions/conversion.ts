@@ -12,10 +12,10 @@ import { decodeSiblings } from "../data/codec.ts";
 import { contextAt, DELETED, ENTRY, EXPIRY, INDEX, keyOfRow, MARK, META, prefixEnd, SEVERAL, type EntryKey } from "../data/layout.ts";
 import { Tally } from "../data/tally.ts";
 import { ConcordError } from "../errors.ts";
-import type { Storage, StorageChange, StorageKey, StoragePage } from "../ports.ts";
+import type { Storage, StorageChange, StorageKey } from "../ports.ts";
 import { RowPack } from "../rows/row-pack.ts";
 import { contextRecord, decodeMeta, encodeMeta, metaOf } from "../rows/store-records.ts";
-import { readPastDamage } from "../rows/walk.ts";
+import { hasRows, readPastDamage, type Row } from "../rows/walk.ts";
 import { Scrub } from "../store/scrub.ts";
 import { openStore } from "../store/store-open.ts";
 import type { Store, StoreOptions } from "../store/store.ts";
@@ -30,8 +30,6 @@ export interface ConversionProgress {
 
 /** Called often. The conversion waits for the result, so the caller can let other work run. */
 export type OnProgress = (progress: ConversionProgress) => Promise<void> | void;
-
-type Row = StoragePage["rows"][number];
 
 /** The kinds of rows that belong to one key, and where they name it. Rows of other kinds are derived, and rebuilt when a store opens. */
 const KEYED_ROWS: readonly (readonly [kind: string, keyOf: (row: Row) => EntryKey])[] = [
@@ -51,7 +49,7 @@ export function hasSingleStore(storage: Storage): boolean {
 }
 
 export function hasPartitionRows(storage: Storage): boolean {
-  return hasRows(storage, PARTITIONED, prefixEnd(PARTITIONED));
+  return hasRows(storage, PARTITIONED);
 }
 
 /** Every partition ends up as a `ready` copy. Throws like `openStore`; the old store is then still complete. */
@@ -161,9 +159,4 @@ function* batchesOf(storage: Storage, start: StorageKey, to: StorageKey, damaged
     yield batch;
     [batch, bytes] = [[], 0];
   }
-}
-
-function hasRows(storage: Storage, from: StorageKey, to: StorageKey): boolean {
-  const { rows, damaged } = readPastDamage(storage, from, to, 1);
-  return rows.length > 0 || damaged !== undefined;
 }

@@ -37,6 +37,15 @@ export function kindOfKey(key: StorageKey): number {
   return key.charCodeAt(prefixBytesOf(key));
 }
 
+/** The kinds that a range may contain; `end` is exclusive. If the range lies within one partition, they are those behind the prefix. */
+export function kindsIn(from: StorageKey, to: StorageKey): [first: number, end: number, isPrefixed: boolean] {
+  const isPrefixed = prefixBytesOf(from) > 0 && prefixBytesOf(to) > 0 && from.charCodeAt(1) === to.charCodeAt(1);
+  const at = isPrefixed ? PREFIX_BYTES : 0;
+  // A range usually ends at the first byte of the next kind, and then contains no key of that kind.
+  const end = to === "" ? 0 : to.charCodeAt(at) + (to.length > at + 1 ? 1 : 0);
+  return [from === "" ? 0 : from.charCodeAt(at), end, isPrefixed];
+}
+
 /** The partition that a row belongs to, as part of its store or as its state. */
 export function partitionOfRow(key: StorageKey): Partition | undefined {
   if (prefixBytesOf(key) > 0) return key.charCodeAt(PARTITIONED.length);

@@ -41,7 +41,7 @@ import type { Storage, StorageChange, StorageKey } from "../ports.ts";
 import { Store, type StoreOptions } from "./store.ts";
 import { Tally } from "../data/tally.ts";
 import { compareStamps, STAMP_ZERO, type Stamp } from "../data/time.ts";
-import { readPastDamage, valueAt } from "../rows/walk.ts";
+import { hasRows, readPastDamage, valueAt } from "../rows/walk.ts";
 
 /** A store with up to this many values is scrubbed while it is opened, which takes about 100 ms. */
 export const SCRUB_AT_OPEN_MAX = 20_000;
@@ -93,8 +93,7 @@ async function load(storage: Storage, options: StoreOptions): Promise<Loaded> {
   try {
     const record = storage.get(META);
     if (record === undefined) {
-      const { rows, damaged } = readPastDamage(storage, "", "\xff", 1);
-      if (rows.length > 0 || damaged !== undefined) return { problem: "its metadata record is missing" };
+      if (hasRows(storage, "", "\xff")) return { problem: "its metadata record is missing" };
       return { store: new Store(storage, options, undefined, new Context()), problem: undefined, healed: undefined };
     }
     const meta = decodeMeta(record);

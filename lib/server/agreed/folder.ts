@@ -9,7 +9,7 @@ import type { Clock, StorageChange } from "../../core/ports.ts";
 import { fileError, replaceFileDurably } from "../../storage/atomic-file.ts";
 import { piecesIn } from "../../storage/backup/backup-format.ts";
 import { RESTORED_AGREED_FILE } from "../../storage/backup/restore.ts";
-import { EXTENDED_FORMAT, markFormat, PREFIXES_FILE } from "../../storage/folder.ts";
+import { PREFIXES_FILE } from "../../storage/folder.ts";
 import { syncFolder } from "../../storage/fsync.ts";
 
 export interface AgreedFolder {
@@ -41,7 +41,6 @@ async function readPrefixes(path: string): Promise<string[]> {
 export async function savePrefixes(folder: string, prefixes: readonly string[]): Promise<void> {
   const path = join(folder, PREFIXES_FILE);
   try {
-    await markFormat(folder, EXTENDED_FORMAT);
     await replaceFileDurably(path, `${JSON.stringify({ prefixes })}\n`);
   } catch (error) {
     throw new ConcordError("unavailable", `the agreed prefixes cannot be stored: ${fileError(path, error).message}`);

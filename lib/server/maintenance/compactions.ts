@@ -1,4 +1,4 @@
-/** Decides when to compact the data file: on request, and automatically when more than half of a large file is free space. */
+/** Decides when to compact the data file: on request, to convert it from an older format, and when more than half of a large file is free. */
 import type { CompactionView } from "../../core/interface/status.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -38,7 +38,7 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
   /** The rows written until the last check. */
   let checkedRows = 0;
   let last: CompactionView["last"];
-  let nextCheckMs = clock.now().monotonicMs + CHECK_EVERY_MS;
+  let nextCheckMs = clock.now().monotonicMs + (disk?.usage()?.isOld === true ? 0 : CHECK_EVERY_MS);
 
   let [usage, usageMs]: [ReturnType<CompactableStorage["usage"]>, number] = [undefined, -Infinity];
   const currentUsage = (): typeof usage => {
@@ -51,6 +51,7 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
     const { wallMs: atMs, monotonicMs } = clock.now();
     const begun = { number, atMs, bytesBefore: storage.usage()?.bytes ?? 0 };
     const tookMs = (): number => Math.round(clock.now().monotonicMs - monotonicMs);
+    if (storage.usage()?.isOld === true) log.write("info", "converting the data file to the current storage format, by a compaction");
     try {
       const { bytesBefore, bytesAfter } = await storage.compact(stopping);
       last = { ...begun, tookMs: tookMs(), bytesAfter };
@@ -94,7 +95,8 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
       // Heavy writes keep many pages free and reuse them. A compaction would slow them down, and the file would grow back at once.
       const isInUse = (now.writtenRows - checkedRows) * PAGE_BYTES >= now.freeBytes;
       checkedRows = now.writtenRows;
-      if (!isInUse && now.bytes >= FILE_BYTES_MIN && now.freeBytes > EMPTY_SHARE_MIN * now.bytes) begin(disk);
+      const isWasteful = !isInUse && now.bytes >= FILE_BYTES_MIN && now.freeBytes > EMPTY_SHARE_MIN * now.bytes;
+      if (now.isOld || isWasteful) begin(disk);
     },
   };
 }

@@ -26,7 +26,6 @@ import { openStore } from "../../core/store/store-open.ts";
 import type { Store, StoreOptions } from "../../core/store/store.ts";
 import { diskSpace } from "../../storage/disk-space.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
-import { EXTENDED_FORMAT, markFormat } from "../../storage/folder.ts";
 import { reservedBytes } from "../../storage/lmdb/reserve.ts";
 import { nextRound } from "../../storage/next-round.ts";
 import type { LinkLimits } from "../links.ts";
@@ -75,7 +74,6 @@ export async function openData(deps: OpenDataDeps, options: DataOptions): Promis
     ? modeOfData(storage, options)
     : { copies: options.copies!, partitions: options.partitions ?? PARTITIONS_DEFAULT };
   if (!isPartitioned && hasSingleStore(storage)) await convert(deps, options, mode);
-  else await markFolder(deps, options);
   if (hasSingleStore(storage)) {
     log.write("info", "finishing an interrupted conversion: removing the old rows");
     await clearSingleStore(storage, () => undefined);
@@ -128,7 +126,6 @@ async function convert(deps: OpenDataDeps, options: DataOptions, mode: RingMode)
   if (hasPartitionRows(storage)) log.write("info", "an earlier conversion was interrupted; removing what it wrote");
   await discardConversion(storage);
   if (disk !== undefined) checkSpace(disk, options.folder!);
-  await markFolder(deps, options);
   log.write("info", `converting the data into ${mode.partitions} partitions; it is safe to stop the node meanwhile`);
   const begunMs = performance.now();
   await convertToPartitions(storage, storeOptions, mode, progressInto(log));
@@ -165,11 +162,6 @@ function checkSpace(disk: DiskStorage, folder: string): void {
     "disk-full",
     `converting ${folder} into partitions needs ${wanted} MiB, and its disk has ${free} MiB free: ${advice}`,
   );
-}
-
-/** Keeps versions that know no partitions from opening the folder. */
-async function markFolder({ disk }: OpenDataDeps, { folder }: DataOptions): Promise<void> {
-  if (disk !== undefined) await markFormat(folder!, EXTENDED_FORMAT);
 }
 
 function stampOf(storage: StorageReader): number {

@@ -11,6 +11,7 @@
  * - agreed: like rows, for the keys that etcd holds (lib/agree/keys/backup.ts). They are not part of the storage.
  * - end: JSON with the number of rows.
  * - failed: JSON with the reason why the node gave up. Such a backup is unusable.
+ *   With `needs`, it is only a notice before the first row that an older program would misread: that program stops and shows the reason.
  *
  * The rows are those of a data folder (core/data/layout.ts). A change to their meaning needs a new `format` number, and old formats must
  * stay readable.
@@ -18,7 +19,10 @@
 import { crc32, deflateRaw, inflateRawSync } from "node:zlib";
 import { promisify } from "node:util";
 import { putChars } from "../../core/data/bytes.ts";
+import { ENTRY } from "../../core/data/layout.ts";
+import { isStreamKey } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
+import { kindOfKey, prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import type { StorageChange } from "../../core/ports.ts";
 import { STORAGE_KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../lmdb/record.ts";
 
@@ -35,6 +39,9 @@ type Kind = (typeof KINDS)[number];
 /** Version 0.2.0 refuses this number. The header is written first, when it is not yet known whether a collection will follow. */
 export const UNPARTITIONED_BACKUP = 3;
 export const PARTITIONED_BACKUP = 4;
+
+/** The newest kind of row that this program knows: streams. The header cannot name it, because it is written before the rows are known. */
+const STREAMS_FORMAT = 5;
 
 export interface About {
   /** The node's name. */
@@ -54,6 +61,7 @@ const DEFLATE_FROM_BYTES = 1_024;
 export class PieceWriter {
   #number = 0;
   #rows = 0;
+  #hasStreams = false;
 
   /** The header line and the first piece. */
   about(about: About): Buffer {
@@ -64,6 +72,14 @@ export class PieceWriter {
   async rows(rows: readonly StorageChange[]): Promise<Buffer> {
     const plain = encodeRows(rows);
     this.#rows += rows.length;
+    const isFirstStream = !this.#hasStreams && rows.some(isStreamRow);
+    this.#hasStreams ||= isFirstStream;
+    if (!isFirstStream) return this.#rowsPiece(plain);
+    const notice = { why: "it holds streams, which need Concord 0.4.0 or newer", needs: STREAMS_FORMAT };
+    return Buffer.concat([this.#piece("failed", Buffer.from(JSON.stringify(notice))), await this.#rowsPiece(plain)]);
+  }
+
+  async #rowsPiece(plain: Buffer): Promise<Buffer> {
     if (plain.length < DEFLATE_FROM_BYTES) return this.#piece("rows", plain);
     const packed = await deflate(plain, { level: 1 });
     return packed.length < plain.length ? this.#piece("packed", packed) : this.#piece("rows", plain);
@@ -120,7 +136,12 @@ export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerat
     const piece = Buffer.concat([head, await parts.take(bytes)]);
     if (crc32(piece.subarray(4)) !== piece.readUInt32LE(0)) throw damaged(`the checksum of piece ${number} does not match`);
     const content = piece.subarray(HEAD_BYTES);
-    if (kind === "failed") throw new ConcordError("storage-failed", parse<{ readonly why: string }>(content).why);
+    if (kind === "failed") {
+      const { why, needs = Infinity } = parse<{ readonly why: string; readonly needs?: number }>(content);
+      if (needs > STREAMS_FORMAT) throw new ConcordError("storage-failed", why);
+      yield { bytes: piece, about: undefined, rows: [] };
+      continue;
+    }
     if (kind === "end") {
       const { rows } = parse<{ readonly rows: number }>(content);
       if (rows !== count) throw damaged(`it has ${count} rows and should have ${rows}`);
@@ -189,6 +210,10 @@ function aboutIn(content: Buffer): About {
   const { node, begun, format } = parse<Partial<About>>(content);
   if (typeof node !== "string" || typeof begun !== "string" || !Number.isSafeInteger(format)) throw damaged("its header is incomplete");
   return { node, begun, format: format! };
+}
+
+function isStreamRow({ key, value }: StorageChange): boolean {
+  return value !== undefined && kindOfKey(key) === ENTRY.charCodeAt(0) && isStreamKey(key.slice(prefixBytesOf(key) + ENTRY.length));
 }
 
 function encodeRows(rows: readonly StorageChange[]): Buffer {

@@ -13,8 +13,7 @@ import { ConcordError } from "../../core/errors.ts";
 import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
 import { PARTITIONED_BACKUP, piecesIn, PieceWriter, type About, type Piece } from "./backup-format.ts";
-import { EXTENDED_FORMAT, MARKER_FILE, markFormat } from "../folder.ts";
-import { holdsReservedRows } from "../reserved-rows.ts";
+import { MARKER_FILE } from "../folder.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
@@ -67,7 +66,6 @@ export async function restoreBackup({ file, folder, stopping, share }: RestoreOp
     await mkdir(unfinished, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
     checkSpace(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
     await writeRows(piecesOf(file, stopping, share), unfinished);
-    if (isPartitioned || hasAgreed) await markFormat(unfinished, EXTENDED_FORMAT);
     if (hasAgreed) await writeWholeFile(join(unfinished, RESTORED_AGREED_FILE), agreedPart(piecesOf(file, stopping, undefined)));
     await moveInto(folder, unfinished, hasAgreed);
     return restored;
@@ -148,7 +146,7 @@ const READ_REASONS: Readonly<Record<string, string>> = {
 };
 
 async function writeRows(pieces: AsyncIterable<Piece>, folder: string): Promise<void> {
-  const storage: Storage = await openLmdbStorage({ folder });
+  const storage: Storage = await openLmdbStorage({ folder, isLoading: true });
   try {
     let [batch, bytes]: [StorageChange[], number] = [[], 0];
     for await (const { rows } of pieces) {
@@ -161,7 +159,6 @@ async function writeRows(pieces: AsyncIterable<Piece>, folder: string): Promise<
       [batch, bytes] = [[], 0];
     }
     await storage.write(batch);
-    if (holdsReservedRows(storage)) await markFormat(folder, EXTENDED_FORMAT);
   } finally {
     await storage.close();
   }

@@ -24,7 +24,8 @@ import { rest, withCopies, type RunningCopy } from "../backup/online-copy.ts";
 /** One open LMDB database. */
 export interface LmdbHandle extends Storage {
   /** A write has detected damage. */
-  readonly isDamaged: boolean;
+  readonly isDamaged: () => boolean;
+  readonly hasOldIndex: boolean;
 }
 
 export interface CompactableStorage extends Storage {
@@ -37,6 +38,8 @@ export interface CompactableStorage extends Storage {
 export interface DataFileUsage extends FileUsage {
   /** The rows written since the storage was opened. */
   readonly writtenRows: number;
+  /** The file was written in an older format, and a compaction would convert it. */
+  readonly isOld: boolean;
 }
 
 export interface Compaction {
@@ -48,7 +51,7 @@ export interface CompactableOptions {
   readonly first: LmdbHandle;
   /** The folder of `first`. */
   readonly folder: string;
-  readonly openLmdb: (folder: string) => Promise<LmdbHandle>;
+  readonly openLmdb: (folder: string, isLoading?: boolean) => Promise<LmdbHandle>;
   /** Called after the database is closed for the last time. */
   readonly release: (isDamaged: boolean) => Promise<void>;
 }
@@ -115,7 +118,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     try {
       await rm(newFolder, { recursive: true, force: true });
       await mkdir(newFolder, { mode: 0o700 });
-      fresh = await openLmdb(newFolder);
+      fresh = await openLmdb(newFolder, true);
       while (copy.left === undefined || copy.left > LAST_ROWS) {
         for (const signal of [stopping, closed.signal]) signal.throwIfAborted();
         checkSpace(folder, reserve);
@@ -142,7 +145,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     closed.abort(new ConcordError("stopping", "the storage is closed"));
     await compacting?.catch(() => undefined);
     await lmdb.close();
-    await release(lmdb.isDamaged);
+    await release(lmdb.isDamaged());
   };
 
   // Remove the remains of an interrupted compaction.
@@ -168,7 +171,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
     },
     usage() {
       const usage = readUsage(file);
-      return usage && { ...usage, writtenRows };
+      return usage && { ...usage, writtenRows, isOld: lmdb.hasOldIndex };
     },
   };
 }

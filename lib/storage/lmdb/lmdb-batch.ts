@@ -3,9 +3,9 @@
  *
  * With a buffer, a key string and a native checksum for each row, a SET takes 14 % more CPU time on three nodes.
  */
-import type { StorageBatch, StorageKey } from "../../core/ports.ts";
-import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
-import { checkKey, CHECKSUM_BYTES, recordBytes, sealInto, sealPack } from "./record.ts";
+import type { StorageKey } from "../../core/ports.ts";
+import { ROW_HEAD_BYTES, type RowPack } from "../../core/rows/row-pack.ts";
+import { CHECKSUM_BYTES, recordBytes, sealPack } from "./record.ts";
 
 /** An open write transaction. */
 export interface Puts {
@@ -14,7 +14,7 @@ export interface Puts {
 }
 
 export interface SealedBatch {
-  readonly batch: StorageBatch;
+  readonly pack: RowPack;
   readonly records: Buffer;
 }
 
@@ -26,46 +26,25 @@ export interface PackedKey {
 }
 
 /** The size of the records. Their buffer may be larger. */
-export function recordsBytes({ batch, records }: SealedBatch): number {
-  return batch instanceof RowPack ? batch.contentBytes + CHECKSUM_BYTES * batch.length : records.length;
+export function recordsBytes({ pack }: SealedBatch): number {
+  return pack.contentBytes + CHECKSUM_BYTES * pack.length;
 }
 
 /** The sizes of the records that may need overflow pages. */
-export function largeRecords({ batch }: SealedBatch): number[] {
+export function largeRecords({ pack }: SealedBatch): number[] {
   const large: number[] = [];
-  for (const { value } of batch) if (value !== undefined && value.length > SHARED_BYTES_MAX) large.push(recordBytes(value));
+  for (const { value } of pack) if (value !== undefined && value.length > SHARED_BYTES_MAX) large.push(recordBytes(value));
   return large;
 }
 
 /** Just under half of the smallest page, because LMDB puts at least two rows on a page. */
 const SHARED_BYTES_MAX = 1_900;
 
-export function prepareBatch(batch: StorageBatch): SealedBatch {
-  return { batch, records: batch instanceof RowPack ? sealPack(batch) : sealAll(batch) };
+export function sealBatch(pack: RowPack): SealedBatch {
+  return { pack, records: sealPack(pack) };
 }
 
-function sealAll(batch: StorageBatch): Buffer {
-  let bytes = 0;
-  for (const { key, value } of batch) {
-    checkKey(key);
-    if (value !== undefined) bytes += recordBytes(value);
-  }
-  const records = Buffer.allocUnsafeSlow(bytes);
-  let end = 0;
-  for (const { key, value } of batch) if (value !== undefined) end = sealInto(records, end, key, value);
-  return records;
-}
-
-export function putAll(database: Puts, { batch, records }: SealedBatch): void {
-  if (batch instanceof RowPack) return putPack(database, batch, records);
-  let end = 0;
-  for (const { key, value } of batch) {
-    if (value === undefined) void database.remove(key);
-    else void database.put(key, records.subarray(end, (end += recordBytes(value))));
-  }
-}
-
-function putPack(database: Puts, pack: RowPack, records: Buffer): void {
+export function putAll(database: Puts, { pack, records }: SealedBatch): void {
   const packed: PackedKey = { bytes: pack.memory.bytes, at: 0, length: 0 };
   const key = packed as unknown as StorageKey;
   for (let row = 0; row < pack.end; row = pack.after(row)) {

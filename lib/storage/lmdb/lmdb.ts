@@ -4,7 +4,7 @@
  * LMDB is a memory-mapped, copy-on-write B-tree. A crash leaves the last complete transaction, and opening takes constant time.
  *
  * - `overlappingSync` is off. With it, a batch is visible before it is durable, and writes hang after a full disk.
- * - Transactions run one at a time on lmdb's writer thread. Batches that arrive meanwhile share the next one.
+ * - Each batch is one transaction on lmdb's writer thread. The rows are translated first (lean/lean-storage.ts), one batch at a time.
  * - Reads use a snapshot that advances just before a write resolves, so they see only durable data. It pins no extra pages, because a
  *   transaction cannot reuse the pages that its predecessor freed anyway.
  * - The snapshot also locks the folder. It appears in LMDB's shared reader table, from which dead processes are cleared, so the lock cannot
@@ -17,11 +17,13 @@ import { open, type RootDatabase } from "lmdb";
 import { charsOfBytes } from "../../core/data/bytes.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
+import { RowPack } from "../../core/rows/row-pack.ts";
 import { createCompactable, type CompactableStorage, type LmdbHandle } from "./compaction.ts";
 import { lockedFolder, storageError } from "../failure.ts";
 import { openFolder } from "../folder.ts";
 import { checkFreeSpace } from "./free-space.ts";
-import { largeRecords, prepareBatch, putAll, recordsBytes, type PackedKey, type SealedBatch } from "./lmdb-batch.ts";
+import { largeRecords, putAll, recordsBytes, sealBatch, type PackedKey, type SealedBatch } from "./lmdb-batch.ts";
+import { LeanStorage } from "../lean/lean-storage.ts";
 import { nextRound } from "../next-round.ts";
 import { DATA_FILE, forgetStarts } from "./probe.ts";
 import { MAP_BYTES } from "./probe-child.ts";
@@ -31,6 +33,8 @@ import { probeOrRemake } from "./unfinished.ts";
 export interface LmdbStorageOptions {
   /** Created if missing. Must be on a local disk: LMDB's locks and memory map do not work on network file systems. */
   readonly folder: string;
+  /** The folder is new, and is filled in key order (lean/lean-storage.ts). */
+  readonly isLoading?: boolean;
 }
 
 /** For this many rows, checksums take 2 ms and the puts take 4 ms, so they run in separate tasks. */
@@ -60,20 +64,18 @@ interface Reading {
   readonly transaction: Snapshot;
 }
 
-interface Waiting extends SealedBatch {
-  readonly resolve: () => void;
-  readonly reject: (error: ConcordError) => void;
-}
+/** The rows as they are stored. Do not call `write` or `close` while a write is under way. */
+type LmdbFile = Omit<LmdbHandle, "hasOldIndex">;
 
 /** Rejects with ConcordError `foreign`, `newer-format`, `locked`, `damaged`, `disk-full` or `storage-failed`. */
-export async function openLmdbStorage({ folder }: LmdbStorageOptions): Promise<CompactableStorage> {
+export async function openLmdbStorage({ folder, isLoading }: LmdbStorageOptions): Promise<CompactableStorage> {
   const home = await openFolder(folder).catch((error: unknown) => {
     throw storageError(folder, error);
   });
   let lmdb: LmdbHandle | undefined;
   try {
     await probeOrRemake(home.path, home.fresh);
-    lmdb = await openLmdb(home.path);
+    lmdb = await openLmdb(home.path, isLoading);
     await home.markAsOurs();
     const release = async (isDamaged: boolean): Promise<void> => {
       if (!isDamaged) await forgetStarts(home.path);
@@ -88,12 +90,14 @@ export async function openLmdbStorage({ folder }: LmdbStorageOptions): Promise<C
 }
 
 /** The folder must be new or already probed. */
-async function openLmdb(path: string): Promise<LmdbHandle> {
+async function openLmdb(path: string, isLoading = false): Promise<LmdbHandle> {
   const database = openDatabase(path);
+  let file: LmdbFile | undefined;
   try {
-    return createLmdb(database, claim(database, path), path);
+    file = createLmdb(database, claim(database, path), path);
+    return Object.assign(new LeanStorage(file, isLoading), { isDamaged: file.isDamaged });
   } catch (error) {
-    await database.close();
+    await (file ?? database).close();
     throw error;
   }
 }
@@ -133,40 +137,11 @@ function readersOf(database: Database): string[] {
   return rows.map((row) => /^\s*(\d+)\s/.exec(row)?.[1]).filter((pid) => pid !== undefined);
 }
 
-function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string): LmdbHandle {
+function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string): LmdbFile {
   /** The snapshot that reads use. */
   let current: Reading = { transaction: firstSnapshot };
-  let waiting: Waiting[] = [];
-  let draining: Promise<void> | undefined;
   let failure: ConcordError | undefined;
   let closing: Promise<void> | undefined;
-
-  /** Commits transactions until no batch is waiting. */
-  const drain = async (): Promise<void> => {
-    while (waiting.length > 0) {
-      const group = waiting;
-      waiting = [];
-      try {
-        if (failure === undefined) {
-          const changes = sum(group, ({ batch }) => batch.length);
-          const valueBytes = sum(group, recordsBytes);
-          checkFreeSpace(join(folder, DATA_FILE), changes, valueBytes, () => group.flatMap(largeRecords));
-          if (changes >= LONG_ROWS) await nextRound();
-          await commit(database, group);
-          const last = current.transaction;
-          current = { transaction: database.useReadTransaction() };
-          last.done();
-        }
-      } catch (error) {
-        failure = storageError(folder, error);
-      }
-      for (const { resolve, reject } of group) {
-        if (failure === undefined) resolve();
-        else reject(failure);
-      }
-    }
-    draining = undefined;
-  };
 
   const checkOpen = (): void => {
     if (closing !== undefined) throw new ConcordError("stopping", `the storage in ${folder} is closed`);
@@ -182,7 +157,6 @@ function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string)
   };
 
   const release = async (): Promise<void> => {
-    await draining;
     current.transaction.done();
     await database.close();
   };
@@ -211,16 +185,22 @@ function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string)
     },
     async write(batch) {
       checkOpen();
-      const ready = prepareBatch(batch);
+      const sealed = sealBatch(RowPack.of(batch));
       if (failure !== undefined) throw failure;
-      const written = new Promise<void>((resolve, reject) => waiting.push({ ...ready, resolve, reject }));
-      draining ??= drain();
-      await written;
+      if (batch.length === 0) return;
+      try {
+        checkFreeSpace(join(folder, DATA_FILE), batch.length, recordsBytes(sealed), () => largeRecords(sealed));
+        if (batch.length >= LONG_ROWS) await nextRound();
+        await commit(database, sealed);
+        const last = current.transaction;
+        current = { transaction: database.useReadTransaction() };
+        last.done();
+      } catch (error) {
+        throw (failure = storageError(folder, error));
+      }
     },
     close: () => (closing ??= release()),
-    get isDamaged() {
-      return failure?.code === "damaged";
-    },
+    isDamaged: () => failure?.code === "damaged",
   };
 }
 
@@ -268,17 +248,10 @@ function countRows(database: Database, transaction: Snapshot, from: StorageKey, 
   return { count: database.getKeysCount({ start: from, end: to, transaction }), next: undefined };
 }
 
-function sum<T>(list: readonly T[], of: (item: T) => number): number {
-  return list.reduce((total, item) => total + of(item), 0);
-}
-
-/** Resolves when the group is durable. */
-async function commit(database: Database, group: readonly Waiting[]): Promise<void> {
-  if (group.every(({ batch }) => batch.length === 0)) return;
+/** Resolves when the batch is durable. */
+async function commit(database: Database, sealed: SealedBatch): Promise<void> {
   try {
-    await database.batch(() => {
-      for (const sealed of group) putAll(database, sealed);
-    });
+    await database.batch(() => putAll(database, sealed));
   } catch (error) {
     throw await reasonOf(error);
   }

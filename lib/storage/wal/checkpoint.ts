@@ -43,7 +43,7 @@ export async function checkpoint(
   await nextRound();
   const keystones = keystone === undefined ? [] : table.knownInAnyStore(keystone);
   const hasAmpleSpace = hasSpace?.(table.size + mark.length, table.bytes) !== false;
-  const parts = table.parts(hasAmpleSpace ? rangeRows : partRows, below, keystones);
+  const parts = table.parts(hasAmpleSpace ? rangeRows : partRows, keystones);
   for (let isFirst = true; ; isFirst = false) {
     const { value: part, done: isLast = false } = parts.next();
     if (isFirst || isLast) for (const key of keystones) part.add(key, isLast ? (table.get(key) ?? undefined) : undefined);

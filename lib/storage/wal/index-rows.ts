@@ -3,37 +3,21 @@
  *
  * Each write adds one index row and removes another, so they make up two thirds of all rows. Their keys are consecutive. Sixteen neighbours
  * therefore share one table row, called a block, which cuts hashing and sorting to a sixteenth.
- *
- * When a key is overwritten often, most index rows are removed before the next checkpoint and never reach LMDB.
  */
 import { INDEX, INDEX_KEY_BYTES } from "../../core/data/layout.ts";
-import { prefixBytesOf } from "../../core/partitions/partition-rows.ts";
-import type { Storage, StorageKey } from "../../core/ports.ts";
-import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import type { StorageKey } from "../../core/ports.ts";
 import { ROW_HEAD_BYTES, RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
 import { RowOrder } from "./row-order.ts";
 
 /** Rows per block. A block has the key of its first row. */
 const BLOCK_ROWS = 16;
-const COUNTER_BYTES = 4;
 /** One in this many removed keys is yielded anyway, so that the caller can stop early. */
 const PASSED_MAX = 256;
-const KIND = INDEX.charCodeAt(0);
 
 /** Special slot values. A positive slot holds the offset of the value plus one. */
 const UNKNOWN = 0;
 const REMOVED = -1;
-const ADDED_THEN_REMOVED = -2;
-
-export function isIndexKey(key: StorageKey): boolean {
-  const prefixBytes = prefixBytesOf(key);
-  return key.length === prefixBytes + INDEX_KEY_BYTES && key.charCodeAt(prefixBytes) === KIND;
-}
-
-export function isIndexRow(source: RowPack, row: number): boolean {
-  return source.kindOf(row) === KIND && source.keyBytes(row) === source.prefixBytes(row) + INDEX_KEY_BYTES;
-}
 
 export class IndexRows {
   /** The number of rows that are set or removed. */
@@ -74,7 +58,7 @@ export class IndexRows {
     if (block === NO_ROW) this.#order.add((block = this.#blocks.setRow(wanted, 0, NO_ROW)));
     const before = this.#stateIn(block, slot);
     const valueBytes = source.valueBytes(row);
-    let state = before === UNKNOWN || before === REMOVED ? REMOVED : ADDED_THEN_REMOVED;
+    let state = REMOVED;
     if (valueBytes >= 0) {
       const added = this.#values.begin(0, valueBytes);
       this.#values.memory.put(added + ROW_HEAD_BYTES, source.memory, row + ROW_HEAD_BYTES + this.#keyBytes, valueBytes);
@@ -107,18 +91,14 @@ export class IndexRows {
     return undefined;
   }
 
-  /** Appends the rows that LMDB needs to `part`, in order, until it has `rowsMax` rows. Returns the position to continue from, or undefined at the end. */
-  copyTo(part: RowPack, from: number, rowsMax: number, lmdb: Storage): number | undefined {
+  /** Appends the rows to `part`, in order, until it has `rowsMax` rows. Returns the position to continue from, or undefined at the end. */
+  copyTo(part: RowPack, from: number, rowsMax: number): number | undefined {
     const { places } = this.#order;
-    const ends = new IndexEnds(lmdb);
-    let lmdbSlots = 0;
-    let lastBlock = NO_ROW;
     for (let at = from; at < BLOCK_ROWS * places.length; at++) {
       const block = places[Math.floor(at / BLOCK_ROWS)]!;
       const slot = at % BLOCK_ROWS;
       const state = this.#stateIn(block, slot);
-      if (state === ADDED_THEN_REMOVED && lastBlock !== block) lmdbSlots = ends.slotsIn(this.#blocks.rows.keyOf((lastBlock = block)));
-      if (state === UNKNOWN || (state === ADDED_THEN_REMOVED && slot >= lmdbSlots)) continue;
+      if (state === UNKNOWN) continue;
       if (part.length >= rowsMax) return at;
       this.#copy(part, block, slot, state);
     }
@@ -169,36 +149,4 @@ function lastOf(key: StorageKey): number {
 
 function withLast(key: StorageKey, last: number): StorageKey {
   return key.slice(0, -1) + String.fromCharCode(last);
-}
-
-/** The last index key in LMDB for each incarnation. Incarnations come in order, so each is looked up once. */
-class IndexEnds {
-  readonly #lmdb: Storage;
-  /** The key prefix of the current incarnation. */
-  #stem: string | undefined;
-  /** The greatest LMDB key with that prefix. */
-  #last: StorageKey = "";
-
-  constructor(lmdb: Storage) {
-    this.#lmdb = lmdb;
-  }
-
-  /** The number of leading slots of this block that LMDB may contain. */
-  slotsIn(block: StorageKey): number {
-    if (this.#stem === undefined || !block.startsWith(this.#stem)) this.#loadStem(block.slice(0, -COUNTER_BYTES));
-    if (this.#last < block) return 0;
-    return this.#last.startsWith(block.slice(0, -1)) ? this.#last.charCodeAt(block.length - 1) - lastOf(block) + 1 : BLOCK_ROWS;
-  }
-
-  #loadStem(stem: string): void {
-    const end = stem + "\xff".repeat(COUNTER_BYTES + 1);
-    this.#stem = stem;
-    try {
-      const page = this.#lmdb.rangeBack?.(stem, end, 1);
-      this.#last = page === undefined ? end : (page.rows[0]?.key ?? "");
-    } catch (error) {
-      if (!(error instanceof DamagedRecordError)) throw error;
-      this.#last = error.key;
-    }
-  }
 }

@@ -5,12 +5,13 @@
  * of a key, behind any partition prefix, is its kind; a range over a kind that is absent costs nothing.
  */
 import { INDEX } from "../../core/data/layout.ts";
-import { PARTITIONED_CODE, PREFIX_BYTES, prefixBytesOf, prefixOf } from "../../core/partitions/partition-rows.ts";
+import { kindsIn, PARTITIONED_CODE, PREFIX_BYTES, prefixBytesOf, prefixOf } from "../../core/partitions/partition-rows.ts";
 import { allPartitions, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
-import type { Storage, StorageKey } from "../../core/ports.ts";
+import type { StorageKey } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
 import { NO_ROW, RowTable } from "../../core/rows/row-table.ts";
-import { IndexRows, isIndexKey, isIndexRow } from "./index-rows.ts";
+import { isIndexKey, isIndexRow } from "../lean/index-block.ts";
+import { IndexRows } from "./index-rows.ts";
 import { RowOrder } from "./row-order.ts";
 
 const KINDS = 256;
@@ -115,7 +116,7 @@ export class Memtable {
    * The parts of a checkpoint, without the keys `without`; the last part is the return value. Index rows come last. Request each part only
    * after the previous one is written, and do not change the table meanwhile.
    */
-  *parts(rowsMax: number, lmdb: Storage, without: readonly StorageKey[]): Generator<RowPack, RowPack> {
+  *parts(rowsMax: number, without: readonly StorageKey[]): Generator<RowPack, RowPack> {
     const left = new Set(without.map((key) => this.#table.find(key)));
     const firstBytes = Math.min(this.bytes, PART_BYTES);
     let part = new RowPack(firstBytes);
@@ -124,7 +125,7 @@ export class Memtable {
       part = new RowPack(firstBytes);
     }
     for (const index of [this.#prefixedIndex, this.#index]) {
-      for (let at = index.copyTo(part, 0, rowsMax, lmdb); at !== undefined; at = index.copyTo(part, at, rowsMax, lmdb)) {
+      for (let at = index.copyTo(part, 0, rowsMax); at !== undefined; at = index.copyTo(part, at, rowsMax)) {
         yield part;
         part = new RowPack(part.end);
       }
@@ -159,13 +160,4 @@ export class Memtable {
     }
     return undefined;
   }
-}
-
-/** The kinds that a range may contain; `end` is exclusive. If the range lies within one partition, they are those behind the prefix. */
-function kindsIn(from: StorageKey, to: StorageKey): [first: number, end: number, isPrefixed: boolean] {
-  const isPrefixed = prefixBytesOf(from) > 0 && prefixBytesOf(to) > 0 && from.charCodeAt(1) === to.charCodeAt(1);
-  const at = isPrefixed ? PREFIX_BYTES : 0;
-  // A range usually ends at the first byte of the next kind, and then contains no key of that kind.
-  const end = to === "" ? 0 : to.charCodeAt(at) + (to.length > at + 1 ? 1 : 0);
-  return [from === "" ? 0 : from.charCodeAt(at), end, isPrefixed];
 }

@@ -3,17 +3,12 @@
  *
  * A damaged row that a newer row replaces is skipped, because overwriting is how damage is repaired.
  */
-import { assert } from "../../core/errors.ts";
 import type { Storage, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
-import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import { after, pageOf, readPage, rowsIn, type RowOrDamage } from "../../core/rows/walk.ts";
 import type { KeysWanted, Memtable } from "./memtable.ts";
-
-type Row = StoragePage["rows"][number];
 
 /** Each memtable key costs one lookup in the storage; this many take a few milliseconds. */
 const COUNTED_ABOVE_MAX = 2_000;
-
-const STEP_ROWS_MAX = 1_024;
 
 /** Passing fewer rows than this is not worth remembering. */
 const SHADOWED_ROWS_MIN = 8;
@@ -63,15 +58,8 @@ export class Overlaid {
   /** If `isBack` is true, returns the last rows of the range, in descending order. */
   page(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
     if (!this.#tables.some((table) => table.mayKnow(from, to)) && !this.#hidden.some((key) => from <= key && key < to))
-      return this.#read(from, to, limit, isBack);
-    const rows: Row[] = [];
-    for (const row of this.#rows(from, to, isBack, () => limit + 1 - rows.length)) {
-      // A damaged row also counts as a further row.
-      if (rows.length === limit) return { rows, more: true };
-      if (row instanceof DamagedRecordError) throw row;
-      rows.push(row);
-    }
-    return { rows, more: false };
+      return readPage(this.#below, from, to, limit, isBack);
+    return pageOf((wanted) => this.#rows(from, to, isBack, wanted), limit);
   }
 
   /** The storage's own count, corrected by the additions and removals in the memtables. */
@@ -103,9 +91,9 @@ export class Overlaid {
   }
 
   /** Merges both sources in step, so that neither is read beyond the page. `wanted`: the number of rows still needed. */
-  *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
+  *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<RowOrDamage, undefined> {
     const above = this.#keysAbove(from, to, { isBack });
-    const under = this.#rowsBelow(...this.#shadowed.narrow(from, to, isBack), isBack, wanted);
+    const under = rowsIn(this.#below, ...this.#shadowed.narrow(from, to, isBack), isBack, wanted);
     let [isFirstRun, passed] = [true, 0];
     for (let high = above.next().value, low = under.next().value; high !== undefined || low !== undefined;) {
       if (low === undefined || (high !== undefined && (isBack ? high >= low.key : high <= low.key))) {
@@ -137,40 +125,4 @@ export class Overlaid {
     for (const table of this.#tables) if (table.knows(key)) return true;
     return this.#hidden.includes(key);
   }
-
-  /** The storage's rows, including damaged ones. Reads grow larger when many rows turn out to be removed. */
-  *#rowsBelow(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<Row | DamagedRecordError, undefined> {
-    for (let step = 1; from < to; step = Math.min(2 * step, STEP_ROWS_MAX)) {
-      const { rows, more, damage } = this.#partBelow(from, to, Math.max(step, wanted()), isBack);
-      yield* rows;
-      if (damage !== undefined) yield damage;
-      if (!more) return undefined;
-      const last = damage?.key ?? rows.at(-1)!.key;
-      if (isBack) to = last;
-      else from = after(last);
-    }
-    return undefined;
-  }
-
-  /** Some rows of the range, up to the first damaged one. */
-  #partBelow(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage & { readonly damage?: DamagedRecordError } {
-    try {
-      return this.#read(from, to, limit, isBack);
-    } catch (damage) {
-      if (!(damage instanceof DamagedRecordError)) throw damage;
-      const { rows } = isBack ? this.#read(after(damage.key), to, limit, true) : this.#read(from, damage.key, limit, false);
-      return { rows, more: true, damage };
-    }
-  }
-
-  #read(from: StorageKey, to: StorageKey, limit: number, isBack: boolean): StoragePage {
-    if (!isBack) return this.#below.range(from, to, limit);
-    assert(this.#below.rangeBack !== undefined, "the storage under the WAL supports rangeBack");
-    return this.#below.rangeBack(from, to, limit);
-  }
-}
-
-/** The smallest key that is greater than this one. */
-function after(key: StorageKey): StorageKey {
-  return `${key}\0`;
 }

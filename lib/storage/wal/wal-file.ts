@@ -2,13 +2,10 @@
  * The file that holds the WAL.
  *
  * It is extended with zeros ahead of the writes, because a write past the end of a file must also wait for the file system's metadata.
- *
- * A burst makes it longer than format 2 allows. The folder is marked as format 3 before that, and as format 2 again after truncation.
  */
 import { constants, open, readFile, type FileHandle } from "node:fs/promises";
 import { dirname } from "node:path";
 import { assert } from "../../core/errors.ts";
-import { LONG_WAL_FORMAT, markFormat, STORAGE_FORMAT } from "../folder.ts";
 import { shrinkBallastUntil } from "../ballast.ts";
 import { syncFolder } from "../fsync.ts";
 import { freeBytes } from "../lmdb/free-space.ts";
@@ -74,10 +71,8 @@ class WalFile implements WalMedium {
   async lengthen(): Promise<boolean> {
     try {
       if (freeBytes(this.#path) < LENGTHEN_FREE_BYTES) return false;
-      if (this.#isLong) return true;
-      await markFormat(dirname(this.#path), LONG_WAL_FORMAT);
     } catch {
-      // A long WAL only improves speed, and clients may hold all file descriptors. The next write reports a failing disk.
+      // A long WAL only improves speed. The next write reports a failing disk.
       return false;
     }
     return (this.#isLong = true);
@@ -90,8 +85,6 @@ class WalFile implements WalMedium {
       this.#size = SHORT_WAL_BYTES;
     }
     this.#isLong = false;
-    // A failure is harmless: format 3 also allows a short WAL.
-    await markFormat(dirname(this.#path), STORAGE_FORMAT).catch(() => undefined);
   }
 
   async close(): Promise<void> {

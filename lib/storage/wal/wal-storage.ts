@@ -53,8 +53,6 @@ export interface WalOptions extends CheckpointTarget {
   readonly damaged: (detail: string) => ConcordError;
   readonly failed: (cause: unknown) => ConcordError;
   readonly limits?: WalLimits;
-  /** Called before batches are written. They wait for the promise, if there is one. */
-  readonly beforeWrite?: (batches: readonly StorageBatch[]) => Promise<void> | undefined;
 }
 
 export interface WalStorage extends Storage {
@@ -260,8 +258,6 @@ class LoggedStorage implements WalStorage {
     const batches = group.map(({ batch }) => batch);
     const rowsBytes = group.reduce((sum, waiting) => sum + waiting.rowsBytes, 0);
     if (rowsBytes === 0) return;
-    const preparation = this.#target.beforeWrite?.(batches);
-    if (preparation !== undefined) await preparation;
     const bytes = WAL_HEADER_BYTES + rowsBytes;
     const { recordBytesMax, segmentBytes } = this.#limits;
     if (this.#bypassesWal(batches, bytes)) return this.#writeToLmdb(batches);
