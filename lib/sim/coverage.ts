@@ -5,7 +5,7 @@
 
 /** A fault is counted when it takes effect, not when it is planned. */
 const FAULTS = [
-  ...["loss", "duplicate", "reorder", "delay", "stale-sketch", "cut-one-way", "cut-asymmetric", "split", "unreachable"],
+  ...["loss", "duplicate", "reorder", "delay", "stale-sketch", "cut-one-way", "cut-asymmetric", "split", "unreachable", "stream-reset"],
   ...["crash-lost", "crash-kept", "fast-restart", "restart-empty", "restart-copy", "restart-lost-entries"],
   ...["disk-failed", "disk-full", "slow-disk", "pause", "clock-hour", "clock-back", "forged", "different-peers"],
   ...["restart-flipped-bits", "flip-bits", "one-side", "restart-twin", "late-start", "spelled-peers"],

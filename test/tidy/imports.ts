@@ -120,6 +120,7 @@ export const libraries: Readonly<Record<string, string | readonly string[]>> = {
   "node-cron": "lib/runtime/cron.ts",
   "object-hash": "lib/core/data/digest.ts",
   undici: ["lib/net/transport/", "lib/agree/client/endpoint.ts"],
+  ws: ["lib/net/transport/stream.ts", "lib/net/listener/peer-streams.ts"],
   valibot: ["lib/api/http/v1/", "lib/server/forwarding/schemas.ts"],
   "@bufbuild/protobuf": "lib/api/grpc/",
   "@connectrpc/connect": "lib/api/grpc/",

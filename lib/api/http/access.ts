@@ -11,7 +11,7 @@ import type { IncomingMessage } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Next } from "hono";
 import { nonLocalReason, type NonLocalReason, type OwnMachineOptions } from "../../net/auth/own-machine.ts";
-import { isSigned } from "../../net/auth/signature.ts";
+import { digestOf, isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
 import type { Seal, Verifier } from "../../net/auth/verifier.ts";
 import { rawUrl, type HttpContext, type Middleware } from "./exchange/context.ts";
@@ -27,6 +27,8 @@ export interface Access {
   isTokenRevoked(incoming: IncomingMessage): boolean;
   /** The reason to deny a read or a write, or undefined to allow it. For gRPC calls, which have no routes. */
   denialFor(incoming: IncomingMessage, effect: "read" | "write"): Pick<Denial, "status" | "problem"> | undefined;
+  /** Checks a frame on the connection that `incoming` has opened, as for POST /peer. Returns undefined to deny it. */
+  sealFor(incoming: IncomingMessage, authorization: string, frame: Uint8Array): Seal | undefined;
   /** The middleware for one route. */
   authorize(match: RouteMatch): Middleware;
 }
@@ -96,6 +98,12 @@ export function createAccess(options: AccessOptions): Access {
       const denial = checkClient(options, incoming, effect === "write" ? "rw" : "ro");
       if (denial !== undefined) onDenied(incoming.socket.remoteAddress ?? "a closed connection", denial.problem);
       return denial;
+    },
+    sealFor(incoming, authorization, frame) {
+      if (certificates && checkCertificate(incoming) !== undefined) return undefined;
+      if (verifier === undefined) return () => "";
+      const verdict = verifier.check(authorization, { method: "POST", path: "/peer", from: incoming.headers.from ?? "" });
+      return verdict.kind === "peer" && verdict.digest === digestOf(frame) ? verdict.seal : undefined;
     },
     authorize: (match) => async (c, next) => {
       const { incoming } = c.env;

@@ -17,7 +17,7 @@ import { UnreadBudget } from "./exchange/unread-budget.ts";
 import { createBodies } from "./exchange/body.ts";
 import { createOperatorRoutes, createPrimaryRoute, type Health, type Maintenance } from "./operator.ts";
 import { createPageRoute } from "./page-route.ts";
-import { createPeerRoute, type PeerInbox } from "./peer/peer.ts";
+import { createPeerRoutes, type PeerInbox } from "./peer/peer.ts";
 import { createRingPeerRoutes } from "./peer/ring.ts";
 import { createRouteMeters } from "./route-meters.ts";
 import { isV1, ROUTES, type Handlers, type Route, type RouteMatch } from "./routes.ts";
@@ -118,7 +118,7 @@ function bindRoutes(deps: AppDeps): (route: Route) => Handler {
     store: createStoreRoutes(keyspace, deps.hash, deps.takePairs, bodies),
     key: createKeyRoutes(keyspace, bodies),
     join: createJoinRoute(deps.members, bodies),
-    peer: createPeerRoute(deps.inbox, bodies),
+    peer: createPeerRoutes(deps.inbox, bodies, deps.access),
     ring: createRingPeerRoutes(ring, bodies),
     operator: createOperatorRoutes(kv, deps.health, deps.maintenance, about),
     primary: createPrimaryRoute(deps.primary),

@@ -22,7 +22,7 @@ export interface Handlers {
   readonly store: ReturnType<typeof createStoreRoutes>;
   readonly key: ReturnType<typeof createKeyRoutes>;
   readonly join: Handler;
-  readonly peer: Handler;
+  readonly peer: { readonly message: Handler; readonly stream: Handler };
   readonly ring: ReturnType<typeof createRingPeerRoutes>;
   readonly operator: ReturnType<typeof createOperatorRoutes>;
   readonly primary: Handler;
@@ -67,7 +67,8 @@ export type Route = BaseRoute | DescribedRoute;
 export const ROUTES: readonly Route[] = [
   // For other nodes, including those that only speak the base protocol.
   { method: "GET",    path: "/ping",         who: "anybody",        urgent: true, handle: ({ store }) => store.ping },
-  { method: "POST",   path: "/peer",         who: "peer",           urgent: true, handle: ({ peer }) => peer },
+  { method: "POST",   path: "/peer",         who: "peer",           urgent: true, handle: ({ peer }) => peer.message },
+  { method: "GET",    path: "/peer/stream",  who: "peer",           urgent: true, handle: ({ peer }) => peer.stream },
   { method: "POST",   path: "/replicate",    who: "peer or writer", readsBeforeWriting: true, handle: ({ store }) => store.replicate },
   { method: "GET",    path: "/peer/ring/copies", who: "peer", urgent: true, handle: ({ ring }) => ring.copies },
   { method: "POST",   path: "/peer/ring/backup", who: "peer", handle: ({ ring }) => ring.backup },

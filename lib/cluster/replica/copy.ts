@@ -1,4 +1,5 @@
 /** This node's copy of one partition: its store, and the pushes, reads, repairs, expiry and scrubs that work on that store. */
+import type { Context } from "../../core/data/context.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -10,6 +11,7 @@ import type { Membership } from "../membership/membership.ts";
 import { Comparer } from "../repair/comparer.ts";
 import { Freeze } from "../repair/handoff.ts";
 import { damageFound, Puller, type PullerOptions } from "../repair/puller.ts";
+import { Postponement } from "../repair/postponement.ts";
 import { Pusher, type PusherOptions, type PushPeers } from "../repair/pusher.ts";
 import { Sketches } from "../repair/sketches.ts";
 import { SketchBuilder, Sweeper, type SweepOptions } from "./background-work.ts";
@@ -50,6 +52,7 @@ export class Copy {
   readonly sketches: Sketches;
   readonly scrubber: Scrubber;
   readonly puller: Puller;
+  readonly postponement: Postponement;
   readonly pusher: Pusher;
   readonly comparer: Comparer;
   readonly reads: Reads;
@@ -74,6 +77,7 @@ export class Copy {
     this.#sketchBuilder = new SketchBuilder(this.sketches);
     this.scrubber = new Scrubber(store, this.sketches, now);
     this.puller = new Puller(store, options, random, nextExchange, this.sketches);
+    this.postponement = new Postponement(store, options.pingEveryMs, () => membership.members().every(({ isUp }) => isUp));
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
     this.pusher = new Pusher(store, peers, options, nextExchange);
@@ -89,10 +93,10 @@ export class Copy {
     this.#sweeper = new Sweeper(store, this.pusher, options, collections);
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);
-    const { sketches, puller, comparer, freeze } = this;
+    const { sketches, puller, postponement, comparer, freeze } = this;
     this.#hides = options.hides;
     const [ownDots, reports] = [this.#ownDots, this.#reports];
-    this.#repairs = new RepairMessages({ store, membership, sketches, puller, comparer, ownDots, freeze, reports, options });
+    this.#repairs = new RepairMessages({ store, membership, sketches, puller, postponement, comparer, ownDots, freeze, reports, options });
   }
 
   /** The data is being handed off (repair/handoff.ts), so nothing may be added to it. */
@@ -131,6 +135,7 @@ export class Copy {
   }
 
   onMessage(message: CopyMessage, from: string, now: Now): Output[] {
+    if (message.kind === "push" || message.kind === "push-ack") this.postponement.onPush(now);
     switch (message.kind) {
       case "push":
         return this.#onPush(from, message, now);
@@ -149,10 +154,18 @@ export class Copy {
     }
   }
 
+  /** A ping has shown whether the peer's copy is equal. `seen`: its context, if the ping has it. */
+  onCompared(member: ClusterMember, isEqual: boolean, now: Now, seen?: Context): void {
+    this.pusher.onCompared(member, isEqual);
+    if (isEqual) this.postponement.onVerified(member.address, now);
+    this.postponement.onPing(member.address, seen, now);
+  }
+
   /** Cancels all work that waits for the peer. */
   onPeerDown(peer: string, now: Now): Output[] {
     const outputs = [...this.puller.onPeerDown(peer, now), ...this.comparer.onPeerDown(peer, now)];
     this.pusher.onPeerDown(peer);
+    this.postponement.reset();
     return [...outputs, ...this.reads.onPeerFailed(peer)];
   }
 

@@ -127,7 +127,7 @@ export class FullCopy implements Placement {
 
   onPing(ping: Ping, member: ClusterMember, now: Now): Output[] {
     const why = ping.extras?.ring === undefined ? undefined : "it runs with --copies and this node does not";
-    if (why === undefined) this.copy.pusher.onCompared(member, sameSummary(ping.summary, this.summary()));
+    if (why === undefined) this.copy.onCompared(member, sameSummary(ping.summary, this.summary()), now, ping.extras?.seen);
     return [...this.#node.members.noteLayout(member, ping, why), ...this.#leave.onPing(ping, member, now)];
   }
 
@@ -139,8 +139,13 @@ export class FullCopy implements Placement {
     return outputs;
   }
 
-  withExtras(outputs: Output[]): Output[] {
-    return this.#leave.withHandoff(outputs);
+  withExtras(outputs: Output[], now: Now): Output[] {
+    const withSeen = (output: Output): Output => {
+      if (!("message" in output) || (output.message.kind !== "ping" && output.message.kind !== "pong")) return output;
+      const seen = this.copy.postponement.contextToSend(now);
+      return seen === undefined ? output : { ...output, message: { ...output.message, extras: { ...output.message.extras, seen } } };
+    };
+    return this.#leave.withHandoff(outputs.some((output) => "message" in output) ? outputs.map(withSeen) : outputs);
   }
 
   endBatch(now: Now): Output[] {
@@ -149,6 +154,7 @@ export class FullCopy implements Placement {
 
   /** A peer that was down probably lacks more than this node, so the jitter gives it time to start its repair first. */
   onDiffers(member: ClusterMember, summary: Summary, isFirst: boolean, now: Now): void {
+    if (!isFirst && this.copy.postponement.explains(member.address, now)) return;
     this.copy.puller.schedule(member.address, isFirst && !member.wasMet, now, summary);
   }
 

@@ -100,7 +100,7 @@ export interface Placement extends DataListener {
   onPing(ping: Ping, member: ClusterMember, now: Now): Output[];
   onTick(now: Now): Output[];
   /** Adds this placement's fields to outgoing pings and pongs. */
-  withExtras(outputs: Output[]): Output[];
+  withExtras(outputs: Output[], now: Now): Output[];
   /** Pushes the writes of a batch. */
   endBatch(now: Now): Output[];
 }

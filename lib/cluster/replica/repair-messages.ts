@@ -10,6 +10,7 @@ import type { Store } from "../../core/store/store.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Comparer } from "../repair/comparer.ts";
 import type { Freeze } from "../repair/handoff.ts";
+import type { Postponement } from "../repair/postponement.ts";
 import { refusedOf, type Puller, type PullerStep } from "../repair/puller.ts";
 import type { Sketches } from "../repair/sketches.ts";
 import type { AnswerOptions } from "../repair/answer.ts";
@@ -23,6 +24,7 @@ export interface RepairMessagesDeps {
   readonly membership: Membership;
   readonly sketches: Sketches;
   readonly puller: Puller;
+  readonly postponement: Postponement;
   readonly comparer: Comparer;
   readonly freeze: Freeze;
   readonly ownDots: OwnDotsCheck;
@@ -69,7 +71,8 @@ export class RepairMessages {
     if (membership.find(from) !== undefined) puller.onAnswered(from, answer.more, now);
     // The request carries the peer's context. If it has dots that this node lacks, schedule a repair from the peer. Otherwise the peer will
     // probably be in sync once it has merged the last page.
-    if (membership.find(from)?.isUp === true && !store.context.covers(request.seen)) puller.schedule(from, false, now);
+    const isLacking = !store.context.covers(request.seen) && !this.#deps.postponement.explains(from, now);
+    if (membership.find(from)?.isUp === true && isLacking) puller.schedule(from, false, now);
     else if (!answer.more && request.bytesMax > 0) puller.postpone(from, now);
     return outputs;
   }
@@ -102,10 +105,12 @@ export class RepairMessages {
 
   /** Reports a step's changes, and starts the next repair if this one has ended. */
   afterPull(from: string, step: PullerStep, now: Now): Output[] {
-    const { puller, reports } = this.#deps;
+    const { puller, postponement, reports } = this.#deps;
     const outputs = [...reports.describe(from, step.merged, true), ...step.outputs];
-    const ended = step.outputs.some((output) => output.type === "event" && output.event.kind === "repair-ended");
-    if (ended) outputs.push(...puller.onTick(now));
-    return outputs;
+    const [receipt] = step.outputs.flatMap((one) => (one.type === "event" && one.event.kind === "repair-ended" ? one.event.receipt : []));
+    if (receipt === undefined) return outputs;
+    if (receipt.result === "joined") postponement.onVerified(receipt.peer, now);
+    else postponement.reset();
+    return [...outputs, ...puller.onTick(now)];
   }
 }

@@ -134,7 +134,7 @@ export class Replica {
       primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
     );
     const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(outputs)), now);
-    return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers)), now);
+    return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now), now);
   }
 
   /** Call after the last input of a write batch. Pushes the new writes, in one message per peer. */

@@ -74,11 +74,12 @@ export class Repairs {
       const sinceMs = copy.differsSinceMs.get(address) ?? monotonicMs;
       copy.differsSinceMs.delete(address);
       const isEqual = theirs.tag === copy.fingerprint;
-      copy.pusher.onCompared(member, isEqual);
+      copy.onCompared(member, isEqual, now);
       if (isEqual) copy.onEqual(member, now);
       else {
         differs = true;
-        if (isFirst || monotonicMs - sinceMs >= this.#options.pingEveryMs / 2) copy.puller.schedule(address, true, now, hintFrom(theirs));
+        const isLasting = monotonicMs - sinceMs >= this.#options.pingEveryMs / 2 && !copy.postponement.explains(address, now);
+        if (isFirst || isLasting) copy.puller.schedule(address, true, now, hintFrom(theirs));
         else copy.differsSinceMs.set(address, sinceMs);
       }
     }

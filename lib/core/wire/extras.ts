@@ -8,6 +8,8 @@
  * 0.1.0 rejects version 3, so the transport omits extras until a peer has shown that it can read them.
  */
 import { ByteReader, ByteWriter, malformed } from "../data/bytes.ts";
+import { readContext, writeContext } from "../data/codec.ts";
+import type { Context } from "../data/context.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
@@ -33,6 +35,8 @@ export interface Extras {
   readonly gap?: number | undefined;
   /** In the acknowledgement of a push: the process that holds the entries, as named in its pings. */
   readonly instance?: string | undefined;
+  /** In a ping, while writes flow: the sender's context (lib/cluster/repair/postponement.ts). */
+  readonly seen?: Context | undefined;
   /** In a ping: the sender's cluster identity. */
   readonly cluster?: ClusterGossip | undefined;
   /** In a ping: the sender's member list, or its hash. */
@@ -67,6 +71,9 @@ export interface NodeReport {
 
 export const REPORT_BYTES_MAX = 32 * 1024;
 
+/** A context with more incarnations and gaps would add over 3 KB to a ping. */
+export const SEEN_RANGES_MAX = 256;
+
 export const RECEIPTS_MAX = 256;
 const CHANNELS_MAX = 100_000;
 
@@ -90,6 +97,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   storesStreams: { number: 20, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   gap: { number: 24, write: (writer, gap) => writer.uint32(gap), read: (reader) => reader.uint32() },
   instance: { number: 25, write: (writer, instance) => writer.fixedChars(instance), read: (reader) => reader.fixedChars(8) },
+  seen: { number: 26, write: writeContext, read: (reader) => readContext(reader, SEEN_RANGES_MAX) },
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },

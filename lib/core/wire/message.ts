@@ -70,6 +70,8 @@ interface Row<M> {
   readonly isLong?: boolean;
   /** If several are queued for a peer, only the latest is useful. */
   readonly onlyLatest?: boolean;
+  /** It is frequent, may be repeated and has a small reply, so it uses the lasting connection (stream.ts). */
+  readonly isStreamed?: boolean;
   /** Writes everything except the trailing entries, which frame.ts handles. */
   write(writer: ByteWriter, message: M): void;
   /** `entries` is empty here, and is filled afterwards. */
@@ -90,7 +92,7 @@ export const MESSAGES = {
   }),
   /** From the node that accepted a write to all peers that hold the key. Handled in lib/cluster/replica/peer-entries.ts. */
   push: row<Push>({
-    ...{ number: 2, answer: "push-ack", onlyLatest: true },
+    ...{ number: 2, answer: "push-ack", onlyLatest: true, isStreamed: true },
     write: (writer, { context }) => writeContext(writer, context),
     read: (reader, exchange, entries) => ({ kind: "push", exchange, context: readContext(reader, PUSH_EXCEPTIONS_MAX), entries }),
   }),
@@ -149,7 +151,7 @@ export const MESSAGES = {
   }),
   /** Several times per failover time, to the peers whose pings show that they run with a primary (lib/cluster/primary/). */
   heartbeat: row<Heartbeat>({
-    ...{ number: 12, answer: "heartbeat-ack", onlyLatest: true },
+    ...{ number: 12, answer: "heartbeat-ack", onlyLatest: true, isStreamed: true },
     write: writeHeartbeat,
     read: (reader, exchange) => readHeartbeat(reader, "heartbeat", exchange),
   }),
@@ -179,6 +181,11 @@ const COPY_REPLIES = ["push-ack", "repair-answer", "read-answer"] as const;
 
 function copyRowOf(name: CopyMessage["kind"]): Row<CopyMessage> {
   return MESSAGES[name];
+}
+
+export function isStreamed(message: Message): boolean {
+  const kind = message.kind === "bundle" ? message.parts[0]?.message?.kind : message.kind;
+  return kind !== undefined && rowOf(kind).isStreamed === true;
 }
 
 /** The entries of a push, or of a bundle of pushes. Undefined for any other message. */

@@ -43,12 +43,22 @@ export class SigningSession {
     return response.status === 401 ? this.#exchangeOnce(line, body, send) : response;
   }
 
-  async #exchangeOnce(line: RequestLine, body: string | Uint8Array | undefined, send: SendSigned): Promise<SignedResponse> {
+  /** The Authorization header for a request whose response needs no check. Valid only after an exchange. */
+  authorize(line: RequestLine): string {
+    return this.#sign(line, undefined).authorization;
+  }
+
+  #sign(line: RequestLine, body: string | Uint8Array | undefined) {
     const key = this.#keys()[0] as KeyObject;
     const timeMs = Math.max(0, Math.round(this.#nowMs() + this.#aheadMs));
     const claim = { base: this.#base, timeMs, session: this.#session, count: this.#count++, digest: digestOf(body ?? "") };
     const mac = requestMac(key, claim, line);
-    const response = await send(line, body, writeAuthorization(claim, mac));
+    return { key, mac, authorization: writeAuthorization(claim, mac) };
+  }
+
+  async #exchangeOnce(line: RequestLine, body: string | Uint8Array | undefined, send: SendSigned): Promise<SignedResponse> {
+    const { key, mac, authorization } = this.#sign(line, body);
+    const response = await send(line, body, authorization);
     const expected = responseMac(key, mac, response.status, response.body);
     if (!sameMac(expected, response.seal)) throw new ConcordError("peer-failed", signatureProblem(response));
     if (response.status === 401) this.#applyChallenge(response.body);

@@ -1,6 +1,6 @@
 /**
- * The node's listener. It accepts connections, detects their protocol (protocol.ts), and hands each to the HTTP/1.1 server, the HTTP/2 server
- * or the Redis handler. Both HTTP servers pass their requests to the same Hono app (adapter.ts).
+ * The node's listener. It accepts connections, detects their protocol (protocol.ts), and hands each to the HTTP/1.1 server, the HTTP/2 server,
+ * the Redis handler or the receiver of peers' streams. Both HTTP servers pass their requests to the same Hono app (adapter.ts).
  *
  * - Node's default timeouts are minutes. Ours are seconds, so that slow clients cannot hold connections.
  * - The port is bound before the data is opened, so a port in use is reported at once. Requests that arrive in between wait.
@@ -28,6 +28,7 @@ import { Meter, MeteredResponse } from "./meter.ts";
 import { watchOpenFiles } from "./open-files.ts";
 import { createSlices } from "./overload.ts";
 import { respondToParserError, HEADERS_BYTES_MAX } from "./parser-error.ts";
+import { isPeerStream, PeerStreams } from "./peer-streams.ts";
 import { createDetector, isHttp2 } from "./protocol.ts";
 
 export interface HttpServerOptions {
@@ -135,7 +136,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
   );
   const handlers = createHandlers();
   const servers = createServers(handlers, meter, servedMax, options.idleMs);
-  const { http1, http2, connections, deadlines, detector } = servers;
+  const { http1, http2, streams, connections, deadlines, detector } = servers;
   const listener = createListener(tls, connectionsMax, servers, () => {
     meter.droppedConnections++;
     openFiles.onDropped();
@@ -159,7 +160,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
   return {
     meter,
     get connections() {
-      return connections.open.size + http2.connections + detector.pending.size;
+      return connections.open.size + http2.connections + streams.size + detector.pending.size;
     },
     port: bound,
     url: `${tls === undefined ? "http" : "https"}://${reachable(hostname)}:${bound}`,
@@ -178,6 +179,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
         if (connection.response === undefined) socket.destroy();
         else connection.closeAfterResponse();
       }
+      streams.closeWhenIdle();
       for (const socket of detector.pending) if ((socket as TLSSocket).authorized) socket.destroy();
     },
     abortResponses(matches) {
@@ -255,6 +257,8 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     },
   });
 
+  const streams = new PeerStreams({ app: () => handlers.app, meter, openingMsMax: HEADERS_TIMEOUT_MS, idleMs: idleMs ?? IDLE_MS });
+
   const detector = createDetector({
     silentMsMax: idleMs ?? SILENT_MS,
     firstLineMsMax: HEADERS_TIMEOUT_MS,
@@ -262,6 +266,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     onDetected(first, socket) {
       if (served() >= servedMax) excess.add(socket);
       if (isHttp2(first)) return http2.take(first, socket);
+      if (isPeerStream(first)) return streams.take(first, socket);
       if (handlers.handleOther(first, socket)) return;
       socket.pause().unshift(first);
       http1.emit("connection", socket);
@@ -269,7 +274,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
       socket.resume().read();
     },
   });
-  return { http1, http2, connections, deadlines, detector, slices };
+  return { http1, http2, streams, connections, deadlines, detector, slices };
 }
 
 function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: number, message: string): void {
@@ -304,7 +309,7 @@ function createListener(tls: TlsTexts | undefined, connectionsMax: number, { det
 }
 
 /** Stops accepting connections, lets running requests finish, and closes whatever is left at the deadline. */
-async function drain(listener: Server, { http1, http2, connections, detector }: Servers, deadlineMs: number): Promise<void> {
+async function drain(listener: Server, { http1, http2, streams, connections, detector }: Servers, deadlineMs: number): Promise<void> {
   // Announced to clients, or they would send their next request on a connection that is being closed.
   connections.beginShutdown();
   http2.beginShutdown();
@@ -313,10 +318,12 @@ async function drain(listener: Server, { http1, http2, connections, detector }: 
   const sweep = (): void => {
     const waitedMs = performance.now() - startedMs;
     http1.closeIdleConnections();
+    streams.closeWhenIdle();
     if (waitedMs >= Math.min(LAST_REQUEST_MS, deadlineMs)) for (const socket of detector.pending) socket.destroy();
     if (waitedMs < deadlineMs) return;
     http1.closeAllConnections();
     http2.end();
+    streams.closeAll();
   };
   const timer = setInterval(sweep, 20);
   sweep();

@@ -7,6 +7,8 @@
  * A peer whose machine or process refuses the request is reported as `unreachable` immediately. A peer that accepts the request and stays
  * silent is left to the failure detector. The transport only aborts such a request to free its resources.
  *
+ * Pushes and heartbeats use a lasting connection instead, where the peer offers one (stream.ts).
+ *
  * A peer without a `/peer` route is a base-protocol node, and its messages are passed to base-peer.ts. With a cluster key, requests are
  * signed and unsigned responses are rejected (lib/net/auth/signing-session.ts), which excludes base-protocol nodes.
  */
@@ -16,14 +18,16 @@ import { SigningSession, type SignedResponse } from "../auth/signing-session.ts"
 import type { TlsTexts } from "../auth/tls-files.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { decodeSteps, runDeferred } from "../../core/wire/frame.ts";
-import { rowOf, type Message } from "../../core/wire/message.ts";
+import { isStreamed, rowOf, type Message } from "../../core/wire/message.ts";
 import { PAGES_FOLLOW } from "../../core/wire/pages.ts";
+import { STREAM_FRAME_BYTES_MAX, STREAM_HEADER, STREAM_PATH } from "../../core/wire/stream.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import { connectorOf } from "./connector.ts";
 import { requestOf, type Exchange } from "./frame-request.ts";
 import { reasonOf, wasStale } from "./http-reason.ts";
 import { nextStreamedPage, PageStream, readWhole, type BodyReadable, type Paging } from "./pages.ts";
 import { inChunks, IdleTimeout, type OnProgress } from "./idle-timeout.ts";
+import { PeerStream, StreamClosed } from "./stream.ts";
 
 export interface HttpTransportOptions {
   /** The base URL under which the peers know this node. */
@@ -94,6 +98,7 @@ const BASE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
 
 interface Peer extends Paging {
   readonly pool: Pool;
+  readonly stream: PeerStream;
   /** The path of the base URL, without a trailing slash. */
   readonly path: string;
   /** Signs the requests. Undefined without a cluster key. */
@@ -112,6 +117,7 @@ interface Peer extends Paging {
 interface Paged {
   /** Set instead of the body if the response is a stream of pages. */
   readonly rest?: BodyReadable;
+  readonly offersStream?: boolean;
 }
 
 export function createHttpTransport(options: HttpTransportOptions): HttpTransport {
@@ -124,11 +130,8 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     let peer = peers.get(address);
     if (peer !== undefined && peer.tls === options.tls?.()) return peer;
     // Renewed certificates need a new pool. Running requests finish on the old one.
-    void peer?.pool.close();
-    peer = openPeer(address, options);
-    peer.pool.on("disconnect", (_origin, _targets, error) => {
-      if (!closed && isHangUp(error)) listeners?.hungUp?.(address);
-    });
+    if (peer !== undefined) closePeer(peer);
+    peer = openPeer(address, options, () => void (closed || listeners?.hungUp?.(address)));
     peers.set(address, peer);
     if (peers.size > PEERS_MAX) dropIdle(peers);
     return peer;
@@ -163,12 +166,17 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       if (received) peer.lastReceivedMs = performance.now();
       listeners?.moving?.(to, exchangeNumber, received);
     };
-    const attempt = () =>
-      retryStale(() => exchange(peer, requestOf(message, peer, options.address), (received) => moving(message.exchange, received)));
-    let response = await attempt();
+    const onMoving: OnProgress = (received) => moving(message.exchange, received);
+    let request = requestOf(message, peer, options.address);
+    const attempt = () => retryStale(() => exchange(peer, request, onMoving));
+    const mayStream = isStreamed(message) && peer.readsExtras === true;
+    const streamed = mayStream && peer.stream.isReady ? await sendOnStream(peer, request, onMoving) : undefined;
+    let response: PeerResponse & Paged = streamed ?? (await attempt());
+    if (mayStream && response.offersStream === true) peer.stream.open();
     if (response.status === 400 && peer.readsExtras) {
       // The peer may have been downgraded to a version without extras.
       peer.readsExtras = false;
+      request = requestOf(message, peer, options.address);
       response = await attempt();
     }
     peer.isBase = BASE_STATUSES.has(response.status);
@@ -222,11 +230,13 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       }
     },
     disconnect(to) {
-      void peers.get(to)?.pool.close();
+      const peer = peers.get(to);
+      if (peer !== undefined) closePeer(peer);
       peers.delete(to);
     },
     async close() {
       closed = true;
+      for (const { stream } of peers.values()) stream.end();
       await Promise.all([...peers.values()].map(({ pool }) => pool.destroy()));
     },
   };
@@ -241,7 +251,7 @@ const JSON_HEADERS = { "content-type": "application/json" };
 const NO_BODY = new Uint8Array(0);
 
 /** Throws `invalid`, because an address learned from a ping can be any string. */
-function openPeer(address: string, { timeoutMs, keys, tls: currentTls }: HttpTransportOptions): Peer {
+function openPeer(address: string, { address: from, timeoutMs, keys, tls: currentTls }: HttpTransportOptions, onHungUp: () => void): Peer {
   if (!/^https?:/i.test(address) || !URL.canParse(address)) throw new ConcordError("invalid", "its address is not an HTTP URL");
   const url = new URL(address);
   const tls = currentTls?.();
@@ -258,8 +268,31 @@ function openPeer(address: string, { timeoutMs, keys, tls: currentTls }: HttpTra
   });
   const session = keys === undefined ? undefined : new SigningSession(keys);
   const path = url.pathname.replace(/\/$/, "");
-  const peer: Peer = { pool, path, session, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
+  pool.on("disconnect", (_origin, _targets, error) => isHangUp(error) && onHungUp());
+  const headers = () => ({ from, ...(session && { authorization: session.authorize({ method: "GET", path: STREAM_PATH, from }) }) });
+  const stream = new PeerStream({ url: url.origin + path + STREAM_PATH, tls, timeoutMs, idleMs: KEEP_ALIVE_MS, headers, onHungUp });
+  const peer: Peer = { pool, stream, path, session, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
   return peer;
+}
+
+function closePeer({ pool, stream }: Peer): void {
+  void pool.close();
+  stream.end();
+}
+
+/** Returns undefined if the frame must travel as a request: it is too large, or the connection has closed. */
+async function sendOnStream(peer: Peer, { method, path, headers, body }: Exchange, onMoving: OnProgress): Promise<PeerResponse | undefined> {
+  if (!(body instanceof Uint8Array) || body.length > STREAM_FRAME_BYTES_MAX) return undefined;
+  const send = (signature: string) => peer.stream.request(body, signature, () => onMoving(true));
+  const line = { method, path, from: headers["from"] ?? "" };
+  try {
+    const response = await (peer.session?.exchange(line, body, (_line, _body, authorization) => send(authorization)) ?? send(""));
+    peer.lastReceivedMs = performance.now();
+    return response;
+  } catch (error) {
+    if (error instanceof StreamClosed) return undefined;
+    throw error;
+  }
 }
 
 async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, timeout: IdleTimeout): Promise<SignedResponse & Paged> {
@@ -267,7 +300,7 @@ async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, t
   const response = await peer.pool.request({ method, path: peer.path + path, signal, ...inChunks(headers, body, timeout) });
   const isBusy = response.headers["retry-after"] !== undefined;
   const seal = String(response.headers["authentication-info"] ?? "");
-  const head = { status: response.statusCode, isBusy, seal };
+  const head = { status: response.statusCode, isBusy, seal, offersStream: response.headers[STREAM_HEADER] !== undefined };
   peer.lastReceivedMs = performance.now();
   if (
     response.statusCode === 200 &&
@@ -280,9 +313,10 @@ async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, t
 
 /** Closes the oldest pool that has no request in flight. */
 function dropIdle(peers: Map<string, Peer>): void {
-  for (const [address, { pool, inFlight, pages }] of peers) {
+  for (const [address, { pool, stream, inFlight, pages }] of peers) {
     if (inFlight > 0 || pages?.isFinished === false) continue;
     peers.delete(address);
+    stream.end();
     void pool.destroy();
     return;
   }

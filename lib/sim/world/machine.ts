@@ -363,6 +363,10 @@ export class Machine implements Receiver {
     this.whenAwake(() => (this.#running?.reversePolling ?? this.#running?.node)?.unreachable(this.#spelling.lastOf(to), why));
   }
 
+  hungUp(to: string): void {
+    this.whenAwake(() => this.#running?.node.hungUp(this.#spelling.lastOf(to)));
+  }
+
   #begin(data: NodeData, storage: ReturnType<Disk["open"]>, random: Prng, fate: DiskFate): void {
     const { name } = this;
     const { count, rebuilt, healed, partitions } = data;

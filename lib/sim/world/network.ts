@@ -7,7 +7,7 @@
 import { decodeSiblings } from "../../core/data/codec.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import { decodeFrame, encodeFrame, FRAME_BYTES_MAX } from "../../core/wire/frame.ts";
-import { rowOf, type CopyMessage, type Message } from "../../core/wire/message.ts";
+import { isStreamed, rowOf, type CopyMessage, type Message } from "../../core/wire/message.ts";
 import { WAIT_MS } from "../../core/wire/transport.ts";
 import type { Disk } from "./disk.ts";
 import { StreamedRepairs } from "./streamed-repairs.ts";
@@ -24,6 +24,7 @@ export interface Receiver {
   /** Delivers a reverse poll. Returns false if no node is running there. */
   deliverReversePoll(from: string, message: Message, answer: PollCallback): boolean;
   unreachable(to: string, why: string): void;
+  hungUp(to: string): void;
 }
 
 /** The longest time that any request can be in flight. */
@@ -83,7 +84,11 @@ export class Network {
   }
 
   send(from: string, to: string, message: Message): void {
-    if (!this.#isBlocked(from, to)) return this.#transmit(from, to, message, true);
+    if (!this.#isBlocked(from, to)) {
+      this.#transmit(from, to, message, true);
+      if (isStreamed(message) && this.#hits("loss", this.#linkOf(from, to))) this.#resetStream(from, to, message);
+      return;
+    }
     const { events, coverage } = this.#world;
     events.after(this.#linkOf(from, to).prng.skewed(1, 1_000), () => {
       coverage.count("one-side");
@@ -110,6 +115,13 @@ export class Network {
       coverage.count("visited");
       if (this.#receivers.get(to)?.deliverReversePoll(from, arrived, answer) !== true) end("failed");
     });
+  }
+
+  /** The lasting connection breaks before or after it has delivered the message, which the transport then repeats as a request. */
+  #resetStream(from: string, to: string, message: Message): void {
+    this.#world.coverage.count("stream-reset");
+    this.#transmit(from, to, message, true);
+    this.#world.events.after(this.#linkOf(from, to).prng.skewed(1, 1_000), () => this.#receivers.get(from)?.hungUp(to));
   }
 
   #isBlocked(from: string, to: string): boolean {

@@ -1,12 +1,13 @@
-/** A barrier counts a peer only when it holds every write, whatever happens to the pushes. */
+/** A barrier counts a peer only when it holds every write, whatever happens to the pushes. Repairs wait while pushes do their work. */
 import test from "ava";
+import { POSTPONED_MS_MAX } from "../../../lib/cluster/repair/postponement.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type TestReplicaOptions } from "../../support/driven-nodes.ts";
 
-/** Node a writes. Its pushes stay in `held` until the test delivers them. */
-async function startPair(options: TestReplicaOptions = {}) {
+/** Pushes stay in `held` until the test delivers them. */
+function createHoldingNetwork() {
   const [clock, below] = [createClock(), createMemoryNetwork()];
   const held: (() => void)[] = [];
   const transport = (from: string) => ({
@@ -16,7 +17,13 @@ async function startPair(options: TestReplicaOptions = {}) {
       else send();
     },
   });
-  const shared = { ...options, peers: ["a", "b"], clock, network: { ...below, transport } };
+  return { clock, held, network: { ...below, transport } };
+}
+
+/** Node a writes. */
+async function startPair(options: TestReplicaOptions = {}) {
+  const { clock, held, network } = createHoldingNetwork();
+  const shared = { ...options, peers: ["a", "b"], clock, network };
   const [a, b] = [await createDrivenNode("a", shared), await createDrivenNode("b", shared)];
   const tick = async (nodes = [a, b]): Promise<void> => {
     clock.advance(1_000);
@@ -83,4 +90,50 @@ test("after an overflow the peer counts for later writes at once, and for all wh
     await deliver();
   }
   t.deepEqual([b.kv.get("k1") === undefined, all()], [false, 1]);
+});
+
+/** Three nodes. In each round a writes, pings are exchanged while its push is held back, and the push then arrives. */
+async function startBusyTrio() {
+  const { clock, held, network } = createHoldingNetwork();
+  const options = { peers: ["a", "b", "c"], clock, network, pingEveryMs: 1_000, jitterMs: 0 };
+  const nodes = [await createDrivenNode("a", options), await createDrivenNode("b", options), await createDrivenNode("c", options)] as const;
+  const ping = async (): Promise<void> => {
+    for (const { node } of nodes) node.tick();
+    await flushMicrotasks();
+  };
+  const deliver = async (): Promise<void> => {
+    for (const send of held.splice(0)) send();
+    await flushMicrotasks();
+  };
+  let written = 0;
+  const write = () => nodes[0].kv.write([{ key: `k${written++}`, value: Buffer.from("1") }]);
+  const round = async (): Promise<void> => {
+    clock.advance(500);
+    await write();
+    await deliver();
+    clock.advance(500);
+    await write();
+    await ping();
+    await deliver();
+  };
+  await ping();
+  const repairs = () => nodes.reduce((sum, { events }) => sum + events.filter(({ kind }) => kind === "repair-started").length, 0);
+  return { nodes, clock, round, repairs };
+}
+
+test("no repair runs while pushes explain the difference, until the digests are due to be verified", async (t) => {
+  const { clock, round, repairs } = await startBusyTrio();
+  for (let n = 0; n < 10; n++) await round();
+  t.is(repairs(), 0);
+  clock.advance(POSTPONED_MS_MAX);
+  for (let n = 0; n < 3; n++) await round();
+  t.true(repairs() > 0);
+});
+
+test("a write that no push carries is repaired within three pings, also under load", async (t) => {
+  const { nodes, round } = await startBusyTrio();
+  for (let n = 0; n < 3; n++) await round();
+  await nodes[2].kv.write([{ key: "unpushed", value: Buffer.from("1") }], { local: true });
+  for (let n = 0; n < 3; n++) await round();
+  t.true(nodes.every(({ kv }) => kv.get("unpushed") !== undefined));
 });

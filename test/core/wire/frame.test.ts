@@ -7,6 +7,7 @@ import test from "ava";
 import fc from "fast-check";
 import { ByteWriter } from "../../../lib/core/data/codec.ts";
 import { Context } from "../../../lib/core/data/context.ts";
+import { wholeContext } from "../../../lib/core/data/relative-context.ts";
 import { decodeFrame, decodeSteps, encodeFrame, encodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../../lib/core/wire/frame.ts";
 import { PROTOCOL_VERSION, type Message } from "../../../lib/core/wire/message.ts";
 import { framed } from "../../support/frames.ts";
@@ -40,7 +41,8 @@ test("every kind of message: round trip", (t) => {
 
 test("encoding and decoding a large frame in steps gives the same result as doing it at once", async (t) => {
   const entries = Array.from({ length: 2_000 }, (_, n) => ({ key: `k${n}`, record: Buffer.from(`${n}`), gone: [] }));
-  const push: Message = { kind: "push", exchange: 1, entries, context: new Context() };
+  const rest = { covered: new Context(), more: true, namesDeletions: false, context: wholeContext(new Context()) };
+  const page: Message = { kind: "repair-answer", exchange: 1, entries, ...rest };
   const turns: number[] = [];
   const counted = async <T>(steps: Parameters<typeof runDeferred<T>>[0]): Promise<T> => {
     let count = 1;
@@ -51,10 +53,10 @@ test("encoding and decoding a large frame in steps gives the same result as doin
     turns.push(count);
     return done;
   };
-  const frame = await counted(encodeSteps(push));
-  t.deepEqual(frame, encodeFrame(push));
+  const frame = await counted(encodeSteps(page));
+  t.deepEqual(frame, encodeFrame(page));
   const decoded = await counted(decodeSteps(frame));
-  t.true(decoded.ok && decoded.message.kind === "push" && decoded.message.entries.length === 2_000);
+  t.true(decoded.ok && decoded.message.kind === "repair-answer" && decoded.message.entries.length === 2_000);
   t.deepEqual(turns, [4, 4]);
   frame[frame.length - 20]! ^= 1;
   t.false((await runDeferred(decodeSteps(frame), setImmediate)).ok);

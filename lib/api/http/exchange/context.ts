@@ -1,6 +1,7 @@
 /** Hono's context as the node uses it: what the server passes to the app, and what middleware passes to a handler. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { Hono, type Context, type MiddlewareHandler } from "hono";
+import type { Envelope } from "../../../core/wire/stream.ts";
 import type { Routed } from "../../../net/listener/meter.ts";
 import type { Pipelined } from "../../../net/listener/pipelining.ts";
 import type { ErrorFormat, HttpError } from "./errors.ts";
@@ -17,9 +18,14 @@ export interface Bindings {
   readonly isInProcess?: boolean;
   /** Set when the node has its own listener. */
   readonly load?: ListenerLoad;
+  /** Set for the request that opens a peer's lasting connection. Without a call, the connection is refused. */
+  readonly acceptStream?: (handler: StreamHandler) => void;
   /** Set when peers and clients use separate ports. */
   readonly port?: { readonly serves: "clients" | "peers"; readonly other: number };
 }
+
+/** Answers one request of such a connection. A rejection closes the connection. */
+export type StreamHandler = (request: Envelope) => Promise<Omit<Envelope, "number">>;
 
 export interface ListenerLoad {
   /** The 503 to send when the listener is over its limits. */

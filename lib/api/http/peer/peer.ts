@@ -1,15 +1,18 @@
 /**
- * POST /peer: receives a message from another node as one binary frame, and replies with frames.
+ * POST /peer: receives a message from another node as one binary frame, and replies with frames. GET /peer/stream opens a lasting connection
+ * for the most frequent of these messages (core/wire/stream.ts).
  *
  * Unlike client routes it does not wait for the first round of pings, because that round consists of these messages.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
-import { decodeFrame, encodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../../core/wire/frame.ts";
+import { decodeFrame, encodeFrame, encodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../../core/wire/frame.ts";
 import { EXTRAS_HEADER } from "../../../core/wire/extras.ts";
-import { withoutExtras, type Message, type Ping, type RepairRequest } from "../../../core/wire/message.ts";
+import { isStreamed, rowOf, withoutExtras, type Message, type Ping, type RepairRequest } from "../../../core/wire/message.ts";
 import { PAGES_FOLLOW, PAGES_WANTED, canStream } from "../../../core/wire/pages.ts";
 import { POLL_HEADERS } from "../../../core/wire/transport.ts";
-import type { Handler } from "../exchange/context.ts";
+import { STREAM_HEADER } from "../../../core/wire/stream.ts";
+import type { Seal } from "../../../net/auth/verifier.ts";
+import { namedHandlers, type Handler, type StreamHandler } from "../exchange/context.ts";
 import { HttpError, RETRY } from "../exchange/errors.ts";
 import { respond, respondWithStream } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
@@ -36,21 +39,22 @@ export interface ReversePollInbox {
   acceptReply(reply: Message): boolean;
 }
 
+/** The part of the access control that checks the frames of a lasting connection. */
+interface FrameAccess {
+  sealFor(incoming: IncomingMessage, authorization: string, frame: Uint8Array): Seal | undefined;
+}
+
 const FRAME_TYPE = "application/octet-stream";
 
-/** The kinds that a peer may initiate. All others are replies. */
-const REQUESTS: ReadonlySet<Message["kind"]> = new Set([
-  "ping",
-  "push",
-  "repair-request",
-  "read-request",
-  "publish",
-  "bundle",
-  "heartbeat",
-]);
+/** A peer may initiate it. All other messages are replies. */
+function isRequest({ kind }: Message): boolean {
+  return rowOf(kind).answer !== undefined;
+}
 
 /** Limit on concurrent multi-page responses. Each buffers two pages, even for a stalled peer. Further peers get one page per request. */
 const PAGES_OPEN_MAX = 8;
+
+type Deliver = (from: string, message: Message, frameBytes: number) => Promise<Message | undefined>;
 
 /** A multi-page response. */
 interface Pages {
@@ -71,7 +75,7 @@ function adaptExtras<M extends Message>(supportsExtras: boolean, reply: M): M {
   return supportsExtras ? { ...reply, extras: reply.extras ?? {} } : withoutExtras(reply);
 }
 
-export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
+export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: FrameAccess | undefined) {
   const budget = new FrameBudget();
   let pagesOpen = 0;
 
@@ -82,7 +86,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
   };
 
   /** Rejects with HttpError. */
-  const deliver = async (from: string, message: Message, frameBytes: number): Promise<Message | undefined> => {
+  const deliver: Deliver = async (from, message, frameBytes) => {
     checkCapacity();
     return budget.hold(message, frameBytes, () => new Promise((resolve) => inbox.receive(from, message, resolve)));
   };
@@ -106,7 +110,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
         outgoing.once("close", reversePolling.wait(message, onMessage));
       });
     }
-    if (REQUESTS.has(message.kind)) return null;
+    if (isRequest(message)) return null;
     checkCapacity();
     return reversePolling.acceptReply(message) ? Promise.resolve(undefined) : null;
   };
@@ -125,7 +129,7 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
       const { message } = decoded;
       const polled = handleReversePoll(message, incoming, outgoing);
       if (polled !== null) return await polled;
-      if (!REQUESTS.has(message.kind)) throw new HttpError(400, `unexpected ${message.kind}: it matches no request`);
+      if (!isRequest(message)) throw new HttpError(400, `unexpected ${message.kind}: it matches no request`);
       const from = message.kind === "ping" ? message.address : (headers.from ?? "");
       const supportsExtras = readsExtras(message, headers);
       const rawReply = await deliver(from, message, frame.length);
@@ -143,8 +147,8 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
     }
   };
 
-  return async (c) => {
-    const { incoming, outgoing } = c.env;
+  const message: Handler = async (c) => {
+    const { incoming, outgoing, load } = c.env;
     // A web page cannot send this type to another origin without a preflight.
     if (incoming.headers["content-type"] !== FRAME_TYPE) throw new HttpError(415, `frames are sent as ${FRAME_TYPE}`);
     const result = await handleFrame(incoming, await bodies.frame(c, FRAME_BYTES_MAX), outgoing);
@@ -154,6 +158,29 @@ export function createPeerRoute(inbox: PeerInbox, bodies: Bodies): Handler {
     if (result === undefined) return c.body(null, 204);
     if ("pages" in result) return respondWithStream(c, result.pages, { ...PAGES_FOLLOW, "content-type": FRAME_TYPE });
     outgoing.omitsContentType = true;
-    return respond(c, await runDeferred(encodeSteps(result), setImmediate));
+    // Only the node's own listener reports its load, and only that one accepts the connection. A pong stays small.
+    const offer = load !== undefined && result.kind !== "pong" ? { [STREAM_HEADER]: "1" } : undefined;
+    return respond(c, await runDeferred(encodeSteps(result), setImmediate), 200, offer);
+  };
+
+  const stream: Handler = (c) => {
+    const { incoming, acceptStream } = c.env;
+    if (acceptStream === undefined) throw new HttpError(426, "this is a WebSocket for other nodes");
+    acceptStream(streamHandlerOf(incoming, access, deliver));
+    return c.body(null, 204);
+  };
+
+  return namedHandlers({ message, stream });
+}
+
+function streamHandlerOf(incoming: IncomingMessage, access: FrameAccess | undefined, deliver: Deliver): StreamHandler {
+  return async ({ signature, frame }) => {
+    const seal = access === undefined ? () => "" : access.sealFor(incoming, signature, frame);
+    if (seal === undefined) throw new HttpError(401, "the frame is not signed for this node");
+    const decoded = decodeFrame(frame);
+    if (!decoded.ok || !isStreamed(decoded.message)) throw new HttpError(400, "the frame does not belong on this connection");
+    const reply = await deliver(incoming.headers.from ?? "", decoded.message, frame.length);
+    const body = reply === undefined ? new Uint8Array(0) : encodeFrame(adaptExtras(true, reply));
+    return { signature: seal(reply === undefined ? 204 : 200, body), frame: body };
   };
 }

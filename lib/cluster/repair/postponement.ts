@@ -1,0 +1,74 @@
+/**
+ * Postpones repairs while pushes explain the difference. Under load, two summaries are never equal. A repair would then fetch what is
+ * already on its way, and could deliver a part of a transaction ahead of its push.
+ *
+ * While writes flow, a ping carries its sender's context. If everything in it has arrived by the next ping, nothing was lost. The pings of
+ * a ring have no room for the contexts of its partitions. There, a lost push shows as a gap in the receiver's own context.
+ */
+import type { Context } from "../../core/data/context.ts";
+import type { Now } from "../../core/ports.ts";
+import type { Store } from "../../core/store/store.ts";
+import { SEEN_RANGES_MAX } from "../../core/wire/extras.ts";
+
+/** Contexts do not show every difference, so the digests are verified at least this often. */
+export const POSTPONED_MS_MAX = 300_000;
+
+export class Postponement {
+  readonly #store: Store;
+  readonly #pingEveryMs: number;
+  readonly #areAllUp: () => boolean;
+  /** When each peer's summary was last equal, or a repair from it succeeded. */
+  readonly #verifiedMs = new Map<string, number>();
+  /** For each peer, its latest context, or else the first that has not arrived here completely. */
+  readonly #seen = new Map<string, { readonly context: Context; readonly atMs: number }>();
+  #pushedMs = -Infinity;
+
+  constructor(store: Store, pingEveryMs: number, areAllUp: () => boolean) {
+    this.#store = store;
+    this.#pingEveryMs = pingEveryMs;
+    this.#areAllUp = areAllUp;
+  }
+
+  /** The context to send with a ping; undefined while no writes flow. */
+  contextToSend(now: Now): Context | undefined {
+    const { context } = this.#store;
+    return this.#isBusy(now) && context.incarnationCount + context.exceptionCount <= SEEN_RANGES_MAX ? context.clone() : undefined;
+  }
+
+  explains(peer: string, now: Now): boolean {
+    const { context } = this.#store;
+    if (!this.#isBusy(now) || now.monotonicMs - (this.#verifiedMs.get(peer) ?? -Infinity) >= POSTPONED_MS_MAX) return false;
+    const seen = this.#seen.get(peer);
+    if (seen === undefined) return context.exceptionCount === 0 && this.#areAllUp();
+    // A ping and a pong may follow each other closely.
+    return context.covers(seen.context) || now.monotonicMs - seen.atMs < this.#pingEveryMs / 2;
+  }
+
+  /** A push has been received or acknowledged. */
+  onPush({ monotonicMs }: Now): void {
+    this.#pushedMs = monotonicMs;
+  }
+
+  /** Call this after `explains` has judged the same ping. */
+  onPing(peer: string, context: Context | undefined, { monotonicMs }: Now): void {
+    const earlier = this.#seen.get(peer);
+    if (earlier !== undefined && !this.#store.context.covers(earlier.context)) return;
+    if (context === undefined) this.#seen.delete(peer);
+    else this.#seen.set(peer, { context, atMs: monotonicMs });
+  }
+
+  onVerified(peer: string, { monotonicMs }: Now): void {
+    this.#verifiedMs.set(peer, monotonicMs);
+    this.#seen.delete(peer);
+  }
+
+  /** A repair has failed, or a peer is down and its last pushes may have reached only some nodes. */
+  reset(): void {
+    this.#verifiedMs.clear();
+    this.#seen.clear();
+  }
+
+  #isBusy({ monotonicMs }: Now): boolean {
+    return monotonicMs - this.#pushedMs < this.#pingEveryMs;
+  }
+}
