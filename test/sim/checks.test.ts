@@ -192,7 +192,13 @@ test("a value lost to disk damage may be sent at the moment of the loss, but not
   ]) {
     const { world, disk, store, put, flush } = await createFixture();
     const network = new Network(world);
-    network.attach("n1", { disk, deliver: () => false, deliverReversePoll: () => false, unreachable: () => undefined, hungUp: () => undefined });
+    network.attach("n1", {
+      disk,
+      deliver: () => false,
+      deliverReversePoll: () => false,
+      unreachable: () => undefined,
+      hungUp: () => undefined,
+    });
     const { dot, entry } = put("a", "one");
     await flush();
     store.applyFix(lossOf(dot));

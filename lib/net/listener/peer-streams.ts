@@ -95,7 +95,9 @@ export class PeerStreams {
     const { WebSocketServer } = await import("ws");
     if ([...this.#open.values()].filter(Boolean).length >= STREAMS_MAX) return refuse(socket, 503, "too many connections of peers");
     const server = new WebSocketServer({ noServer: true, clientTracking: false, maxPayload: ENVELOPE_BYTES_MAX, autoPong: false });
-    server.handleUpgrade(incoming, socket, head, (webSocket) => this.#open.set(socket, new Connection(webSocket, socket, handler!, idleMs)));
+    server.handleUpgrade(incoming, socket, head, (webSocket) =>
+      this.#open.set(socket, new Connection(webSocket, socket, handler!, idleMs)),
+    );
   }
 }
 

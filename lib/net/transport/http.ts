@@ -281,7 +281,11 @@ function closePeer({ pool, stream }: Peer): void {
 }
 
 /** Returns undefined if the frame must travel as a request: it is too large, or the connection has closed. */
-async function sendOnStream(peer: Peer, { method, path, headers, body }: Exchange, onMoving: OnProgress): Promise<PeerResponse | undefined> {
+async function sendOnStream(
+  peer: Peer,
+  { method, path, headers, body }: Exchange,
+  onMoving: OnProgress,
+): Promise<PeerResponse | undefined> {
   if (!(body instanceof Uint8Array) || body.length > STREAM_FRAME_BYTES_MAX) return undefined;
   const send = (signature: string) => peer.stream.request(body, signature, () => onMoving(true));
   const line = { method, path, from: headers["from"] ?? "" };

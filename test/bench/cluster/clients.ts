@@ -47,8 +47,13 @@ export function randomKey(keys: number): string {
 }
 
 /** Each client runs the steps of one request after another, until `next` returns none, and at most one request in `everyMs`. */
-export async function runClients(url: string, next: (elapsedMs: number) => readonly Step[] | undefined, everyMs = 0): Promise<Run> {
-  const clients = await Promise.all(Array.from({ length: CLIENTS }, () => openClient(url)));
+export async function runClients(
+  url: string,
+  next: (elapsedMs: number) => readonly Step[] | undefined,
+  everyMs = 0,
+  clientCount = CLIENTS,
+): Promise<Run> {
+  const clients = await Promise.all(Array.from({ length: clientCount }, () => openClient(url)));
   const latencies = createHistogram();
   const perSecond: (number | undefined)[] = [];
   const beganMs = performance.now();

@@ -1,7 +1,7 @@
 /** What the sections of the cluster benchmark are given. */
 import type { RedisProgram } from "./systems.ts";
 
-export const ROW_NAMES = ["get", "set", "wait", "incr", "hset", "w2"] as const;
+export const ROW_NAMES = ["get", "set", "wait", "single", "incr", "hset", "w2"] as const;
 export type RowName = (typeof ROW_NAMES)[number];
 
 export interface Setup {

@@ -21,7 +21,6 @@ type Load = (url: string, rate: number) => Promise<Round>;
 
 interface Row {
   readonly title: string;
-  readonly aim: number;
   readonly ours: Load;
   readonly theirs: Load;
   readonly prepare?: (system: System) => Promise<void>;
@@ -63,18 +62,23 @@ export async function runTable(setup: Setup): Promise<void> {
 }
 
 function rowsOf({ keys, redis, folder }: Setup): Record<RowName, Row> {
-  const plain = (title: string, aim: number, range: number, ...words: readonly string[]): Row => {
+  const plain = (title: string, range: number, ...words: readonly string[]): Row => {
     const load: Load = async (url, rate) => {
       const requests = Math.ceil(rate * SECONDS);
       return { ...(await redisBenchmark(url, requests, ["-r", String(range), ...words])), requests };
     };
-    return { title, aim, ours: load, theirs: load };
+    return { title, ours: load, theirs: load };
   };
-  const setThen = (wait: Step): Load => {
-    return (url) => runClients(url, (elapsedMs) => (elapsedMs < 1_000 * SECONDS ? [setStep([randomKey(keys)]), wait] : undefined));
+  const wait: Step = { text: command("WAIT", "1", "0"), lines: 1, expected: /^:[12]\r\n$/ };
+  const waitAof: Step = { text: command("WAITAOF", "1", "1", "0"), lines: 3, expected: /^\*2\r\n:1\r\n:[12]\r\n$/ };
+  const setThenWait = (clients: number): Row => {
+    const loadOf = (step: Step): Load => {
+      const next = (elapsedMs: number) => (elapsedMs < 1_000 * SECONDS ? [setStep([randomKey(keys)]), step] : undefined);
+      return (url) => runClients(url, next, 0, clients);
+    };
+    const title = `SET, then WAIT 1${redis.hasWaitAof ? " or WAITAOF 1 1" : ""}${clients === 1 ? ", one client" : ""}`;
+    return { title, ours: loadOf(wait), theirs: loadOf(redis.hasWaitAof ? waitAof : wait) };
   };
-  const wait = setThen({ text: command("WAIT", "1", "0"), lines: 1, expected: /^:[12]\r\n$/ });
-  const waitAof = setThen({ text: command("WAITAOF", "1", "1", "0"), lines: 3, expected: /^\*2\r\n:1\r\n:[12]\r\n$/ });
   const hashes = Math.ceil(keys / HASH_FIELDS);
   const generator = chooseGenerator(folder);
   const posts = (path: string, body: object): Load => {
@@ -85,22 +89,17 @@ function rowsOf({ keys, redis, folder }: Setup): Record<RowName, Row> {
     };
   };
   return {
-    get: plain("GET", 0.85, keys, "GET", "key:__rand_int__"),
-    set: plain("SET", 0.7, keys, "SET", "key:__rand_int__", VALUE),
-    wait: {
-      title: `SET, then WAIT 1${redis.hasWaitAof ? " or WAITAOF 1 1" : ""}`,
-      aim: 0.6,
-      ours: wait,
-      theirs: redis.hasWaitAof ? waitAof : wait,
-    },
-    incr: plain("INCR of one key", 0.7, 1, "INCR", "counter"),
+    get: plain("GET", keys, "GET", "key:__rand_int__"),
+    set: plain("SET", keys, "SET", "key:__rand_int__", VALUE),
+    wait: setThenWait(CLIENTS),
+    single: setThenWait(1),
+    incr: plain("INCR of one key", 1, "INCR", "counter"),
     hset: {
-      ...plain(`HSET, ${HASH_FIELDS} fields per hash`, 0.6, hashes, "HSET", "hash:key:__rand_int__", "f5", VALUE),
+      ...plain(`HSET, ${HASH_FIELDS} fields per hash`, hashes, "HSET", "hash:key:__rand_int__", "f5", VALUE),
       prepare: (system) => fillHashes(system, hashes),
     },
     w2: {
       title: "POST /store?w=2 or a JSON put",
-      aim: 1.5,
       ours: posts("/store?w=2", { key: "key%d", value: VALUE }),
       // With seven digits the key has twelve characters, which is valid base64.
       theirs: posts("/v3/kv/put", { key: "a2V5x%d", value: Buffer.from(VALUE).toString("base64") }),
@@ -136,11 +135,15 @@ async function compare(row: Row, concord: System, other: System, rounds: number)
     const counted = all.slice(WARM_UP_ROUNDS);
     const total = together(counted);
     const cpu = (cpuUs(system.servers) - beforeUs[i]!) / total.requests;
-    return { counted, rate: total.rate, details: `p99 ${total.p99.toFixed(1)} ms, ${cpu.toFixed(0)} µs CPU` };
+    return {
+      counted,
+      rate: total.rate,
+      details: `p50 ${total.p50.toFixed(2)} ms, p99 ${total.p99.toFixed(1)} ms, ${cpu.toFixed(0)} µs CPU`,
+    };
   });
   const ratios = mine!.counted.map(({ rate }, i) => rate / baseline!.counted[i]!.rate);
   const spread = `${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)}`;
-  const ratio = `ratio ${(mine!.rate / baseline!.rate).toFixed(2)} (rounds: ${spread}; aim: ${row.aim})`;
+  const ratio = `ratio ${(mine!.rate / baseline!.rate).toFixed(2)} (rounds: ${spread})`;
   line(`${row.title}: ${other.name}`, perSecondText(baseline!.rate), baseline!.details);
   line(`${row.title}: Concord`, perSecondText(mine!.rate), `${mine!.details}; ${ratio}`);
 }

@@ -94,7 +94,10 @@ test("pushes share one connection, and only a large one travels as a request", a
 test("a push on a connection that breaks is repeated as a request, and the connection is opened again", async (t) => {
   const { proxy, sender } = await startStreaming(t);
   const { near, far } = proxy.streams[0]!;
-  near.unpipe(far).resume().once("data", () => near.resetAndDestroy());
+  near
+    .unpipe(far)
+    .resume()
+    .once("data", () => near.resetAndDestroy());
   await sender.push();
   t.deepEqual(sender.events, ["hung up"]);
   await sender.pushUntil("a new stream is open", () => proxy.streams.length === 2);
@@ -113,7 +116,9 @@ test("a connection that a proxy has dropped without notice is avoided", async (t
 test("a peer that stops is reported without a further message, and its port then refuses", async (t) => {
   const node = await startTestNode(t);
   const sender = createSender(t, node.url);
-  await until("the stream is open", () => sender.push().then(async () => (await (await fetch(`${node.url}/metrics`)).text()).includes(STREAM_PATH)));
+  await until("the stream is open", () =>
+    sender.push().then(async () => (await (await fetch(`${node.url}/metrics`)).text()).includes(STREAM_PATH)),
+  );
   await node.stop();
   await until("the hang-up is reported", () => sender.events.includes("hung up"));
   sender.send();
@@ -137,7 +142,11 @@ test("behind an HTTP proxy without upgrades, one attempt is made and the pushes 
   const node = await startTestNode(t);
   const statuses: number[] = [];
   const proxy = createServer((incoming, outgoing) => {
-    const { method, url: path, headers: { connection: _connection, upgrade: _upgrade, ...headers } } = incoming;
+    const {
+      method,
+      url: path,
+      headers: { connection: _connection, upgrade: _upgrade, ...headers },
+    } = incoming;
     const forwarded = request({ host: "127.0.0.1", port: node.port, method, path, headers }, (response) => {
       if (path === STREAM_PATH) statuses.push(response.statusCode!);
       response.pipe(outgoing.writeHead(response.statusCode!, response.headers));
@@ -193,11 +202,17 @@ test("with a cluster key, the opening request and each frame need a fresh signat
   const line = { method: "POST", path: "/peer", from: FROM };
   await session.exchange(line, undefined, async ({ method }, _body, authorization) => {
     const response = await fetch(`${node.url}/peer`, { method, headers: { authorization, from: FROM } });
-    return { status: response.status, body: new Uint8Array(await response.arrayBuffer()), seal: response.headers.get("authentication-info")! };
+    return {
+      status: response.status,
+      body: new Uint8Array(await response.arrayBuffer()),
+      seal: response.headers.get("authentication-info")!,
+    };
   });
   const opening = () => ({ authorization: session.authorize({ method: "GET", path: STREAM_PATH, from: FROM }) });
   const sign = (message: Message) =>
-    new Promise<string>((resolve) => void session.exchange(line, encodeFrame(message), (_line, _body, header) => new Promise(() => resolve(header))));
+    new Promise<string>(
+      (resolve) => void session.exchange(line, encodeFrame(message), (_line, _body, header) => new Promise(() => resolve(header))),
+    );
 
   t.is(await openStream(t, node.port), 401);
   const headers = opening();
