@@ -17,17 +17,25 @@ export const RING_ARGS = {
     valueHint: "256",
     description: `With --copies: the number of partitions of a new cluster, a power of two. Choose ${PARTITIONS_MAX} for more than 26 nodes. Default: ${PARTITIONS_DEFAULT}.`,
   },
+  scan: {
+    type: "string",
+    valueHint: "slots",
+    description:
+      "With --copies: what SCAN, KEYS and DBSIZE cover. all, or slots for Redis Cluster clients, which ask every node. Default: all.",
+  },
 } as const;
 
 export interface RingSettings {
   readonly copies: number | undefined;
   readonly partitions: number | undefined;
+  readonly scan?: "all" | "slots" | undefined;
 }
 
-export function readRing({ copies, partitions }: { readonly [Flag in keyof typeof RING_ARGS]: string | undefined }): RingSettings {
+export function readRing({ copies, partitions, scan }: { readonly [Flag in keyof typeof RING_ARGS]?: string | undefined }): RingSettings {
   return {
     copies: copies === undefined || copies === "" ? undefined : readCopies("copies", copies),
     partitions: partitions === undefined || partitions === "" ? undefined : readPartitions(partitions),
+    ...(scan === undefined || scan === "" ? {} : { scan: readScan(scan) }),
   };
 }
 
@@ -40,9 +48,14 @@ function readPartitions(text: string): number {
   throw usageFailure(`--partitions must be a power of two up to ${PARTITIONS_MAX}, such as 64 or 256, not ${JSON.stringify(text)}`);
 }
 
+function readScan(text: string): RingSettings["scan"] {
+  if (text === "all" || text === "slots") return text;
+  throw usageFailure(`--scan must be all or slots, not ${JSON.stringify(text)}`);
+}
+
 /** The flags that give a node these settings. */
-export function ringFlags({ copies, partitions }: RingSettings): string[] {
-  return [...(copies === undefined ? [] : [`--copies=${copies}`]), ...(partitions === undefined ? [] : [`--partitions=${partitions}`])];
+export function ringFlags({ copies, partitions, scan }: RingSettings): string[] {
+  return Object.entries({ copies, partitions, scan }).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}=${value}`]));
 }
 
 /**

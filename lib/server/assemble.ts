@@ -98,7 +98,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
   const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.copy });
-  const { runner, broadcast } = createCommands({ ...base, keyspace, transport: links.transport, later });
+  const { runner, broadcast } = createCommands({ ...base, keyspace, valueBytesMax, transport: links.transport, later });
   const members = createMembers({ ...base, group: agreement });
   const view = resources.data.ring && partitionedView(resources.data.ring.stores);
   const follow = agreement && ((onPoll: () => void) => followAgreed({ agreement, router: agreed.router }, onPoll));
@@ -112,7 +112,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
   const { cluster, logLineOf, http } = servicesOf(keyspace, ring, forwarding);
   const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster };
-  const redis = createRedisServer({ ...clients, store: runner.store, access: access.connecting(log), about });
+  const store = { ...runner.store, ownKeys: options.scan === "slots" ? cluster.ownKeys : undefined };
+  const redis = createRedisServer({ ...clients, store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
   const reports = createReports({ ...base, version: VERSION, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };

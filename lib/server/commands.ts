@@ -12,6 +12,7 @@ export interface CommandsDeps extends Pick<BroadcastDeps, "later"> {
   readonly keyspace: Keyspace;
   readonly node: Node;
   readonly policies: Policies;
+  readonly valueBytesMax: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -22,7 +23,8 @@ export interface Commands {
   readonly broadcast: Broadcast;
 }
 
-export function createCommands({ keyspace, node, policies, clock, random, log, transport, later }: CommandsDeps): Commands {
+export function createCommands(deps: CommandsDeps): Commands {
+  const { keyspace, node, policies, valueBytesMax, clock, random, log, transport, later } = deps;
   const broadcast = new Broadcast({
     transport,
     later,
@@ -39,6 +41,7 @@ export function createCommands({ keyspace, node, policies, clock, random, log, t
     reserve: node.reservations.reserve,
     replication: node.replication,
     policies,
+    valueBytesMax,
     nowMs,
     toPeers: (publication) => broadcast.publish(publication),
     countAtPeers: (channels) => broadcast.countSubscribers(channels),

@@ -72,6 +72,8 @@ export interface NodeOptions {
    * By default every node holds all keys.
    */
   readonly copies?: number | undefined;
+  /** On a ring: whether SCAN, KEYS and DBSIZE cover the whole cluster (the default), or this node's slots, as Redis Cluster clients expect. */
+  readonly scan?: "all" | "slots" | undefined;
   /** The number of partitions of a new partitioned cluster: a power of two up to 256; 64 by default. It cannot be changed later. */
   readonly partitions?: number | undefined;
   /** The data folder. Without it, the data is kept in memory. */
@@ -165,7 +167,8 @@ function checkPrimary({ primary = false, failoverMs }: NodeOptions): void {
   checkMs("the failover time", failoverMs);
 }
 
-function checkRing({ copies, partitions }: NodeOptions): void {
+function checkRing({ copies, partitions, scan = "all" }: NodeOptions): void {
+  if (!["all", "slots"].includes(scan)) throw invalid(`scan is ${JSON.stringify(scan)}; it must be "all" or "slots"`);
   if (copies !== undefined && !(Number.isInteger(copies) && copies >= 1 && copies <= COPIES_MAX))
     throw invalid(`the number of copies is ${copies}; it must be an integer from 1 to ${COPIES_MAX}`);
   if (partitions !== undefined && !isPartitionCount(partitions))

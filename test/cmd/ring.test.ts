@@ -12,11 +12,13 @@ async function run(...argv: string[]): Promise<string> {
   return text;
 }
 
-test("--copies and --partitions are checked", (t) => {
+test("--copies, --partitions and --scan are checked", (t) => {
   t.deepEqual(readRing({ copies: "3", partitions: "256" }), { copies: 3, partitions: 256 });
   for (const copies of ["0", "256", "three"]) t.throws(() => readRing({ copies, partitions: undefined }), { message: /^--copies must/ });
   for (const partitions of ["0", "100", "512"])
     t.throws(() => readRing({ copies: "3", partitions }), { message: /power of two up to 256/ });
+  t.is(readRing({ scan: "slots" }).scan, "slots");
+  t.throws(() => readRing({ scan: "own" }), { message: /^--scan must be all or slots/ });
 });
 
 test("runs of numbers are shortened", (t) => {

@@ -110,6 +110,9 @@ const WIDE = namesOf(5, 450_000);
 const BINARY = "\xff\0\x80";
 const BINARY_AS_TEXT = "\uFDD0base64:/wCA";
 
+/** What redis-server stores for the elements a, b and c. */
+const HYPERLOGLOG = "HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80\x60\xf3\x80\x50\xb1\x84\x4b\xfb\x80\x42\x5a";
+
 export const KINDS: readonly Kind[] = [
   string("text", "1.10"),
   string("bytes", BINARY, new Uint8Array(Buffer.from(BINARY, "latin1"))),
@@ -119,6 +122,18 @@ export const KINDS: readonly Kind[] = [
       ["INCRBY", "7"],
       ["DECRBY", "2"],
     ],
+  },
+  {
+    ...string("bits", "\x80\xff", new Uint8Array([0x80, 0xff])),
+    writes: [
+      ["SETBIT", "0", "1"],
+      ["BITFIELD", "SET", "u8", "#1", "255"],
+    ],
+  },
+  {
+    ...string("hyperloglog", HYPERLOGLOG, new Uint8Array(Buffer.from(HYPERLOGLOG, "latin1"))),
+    writes: [["PFADD", "a", "b", "c"]],
+    reads: [[["PFCOUNT"], ["3"]]],
   },
   { ...string("fraction", "2.5", 2.5), writes: [["INCRBYFLOAT", "2.5"]] },
   ...Object.entries({ hash, set, zset, list, stream }).flatMap(([name, kind]) => [

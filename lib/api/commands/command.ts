@@ -6,6 +6,7 @@ import type { Delete, Touch } from "../../core/interface/operation.ts";
 import type { Source } from "../../core/interface/remote.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
+import type { Draft } from "../../core/transactions/draft.ts";
 import type { Transactions } from "../../core/transactions/transactions.ts";
 import type { Absences } from "./transactions/absences.ts";
 import type { Channels } from "./pubsub/channels.ts";
@@ -49,6 +50,13 @@ export interface CommandContext {
   readonly database: number;
   /** Aborted when the client has gone. Without it, a blocking command does not wait. */
   readonly signal: AbortSignal | undefined;
+  readonly valueBytesMax: number;
+  /** Commands about the node that scripts may call. The Redis server adds them, because it has the figures. */
+  readonly nodeCommands: Map<string, Command>;
+  /** Within a transaction: its draft, after those of the transactions around it. */
+  readonly drafts?: readonly Draft[];
+  /** For a Redis Cluster client: selects the keys that this node lists and counts, by the names that the client uses. */
+  readonly ownKeys?: (() => Promise<(key: string) => boolean>) | undefined;
 }
 
 /** May be called again after a conflict. It must not throw after it has written. */
@@ -143,7 +151,7 @@ export interface Command {
   /** Replaces `keys` if the positions depend on the arguments. They count from 0, and the arguments may be invalid. */
   readonly keyPositions?: (args: readonly Buffer[]) => readonly number[];
   readonly about: string;
-  /** The command may read any key. It cannot run in a transaction, which must know its read set. */
+  /** The command concerns all keys and does not see a draft, so it cannot run in a transaction. */
   readonly readsAllKeys?: boolean;
   /** Throws or rejects with errors that `toCommandError` can convert. */
   run(store: CommandContext, args: readonly Buffer[]): Reply | Promise<Reply>;

@@ -1,5 +1,8 @@
 /** The command table that Redis, gRPC and the console share. */
 import type { Command } from "./command.ts";
+import { BIT_FIELD_COMMANDS } from "./binary/bit-fields.ts";
+import { BIT_COMMANDS } from "./binary/bits.ts";
+import { HYPERLOGLOG_COMMANDS } from "./binary/hyperloglogs.ts";
 import { PUBLISH } from "./pubsub/commands.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { NUMBER_COMMANDS } from "./numbers.ts";
@@ -23,6 +26,9 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
   [
     ...STRING_COMMANDS,
     ...NUMBER_COMMANDS,
+    ...BIT_COMMANDS,
+    ...BIT_FIELD_COMMANDS,
+    ...HYPERLOGLOG_COMMANDS,
     ...KEY_COMMANDS,
     ...HASH_COMMANDS,
     ...FIELD_EXPIRY_COMMANDS,

@@ -1,8 +1,8 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
-import { databasePrefix, OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
+import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
-import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
+import type { Keyspace } from "../../core/routing/keyspace.ts";
 import {
   ALL_KEYS,
   expiring,
@@ -67,7 +67,6 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [1, 7],
     effect: "read",
     keys: NO_KEYS,
-    readsAllKeys: true,
     about: "Returns a page of keys and the next cursor",
     run: scan,
   },
@@ -77,7 +76,6 @@ export const KEY_COMMANDS: readonly Command[] = [
     count: [1, 1],
     effect: "read",
     keys: NO_KEYS,
-    readsAllKeys: true,
     about: "Returns all keys that match",
     run: allKeys,
   },
@@ -89,7 +87,7 @@ export const KEY_COMMANDS: readonly Command[] = [
     keys: NO_KEYS,
     readsAllKeys: true,
     about: "Counts the keys",
-    run: ({ keyspace, database }) => countKeys(keyspace, database),
+    run: (store) => (store.ownKeys === undefined ? countKeys(store.keyspace, store.database) : countOwnKeys(store)),
   },
   {
     name: "RANDOMKEY",
@@ -280,7 +278,14 @@ export async function countKeys(keyspace: Keyspace, database: number): Promise<n
   return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);
 }
 
-function scan({ values, keyspace, cursors, database }: CommandContext, [cursor, ...options]: readonly Buffer[]): Reply | Promise<Reply> {
+async function countOwnKeys(store: CommandContext): Promise<number> {
+  let count = 0;
+  for await (const keys of matchingKeys(store, parseGlob("*"))) count += keys.length;
+  return count;
+}
+
+async function scan(store: CommandContext, [cursor, ...options]: readonly Buffer[]): Promise<Reply> {
+  const { values, keyspace, cursors, database } = store;
   let glob: Glob | undefined;
   let limit = 10;
   let kind: string | undefined;
@@ -295,37 +300,60 @@ function scan({ values, keyspace, cursors, database }: CommandContext, [cursor, 
   if (limit < 1) throw syntaxError("COUNT must be at least 1");
   const after = cursors.resolve(cursor!.toString("latin1"));
   const prefix = databasePrefix(database);
-  const listed = keyspace.list({
+  const isOwn = await store.ownKeys?.();
+  const page = await keyspace.list({
     ...PAGE,
     limit: Math.min(limit, PAGE.limit),
     ...(after === undefined ? {} : { after: prefix + after }),
     prefix: prefix + (glob?.prefix ?? ""),
   });
-  return andThen(listed, (page) => {
-    const wanted = page.entries.filter(({ key, value }) => {
-      return glob?.matches(key.slice(prefix.length)) !== false && (kind === undefined || values.kindOf(key, value) === kind);
-    });
-    return [cursors.issue(page.cursor?.slice(prefix.length)), wanted.map(({ key }) => key.slice(prefix.length))];
-  });
+  const wanted = asDrafted(store, page.entries, after === undefined ? prefix : undefined)
+    .filter(({ key, value }) => kind === undefined || values.kindOf(key, value) === kind)
+    .map(({ key }) => key.slice(prefix.length))
+    .filter((key) => glob?.matches(key) !== false && isOwn?.(key) !== false);
+  return [cursors.issue(page.cursor?.slice(prefix.length)), wanted];
 }
 
-async function allKeys({ keyspace, database }: CommandContext, [pattern]: readonly Buffer[]): Promise<Reply> {
-  const glob = parseGlob(pattern!.toString("utf8"));
-  const keys: string[] = [];
+async function allKeys(store: CommandContext, [pattern]: readonly Buffer[]): Promise<Reply> {
+  const keys = new Set<string>();
   const budget = new ReplyBudget();
-  const prefix = databasePrefix(database);
-  const nextPage = keyspace.pager({ prefix: prefix + glob.prefix, ...PAGE });
-  let after: string | undefined;
-  do {
-    const page = await nextPage();
-    const matching = page.entries.map(({ key }) => key.slice(prefix.length)).filter(glob.matches);
+  for await (const matching of matchingKeys(store, parseGlob(pattern!.toString("utf8")))) {
     budget.spend(0, sizeOfReply(matching));
-    keys.push(...matching);
-    if (keys.length > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
-    after = page.cursor;
-    if (after !== undefined) await nextTurn();
-  } while (after !== undefined);
-  return keys;
+    for (const key of matching) keys.add(key);
+    if (keys.size > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
+  }
+  return [...keys];
+}
+
+/** Yields pages of keys as the client names them, and lets other clients run in between. */
+async function* matchingKeys(store: CommandContext, glob: Glob): AsyncGenerator<string[]> {
+  const isOwn = await store.ownKeys?.();
+  const prefix = databasePrefix(store.database);
+  const nextPage = store.keyspace.pager({ prefix: prefix + glob.prefix, ...PAGE });
+  for (let isFirst = true; ; isFirst = false) {
+    const { entries, cursor } = await nextPage();
+    const keys = asDrafted(store, entries, isFirst ? prefix : undefined).map(({ key }) => key.slice(prefix.length));
+    yield keys.filter((key) => glob.matches(key) && isOwn?.(key) !== false);
+    if (cursor === undefined) return;
+    await nextTurn();
+  }
+}
+
+type Listed = readonly { readonly key: string; readonly value: KvValue }[];
+
+/**
+ * Applies a transaction's own changes to a page of stored keys. The first page, for which `prefix` is that of the database, also gets the
+ * keys that the transaction has created. The other keys do not join its read set, so its commit does not notice if they change.
+ */
+function asDrafted({ drafts, values }: CommandContext, stored: Listed, prefix: string | undefined): Listed {
+  if (drafts === undefined) return stored;
+  const isInDatabase = (key: string): boolean => databasePrefix(splitDatabase(key).database) === prefix;
+  const created = prefix === undefined ? [] : drafts.flatMap((draft) => draft.created()).filter(isInDatabase);
+  const storedValues = new Map(stored.map(({ key, value }) => [key, value]));
+  return [...new Set([...storedValues.keys(), ...created])].flatMap((key) => {
+    const value = drafts.some((draft) => draft.hasChanged(key)) ? values.kv.get(key) : storedValues.get(key);
+    return value === undefined ? [] : [{ key, value }];
+  });
 }
 
 /** Picks a random position between the first and the last key, then one of the keys that follow it. */

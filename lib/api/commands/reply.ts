@@ -21,6 +21,13 @@ export class Double extends Status {
   }
 }
 
+/** An integer that a number cannot hold exactly, in decimal. */
+export class LargeInteger extends Status {}
+
+export function integerReply(integer: bigint): Reply {
+  return Number.isSafeInteger(Number(integer)) ? Number(integer) : new LargeInteger(String(integer));
+}
+
 /** RESP3 encodes each pair as an array. RESP2 uses one flat array. */
 export class Pairs {
   readonly pairs: readonly (readonly [Reply, Reply])[];
@@ -158,6 +165,7 @@ function write(reply: Reply, protocol: Protocol): void {
   // A script can return integers beyond 2^53, which JavaScript would print rounded.
   if (typeof reply === "number") return writeLine(`:${Math.abs(reply) > Number.MAX_SAFE_INTEGER ? BigInt(reply) : reply}`);
   if (typeof reply === "string") return writeBytes(Buffer.from(reply, "utf8"));
+  if (reply instanceof LargeInteger) return writeLine(`:${reply.text}`);
   if (reply instanceof Double) return protocol === 3 ? writeLine(`,${reply.text}`) : write(reply.text, protocol);
   if (reply instanceof Status) return writeLine(`+${reply.text}`);
   // A line break in the message would start another reply.

@@ -39,6 +39,8 @@ export interface RunnerDeps {
   /** Without it, WAIT counts no peers. */
   readonly replication?: Replication | undefined;
   readonly policies: Policies;
+  /** By default the largest value that any node accepts. */
+  readonly valueBytesMax?: number;
   /** Cluster time. */
   readonly nowMs: () => number;
   /** Forwards a published message to the other nodes. */
@@ -66,6 +68,7 @@ export function createCommandRunner({
   reserve,
   replication,
   policies,
+  valueBytesMax = 8 * 1024 * 1024,
   nowMs,
   toPeers,
   countAtPeers,
@@ -79,6 +82,7 @@ export function createCommandRunner({
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, signal: undefined },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: createCursors() },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
+    ...{ valueBytesMax, nodeCommands: new Map() },
   };
   return {
     store,

@@ -165,7 +165,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     run(store, [key, offset, part]) {
       const start = parseInteger(offset!);
       if (start < 0) throw new CommandError("ERR offset is out of range");
-      if (start + part!.length > RANGE_END_MAX) throw new CommandError("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+      if (start + part!.length > store.valueBytesMax)
+        throw new CommandError(`ERR string exceeds maximum allowed size: a value is limited to ${store.valueBytesMax} bytes (--max-value)`);
       return changeKey(store, key!, (current, name) => {
         const before = readToChange(store, name, current) ?? EMPTY;
         if (part!.length === 0) return { reply: before.length };
@@ -190,9 +191,6 @@ export const STRING_COMMANDS: readonly Command[] = [
       }),
   },
 ];
-
-/** The largest value that any node accepts. */
-const RANGE_END_MAX = 8 * 1024 * 1024;
 
 const ABSENT: Condition = { kind: "absent" };
 const PRESENT: Condition = { kind: "present" };

@@ -1,11 +1,12 @@
 /** Redis commands that Concord does not support, with the reason and an alternative for each group. */
 
-const PLACES = "there is no index of places: keep geohashes as scores in a sorted set";
+const PLACES = "geo commands are left out: keep geohashes as scores in a sorted set";
 const SWAP = "a database is a key prefix: use MOVE for each key";
-const GROUPS = "there are no consumer groups: follow a stream with XREAD, or share work with BLMOVE";
+const GROUPS = "consumer groups are left out: read a stream with XREAD, or share work through a list with BLMOVE";
 const SHARDS = "channels are not sharded: use the command without the S";
-const FUNCTIONS = "functions are not stored: send the script with EVAL";
-const BITS = "bitmaps have no merge rule: use a set";
+const FUNCTIONS = "functions are left out: send the script with EVAL";
+const ACLS = "ACLs are left out: give clients tokens with --token-file";
+const DUMPS = "Redis's serialisation format is left out: use concord export and concord import";
 
 const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^GEO[A-Z_]+$/, PLACES],
@@ -13,7 +14,8 @@ const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^X(?:GROUP|READGROUP|ACK|CLAIM|AUTOCLAIM|PENDING)$/, GROUPS],
   [/^S(?:SUBSCRIBE|UNSUBSCRIBE|PUBLISH)$/, SHARDS],
   [/^(?:FUNCTION|FCALL(?:_RO)?)$/, FUNCTIONS],
-  [/^(?:[SG]ETBIT|BIT[A-Z_]+|PF[A-Z]+)$/, BITS],
+  [/^ACL$/, ACLS],
+  [/^(?:DUMP|RESTORE|MIGRATE)$/, DUMPS],
 ];
 
 /** The error for a command that is not in the table. */

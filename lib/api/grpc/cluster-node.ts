@@ -1,6 +1,6 @@
 /** The `clusterpb.ClusterNode` service: a heartbeat, and the shared command table through unary or streaming calls. */
 import { Code, ConnectError, type ServiceImpl } from "@connectrpc/connect";
-import { Pairs, CommandError, MultiReply, sizeOfReply, Status, type Reply } from "../commands/reply.ts";
+import { Pairs, CommandError, LargeInteger, MultiReply, sizeOfReply, Status, type Reply } from "../commands/reply.ts";
 import type { CommandRunner } from "../commands/runner.ts";
 import { isTurnOver, nextTurn } from "../commands/turns.ts";
 import type { GrpcDeps } from "./deps.ts";
@@ -81,6 +81,7 @@ const DELETE_HASH = Buffer.from(
 function toResult(reply: Reply): CommandResult {
   if (reply === null) return {};
   if (reply instanceof CommandError) return { errorMessage: reply.message };
+  if (reply instanceof LargeInteger) return { result: { case: "number", value: BigInt(reply.text) } };
   if (reply instanceof Status) return { result: { case: "value", value: bytesIn(reply) }, isOk: reply.text === "OK" };
   if (typeof reply === "number") return { result: { case: "number", value: BigInt(reply) } };
   if (reply instanceof Map) {

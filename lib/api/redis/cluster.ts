@@ -5,6 +5,7 @@
  * first holder of some partitions and a further holder of others. No node answers MOVED, so a client with old slots is only slower.
  */
 import { createHash } from "node:crypto";
+import { keyToBytes } from "../../core/data/layout.ts";
 import type { RingRoutes } from "../../core/interface/ring-status.ts";
 import { slotOf, SLOTS, slotsOf } from "../../core/partitions/slots.ts";
 import { MANY, NO_KEYS, optionName } from "../commands/command.ts";
@@ -49,13 +50,13 @@ export const CLUSTER_COMMANDS: readonly SessionCommand[] = [
     usage: "",
     count: [0, 0],
     keys: NO_KEYS,
-    about: "Does nothing, because every node answers for every key",
+    about: "Accepted for cluster clients; every node answers for every key",
     run: (session, args) => session.about.cluster.run(name, session, args),
   })),
 ];
 
 export const STANDALONE: ClusterSupport = {
-  info: { cluster_enabled: 0 },
+  mode: "standalone",
   commands: [],
   run(name) {
     throw new CommandError(unknownCommandMessage(name));
@@ -63,11 +64,24 @@ export const STANDALONE: ClusterSupport = {
 };
 
 export function clusterSupportOf(ring: { routes(localAddress: string | undefined): Promise<RingRoutes> }): ClusterSupport {
+  const ownKeys = () => ring.routes(undefined).then(ownKeysIn);
   return {
-    info: { cluster_enabled: 1 },
+    mode: "cluster",
     commands: CLUSTER_COMMANDS,
-    run: (name, session, args) => (name === "CLUSTER" ? cluster(() => ring.routes(session.localAddress), args) : OK),
+    ownKeys,
+    run(name, session, args) {
+      // A client that sends one of these asks every master for its keys. Any other may ask only this node, and must get them all.
+      if (name === "READONLY" || name === "READWRITE" || optionName(args[0]) === "NODES") session.store = { ...session.store, ownKeys };
+      return name === "CLUSTER" ? cluster(() => ring.routes(session.localAddress), args) : OK;
+    },
   };
+}
+
+/** The keys of the slots that are listed with this node. */
+function ownKeysIn(routes: RingRoutes): (key: string) => boolean {
+  const isOwn = new Uint8Array(SLOTS);
+  for (const [first, last] of layoutOf(routes).shards[0]!.ranges) isOwn.fill(1, first, last + 1);
+  return (key) => isOwn[slotOf(keyToBytes(key))] === 1;
 }
 
 async function cluster(routes: () => Promise<RingRoutes>, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {

@@ -18,7 +18,7 @@ import { Pipeline } from "../commands/routing/pipeline.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
 import { unknownCommandMessage } from "../commands/unsupported.ts";
 import { CommandError, MultiReply, OK, sizeOfReply, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
-import type { NodeInfo, Session, SessionCommand } from "./session-types.ts";
+import type { Activity, NodeInfo, Session, SessionCommand } from "./session-types.ts";
 import { SESSION_COMMANDS } from "./session.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
 import { isTurnOver, nextTurn } from "../commands/turns.ts";
@@ -120,7 +120,8 @@ export class Connection implements Session, Subscriber, Client {
   #running: Effect | "piped" = "read";
   #runningArguments = 0;
   /** When the latest command began. Turns and statistics share one reading of the clock. */
-  #begunMs = 0;
+  #begunMs = performance.now();
+  readonly #openedMs = this.#begunMs;
   /** While a command waits: the bytes that have arrived behind it. */
   #bytesBehindWait: number | undefined;
   /** The database of the next command that MULTI queues, if a SELECT was queued before it. */
@@ -159,6 +160,12 @@ export class Connection implements Session, Subscriber, Client {
 
   get about(): NodeInfo {
     return this.#deps.about;
+  }
+
+  get activity(): Activity {
+    const sizes = { inputBytes: this.#reader.heldBytes, outputBytes: this.#output.unreadBytes };
+    const times = { openedMs: this.#openedMs, commandMs: this.#begunMs, isBlocked: this.#bytesBehindWait !== undefined };
+    return { ...sizes, ...times, localEndpoint: `${this.localAddress}:${this.#socket.localPort}` };
   }
 
   get protocol(): Protocol {

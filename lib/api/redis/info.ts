@@ -4,7 +4,7 @@ import { MANY, NO_KEYS, optionName, parseInteger } from "../commands/command.ts"
 import { parseGlob } from "../commands/glob.ts";
 import { CommandError, OK, type Reply } from "../commands/reply.ts";
 import { replicationInfo, sentinelInfo } from "./sentinel/commands.ts";
-import type { Session, SessionCommand } from "./session-types.ts";
+import type { Asker, Session, SessionCommand } from "./session-types.ts";
 import { SLOW_COMMANDS_MAX, type CommandStatistics } from "./statistics.ts";
 
 /** Clients use the version to decide which commands they can send. */
@@ -13,8 +13,17 @@ export const REDIS_VERSION = "7.2.0";
 const KEY_EVENTS = "notify-keyspace-events";
 const SLOW_THRESHOLD = "slowlog-log-slower-than";
 
+export const INFO = {
+  name: "INFO",
+  usage: "[section ...]",
+  count: [0, MANY],
+  keys: NO_KEYS,
+  about: "Describes the node",
+  run: info,
+} as const;
+
 export const INFO_COMMANDS: readonly SessionCommand[] = [
-  { name: "INFO", usage: "[section ...]", count: [0, MANY], keys: NO_KEYS, about: "Describes the node", run: info },
+  INFO,
   {
     name: "CONFIG",
     usage: `GET pattern ... | SET ${KEY_EVENTS} flags | SET ${SLOW_THRESHOLD} microseconds | RESETSTAT`,
@@ -43,11 +52,11 @@ export const INFO_COMMANDS: readonly SessionCommand[] = [
 
 type Fields = Readonly<Record<string, string | number>>;
 
-const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<Fields> | undefined>> = {
+const SECTIONS: Readonly<Record<string, (session: Asker) => Fields | Promise<Fields> | undefined>> = {
   Server: ({ about }) => ({
     redis_version: REDIS_VERSION,
     concord_version: about.version,
-    redis_mode: "standalone",
+    redis_mode: about.cluster.mode,
     process_id: process.pid,
     tcp_port: about.port,
     uptime_in_seconds: Math.floor(about.uptimeMs() / 1000),
@@ -87,7 +96,7 @@ const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<F
         `calls=${calls},usec=${microseconds},usec_per_call=${(microseconds / (calls || 1)).toFixed(2)},rejected_calls=${rejected},failed_calls=${failed}`,
       ]),
     ),
-  Cluster: ({ about }) => about.cluster.info,
+  Cluster: ({ about }) => ({ cluster_enabled: Number(about.cluster.mode === "cluster") }),
   async Keyspace({ about }) {
     const counts = await about.census.count();
     return Object.fromEntries(
@@ -98,7 +107,7 @@ const SECTIONS: Readonly<Record<string, (session: Session) => Fields | Promise<F
   },
 };
 
-async function info(session: Session, args: readonly Buffer[]): Promise<Reply> {
+async function info(session: Asker, args: readonly Buffer[]): Promise<Reply> {
   const wanted = args.length === 0 ? ["DEFAULT"] : args.map(optionName);
   const isWanted = (name: string): boolean =>
     wanted.some((word) => [name.toUpperCase(), "ALL", "EVERYTHING"].includes(word) || (word === "DEFAULT" && name !== "Commandstats"));
@@ -124,16 +133,22 @@ function memory(): Fields {
 }
 
 function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply | Promise<Reply> {
-  const { isDurable, clientsMax, statistics } = session.about;
   const word = optionName(subcommand);
   if (word === "SET") return configure(session, args);
   if (word === "RESETSTAT" && args.length === 0) {
     session.checkWriter();
-    statistics.reset();
+    session.about.statistics.reset();
     return OK;
   }
   if (word !== "GET" || args.length === 0) throw new CommandError("ERR CONFIG takes GET and names, SET name value, and RESETSTAT");
-  const settings: Fields = {
+  const globs = args.map((pattern) => parseGlob(pattern.toString("utf8").toLowerCase()));
+  const matching = Object.entries(settingsOf(session)).filter(([name]) => globs.some((glob) => glob.matches(name)));
+  return new Map(matching.map(([name, value]) => [name, String(value)]));
+}
+
+function settingsOf(session: Session): Fields {
+  const { isDurable, clientsMax, statistics } = session.about;
+  return {
     save: "",
     appendonly: isDurable ? "yes" : "no",
     appendfsync: isDurable ? "always" : "no",
@@ -147,14 +162,14 @@ function config(session: Session, [subcommand, ...args]: readonly Buffer[]): Rep
     [SLOW_THRESHOLD]: statistics.slowMicroseconds,
     [KEY_EVENTS]: session.store.keyEvents.flags,
   };
-  const globs = args.map((pattern) => parseGlob(pattern.toString("utf8").toLowerCase()));
-  const matching = Object.entries(settings).filter(([name]) => globs.some((glob) => glob.matches(name)));
-  return new Map(matching.map(([name, value]) => [name, String(value)]));
 }
 
 function configure(session: Session, [name, value, ...more]: readonly Buffer[]): Reply | Promise<Reply> {
   session.checkWriter();
   const setting = value === undefined || more.length > 0 ? "" : optionName(name).toLowerCase();
+  // Applications often make sure of a setting, such as maxmemory-policy noeviction.
+  if (Object.entries(settingsOf(session)).some(([one, held]) => one === setting && one !== KEY_EVENTS && String(held) === String(value)))
+    return OK;
   if (setting === KEY_EVENTS) session.store.keyEvents.flags = value!.toString("latin1");
   else if (setting === SLOW_THRESHOLD) session.about.statistics.slowMicroseconds = parseInteger(value!);
   else throw new CommandError(`ERR CONFIG SET takes ${KEY_EVENTS} or ${SLOW_THRESHOLD}: other settings are flags; see concord help serve`);

@@ -8,6 +8,7 @@ import { Census } from "./census.ts";
 import { ClientMemory } from "./client-memory.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
+import { INFO } from "./info.ts";
 import { isRedis } from "./listener.ts";
 import type { CommandInfo, NodeInfo } from "./session-types.ts";
 import { SESSION_COMMANDS } from "./session.ts";
@@ -51,12 +52,17 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
     ...deps.about,
     uptimeMs: () => performance.now() - startedMs,
     clientsMax: CONNECTIONS_MAX,
-    clients: () => [...sockets.values()],
+    clients: () => [...sockets].filter(([socket]) => !socket.destroyed).map(([, connection]) => connection),
     statistics: new Statistics(),
     census: new Census(kv, stopping),
     peersUp: () => kv.status().peers.filter(({ status }) => status === "alive").length,
     commands: new Map<string, CommandInfo>([...COMMANDS, ...offered.map((command) => [command.name, command] as const)]),
   };
+  store.nodeCommands.set(INFO.name, {
+    ...INFO,
+    effect: "read",
+    run: (draft, args) => INFO.run({ about, store: draft, localAddress: undefined }, args),
+  });
   const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
   const memory = new ClientMemory();

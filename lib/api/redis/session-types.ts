@@ -26,17 +26,35 @@ export interface Session {
   checkWriter(): void;
   readonly transaction: Transaction;
   readonly subscriptions: Subscriptions;
+  readonly activity: Activity;
   /** Has the selected database. */
-  readonly store: CommandContext;
+  store: CommandContext;
   /** Throws CommandError. */
   select(database: Buffer): void;
   /** EXEC. */
   execute(): Promise<Reply>;
   /** Closes the connection after all earlier replies. */
   end(): void;
+  /** Closes the connection at once, and logs the reason. */
+  disconnect(reason: string): void;
   /** Waits until `peers` other nodes hold this connection's writes, and returns how many do. */
   waitFor(peers: number, timeoutMs: number): number | Promise<number>;
   readonly about: NodeInfo;
+}
+
+/** What INFO needs of a connection. A script has this much too. */
+export type Asker = Pick<Session, "about" | "store" | "localAddress">;
+
+/** For CLIENT LIST. The times are those of `performance.now()`. */
+export interface Activity {
+  /** The host and port to which the client has connected. */
+  readonly localEndpoint: string;
+  readonly openedMs: number;
+  /** When the latest command began. */
+  readonly commandMs: number;
+  readonly isBlocked: boolean;
+  readonly inputBytes: number;
+  readonly outputBytes: number;
 }
 
 export interface NodeInfo {
@@ -59,8 +77,8 @@ export interface NodeInfo {
 
 /** How a node answers Redis Cluster clients (cluster.ts). */
 export interface ClusterSupport {
-  /** The Cluster section of INFO. */
-  readonly info: Readonly<Record<string, number>>;
+  readonly mode: "standalone" | "cluster";
+  readonly ownKeys?: CommandContext["ownKeys"];
   /** What it adds to the reply of COMMAND. */
   readonly commands: readonly CommandInfo[];
   run(name: string, session: Session, args: readonly Buffer[]): Reply | Promise<Reply>;

@@ -7,8 +7,10 @@ import { ALL_KEYS, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Co
 import { OK, CommandError, Status, type Reply } from "../commands/reply.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { INFO_COMMANDS, REDIS_VERSION } from "./info.ts";
+import { CLIENT, clientName } from "./introspection/client.ts";
+import { COMMAND } from "./introspection/command.ts";
 import { SENTINEL_COMMANDS } from "./sentinel/commands.ts";
-import type { CommandInfo, Session, SessionCommand } from "./session-types.ts";
+import type { Session, SessionCommand } from "./session-types.ts";
 import { WAIT_COMMANDS } from "./wait.ts";
 
 export const SESSION_COMMANDS: readonly SessionCommand[] = [
@@ -100,22 +102,8 @@ export const SESSION_COMMANDS: readonly SessionCommand[] = [
     about: "Describes the subscriptions on this node; NUMSUB counts those on all nodes",
     run: ({ store }, [subcommand, ...args]) => runPubsub(store.channels, optionName(subcommand), args),
   },
-  {
-    name: "CLIENT",
-    usage: "ID | GETNAME | SETNAME name | SETINFO name value | INFO | LIST",
-    count: [1, MANY],
-    keys: NO_KEYS,
-    about: "Describes this connection or all, or sets its name",
-    run: client,
-  },
-  {
-    name: "COMMAND",
-    usage: "[COUNT | LIST | INFO name ... | DOCS name ...]",
-    count: [0, MANY],
-    keys: NO_KEYS,
-    about: "Describes the supported commands",
-    run: command,
-  },
+  CLIENT,
+  COMMAND,
   ...INFO_COMMANDS,
   ...SENTINEL_COMMANDS,
   ...CLUSTER_COMMANDS,
@@ -165,59 +153,8 @@ function hello(session: Session, [version, ...options]: readonly Buffer[]): Repl
     ["version", REDIS_VERSION],
     ["proto", protocol],
     ["id", session.id],
-    ["mode", "standalone"],
+    ["mode", session.about.cluster.mode],
     ["role", "master"],
     ["modules", []],
   ]);
-}
-
-function clientName(arg: Buffer): string {
-  const name = arg.toString("latin1");
-  if (/^[!-~]{0,255}$/.test(name)) return name;
-  throw new CommandError("ERR Client names cannot contain spaces, newlines or special characters.");
-}
-
-function client(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply {
-  const word = optionName(subcommand);
-  if (word === "ID") return session.id;
-  if (word === "GETNAME") return session.name === "" ? null : session.name;
-  if (word === "INFO" && args.length === 0) return lineAbout(session);
-  if (word === "LIST" && args.length === 0) return session.about.clients().map(lineAbout).join("");
-  if (word === "SETINFO" && args.length === 2) return OK;
-  if (word !== "SETNAME" || args.length !== 1) {
-    throw new CommandError(
-      `ERR unknown subcommand '${word.slice(0, 40)}': CLIENT takes ID, INFO, LIST, GETNAME, SETNAME name, and SETINFO name value`,
-    );
-  }
-  session.name = clientName(args[0]!);
-  return OK;
-}
-
-function lineAbout({ id, address, name, store, subscriptions, protocol }: Session): string {
-  const [channels, patterns] = [subscriptions.names("channel").length, subscriptions.names("pattern").length];
-  return `id=${id} addr=${address} name=${name} db=${store.database} sub=${channels} psub=${patterns} resp=${protocol}\n`;
-}
-
-function command({ about: { commands } }: Session, [subcommand, ...names]: readonly Buffer[]): Reply {
-  const word = optionName(subcommand);
-  const wanted = names.length === 0 ? [...commands.values()] : names.map((name) => commands.get(optionName(name)));
-  if (word === "COUNT") return commands.size;
-  if (word === "LIST") return [...commands.keys()].map((name) => name.toLowerCase());
-  if (word === "" || word === "INFO") return wanted.map((one) => (one === undefined ? null : describe(one)));
-  if (word !== "DOCS") throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': COMMAND takes COUNT, LIST, INFO and DOCS`);
-  return new Map(
-    wanted.flatMap((one) => {
-      if (one === undefined) return [];
-      const summary = `${one.name} ${one.usage}: ${one.about}`;
-      return [[one.name.toLowerCase(), new Map([["summary", summary]])] as const];
-    }),
-  );
-}
-
-/** In Redis the arity includes the command name, and a negative arity means "at least". */
-function describe({ name, count: [min, max], effect, keys, keyPositions }: CommandInfo): Reply {
-  const flags = effect === undefined ? ["fast"] : effect === "read" ? ["readonly"] : ["write"];
-  if (effect === "blocking") flags.push("blocking");
-  if (keyPositions !== undefined) flags.push("movablekeys");
-  return [name.toLowerCase(), min === max ? min + 1 : -min - 1, flags.map((flag) => new Status(flag)), ...keys];
 }

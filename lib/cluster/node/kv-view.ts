@@ -13,6 +13,7 @@ import { byTime, isExpired, latestOf, type Sibling, type Siblings } from "../../
 import type { KvValue, KvReceipt } from "../../core/interface/kv.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { show as shownBy, type Shown } from "../../core/policy/policy.ts";
+import { withUnitedHyperLogLogs } from "../../core/policy/hyperloglog.ts";
 import type { Policies, PolicyName } from "../../core/policy/names.ts";
 import { dotsSeenIn, expiriesIn } from "../../core/policy/stored.ts";
 import { encodeToken, asRepeatable, heldDots } from "../../core/data/token.ts";
@@ -49,11 +50,11 @@ export function showEach(options: ShowOptions, key: EntryKey, siblings: Siblings
   });
 }
 
-/** The unexpired siblings, latest first, without duplicates. */
-function distinct(siblings: Siblings, nowMs: number): Sibling[] {
+/** The unexpired siblings, latest first, without duplicates. HyperLogLogs appear as their union. */
+function distinct(held: Siblings, nowMs: number): Sibling[] {
+  const siblings = withUnitedHyperLogLogs(held.filter((sibling) => !isExpired(sibling, nowMs)));
   const byDigest = new Map<string, Sibling>();
   for (const sibling of siblings) {
-    if (isExpired(sibling, nowMs)) continue;
     const other = byDigest.get(sibling.digest);
     if (other === undefined || byTime(sibling, other) > 0) byDigest.set(sibling.digest, sibling);
   }

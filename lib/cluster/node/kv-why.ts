@@ -18,6 +18,7 @@ import type { KvHolder, KvValue, KvWhy, KvWhyGone, KvWhyWrite } from "../../core
 import { isTextType } from "../../core/json/text.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { Held } from "../../core/interface/output.ts";
+import { concurrentHyperLogLogs } from "../../core/policy/hyperloglog.ts";
 import { show as shownBy } from "../../core/policy/policy.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import { seenOf } from "../../core/policy/stored.ts";
@@ -151,8 +152,9 @@ function becauseOf(shown: KvValue | undefined, siblings: Siblings, nowMs: number
   }
   const isMerged = shown.rule === "fields" || shown.rule === "union" || shown.rule === "counter";
   if (isMerged || shown.siblings > 1) return EXPLANATIONS[shown.rule];
-  const live = siblings.filter((sibling) => !isExpired(sibling, nowMs)).length;
-  return live === 1 ? "it is the only value that the key holds" : `${live} writes hold equal values, which count as one`;
+  const live = siblings.filter((sibling) => !isExpired(sibling, nowMs));
+  if (concurrentHyperLogLogs(live).length > 0) return `${live.length} writes hold HyperLogLogs, which are shown as their union`;
+  return live.length === 1 ? "it is the only value that the key holds" : `${live.length} writes hold equal values, which count as one`;
 }
 
 export function holdersOf(

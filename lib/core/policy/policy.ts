@@ -10,10 +10,11 @@
  *
  * A policy only decides between concurrent values: under every policy, a write replaces the values that it has seen. The result depends
  * only on the set of siblings, so nodes with the same siblings show the same value (test/core/policy/policy.test.ts checks this). The last
- * three policies store metadata with the value (stored.ts).
+ * three policies store metadata with the value (stored.ts). Concurrent HyperLogLogs count as one value, their union (hyperloglog.ts).
  */
 import { isExpired, latestOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { validateJson } from "../json/json.ts";
+import { withUnitedHyperLogLogs } from "./hyperloglog.ts";
 import { CONTENT_TYPE_PREFIX, type PolicyName } from "./names.ts";
 import { FORMATS, isStored, policyOf, textOf, type PolicyWrite, type Stored } from "./stored.ts";
 
@@ -43,7 +44,7 @@ export function show(policy: PolicyName, siblings: Siblings, nowMs: number): Sho
   const alone = isStored(latest) ? FORMATS[policyOf(latest)!]?.show([latest], nowMs) : undefined;
   if (alone !== undefined) return { latest, contentType: "", value: Buffer.from(alone, "utf8"), rule: "latest" };
   const extreme = rule === "max" || rule === "min" ? extremeOf(rule, live) : undefined;
-  const { contentType, value } = extreme ?? latest;
+  const { contentType, value } = extreme ?? latestOf(withUnitedHyperLogLogs(live), nowMs)!;
   return { latest, contentType, value, rule: extreme === undefined && rule !== "siblings" ? "latest" : rule };
 }
 

@@ -21,6 +21,7 @@ import { includesDot, sameDot, type Dot, type Incarnation } from "../data/dot.ts
 import { isExpired, sameSiblings, dotsOf, type Sibling, type Siblings } from "../data/entry.ts";
 import { prefixEnd, DELETED, deletedAt, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
+import { concurrentHyperLogLogs } from "../policy/hyperloglog.ts";
 import { canMerge, show, mergesValues } from "../policy/policy.ts";
 import { mergesByParts, policyHeld, policyOf } from "../policy/stored.ts";
 import { winningTtl } from "../data/ttl-version.ts";
@@ -153,6 +154,7 @@ function resolve(outcome: MergeOutcome, { copies, outlived }: ArrivedTouches, he
 
 /** Whether the value follows the key's TTL instead of having one of its own. */
 function sharesTtl(sibling: Sibling, live: Siblings): boolean {
+  if (concurrentHyperLogLogs(live).includes(sibling)) return true;
   const policy = policyHeld(live);
   return sibling.isTtlKept === true || policyOf(sibling) !== undefined || (policy !== undefined && canMerge(policy, sibling));
 }

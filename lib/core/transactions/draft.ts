@@ -48,6 +48,15 @@ export class Draft implements KeyAccess {
     return [...this.#entries.values()].some(({ operation }) => operation !== undefined);
   }
 
+  hasChanged(key: string): boolean {
+    return this.#entries.get(key)?.operation !== undefined;
+  }
+
+  /** The keys that the store did not hold when they were first read, and that have a value now. */
+  created(): string[] {
+    return [...this.#entries].filter(([, { base, current }]) => base === undefined && current !== undefined).map(([key]) => key);
+  }
+
   /** The stored value of each key that was read or written. */
   reads(): Snapshot {
     return new Map([...this.#entries].map(([key, { base }]) => [key, base]));

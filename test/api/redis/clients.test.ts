@@ -320,6 +320,7 @@ test("two nodes: published messages reach the subscribers on both, in order", as
     async () => (tried += 1 + (await one.publish("n-s", "?"))) > 0 && received.other.length > 0,
     nodes,
   );
+  await until("the second node reaches the first", async () => (await other.pubsub("NUMSUB", "news"))[1] === 1, nodes);
   t.deepEqual([await one.publish("news", "0"), await other.publish("news", "1")], [1, 1], "each counts its own");
   for (let i = 2; i < 300; i++) void one.publish("news", String(i));
   await until("all has come", () => received.one.length >= 300 && received.other.at(-1) === "news 299", nodes);

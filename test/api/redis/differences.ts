@@ -99,6 +99,7 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "failed select": { example: "SELECT 16; GET a" },
   "score digits": { example: "ZADD z 0.1 a; ZSCORE z a" },
   encodings: { example: "SET a 1; OBJECT ENCODING a" },
+  "cached counts": { example: "PFADD p a; PFCOUNT p; GET p" },
   "scan cursors": { example: "SCAN 12345" },
   "script protocol": { example: "EVAL redis.setresp(3) 0" },
   "script integers": { example: "EVAL return(struct.pack('i8',1)) 0" },

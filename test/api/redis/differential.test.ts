@@ -7,7 +7,7 @@ import { startTestNode } from "../../support/nodes.ts";
 import { SEED, holdsAsync } from "../../support/property.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
 import { DIFFERENCES } from "./differences.ts";
-import { anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
+import { anyBinaryProgram, anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
 import { connectResp, type Send } from "./resp-client.ts";
 
 const RUNS = Number(process.env["RUNS"] ?? 100);
@@ -54,6 +54,12 @@ for (const protocol of ["2", "3"]) {
   });
 }
 
+test("random programs with bits and HyperLogLogs get the same replies", async (t) => {
+  const [redis, node] = await (await startBoth(t))();
+  const property = fc.asyncProperty(anyBinaryProgram, (program) => assertSame(redis, node, program));
+  await holdsAsync(t, property, { numRuns: RUNS, unbiased: true });
+});
+
 const CORNER_CASES = [
   'MULTI; SET a {"a":1}; SET b {abc}; APPEND b {; EXEC; RENAME b h; COPY h s',
   "WATCH a; SET a 1; MULTI; GET a; EXEC",
@@ -72,6 +78,8 @@ const CORNER_CASES = [
   "SELECT 1; RPUSH l x y; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('LMPOP',1,'l','LEFT')} 1 l; SET a 1; RANDOMKEY; SCAN 0",
   "XADD x 1 f 1; XREAD BLOCK 0 STREAMS x 0; XREAD BLOCK 1 STREAMS x y $ 0; XREAD BLOCK -1 STREAMS x 0; MULTI; XREAD BLOCK 0 STREAMS x $; EXEC",
   "XADD x 18446744073709551615-7 f 1; XADD x * f 2; XADD x MAXLEN ~ 0 * f 3; XADD x MAXLEN ~ 5 LIMIT 9 * f 4; XSETID x 1; XREAD STREAMS x >",
+  "BITFIELD a SET u63 0 -1 GET i64 0; EVAL return{redis.call('BITFIELD','a','GET','u63',0)[1]/2^60} 0",
+  "MSET a 1 b 2; MULTI; DEL a; SADD s 1; MOVE b 1; KEYS *; SCAN 0 TYPE set; EVAL redis.call('DEL','s')return(redis.call('KEYS','*')) 0; SELECT 1; KEYS *; EXEC",
   "AUTH default secret; AUTH secret",
   "HMSET h f 1; APPEND h x; SETRANGE h 0 x; GETSET h x; GETDEL h; GETEX h; SET h x GET",
   "SET a 1 NX NX; GETEX a EX 0; SET a 2 EXAT 0; EXPIRE a 100000 NX NX; COPY a b REPLACE DB 0; SMOVE s a x",

@@ -29,6 +29,7 @@ const KEYS: Readonly<Record<string, readonly string[]>> = {
   zset: ["ZADD", "1", LARGE],
   list: ["RPUSH", LARGE],
   stream: ["XADD", "1", "f", LARGE],
+  hyperloglog: ["PFADD", LARGE],
 };
 
 const ORDINARY = { word: "f", number: "1", repeats: 1 };

@@ -137,6 +137,7 @@ test.serial("Redis uses the same tokens and roles as HTTP", async (t) => {
   t.is(await roundTrip(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
   t.is(await roundTrip("GET a\r\n"), "$-1\r\n");
   t.regex(await roundTrip("SET a b\r\n"), /^-NOPERM /);
+  t.regex(await roundTrip("CLIENT KILL TYPE normal\r\n"), /^-NOPERM /);
   t.regex(await roundTrip(`HELLO 2 AUTH default ${WRITE_TOKEN}\r\n`), /^\*14\r\n/);
   t.is(await roundTrip("SET a b\r\n"), "+OK\r\n");
   const anonymous = await rawClient(t, connect(port, "127.0.0.1"));

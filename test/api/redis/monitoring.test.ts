@@ -17,6 +17,8 @@ test("INFO counts keys, expiries and commands", async (t) => {
   t.regex(await send("INFO clients"), /^\$# Clients\r\nconnected_clients:1\r\n[^#]*$/);
   t.regex(await send("LATENCY HISTOGRAM set"), /^\[\$set \[\$calls :2 \$histogram_usec \[.* :2\]\]\]$/);
   t.regex(await send("CLIENT LIST"), /^\$id=1 addr=127\.0\.0\.1:\d+ name= db=7 /);
+  t.is(await send("CONFIG SET maxmemory-policy noeviction"), "+OK");
+  t.regex(await send("CONFIG SET maxmemory-policy allkeys-lru"), /^-ERR CONFIG SET takes/);
 });
 
 test("INFO counts the expiries of a large database in the background", async (t) => {

@@ -69,6 +69,15 @@ const PLACEHOLDERS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   future: mostly(of("<40>", "<41>"), of("0", "-1", "x")),
   when: of("NX", "XX", "GT", "LT"),
   if: of("NX", "XX"),
+  bit: mostly(of("0", "1", "1"), of("2", "-1", "x")),
+  position: mostly(of("0", "1", "7", "8", "13", "100"), of("#1", "#2", "-1", "x", "4294967296")),
+  unit: mostly(of("BIT", "BYTE"), of("x")),
+  operator: mostly(of("AND", "OR", "XOR"), of("NOT", "x")),
+  encoding: mostly(of("u1", "u4", "i5", "u8", "i8", "u16", "u63", "i63", "i64"), of("u64", "i0", "x")),
+  // Near -2^63, Redis saturates at the wrong end.
+  wide: mostly(of("1", "-1", "7", "-8", "255", "-129", "9007199254740993", "9223372036854775807", "-4611686018427387904"), of("x")),
+  overflow: mostly(of("WRAP", "SAT", "FAIL"), of("x")),
+  sketch: mostly(of("p", "q"), key),
   pattern: of("*", "?", "[a-f]", "[^a]*", "{*", "\\*", "f*"),
 };
 
@@ -120,8 +129,20 @@ const STREAM_TEMPLATES = `
   XREAD STREAMS stream id; XREAD COUNT some STREAMS x y 0 id; XREAD STREAMS stream $; XREAD STREAMS x y 0; XINFO STREAM stream
   XINFO STREAM stream FULL COUNT some; TYPE stream; EXISTS stream; COPY stream stream REPLACE; RENAME stream stream; DEL stream; EXPIRE stream time`;
 
+const BINARY_TEMPLATES = `
+  SET string value; SET string value EX time; SADD set element; DEL string; TTL string; INCR string; GET string
+  SETBIT string position bit; GETBIT string position; BITCOUNT string; BITCOUNT string index index; BITCOUNT string index index unit
+  BITCOUNT string index; BITPOS string bit; BITPOS string bit index; BITPOS string bit index index; BITPOS string bit index index unit
+  BITOP operator string string string; BITOP operator key string; BITOP NOT string string; BITFIELD string; BITFIELD string GET encoding
+  BITFIELD string GET encoding position; BITFIELD string SET encoding position wide GET encoding position
+  BITFIELD string OVERFLOW overflow INCRBY encoding position wide INCRBY encoding position wide
+  BITFIELD string OVERFLOW overflow SET encoding position wide; BITFIELD_RO string GET encoding position; BITFIELD_RO string SET u8 0 1
+  PFADD p; PFADD p element element; PFADD q value value; PFCOUNT sketch; PFCOUNT sketch sketch; PFMERGE p sketch sketch; EXPIRE p time; TTL p`;
+
 const DATABASE_TEMPLATES =
   "SELECT database; SELECT database; SELECT database; MOVE key database; COPY key key DB database REPLACE; FLUSHDB";
+
+const isBlocking = (name: string): boolean => /^B[LRZ]/.test(name);
 
 const listOf = (one: fc.Arbitrary<Words>): fc.Arbitrary<Words[]> => fc.array(one, { minLength: 1, maxLength: 8 });
 
@@ -131,16 +152,16 @@ function programsOf(...templates: readonly string[]): fc.Arbitrary<readonly Step
       .flatMap((text) => text.trim().split(/[;\n]\s*/))
       .map((template) => fc.tuple(...template.split(" ").map((word) => PLACEHOLDERS[word] ?? fc.constant(word)))),
   );
-  // Range reads are rejected in transactions, which would end the comparison early.
-  const commands = listOf(command.filter(([name]) => !["KEYS", "DBSIZE", "FLUSHDB"].includes(name!)));
+  // These are rejected in transactions, which would end the comparison early.
+  const commands = listOf(command.filter(([name]) => !["DBSIZE", "FLUSHDB"].includes(name!)));
   // Blocking commands run only in MULTI. Redis checks its timeouts only ten times a second, and 7.0 refuses them in scripts.
-  const plain = listOf(command.filter(([name]) => !name!.startsWith("B")));
+  const plain = listOf(command.filter(([name]) => !isBlocking(name!)));
   // Redis 7.0 also fails to tell watchers of XSETID.
   const isAwaited = (step: Step): boolean =>
-    step.kind === "multi" && step.watch !== undefined && /^(?:B|XSETID)/.test(step.commands[0]![0]!);
+    step.kind === "multi" && step.watch !== undefined && /^(?:B[LRZ]|XSETID)/.test(step.commands[0]![0]!);
   const step: fc.Arbitrary<Step> = fc.oneof(
     fc.record({ kind: fc.constant("plain" as const), commands: plain }),
-    fc.record({ kind: fc.constant("script" as const), commands: commands.map((all) => all.filter(([name]) => !name!.startsWith("B"))) }),
+    fc.record({ kind: fc.constant("script" as const), commands: commands.map((all) => all.filter(([name]) => !isBlocking(name!))) }),
     fc.record({ kind: fc.constant("multi" as const), commands, watch: fc.option(key, { nil: undefined, freq: 2 }) }),
   );
   return fc
@@ -150,6 +171,9 @@ function programsOf(...templates: readonly string[]): fc.Arbitrary<readonly Step
     )
     .map(withDistinctTimes);
 }
+
+/** Bits and HyperLogLogs. */
+export const anyBinaryProgram = programsOf(BINARY_TEMPLATES);
 
 /** Strings, hashes and sets in one database. */
 export const anyProgram = programsOf(TEMPLATES);

@@ -19,13 +19,13 @@ export function formsOf(usage: string): string[] {
     const flat = line
       // `key [key ...]` is one repeated part, and an option within an option is always given.
       .replace(/([a-z ]+) \[\1 \.\.\.\]/g, "($1)")
-      .replace(/\[(\w+) (\[.*\])\]/, (_, outer: string, inner: string) => `[${outer} ${inner.replace(/[[\]]/g, "")}]`);
+      .replace(/\[([\w ]+) (\[.*\])\]/, (_, outer: string, inner: string) => `[${outer} ${inner.replace(/[[\]]/g, "")}]`);
     const options = flat.match(/\[.*?\]/g) ?? [];
     const withOnly = (kept: string): string => flat.replace(/\[.*?\]/g, (one) => (one === kept ? one.slice(1, -1).split(" | ")[0]! : ""));
     return ["", ...options].map((kept) =>
       withOnly(kept)
         .replace(/ \| [A-Z]+/g, "")
-        .replace(/(GET pattern(?= \.\.\. *$)|\w+) \.\.\./, "($1)"),
+        .replace(/(GET pattern(?= \.\.\. *$)|[A-Z]+ encoding [a-z ]+|\w+) \.\.\./, "($1)"),
     );
   });
 }
@@ -43,6 +43,7 @@ export function argumentsOf(command: string, form: string, filling: Filling): st
 
 function wordFor(command: string, placeholder: string, { key, word, number }: Filling): string {
   if (/^[A-Z]+$|-/.test(placeholder)) return placeholder;
+  if (["bit", "integer"].includes(placeholder)) return number;
   if (["key", "source"].includes(placeholder)) return key;
   if (["value", "field", "element", "member", "pivot", "message", "argument", "channel"].includes(placeholder)) return word;
   if (["name", "token", "section", "command", "event", "sha1"].includes(placeholder)) return word;
@@ -51,6 +52,7 @@ function wordFor(command: string, placeholder: string, { key, word, number }: Fi
     return number;
   const ends = command.includes("LEX") ? ["-", "+"] : ["-inf", "+inf"];
   const fixed: Readonly<Record<string, string>> = {
+    ...{ encoding: "i64", operation: "XOR", filter: "ID" },
     ...{ destination: "other", new: "other", pattern: command.startsWith("SORT") ? "#" : "*", type: "set", cursor: "0", database: "1" },
     ...{ id: command === "XADD" ? "*" : command === "XREAD" ? "0" : "1", first: "-", last: "+" },
     ...{ start: "0", stop: "-1", end: "-1", min: ends[0]!, max: ends[1]!, script: "return ARGV", flags: "", version: "3" },

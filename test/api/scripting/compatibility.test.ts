@@ -25,6 +25,9 @@ const SCRIPTS = String.raw`
   return {2^53, 2^62, -2^62, -2^63}
   return {{double = 1.5}, {map = {a = 1}}, {set = {a = true}}, {ok = 'fine'}, {err = 'WRONG thing'}, {{{}}}, type}
   return 1, 2
+  return {redis.call('INFO', 'server'):match('redis_version:7'), redis.call('INFO'):match('role:%a+')}
+  for i = 1, 30 do redis.call('SET', 'many:' .. i, i) end redis.call('DEL', 'many:7') return #redis.call('KEYS', 'many:*')
+  local at, n = '0', 0 repeat local page = redis.call('SCAN', at, 'MATCH', 'many:*') at = page[1] for _, key in ipairs(page[2]) do n = n + redis.call('DEL', key) end until at == '0' return {n, redis.call('KEYS', 'many:*')}
   return ...
   return '\0\255' .. ARGV[1] -- a comment at the end
   return {string.format('%d %5.2f %s %% %q', 1798246700123, 2.5, 'x', 'a"b'), string.format('%d', '1798246700123'), string.format('%d', 3.9)}
@@ -125,7 +128,7 @@ test.serial("errors name their cause", async (t) => {
     ["return 1 +", /^-ERR Error compiling script.*user_script:1: unexpected symbol/],
     ["return io", /^-ERR Script attempted to access nonexistent global variable 'io'$/],
     ["return redis.call('XACK', 'a', 'b')", /XACK is not supported/],
-    ["return redis.call('KEYS', '*')", /KEYS is not allowed in a script/],
+    ["return redis.call('FLUSHALL')", /FLUSHALL is not allowed in a script/],
     ["return struct.pack('>i8', 2^40)", /integers of up to 4 bytes/],
     ["redis.setresp(3)", /RESP2 only/],
   ] as const)

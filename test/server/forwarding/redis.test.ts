@@ -13,7 +13,7 @@ import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { routerOver } from "../../support/remote-double.ts";
-import { startRing } from "../../support/rings.ts";
+import { startRing, writeAtHolders } from "../../support/rings.ts";
 import { holds, PATIENT, requestsTo, serversOf, tagAwayFrom, tagWhere } from "./support.ts";
 
 test.serial("random programs get the same replies through a node that holds nothing as from a node's own store", async (t) => {
@@ -159,4 +159,33 @@ test.serial("CLUSTER describes the same ring on every node, and is unknown witho
   t.true([...line.matchAll(/ (\d+)-(\d+)/g)].some(([, first, last]) => Number(first) <= slot && slot <= Number(last)));
   t.regex(await other!("CLUSTER SHARDS"), new RegExp(`\\$id \\$${id} \\$port :${nodes[0]!.port} `));
   t.regex(await one!("CLUSTER MEET a 1"), /^-ERR unknown subcommand/);
+  t.regex(await one!("HELLO"), /\$mode \$cluster /);
+  t.regex(await lone!("HELLO"), /\$mode \$standalone /);
+});
+
+test.serial("a standalone client gets all keys from one node, and a cluster client gets each key from exactly one", async (t) => {
+  const nodes = await startRing(t, 3, (at) => ({ ...PATIENT, copies: 3, scan: at === 2 ? "slots" : "all" }));
+  const clients = await Promise.all(nodes.map(({ port }) => connectLines(t, port)));
+  const keys = Array.from({ length: 60 }, (_, n) => `kéy${n}`).sort();
+  await writeAtHolders(nodes, keys, "1");
+  const keysIn = (reply: string): string[] => [
+    ...(Buffer.from(reply, "latin1")
+      .toString()
+      .match(/kéy\d+/g) ?? []),
+  ];
+  t.deepEqual([keysIn(await clients[0]!("KEYS *")), await clients[0]!("DBSIZE")], [keys, ":60"]);
+  await Promise.all([clients[0]!("READONLY"), clients[1]!("CLUSTER NODES")]);
+  for (const line of ["KEYS *", "SCAN 0 COUNT 100"])
+    t.deepEqual((await Promise.all(clients.map((client) => client(line)))).flatMap(keysIn).sort(), keys, line);
+  for (const client of clients) t.is(await client("DBSIZE"), `:${keysIn(await client("KEYS *")).length}`);
+});
+
+test.serial("a node that does not hold the key forwards bit commands and HyperLogLogs, with integers of 64 bits", async (t) => {
+  const nodes = await startRing(t, 2, () => ({ ...PATIENT, copies: 1 }));
+  const [client, tag] = [await connectLines(t, nodes[0]!.port), tagWhere((one) => !holds(nodes[0]!, one))];
+  t.is(await client(`BITFIELD b${tag} INCRBY i64 0 9223372036854775807`), "[:9223372036854775807]");
+  t.deepEqual([await client(`BITOP NOT n${tag} b${tag}`), await client(`BITCOUNT n${tag}`)], [":8", ":1"]);
+  for (const line of [`PFADD p${tag} a b`, `PFADD q${tag} b c`, `PFMERGE p${tag} q${tag}`]) await client(line);
+  t.is(await client(`PFCOUNT p${tag}`), ":3");
+  t.regex(await client(`PFCOUNT p${tag} ${tagWhere((one) => holds(nodes[0]!, one))}`), /^-CROSSSLOT/);
 });

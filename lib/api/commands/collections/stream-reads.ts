@@ -161,7 +161,7 @@ function info(store: CommandContext, [subcommand, key, ...options]: Args): Reply
   const word = optionName(subcommand);
   if (word === "HELP" && key === undefined) return [new Status(`XINFO ${INFO_USAGE}`)];
   if (word === "GROUPS" || word === "CONSUMERS")
-    throw new CommandError(`ERR XINFO ${word} is not supported: there are no consumer groups; follow the stream with XREAD`);
+    throw new CommandError(`ERR XINFO ${word} is not supported: consumer groups are left out; follow the stream with XREAD`);
   if (word !== "STREAM" || key === undefined) throw syntaxError(`XINFO takes ${INFO_USAGE}`);
   const collection = readCollection(store, "stream", key);
   if (collection.count === 0) throw new CommandError("ERR no such key");

@@ -1,7 +1,7 @@
 /** The format in which a command, a pipeline or a transaction travels to the node that holds its keys, and in which the reply returns. */
 import { ConcordError } from "../../../core/errors.ts";
 import { parseDatabase } from "../databases.ts";
-import { CommandError, Double, MultiReply, NestedMap, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
+import { CommandError, Double, LargeInteger, MultiReply, NestedMap, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
 
 export interface Forwarded {
   /** Each command with its name first. */
@@ -66,6 +66,7 @@ function pack(reply: Reply): Packed {
   if (reply === null || typeof reply !== "object") return reply;
   if (reply instanceof Uint8Array) return ["bytes", Buffer.from(reply.buffer, reply.byteOffset, reply.length).toString("base64")];
   if (reply === NULL_ARRAY) return ["null array"];
+  if (reply instanceof LargeInteger) return ["integer", reply.text];
   if (reply instanceof Double) return ["double", reply.text];
   if (reply instanceof Status) return ["status", reply.text];
   if (reply instanceof CommandError) return ["error", reply.message];
@@ -86,6 +87,7 @@ function unpack(packed: unknown): Reply {
   if (type === "bytes") return Buffer.from(content as string, "base64");
   if (type === "null array") return NULL_ARRAY;
   if (type === "status") return content === OK.text ? OK : new Status(content as string);
+  if (type === "integer") return new LargeInteger(content as string);
   if (type === "double") return new Double(Number((content as string).replace("inf", "Infinity")));
   if (type === "error") return new CommandError(content as string);
   if (type === "pairs") return new Pairs(pairs());

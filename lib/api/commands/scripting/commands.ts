@@ -125,7 +125,7 @@ async function runCall(context: CallContext, words: readonly string[]): Promise<
   const { draft, commands, mayWrite, budget } = context;
   const [first, ...args] = words.map((word) => Buffer.from(word, "latin1"));
   const name = optionName(first);
-  const command = commands.get(name) ?? CONNECTION_COMMANDS.get(name);
+  const command = commands.get(name) ?? CONNECTION_COMMANDS.get(name) ?? draft.nodeCommands.get(name);
   const isWrite = command !== undefined && command.effect !== "read";
   if (isWrite && mayWrite) charge(budget, words);
   try {

@@ -1,5 +1,5 @@
 /** Converts between the replies of commands and the values that are exchanged with a Lua worker. */
-import { Double, ELEMENT_BYTES, NestedMap, NULL_ARRAY, Pairs, CommandError, Status, type Reply } from "../reply.ts";
+import { Double, ELEMENT_BYTES, LargeInteger, NestedMap, NULL_ARRAY, Pairs, CommandError, Status, type Reply } from "../reply.ts";
 import { MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
 
 /** The RESP2 form of a reply. Throws CommandError before it copies more than the limit: MGET can name one large value thousands of times. */
@@ -12,6 +12,7 @@ export function toValue(whole: Reply): Value {
     if (typeof reply === "string") return binary(reply);
     if (reply instanceof Uint8Array) return Buffer.from(reply.buffer, reply.byteOffset, reply.length).toString("latin1");
     if (reply === NULL_ARRAY) return null;
+    if (reply instanceof LargeInteger) return Number(reply.text);
     if (reply instanceof Double) return reply.text;
     if (reply instanceof Status) return { ok: binary(reply.text) };
     if (reply instanceof CommandError) return { err: binary(reply.message) };

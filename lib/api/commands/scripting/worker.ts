@@ -80,6 +80,8 @@ function call(command: Buffer[]): ReplyValue {
 
 function toEngine(value: Value): ReplyValue {
   if (typeof value === "string") return bytesOf(value);
+  // The largest 64-bit integers round up to 2^63, which the engine cannot take.
+  if (value === 2 ** 63) return 2n ** 63n - 1n;
   if (typeof value !== "object" || value === null) return value;
   if ("ok" in value) return { ok: bytesOf(value.ok) };
   return "err" in value ? { err: bytesOf(value.err) } : value.map(toEngine);

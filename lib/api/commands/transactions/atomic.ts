@@ -36,6 +36,7 @@ export async function attempt(store: CommandContext, draft: Draft, body: Body): 
   const reply = await body({
     ...store,
     values: store.values.on(draft),
+    drafts: [...(store.drafts ?? []), draft],
     // A script inside MULTI gets a draft of its own, because it may be aborted.
     transactions: new Transactions(localBackend(draft, draft.options)),
     counters: new Counters(draft),

@@ -40,6 +40,11 @@ export class Transaction {
     return this.#queue !== undefined;
   }
 
+  /** The number of commands since MULTI. */
+  get queued(): number | undefined {
+    return this.#queue?.length;
+  }
+
   begin(): Reply {
     if (this.#queue !== undefined) throw new CommandError("ERR MULTI calls can not be nested");
     this.#queue = [];

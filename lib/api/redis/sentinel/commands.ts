@@ -5,7 +5,7 @@
  */
 import { MANY, NO_KEYS, optionName } from "../../commands/command.ts";
 import { CommandError, NULL_ARRAY, OK, Status, type Reply } from "../../commands/reply.ts";
-import type { Session, SessionCommand } from "../session-types.ts";
+import type { Asker, Session, SessionCommand } from "../session-types.ts";
 import type { Sentinel } from "./sentinel.ts";
 import { addressOf, otherSentinels, type Instance, type Topology } from "./topology.ts";
 
@@ -64,7 +64,7 @@ export const SENTINEL_COMMANDS: readonly SessionCommand[] = [
 
 function runSentinel(session: Session, [first, ...args]: readonly Buffer[]): Reply | Promise<Reply> {
   const { sentinel, cluster } = session.about;
-  if (cluster.info["cluster_enabled"] === 1)
+  if (cluster.mode === "cluster")
     throw new CommandError("ERR SENTINEL is not available on a ring, which has no single primary: use a Redis Cluster client, or any node");
   if (sentinel === undefined) throw new CommandError("ERR SENTINEL needs a primary: start every node with --primary");
   const word = optionName(first);
@@ -158,12 +158,12 @@ function isPrimary({ self, master: { id, isUp } }: Topology): boolean {
   return isUp && id === self.id;
 }
 
-function followersOf({ about: { sentinel } }: Session): readonly Instance[] {
+function followersOf({ about: { sentinel } }: Asker): readonly Instance[] {
   return sentinel !== undefined && isPrimary(sentinel.topology) ? sentinel.topology.replicas.filter(({ isUp }) => isUp) : [];
 }
 
 /** There are no replication offsets, so they are all 0. */
-export function replicationInfo(session: Session): Fields {
+export function replicationInfo(session: Asker): Fields {
   const { about, localAddress } = session;
   if (about.sentinel === undefined) return { role: "master", connected_slaves: about.peersUp() };
   const followers = followersOf(session).map((follower, at) => {
@@ -180,7 +180,7 @@ export function replicationInfo(session: Session): Fields {
 }
 
 /** Undefined without a primary. */
-export function sentinelInfo({ about: { sentinel }, localAddress }: Session): Fields | undefined {
+export function sentinelInfo({ about: { sentinel }, localAddress }: Asker): Fields | undefined {
   if (sentinel === undefined) return undefined;
   const { name, topology } = sentinel;
   const state = `status=${topology.master.isUp ? "ok" : "odown"},address=${addressOf(topology.master, localAddress).join(":")}`;
