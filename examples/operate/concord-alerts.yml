@@ -37,6 +37,33 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not reach a majority of the etcd group"
           description: "Requests for agreed keys and locks fail. concord status lists the members; start those that are down."
+      - alert: ConcordNoPrimary
+        expr: sum by (job) (concord_primary) == 0
+        for: 1m
+        labels: { severity: urgent }
+        annotations:
+          summary: "No node is the primary"
+          description: "Requests wait or fail until a node takes over. concord doctor and the logs show why none does."
+      - alert: ConcordTwoPrimaries
+        expr: sum by (job) (concord_primary) > 1
+        for: 1m
+        labels: { severity: urgent }
+        annotations:
+          summary: "{{ $value }} nodes are primaries at the same time"
+          description: "The nodes cannot reach each other, so a job can run twice. Restore the network; their writes are then merged."
+      - alert: ConcordNoSecondCopy
+        expr: concord_primary_second_copy == 0 and concord_primary == 1
+        for: 5m
+        labels: { severity: urgent }
+        annotations:
+          summary: "The primary {{ $labels.instance }} has no second copy"
+          description: "One more failure can lose acknowledged writes. concord doctor names the nodes that are down or behind."
+      - alert: ConcordWasSplit
+        expr: time() - max by (job) (concord_primary_split_timestamp_seconds) < 3600
+        labels: { severity: look }
+        annotations:
+          summary: "There were two primaries until {{ $value | humanizeDuration }} ago"
+          description: "Their writes were merged, but a job may have run twice. concord doctor shows the period."
       - alert: ConcordPartitionsShort
         expr: max by (job) (concord_ring_partitions_short) > 0
         for: 30m

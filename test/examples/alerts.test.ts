@@ -8,7 +8,7 @@ import { Agent, request } from "undici";
 import type { RunningNode } from "../../lib/server/serve.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { ROOT } from "../support/launch.ts";
-import { startTestNode, until } from "../support/nodes.ts";
+import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { startRing } from "../support/rings.ts";
 import { certificatesFor } from "../support/secrets.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -24,6 +24,10 @@ const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>>
   ConcordDiskNearlyFull: ["concord_disk_free_bytes", 1e9],
   ConcordPartitionsUnavailable: ["concord_ring_partitions_unavailable", 1],
   ConcordNoMajority: ["concord_agree_majority", 0],
+  ConcordNoPrimary: ["concord_primary", 0],
+  ConcordTwoPrimaries: ["concord_primary", 1],
+  ConcordNoSecondCopy: ["concord_primary_second_copy", 0],
+  ConcordWasSplit: ["concord_primary_split_timestamp_seconds", 4_000],
   ConcordPartitionsShort: ["concord_ring_partitions_short", 1],
   ConcordNodesDiffer: ["concord_peer_lag_seconds", 700],
   ConcordKeysLost: ["concord_lost_keys", 1],
@@ -75,11 +79,14 @@ test("each alert is silent on healthy nodes, and fires alone on its fault", asyn
     t.teardown(() => dispatcher.destroy());
     return (await request(`${url}/metrics`, { dispatcher })).body.text();
   };
-  const nodes = [secured, bare, member!];
+  const pair = await startCluster(t, 2, { primary: true, failoverMs: 60_000 });
+  const nodes = [secured, bare, member!, ...pair];
   await Promise.all(nodes.map(({ ready }) => ready));
   await until("all copies", async () => (await scrape(member!)).includes("\nconcord_ring_partitions_short 0\n"));
+  for (const node of pair)
+    await until("a second copy", async () => (await scrape(node)).includes("\nconcord_primary_second_copy 1\n"), pair);
   const texts = await Promise.all(nodes.map(scrape));
-  t.notRegex(texts[1]!, /^concord_(?:certificate_expiry_timestamp_seconds|disk_free_bytes) /m);
+  t.notRegex(texts[1]!, /^concord_(?:certificate_expiry_timestamp_seconds|disk_free_bytes|primary) /m);
   t.notRegex(texts[2]!, /^concord_agree_(?:quota_bytes|restarts_total) /m, "an external etcd has neither");
 
   // The disk of this machine may really be nearly full.

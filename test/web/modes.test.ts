@@ -53,6 +53,24 @@ test.serial("a ring: a key goes to its holders, and partitions travel to an adde
   t.deepEqual(faults, []);
 });
 
+test.serial("a primary: its mark follows a handover, and the headline names the second copy", async (t) => {
+  const { page, faults, nodes } = await openStage(t, 3, { primary: true, failoverMs: 60_000 });
+  const marked = () => page.locator(".node:has(.tag.leader) h2").innerText();
+  await showLatest(page, '.tag.leader:text-is("primary")', 1, nodes);
+  const first = await marked();
+  const { name, url } = nodes.find((node) => node.name !== first)!;
+  await until("the handover", async () => (await send(url, "POST", `/v1/primary?to=${name}`)).status === 200, nodes);
+  await showLatest(page, `.node[aria-label="${name}"] .tag.leader`, 1, nodes);
+  await showLatest(page, ".tag.leader", 1, nodes);
+  t.is(await headline(page), `${name} becomes the primary.`);
+  t.deepEqual(await findCovered(page, true), []);
+
+  await page.getByRole("link", { name: "Run" }).click();
+  await page.locator(".verdict", { hasText: `The primary is ${name}, with a second copy on ` }).waitFor();
+  t.is(await page.locator("tr:has(.tag.leader) strong").innerText(), name);
+  t.deepEqual(faults, []);
+});
+
 test.serial("agreed keys: the leader and the keys are marked, and the loss of the majority shows", async (t) => {
   needTool("etcd");
   const { page, faults, nodes } = await openStage(t, 3, { agree: { port: 0 }, merge: [{ prefix: "lock:", policy: "agreed" }] }, (all) =>

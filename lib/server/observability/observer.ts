@@ -113,6 +113,8 @@ export function createObserver(deps: ObserverDeps): Observer {
   };
   /** `theirs`: the peer's message that is compared with this node's data, if it is a ping or a pong. */
   const addMessage = (way: "sent" | "received", peer: object, message: Message, theirs?: Message): void => {
+    // Several per second would push all other events out of the log.
+    if (message.kind === "heartbeat" || message.kind === "heartbeat-ack") return;
     const same = theirs && view.isSameAs(theirs, way === "sent" ? message : undefined);
     add(message.kind, { way, ...peer, exchange: message.exchange, ...summarizeMessage(message), same });
     if (view.changesWithPings === true && way === "sent" && message.kind === "ping") storeEvents.onChanged([]);

@@ -47,6 +47,8 @@ function describeInFull(step: Step): StepDescription {
             ? "Each node receives only what it is missing."
             : "Nothing else is sent.",
       };
+    case "primary":
+      return { what: `${data.node} becomes the primary.`, why: "It decides all requests. The nodes that reach it pass theirs on to it." };
     case "same":
       return {
         what: "Same picture again: all running nodes hold the same data.",
@@ -59,8 +61,7 @@ function describeInFull(step: Step): StepDescription {
 
 function describeNode({ data: { node = "", is, why }, before, after }: Step): StepDescription {
   const others = after.nodes.filter(({ name, state }) => name !== node && state === "up");
-  const consequence =
-    others.length === 0 ? "No node is left to serve requests." : "The others still serve reads and writes. There is no leader to lose.";
+  const consequence = others.length === 0 ? "No node is left to serve requests." : describeLoss(nodeIn(before, node)?.role);
   if (is === "stopped") return { what: `${node} ${why === undefined ? "is stopped" : why}.`, why: consequence };
   if (is === "paused")
     return { what: `${node} is paused: it neither receives nor sends.`, why: `To the others this looks like a cut link. ${consequence}` };
@@ -70,6 +71,11 @@ function describeNode({ data: { node = "", is, why }, before, after }: Step): St
   if (is !== "starting") return { what: `${node} is up.`, why: "A ping will show whether it has the same data as the others." };
   if (nodeIn(before, node)?.hash === "") return { what: `${node} starts empty.`, why: "It has no data and has seen no writes." };
   return { what: `${node} starts.`, why: "It loads what is on its disk, and does not know what it missed." };
+}
+
+function describeLoss(role: string | undefined): string {
+  if (role === undefined) return "The others still serve reads and writes. There is no leader to lose.";
+  return role === "primary" ? "It was the primary, so another node takes over." : "It was not the primary, so the others go on.";
 }
 
 function namesSentIn({ data: { puts = [], deletes = [] } }: Step): string[] {

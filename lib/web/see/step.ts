@@ -50,6 +50,7 @@ export type StepKind =
   | "assign"
   | "move"
   | "drop"
+  | "primary"
   | "agreed"
   | "leader";
 

@@ -48,7 +48,8 @@ export function addEvent(story: Story, clusterEvent: ClusterEvent): Story {
   if (event === "repair-answer" && data.partition !== undefined && !isReady(nodeIn(now, data.to), data.partition))
     return { ...story, sources: { ...story.sources, [sourceKey({ node: data.to!, partition: data.partition })]: data.from } };
   if (event === "repair-answer") return data.entries === 0 ? withPending(story, clusterEvent) : addRepair(story, clusterEvent);
-  if (event === "push") return addPush(story, clusterEvent);
+  // An empty push only asks a peer for a confirmation.
+  if (event === "push") return data.entries === 0 ? story : addPush(story, clusterEvent);
   const after = changed(now, data.change);
   if (event === "store" && hasMoved(nodeIn(now, data.node), nodeIn(after, data.node)) && !hasWritten(now, after, data.node!))
     return { ...story, steps: withRebalance(story, clusterEvent, after).slice(-STEPS_MAX) };
@@ -171,6 +172,7 @@ function kindOf({ event, data }: ClusterEvent, steps: readonly Step[], after: Cl
       return "write";
     case "store":
       if (hasWritten(last.after, after, data.node!)) return "write";
+      if (nodeIn(after, data.node)?.role === "primary" && nodeIn(last.after, data.node)?.role !== "primary") return "primary";
       if (agree(after) && !agree(last.after) && !isWriteArriving(steps, data.node)) return "same";
       return agreedKindOf(last.after, after, data.node!);
     default:
