@@ -33,6 +33,8 @@ const redis = new Redis({
   reconnectOnError: ({ message }) => message.startsWith("READONLY"),
 });
 redis.on("error", () => undefined);
+// ioredis gives up for good if the master is switched while it asks a Sentinel.
+redis.on("end", () => void redis.connect().catch(() => undefined));
 
 const told: Told = { members: [], numbers: [], errors: 0, pauseMs: 0 };
 let lastMs: number | undefined;

@@ -61,7 +61,8 @@ export async function runTrial(t: Teardown, site: Site, system: System, fail: Fa
 async function startClient(t: Teardown, own: Server, { servers }: System): Promise<() => Promise<Told>> {
   const sentinels = [own, ...servers.filter((server) => server !== own)].map((one) => `${one.machine.address}:${one.sentinelPort}`);
   const [command, ...argv] = [...own.machine.wrap, process.execPath, ...scriptOf("test/bench/failover/client.ts")];
-  const child = spawn(command!, [...argv, own.machine.name, ...sentinels], { stdio: ["ignore", "inherit", "inherit", "ipc"] });
+  // ioredis prints a stack trace for each Sentinel that it cannot reach.
+  const child = spawn(command!, [...argv, own.machine.name, ...sentinels], { stdio: ["ignore", "ignore", "ignore", "ipc"] });
   t.teardown(() => child.kill("SIGKILL"));
   await once(child, "message", { signal: AbortSignal.timeout(60_000) });
   return async () => {

@@ -20,11 +20,13 @@ const TIMEOUT_MS = 6_000;
 export class Connection {
   readonly #url: URL;
   readonly #http: Client;
+  readonly #timeoutMs: number;
   #redis: Redis | undefined;
 
-  constructor(url: string) {
+  constructor(url: string, timeoutMs = TIMEOUT_MS) {
+    this.#timeoutMs = timeoutMs;
     this.#url = new URL(url);
-    this.#http = new Client(url, { headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS });
+    this.#http = new Client(url, { headersTimeout: timeoutMs, bodyTimeout: timeoutMs });
   }
 
   /** Throws a plain Error for a status that is neither in `expected` nor an outage. */
@@ -81,7 +83,7 @@ export class Connection {
       enableOfflineQueue: false,
       retryStrategy: () => null,
     };
-    this.#redis = new Redis({ host: this.#url.hostname, port: Number(this.#url.port), commandTimeout: TIMEOUT_MS, ...plain });
+    this.#redis = new Redis({ host: this.#url.hostname, port: Number(this.#url.port), commandTimeout: this.#timeoutMs, ...plain });
     await this.#redis.on("error", () => undefined).connect();
   }
 }

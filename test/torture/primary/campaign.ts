@@ -24,7 +24,7 @@ interface Situation extends Pick<Setup, "prepare">, Pick<Round, "faults"> {
   readonly beside?: (nodes: readonly Host[], t: Teardown) => Promise<() => Promise<readonly string[]>>;
 }
 
-const THINK_MS = 10;
+const PACE = { thinkMs: 10, timeoutMs: 15_000 };
 
 /** The fault hits the primary, a follower, and the primary again. */
 function thrice(name: string, fault: faults.Fault): Situation {
@@ -76,7 +76,7 @@ function playSeed(seed: number, log: Log): Promise<Outcome> {
     const nodes = await startNodes(t, { size, site, flags: ["--primary"], ...(prepare && { prepare }) });
     const play = async (): Promise<Outcome> => {
       const checkOthers = await beside?.(nodes, t);
-      const round = { seed, nodes, site, faults: list, faultMs: [500, 6_000], thinkMs: THINK_MS } as const;
+      const round = { seed, nodes, site, faults: list, faultMs: [500, 6_000], ...PACE } as const;
       const outcome = await playRound(t, round, (line) => log(`  ${line}`));
       return { ...outcome, broken: [...outcome.broken, ...((await checkOthers?.()) ?? [])] };
     };
@@ -100,7 +100,7 @@ function failsWithoutPrimary(log: Log): Promise<boolean> {
     const site = await Site.open(3);
     t.teardown(() => site.close());
     const nodes = await startNodes(t, { size: 3, site, flags: [] });
-    const clients = new Workload(nodes, 0, THINK_MS);
+    const clients = new Workload(nodes, 0, PACE);
     for (let times = 0; times < 10; times++) await serve(clients, nodes);
     await clients.stop();
     await converged(nodes);
@@ -135,7 +135,7 @@ async function useAgreed(nodes: readonly Host[], t: Teardown): Promise<() => Pro
   const clients = new AgreedWorkload(
     nodes.map(({ url }) => url),
     "beside",
-    3 * THINK_MS,
+    3 * PACE.thinkMs,
   );
   t.teardown(() => clients.stop());
   return async () => [...(await clients.check()), ...clients.errors];

@@ -127,9 +127,9 @@ export const FULL_DISK: Fault = {
     let written = 0;
     const isFull = async (): Promise<boolean> => {
       await fetch(`${victim.url}/v1/kv/ballast${written++}`, { method: "PUT", body: Buffer.alloc(200_000, written) });
-      return (await fetch(`${victim.url}/readyz`)).status !== 200;
+      return written >= 20 && (await victim.view())?.role !== "primary";
     };
-    await waitFor(`${victim.name} to notice its full disk`, isFull, { nodes: [victim] });
+    await waitFor(`${victim.name} to give up the role`, isFull, { nodes: [victim] });
     return () => rm(filler);
   },
 };

@@ -6,9 +6,9 @@ import { waitFor } from "../../support/wait.ts";
 import type { Site } from "../site.ts";
 import { converged, settled, type Host } from "./cluster.ts";
 import type { Fault, Scene } from "./faults.ts";
-import { Workload } from "./workload.ts";
+import { Workload, type Pace } from "./workload.ts";
 
-export interface Round {
+export interface Round extends Pace {
   readonly seed: number;
   readonly nodes: readonly Host[];
   readonly site?: Site;
@@ -16,8 +16,6 @@ export interface Round {
   readonly faults: readonly (Fault & { readonly hitsFollower?: boolean })[];
   /** The range of a fault's duration. It lasts longer if the other nodes have not served their clients yet. */
   readonly faultMs: readonly [number, number];
-  /** The mean pause between a client's requests. */
-  readonly thinkMs: number;
 }
 
 export interface Outcome {
@@ -33,7 +31,7 @@ export async function playRound(t: Teardown, round: Round, log: (line: string) =
   const { seed, nodes, site, faults } = round;
   const prng = new Prng(`primary ${seed}`);
   await settled(nodes);
-  const clients = new Workload(nodes, seed, round.thinkMs);
+  const clients = new Workload(nodes, seed, round);
   t.teardown(() => clients.stop());
   const broken: string[] = [];
   for (const fault of faults) {
@@ -51,7 +49,9 @@ export async function playRound(t: Teardown, round: Round, log: (line: string) =
   await converged(nodes);
   const wasSplit = (await Promise.all(nodes.map(splitsAt))).some((count) => count > 0);
   broken.push(...(await clients.findLosses()));
-  if (!wasSplit || !faults.some(({ maySplit }) => maySplit)) broken.push(...clients.findContradictions());
+  const maySplit = faults.some((fault) => fault.maySplit);
+  if (wasSplit && !maySplit) broken.push("the nodes report two primaries after single failures");
+  if (!wasSplit || !maySplit) broken.push(...clients.findContradictions());
   return { broken, counts: clients.counts, wasSplit };
 }
 

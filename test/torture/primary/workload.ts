@@ -19,6 +19,13 @@ export interface Experience {
   pauseMs: number;
 }
 
+export interface Pace {
+  /** The mean pause between a client's requests. */
+  readonly thinkMs: number;
+  /** After this time a client gives up a request. */
+  readonly timeoutMs: number;
+}
+
 const CLIENTS_PER_NODE = 4;
 const OUTAGE_PAUSE_MS = 100;
 
@@ -33,12 +40,11 @@ export class Workload {
   #values = 0;
   #isStopped = false;
 
-  /** Starts the clients. `thinkMs` is the mean pause between a client's requests. */
-  constructor(nodes: readonly Target[], seed: number, thinkMs: number) {
+  /** Starts the clients. */
+  constructor(nodes: readonly Target[], seed: number, pace: Pace) {
     for (const node of nodes) {
       this.#experiences.set(node, { replies: 0, failures: [], lastReplyMs: performance.now(), pauseMs: 0 });
-      for (let at = 0; at < CLIENTS_PER_NODE; at++)
-        this.#clients.push(this.#runClient(node, new Prng(`${seed} ${node.name} ${at}`), thinkMs));
+      for (let at = 0; at < CLIENTS_PER_NODE; at++) this.#clients.push(this.#runClient(node, new Prng(`${seed} ${node.name} ${at}`), pace));
     }
   }
 
@@ -73,8 +79,8 @@ export class Workload {
     });
   }
 
-  async #runClient(node: Target, prng: Prng, thinkMs: number): Promise<void> {
-    const to = new Connection(node.url);
+  async #runClient(node: Target, prng: Prng, { thinkMs, timeoutMs }: Pace): Promise<void> {
+    const to = new Connection(node.url, timeoutMs);
     while (!this.#isStopped) {
       const subject = this.#subjectOf(prng.pick(Object.keys(SUBJECTS)));
       const isServed = await this.#survives(node, subject.use(this.#visit(node, to), prng));
