@@ -62,11 +62,7 @@ const sibling: fc.Arbitrary<Sibling> = fc.record({
   value: fc.constantFrom(0, 1, 127, 128, 129, 3_000, 5_000).map((length) => Buffer.alloc(length, "value")),
 });
 const record = fc.array(sibling, { minLength: 1, maxLength: 2, size: "xsmall" }).map(encodeSiblings);
-/** Almost a record: one byte is changed, or the end is cut off. */
-const brokenRecord = fc.tuple(record, fc.nat(70), fc.constantFrom(0, 1, 0x80, undefined)).map(([bytes, at, byte]) => {
-  return byte === undefined ? bytes.subarray(0, at) : bytes.fill(byte, at % bytes.length, (at % bytes.length) + 1);
-});
-const value = fc.option(fc.oneof({ weight: 3, arbitrary: record }, brokenRecord, fc.uint8Array({ maxLength: 6 })), {
+const value = fc.option(fc.oneof({ weight: 3, arbitrary: record }, fc.uint8Array({ maxLength: 6 })), {
   nil: undefined,
   freq: 4,
 });
@@ -107,6 +103,18 @@ for (const age of ["new", "old"] as const) {
     await holdsAsync(t, property, { numRuns: 80 });
   });
 }
+
+test("bytes that are almost a record come back unchanged", async (t) => {
+  const whole = encodeSiblings([{ ...SIBLING, value: Buffer.alloc(130) }]);
+  const values = Array.from(whole.keys()).flatMap((at) => [
+    whole.subarray(0, at),
+    ...[0, 1, 0x80, 0xff].map((byte) => Buffer.from(whole).fill(byte, at, at + 1)),
+  ]);
+  const rows = values.map((bytes, i) => ({ key: `e${1_000 + i}`, value: bytes }));
+  const lean = new LeanStorage(createFile());
+  await lean.write(rows);
+  t.deepEqual(shown(walk(lean)), shown(rows));
+});
 
 test("the stored bytes are those of format 5", async (t) => {
   const file = createFile();

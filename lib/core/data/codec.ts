@@ -1,5 +1,5 @@
 /**
- * The binary encoding of entries and contexts. Disk and network use the same format, so a repair copies records unchanged.
+ * The binary encoding of entries and contexts. Storage and network use the same format, so a repair copies records unchanged.
  *
  * Bytes from a peer are untrusted. Each length is checked against the remaining input before memory is allocated, and each count has a
  * limit. Readers throw a ConcordError with the code `malformed`.

@@ -11,7 +11,8 @@
  *   k …                    summaries and indexes of collections (lib/core/collections/rows.ts)
  *   q <key>                quarantine mark: the writes that this key lost to disk damage, until it has a value again
  *
- * All rows except d, e and q can be derived from the e rows, and are rebuilt if they disagree.
+ * All rows except d, e and q can be derived from the e rows, and are rebuilt if they disagree. The data file holds the e and i rows in a
+ * leaner form (lib/storage/lean/lean-storage.ts).
  */
 import { charsOfBytes } from "./bytes.ts";
 import type { DotKey, Incarnation } from "./dot.ts";

@@ -13,7 +13,7 @@
  * - failed: JSON with the reason why the node gave up. Such a backup is unusable.
  *   With `needs`, it is only a notice before the first row that an older program would misread: that program stops and shows the reason.
  *
- * The rows are those of a data folder (core/data/layout.ts). A change to their meaning needs a new `format` number, and old formats must
+ * The rows are those of a store (core/data/layout.ts). A change to their meaning needs a new `format` number, and old formats must
  * stay readable.
  */
 import { crc32, deflateRaw, inflateRawSync } from "node:zlib";

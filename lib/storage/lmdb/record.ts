@@ -30,7 +30,8 @@ const ONE_BYTE_CHARS = /^[\x00-\xff]*$/;
 /** Returns a new record, so the caller may reuse its buffer. */
 export function seal(key: StorageKey, value: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(recordBytes(value));
-  sealInto(record, 0, key, value);
+  putChecksum(record, 0, checksum(key, value));
+  record.set(value, CHECKSUM_BYTES);
   return record;
 }
 
@@ -38,15 +39,6 @@ export function seal(key: StorageKey, value: Uint8Array): Buffer {
 export function recordBytes(value: Uint8Array): number {
   if (value.length > VALUE_BYTES_MAX) throwInvalid(`a stored value has ${value.length} bytes; the limit is ${VALUE_BYTES_MAX}`);
   return CHECKSUM_BYTES + value.length;
-}
-
-/** Writes the record at `start` and returns its end offset. The buffer must be large enough. */
-export function sealInto(bytes: Buffer, start: number, key: StorageKey, value: Uint8Array): number {
-  const at = start + CHECKSUM_BYTES;
-  if (value.length >= NATIVE_FROM_BYTES) bytes.set(value, at);
-  else for (let i = 0; i < value.length; i++) bytes[at + i] = value[i]!;
-  putChecksum(bytes, start, checksum(key, value));
-  return at + value.length;
 }
 
 /** Makes records of all rows of a pack, keeping each value at its offset. Each checksum overwrites the end of its key, so read the keys from the pack. */
