@@ -3,11 +3,11 @@ import { ByteReader, ByteWriter, siblingsIn } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import { Digest, DotHasher, type DigestKey, type Hash128 } from "../data/digest.ts";
 import { isExpired, NO_SIBLINGS, type Siblings } from "../data/entry.ts";
-import { ENTRY, entryAt, prefixEnd, type EntryKey } from "../data/layout.ts";
+import { ENTRY, entryAt, type EntryKey } from "../data/layout.ts";
 import { isMemberKey, MEMBERS, membersPrefix } from "../data/reserved-keys.ts";
 import type { StorageKey } from "../ports.ts";
 import type { Overlay } from "../rows/overlay.ts";
-import { readPastDamage, valueAt } from "../rows/walk.ts";
+import { hasRows, readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Arrival } from "../store/arrival.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
 import { deadlineIn } from "./deadline.ts";
@@ -250,11 +250,6 @@ export class DerivedRows {
       if (kind === MIXED) this.mixed = Math.max(0, this.mixed + (isWanted ? 1 : -1));
     }
   }
-}
-
-function hasRows(overlay: Overlay, prefix: StorageKey): boolean {
-  const { rows, damaged } = readPastDamage(overlay, prefix, prefixEnd(prefix), 1);
-  return rows.length > 0 || damaged !== undefined;
 }
 
 /** No siblings if a deletion under way has seen them all. */
