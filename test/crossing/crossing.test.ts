@@ -18,6 +18,7 @@ import { grpcClient } from "../api/grpc/support.ts";
 import { connectResp, type Resp } from "../api/redis/resp-client.ts";
 import { runWithStreams } from "../cmd/terminal.ts";
 import { externalStore, openBroker } from "../net/mqtt/support.ts";
+import { startWithPrimary } from "../server/primary/support.ts";
 import { startEtcd, type TestEtcd } from "../support/etcd.ts";
 import { send } from "../support/http.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
@@ -320,4 +321,19 @@ test.serial("a move of every partition on a ring, with reads through the other n
   await leaving;
   await first.stop();
   await holdsKinds(t, second);
+});
+
+test.serial("a follower of a primary, beside agreed keys: Redis, an export, an import, and a handover", async (t) => {
+  const options = newCluster();
+  const nodes = await startWithPrimary(t, 2, () => options);
+  const [primary, follower] = nodes;
+  await serving(t, ...nodes);
+  await writeKinds(t, follower);
+  await holdsKinds(t, follower);
+  const file = join(await temporaryFolder(t), "exported");
+  await writeFile(file, (await runWithStreams(exportCommand, [`--node=${follower.url}`])).bytes);
+  await follower.command("FLUSHALL");
+  t.regex(await run(t, importCommand, file, `--node=${follower.url}`), new RegExp(`^${KINDS.length} new, 0 changed, 0 equal$`, "m"));
+  await primary.stop();
+  await holdsKinds(t, follower);
 });

@@ -6,6 +6,10 @@ export interface Cursors {
   issue(after: string | undefined): string;
   /** Returns the key to resume after; undefined for "0". Throws CommandError for an unknown cursor. */
   resolve(cursor: string): string | undefined;
+  /** Undefined for an unknown cursor. */
+  find(cursor: string): string | undefined;
+  /** Remembers a cursor of another node, so that a scan goes on when the primary changes. */
+  adopt(cursor: string, after: string): void;
 }
 
 const CURSORS_MAX = 10_000;
@@ -13,19 +17,26 @@ const CURSORS_MAX = 10_000;
 /** The name of a member can be as large as a value. */
 const CHARS_MAX = 32 * 1024 * 1024;
 
-export function createCursors(): Cursors {
+/** Nodes that adopt each other's cursors each number their own from a random start. */
+export function createCursors(start = 0): Cursors {
   const known = new Map<string, string>();
-  let [last, chars] = [0, 0];
+  let [last, chars] = [start, 0];
+  const adopt = (cursor: string, after: string): void => {
+    chars += after.length - (known.get(cursor)?.length ?? 0);
+    known.delete(cursor);
+    for (const [oldest, { length }] of known) {
+      if (known.size < CURSORS_MAX && chars <= CHARS_MAX) break;
+      known.delete(oldest);
+      chars -= length;
+    }
+    known.set(cursor, after);
+  };
   return {
+    adopt,
+    find: (cursor) => known.get(cursor),
     issue(after) {
       if (after === undefined) return "0";
-      chars += after.length;
-      for (const [oldest, { length }] of known) {
-        if (known.size < CURSORS_MAX && chars <= CHARS_MAX) break;
-        known.delete(oldest);
-        chars -= length;
-      }
-      known.set(String(++last), after);
+      adopt(String(++last), after);
       return String(last);
     },
     resolve(cursor) {

@@ -272,7 +272,9 @@ function expireCommand(name: string, time: string, unit: string): Command {
 
 export async function countKeys(keyspace: Keyspace, database: number): Promise<number> {
   const between = (): Promise<boolean> => new Promise((resolve) => setImmediate(resolve, true));
-  if (!keyspace.storesAll || database !== 0) return (await keyspace.count({ prefix: databasePrefix(database) }, between)).count;
+  const { sources } = keyspace;
+  const areAllHere = sources.covering("").every((source) => source === sources.local);
+  if (!areAllHere || database !== 0) return (await keyspace.count({ prefix: databasePrefix(database) }, between)).count;
   // The node knows the total of all databases without reading any keys.
   const { keys } = keyspace.kv.status();
   return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);

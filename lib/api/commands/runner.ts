@@ -77,10 +77,11 @@ export function createCommandRunner({
   const values = createValues(keys, policies);
   const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key) }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
+  const cursors = createCursors(keyspace.primacy === undefined ? 0 : Math.floor(Math.random() * 2 ** 40));
   const store: CommandContext = {
     ...{ keyspace, replication, routed: createCommandRouting(keyspace), absences: new Absences(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, signal: undefined },
-    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors: createCursors() },
+    ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
     ...{ valueBytesMax, nodeCommands: new Map() },
   };

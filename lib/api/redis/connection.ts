@@ -128,7 +128,8 @@ export class Connection implements Session, Subscriber, Client {
   #queuedDatabase: number | undefined;
   /** The last SELECT named a database that does not exist. A client that ignores the error must not touch another instead. */
   #hasNoDatabase = false;
-  #isPoppingHere = false;
+  /** Set if the last command may block. Its keys may move meanwhile. */
+  #isPoppingHere: (() => boolean) | undefined;
   #hasKeepAlive = false;
   #isEnding = false;
   #isInputClosed = false;
@@ -263,7 +264,7 @@ export class Connection implements Session, Subscriber, Client {
     this.#isEnding = true;
     this.#next = undefined;
     // The node ends a wait for its own keys itself, so that a pop that is being committed still gets its reply.
-    if (!this.#isPoppingHere) this.#gone.abort();
+    if (this.#isPoppingHere?.() !== true) this.#gone.abort();
     this.#work();
   }
 
@@ -378,7 +379,7 @@ export class Connection implements Session, Subscriber, Client {
     if (effect !== "write" && !mayPipeline && !this.#hasTurn()) return false;
     this.#running = isPiped ? "piped" : effect;
     if (!isPiped) this.#runningArguments += args.length;
-    this.#isPoppingHere = effect === "blocking" && routed.isLocal(command!, stored);
+    this.#isPoppingHere = effect === "blocking" ? () => routed.isLocal(command!, stored) : undefined;
     try {
       const reply = command === undefined ? this.#runForSession(name, args) : this.#run(command, stored);
       if (!(reply instanceof Promise)) this.#reply(reply);

@@ -38,6 +38,9 @@ function waitFor(session: Session, nodes: Buffer, ms: Buffer): number | Promise<
   return session.waitFor(peers, timeoutMs);
 }
 
+/** Stands for the keys of a command that names none, such as FLUSHDB. They are all at the primary. */
+const ANY_KEY = Buffer.from("*");
+
 /** Remembers when a connection began to write, and where. The first write after a WAIT begins anew. */
 export class WriteTracker {
   #sinceMs = Infinity;
@@ -55,7 +58,8 @@ export class WriteTracker {
       if (this.#remote.size > 0) this.#remote.clear();
     }
     if (keyspace.storesAll) return;
-    for (const key of keysOf(command, args)) {
+    const keys = keysOf(command, args);
+    for (const key of keys.length === 0 && keyspace.primacy !== undefined ? [ANY_KEY] : keys) {
       const source = keyspace.sources.of(key.toString("utf8"));
       if (source === keyspace.sources.local) this.#hasLocal = true;
       else if (!this.#remote.has(source)) this.#remote.set(source, Buffer.from(key));

@@ -104,8 +104,6 @@ export interface Source<Operation = KeyOperation> {
   holders(key: string): Promise<KvHolder[]>;
   /** An `agreed` source is linearizable. A write may not mix its keys with others, and is never split unless the caller allows it. */
   readonly kind?: "agreed" | "ring" | "primary";
-  /** Whether `runCommands` should get whole pipelines, and scripts by their SHA. */
-  readonly takesPipelines?: boolean;
   /** The most keys that one `read` or `write` accepts, and the most bytes of keys and values in one `write`. No limit by default. */
   readonly limits?: { readonly keys: number; readonly bytes: number } | undefined;
   /** Whether a write of the last `withinMs` was accepted by another holder than the one that answers now. */
@@ -145,6 +143,8 @@ export interface Primacy {
 
 export interface KeyRouter<Operation = KeyOperation> {
   readonly primacy?: Primacy;
+  /** Whether `Source.runCommands` should get whole pipelines, and scripts by their SHA. */
+  readonly takesPipelines?: boolean;
   /**
    * The source of the key, or undefined if this node stores it. It is called for every key of every request, so it must be fast, and it
    * never throws: an unreachable source rejects its calls instead. Keys with the same source object may share one call.

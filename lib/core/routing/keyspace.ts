@@ -33,6 +33,7 @@ export class Keyspace {
   readonly sources: Sources;
   /** Undefined unless the cluster has a primary. */
   readonly primacy: Primacy | undefined;
+  readonly takesPipelines: boolean;
   /** No key is ever stored elsewhere. Only for shortcuts: the general path must give the same result. */
   readonly storesAll: boolean;
 
@@ -41,6 +42,7 @@ export class Keyspace {
     this.storesAll = routers.length === 0;
     this.kv = this.#guard(kv, stopping);
     this.primacy = routers.find(({ primacy }) => primacy !== undefined)?.primacy;
+    this.takesPipelines = routers.some(({ takesPipelines }) => takesPipelines === true);
     const local = localSource(this.kv);
     this.sources = new Sources(this.primacy === undefined ? local : confirmedSource(local, this.primacy), routers);
     const others = routers.filter(({ primacy }) => primacy === undefined);

@@ -26,6 +26,10 @@ export class RingRouter implements KeyRouter {
     this.#servers = servers;
   }
 
+  get takesPipelines(): boolean {
+    return this.#servers.hasPrimaries;
+  }
+
   route(key: string): Source | undefined {
     const partition = this.#stores.partitionOf(keyToBytes(key));
     if (this.#servers.isLocal(partition)) return undefined;
@@ -73,8 +77,7 @@ export class RingRouter implements KeyRouter {
   }
 
   #sourceOf(partitions: readonly Partition[]): Source {
-    const traits = { kind: "ring", takesPipelines: this.#servers.hasPrimaries } as const;
-    return sourceOf(this.#servers, { partitions, total: this.#stores.partitions }, traits);
+    return sourceOf(this.#servers, { partitions, total: this.#stores.partitions }, "ring");
   }
 
   #partitionsOf(prefix: string): Partition[] {

@@ -9,7 +9,7 @@ import type { Server, Servers } from "./servers.ts";
 import { mapListing, mapReceipt, mapSnapshot, mapWhy, receivedValue } from "./values.ts";
 
 /** Calls about keys need a scope of one partition. */
-export function sourceOf(servers: Servers, scope: Scope, traits: Pick<Source, "kind" | "takesPipelines">): Source {
+export function sourceOf(servers: Servers, scope: Scope, kind: "ring" | "primary"): Source {
   const { total } = scope;
 
   const list = async (method: "list" | "conflicts", options: RemoteRangeOptions): Promise<RemoteListing> => {
@@ -30,7 +30,7 @@ export function sourceOf(servers: Servers, scope: Scope, traits: Pick<Source, "k
   };
 
   return {
-    ...traits,
+    kind,
     read: async (keys, options = {}) => mapSnapshot(await servers.call(scope, { method: "read", keys, options }), receivedValue),
     write: async (operations, { copies = 1, local = false, withValues, isLeftover }: ForwardedWriteOptions = {}) =>
       mapReceipt(

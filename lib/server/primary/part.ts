@@ -1,5 +1,6 @@
 /** The part of a node that sends its clients' requests to the primary. lib/cluster/primary decides which node that is. */
 import type { PrimaryAdmin } from "../../api/http/operator.ts";
+import type { FirstRound } from "../first-round.ts";
 import { createForwarding, type Forwarding, type ForwardingDeps } from "../forwarding/forwarding.ts";
 import type { HolderDeps } from "../forwarding/holder.ts";
 import type { ServeOptions } from "../options.ts";
@@ -9,10 +10,14 @@ import { PrimaryServers } from "./servers.ts";
 
 export interface PrimaryPart extends Forwarding, PrimaryAdmin {}
 
+interface PrimaryDeps extends ForwardingDeps {
+  readonly round: Pick<FirstRound, "check">;
+}
+
 const ONE_PARTITION: HolderDeps["stores"] = { partitions: 1, partitionOf: () => 0, isServing: () => true };
 
 /** Undefined without the setting, and on a ring, which has no claims. */
-export function primaryPartOf(deps: ForwardingDeps, options: Partial<ServeOptions>): PrimaryPart | undefined {
+export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>): PrimaryPart | undefined {
   const { primary, replica } = deps.node;
   if (primary === undefined) return undefined;
   const { forwarding, servers, router, inbox } = createForwarding(deps, options, ONE_PARTITION, (holder, client) => {
@@ -23,6 +28,7 @@ export function primaryPartOf(deps: ForwardingDeps, options: Partial<ServeOption
   primary.onChange(() => {
     router.onChange();
     servers.update();
+    deps.round.check();
     if (primary.route === "forward") assembled?.runner.store.blocking.recheck();
   });
   return {

@@ -15,13 +15,14 @@ const KEPT_BYTES_MAX = 64 * 1024;
 
 export class PrimaryRouter implements KeyRouter, Primacy {
   readonly primacy: Primacy = this;
+  readonly takesPipelines = true;
   readonly source: Source;
   readonly #primary: Primary;
   #isServing: boolean | undefined;
 
   constructor(primary: Primary, servers: Servers) {
     this.#primary = primary;
-    this.source = sourceOf(servers, ALL_KEYS, { kind: "primary", takesPipelines: true });
+    this.source = sourceOf(servers, ALL_KEYS, "primary");
   }
 
   /** The route depends on the clock. It is read once for a synchronous step, so that all keys of the step get the same answer. */

@@ -5,7 +5,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Primary, PrimaryNode } from "../../core/interface/primary.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
-import type { KeyCall, ResultOf, Scope } from "../forwarding/calls.ts";
+import { isWrite, type KeyCall, type ResultOf, type Scope } from "../forwarding/calls.ts";
 import type { Holder } from "../forwarding/holder.ts";
 import { Peer } from "../forwarding/peer.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "../forwarding/servers.ts";
@@ -38,7 +38,12 @@ export class PrimaryServers implements Servers {
   }
 
   async call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
-    return (await this.cover(scope, (server) => runOnce(server, call, signal)))[0]!;
+    const run = async (server: Server): Promise<ResultOf<C>> => {
+      // The primary could pop an element before the cancellation arrives.
+      if (signal?.aborted === true && isWrite(call)) throw new ConcordError("stopping", "the connection is closing; nothing was popped");
+      return runOnce(server, call, signal);
+    };
+    return (await this.cover(scope, run))[0]!;
   }
 
   async cover<T>({ partitions }: Scope, work: (server: Server, partitions: readonly Partition[]) => Promise<T>): Promise<T[]> {

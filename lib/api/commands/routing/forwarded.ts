@@ -16,20 +16,22 @@ export interface Forwarded {
   readonly isPipeline?: boolean | undefined;
   /** For each command: the SHA of the script whose text is left out, or null. */
   readonly shas?: readonly (string | null)[] | undefined;
+  /** For a scan: its cursor, and the key behind it if the sender knows it. The reply then has the next cursor's key as a third element. */
+  readonly scan?: { readonly cursor: string; readonly after?: string | undefined } | undefined;
 }
 
 /** The reply to a request with `shas` that the holder does not know. Nothing has run. */
 export const MISSING_SCRIPT = new CommandError("NOSCRIPT the holder needs the text");
 
-export function encodeForwarded({ commands, databases, watched, notes, claim, isPipeline, shas }: Forwarded): Uint8Array {
+export function encodeForwarded({ commands, databases, watched, notes, claim, isPipeline, shas, scan }: Forwarded): Uint8Array {
   const words = commands.map((command) => command.map((word) => word.toString("base64")));
   // Older releases ignore unknown fields, but refuse a request without `commands`.
   const field = isPipeline === true || shas !== undefined ? "sequence" : "commands";
   const conditions = { watched: watched && [...watched], notes: notes && [...notes], claim };
-  return Buffer.from(JSON.stringify({ [field]: words, databases, ...conditions, isPipeline, shas }));
+  return Buffer.from(JSON.stringify({ [field]: words, databases, ...conditions, isPipeline, shas, scan }));
 }
 
-interface Encoded extends Pick<Forwarded, "databases" | "claim" | "isPipeline" | "shas"> {
+interface Encoded extends Pick<Forwarded, "databases" | "claim" | "isPipeline" | "shas" | "scan"> {
   readonly commands: string[][];
   readonly sequence?: string[][];
   readonly watched?: [string, string | null][];
@@ -39,9 +41,9 @@ interface Encoded extends Pick<Forwarded, "databases" | "claim" | "isPipeline" |
 /** Throws `malformed`. */
 export function decodeForwarded(bytes: Uint8Array): Forwarded {
   return decode(bytes, (json) => {
-    const { sequence, commands = sequence!, databases, watched, notes, claim, isPipeline, shas } = json as Partial<Encoded>;
+    const { sequence, commands = sequence!, databases, watched, notes, claim, isPipeline, shas, scan } = json as Partial<Encoded>;
     return {
-      ...{ claim, isPipeline, shas },
+      ...{ claim, isPipeline, shas, scan },
       commands: commands.map((command) => command.map((word) => Buffer.from(word, "base64"))),
       databases: commands.map((_, at) => parseDatabase(Buffer.from(String(databases![at])))),
       watched: watched && new Map(watched.map(([key, tag]) => [key, tag ?? undefined])),

@@ -6,7 +6,6 @@ import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
 import { WATCH_AT_HOLDER } from "../transactions/transaction.ts";
-import { keyOf } from "../values.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, encodeForwardedReply, MISSING_SCRIPT, type Forwarded } from "./forwarded.ts";
 import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";
@@ -19,7 +18,7 @@ export async function runForwarded(store: CommandContext, request: Uint8Array): 
   let declared: readonly string[] = [];
   try {
     const queue = queueOf(store, forwarded);
-    declared = [...(forwarded.watched?.keys() ?? []), ...queue.flatMap(({ keys }) => keys.map(keyOf))];
+    declared = [...(forwarded.watched?.keys() ?? []), ...queue.flatMap(({ keys }) => keys.map(String))];
     const away = declared.find((key) => !store.keyspace.isLocal(key));
     if (away !== undefined) throw new ElsewhereError(away);
     return encodeForwardedReply(await run(store, forwarded, queue));
@@ -48,7 +47,8 @@ function queueOf({ scripts }: CommandContext, { commands, databases, shas }: For
   });
 }
 
-async function run(store: CommandContext, { watched, notes, claim, isPipeline }: Forwarded, queue: readonly Received[]): Promise<Reply> {
+async function run(store: CommandContext, forwarded: Forwarded, queue: readonly Received[]): Promise<Reply> {
+  const { watched, notes, claim, isPipeline, scan } = forwarded;
   if (watched !== undefined) {
     if (claim !== undefined && claim !== store.keyspace.primacy?.claim) return NULL_ARRAY;
     const wasCreated = () => [...watched].some(([key, tag]) => tag === undefined && !store.absences.isUnchanged(key, notes?.get(key)));
@@ -58,6 +58,13 @@ async function run(store: CommandContext, { watched, notes, claim, isPipeline }:
   if (first === undefined || (queue.length > 1 && isPipeline !== true))
     throw new ConcordError("malformed", "several forwarded commands must be a transaction or a pipeline");
   const selected = { ...store, database: first.database };
+  if (scan !== undefined) return runScan(selected, first, scan);
   if (isPipeline !== true) return first.command.run(selected, first.args);
   return (await runInOrder(selected, queue)).map((reply) => (reply === undefined ? [] : [reply]));
+}
+
+async function runScan(store: CommandContext, { command, args }: Piped, { cursor, after }: NonNullable<Forwarded["scan"]>): Promise<Reply> {
+  if (after !== undefined) store.cursors.adopt(cursor, after);
+  const [next, page] = (await command.run(store, args)) as readonly [string, Reply];
+  return [next, page, store.cursors.find(next) ?? null];
 }

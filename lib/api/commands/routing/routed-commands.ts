@@ -15,15 +15,15 @@ import { NULL_ARRAY, OK, sizeOfReply, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
 import { keyOf } from "../values.ts";
 import { RemoteTransactions } from "./remote-transactions.ts";
-import { forward, forwardTogether } from "./send.ts";
+import { forward, forwardTogether, isScan } from "./send.ts";
 
 type Args = readonly Buffer[];
 
 /** Commands that are split if their keys have several sources. */
 const SPLIT: ReadonlySet<string> = new Set(["MGET", "MSET", "DEL", "UNLINK", "EXISTS", "TOUCH"]);
 
-/** They name no key, but use the cursors or the scripts of a node, which all clients must share. */
-const AT_PRIMARY: ReadonlySet<string> = new Set(["SCAN", "SCRIPT"]);
+/** They name no key, but use what the primary keeps for all clients: cursors, scripts and the number of keys. */
+const AT_PRIMARY: ReadonlySet<string> = new Set(["SCAN", "SCRIPT", "DBSIZE"]);
 
 /** A node that stores every key need not look at a command's keys. */
 const ALL_LOCAL: CommandRouting = {
@@ -33,18 +33,20 @@ const ALL_LOCAL: CommandRouting = {
   runTogether,
 };
 
-export function createCommandRouting({ storesAll, sources, primacy }: Keyspace): CommandRouting {
-  return storesAll ? ALL_LOCAL : new RoutedCommands(sources, primacy);
+export function createCommandRouting(keyspace: Keyspace): CommandRouting {
+  return keyspace.storesAll ? ALL_LOCAL : new RoutedCommands(keyspace);
 }
 
 class RoutedCommands implements CommandRouting {
   readonly #sources: Sources;
   readonly #primacy: Primacy | undefined;
+  readonly #takesPipelines: boolean;
   readonly #remote: RemoteTransactions;
 
-  constructor(sources: Sources, primacy: Primacy | undefined) {
-    this.#primacy = primacy;
+  constructor({ sources, primacy, takesPipelines }: Keyspace) {
     this.#sources = sources;
+    this.#primacy = primacy;
+    this.#takesPipelines = takesPipelines;
     this.#remote = new RemoteTransactions(sources);
   }
 
@@ -53,12 +55,13 @@ class RoutedCommands implements CommandRouting {
   }
 
   pipelineTo(command: Command, args: Args): Source | undefined {
+    if (!this.#takesPipelines || effectOf(command, args) === "blocking" || isScan(command)) return undefined;
     const keys = keysOf(command, args).map(String);
-    if (keys.length === 0 || effectOf(command, args) === "blocking") return undefined;
+    if (keys.length === 0 || !this.#sources.areTogether(keys)) return undefined;
     const source = this.#sources.of(keys[0]!);
-    // Only a command that runs alone can send its reply in pages.
-    const takes = source === this.#sources.local ? this.#primacy !== undefined && command.inPages === undefined : source.takesPipelines;
-    return takes === true && this.#sources.areTogether(keys) ? source : undefined;
+    if (source !== this.#sources.local) return source.runCommands === undefined ? undefined : source;
+    // Only a primary waits for a copy, and only a command that runs alone can send its reply in pages.
+    return this.#primacy !== undefined && command.inPages === undefined ? source : undefined;
   }
 
   run(store: CommandContext, command: Command, args: Args): Reply | Promise<Reply> {

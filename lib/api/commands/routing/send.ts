@@ -15,9 +15,24 @@ type Sent = Omit<Queued, "keys">;
 const NO_TEXT = Buffer.alloc(0);
 
 export async function forward(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
+  if (source.kind === "primary" && isScan(command)) return forwardScan(source, store, command, args);
   const isWrite = command.effect !== "read";
   const signal = effectOf(command, args) === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
   return unlessError(await send(source, store, [{ command, args }], { watched: undefined }, { isWrite, signal }));
+}
+
+export function isScan({ name }: Command): boolean {
+  return name.endsWith("SCAN");
+}
+
+/** Keeps the cursors of this node's clients here too, because the next primary does not know them. */
+async function forwardScan(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
+  const cursor = String(args[command.name === "SCAN" ? 0 : 1]);
+  const about = { watched: undefined, scan: { cursor, after: store.cursors.find(cursor) } };
+  const reply = unlessError(await send(source, store, [{ command, args }], about, { isWrite: false }));
+  const [next, page, after] = reply as readonly [string, Reply, string | null];
+  if (after !== null) store.cursors.adopt(next, after);
+  return [next, page];
 }
 
 export async function forwardPipeline(source: Source, store: CommandContext, piped: readonly Piped[]): Promise<Replies> {
@@ -61,7 +76,7 @@ async function send(
   for (const sent of queue) scripts.push(isScript(sent.command) || sent.command.name === "SCRIPT" ? await cache(store, sent) : undefined);
   const post = async (commands: readonly Args[], shas?: Forwarded["shas"]): Promise<Reply> =>
     decodeForwardedReply(await source.runCommands!(encodeForwarded({ ...about, commands, databases, shas }), { ...options, hasScript }));
-  if (source.takesPipelines === true && scripts.some((script) => script !== undefined)) {
+  if (store.keyspace.takesPipelines && scripts.some((script) => script !== undefined)) {
     const commands = queue.map((sent, at) => wordsOf(sent, scripts[at] && NO_TEXT));
     const shas = scripts.map((script) => script?.sha1 ?? null);
     const reply = await post(commands, shas).catch((error: unknown) =>

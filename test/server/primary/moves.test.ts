@@ -1,0 +1,217 @@
+/** What clients see when the primary waits for its follower, hands its role over, or fails. */
+import test, { type ExecutionContext } from "ava";
+import { FORWARD_PATH } from "../../../lib/server/forwarding/calls.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { startLossyProxy } from "../../agree/keys/support.ts";
+import { connectLines, type SendLine } from "../../api/redis/resp-client.ts";
+import { send } from "../../support/http.ts";
+import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { freePorts } from "../../support/ports.ts";
+import { NodeProcess } from "../../support/processes.ts";
+import { startRing } from "../../support/rings.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
+import { put, serversOf, watchAt } from "../forwarding/support.ts";
+import { PRIMARY, primaryFirst, primaryStatus, range, startBehindProxies, startWithPrimary } from "./support.ts";
+
+async function blockedAt(t: ExecutionContext, { port }: { readonly port: number }, count: number): Promise<void> {
+  const client = await connectLines(t, port);
+  await until(`${count} blocked clients`, async () => (await client("INFO clients")).includes(`blocked_clients:${count}\r`));
+}
+
+test.serial("no reply, event or message shows a write before a follower has it", async (t) => {
+  const stalls = new Map<string, Promise<void>>();
+  const nodes = await startWithPrimary(t, 2, (at) => {
+    const storage = createMemoryStorage();
+    const write = storage.write.bind(storage);
+    storage.write = async (batch) => {
+      await stalls.get(`node${at + 1}`);
+      return write(batch);
+    };
+    return { storage };
+  });
+  const [primary, follower] = nodes;
+  const lines = ["GET k", "SET k 2 NX", "EVAL return(redis.call('get','k')) 0", "LPOP k", "KEYS *", "DBSIZE", "WATCH k"];
+  const asking = await Promise.all(nodes.flatMap(({ port }) => lines.map(async (line) => [await connectLines(t, port), line] as const)));
+  const [writer, other] = [await connectLines(t, primary.port), await connectLines(t, primary.port)];
+  const events = await watchAt(t, primary);
+  await writer("EVAL return(1) 0");
+
+  let release!: () => void;
+  stalls.set(follower.name, new Promise((resolve) => (release = resolve)));
+  t.teardown(() => release());
+  const answered: string[] = [];
+  const note = <T>(what: string, reply: Promise<T>): Promise<T> => reply.finally(() => answered.push(what));
+  const written = note("the write", writer("SET k 1"));
+  await until("the primary has stored the write", () => primary.kv.get("k"));
+  const replies = asking.map(([client, line]) => note(line, client(line)));
+  const overHttp = nodes.flatMap(({ url }) => [
+    note("GET", send(url, "GET", "/v1/kv/k")),
+    note("list", send(url, "GET", "/v1/kv")),
+    note("PUT", send(url, "PUT", "/v1/kv/k", { body: "2", headers: { "if-none-match": "*" } })),
+  ]);
+  // Enough round trips for a reply that does not wait to arrive first.
+  for (const _ of range(30)) await Promise.all([other("PING"), send(follower.url, "GET", "/livez")]);
+  t.deepEqual([answered, events], [[], []]);
+
+  release();
+  t.is(await written, "+OK");
+  const expected = ["$1", "nil $", "$1", "-WRONGTYPE", "[$k]", ":1", "+OK"];
+  t.deepEqual(
+    (await Promise.all(replies)).map((reply) => reply.replace(/(?<=^-\w+) .*/, "")),
+    [...expected, ...expected],
+  );
+  t.deepEqual(
+    (await Promise.all(overHttp)).map(({ status }) => status),
+    [200, 200, 412, 200, 200, 412],
+  );
+  await until("the event", () => events.includes("put k"));
+});
+
+/** Keeps a pipeline of each kind of command running, and checks every reply. Returns a function that stops it, and counts the rounds. */
+function keepBusy(t: ExecutionContext, client: SendLine, node: TestNode): { rounds: () => number; stop: () => Promise<void> } {
+  const { name, url } = node;
+  const script = `EVAL return(redis.call('incr',KEYS[1])+0*redis.call('incr','undeclared')) 1 n:${name}`;
+  let [rounds, isStopped] = [0, false];
+  const run = async (): Promise<void> => {
+    for (; !isStopped; rounds++) {
+      const [i, list] = [3 * rounds, `list:${name}`];
+      const pushes = [`RPUSH ${list} a${i}`, `RPUSH ${list} b${i}`, `LPOP ${list}`, `LPOP ${list}`];
+      const lines = [...pushes, `INCR n:${name}`, script, "MULTI", `INCR n:${name}`, "EXEC", `GET n:${name}`];
+      const [replies, increment] = await Promise.all([Promise.all(lines.map(client)), send(url, "POST", `/v1/kv/http:${name}/increment`)]);
+      t.deepEqual(replies, [":1", ":2", `$a${i}`, `$b${i}`, `:${i + 1}`, `:${i + 2}`, "+OK", "+QUEUED", `[:${i + 3}]`, `$${i + 3}`]);
+      t.like(increment.json, { value: rounds + 1 });
+      t.is((await send(url, "GET", "/v1/kv?limit=2")).status, 200);
+    }
+  };
+  const running = run().finally(() => (rounds = Infinity));
+  return { rounds: () => rounds, stop: () => ((isStopped = true), running) };
+}
+
+test.serial("clients see no error through a handover, a stop and a leave; pops, watches and scans go on", async (t) => {
+  const nodes = await startWithPrimary(t, 4);
+  const [first, second, third, last] = nodes as [TestNode, TestNode, TestNode, TestNode];
+  const busy = await Promise.all(nodes.map(async (node) => keepBusy(t, await connectLines(t, node.port), node)));
+  const progress = async (some: typeof busy): Promise<void> => {
+    const before = some.map(({ rounds }) => rounds());
+    await until("the clients to go on", () => some.every(({ rounds }, at) => rounds() >= before[at]! + 2), nodes);
+  };
+  const client = await connectLines(t, last.port);
+  const events = await watchAt(t, last);
+  const pops = [first, last, last].map(async ({ port }) => (await connectLines(t, port))("BLPOP jobs 0"));
+  await blockedAt(t, first, 3);
+  await client("MSET scan:a 1 scan:b 1");
+  const [, cursor] = /^\[\$(\d+) \[\$scan:a\]\]$/.exec(await client("SCAN 0 MATCH scan:* COUNT 1")) ?? [];
+  await client("WATCH scan:a");
+  await progress(busy);
+
+  t.is((await send(last.url, "POST", "/v1/primary?to=nobody")).status, 400);
+  t.like((await send(last.url, "POST", `/v1/primary?to=${second.name}`)).json, { name: second.name });
+  t.is((await Promise.all(["MULTI", "SET never 1", "EXEC"].map(client))).at(-1), "nil *");
+  t.is(await client(`SCAN ${cursor} MATCH scan:* COUNT 5`), "[$0 [$scan:b]]");
+  await blockedAt(t, second, 3);
+  await progress(busy);
+
+  await busy[1]!.stop();
+  const atStopped = (await connectLines(t, second.port))("BLPOP jobs 0");
+  await blockedAt(t, second, 4);
+  await second.stop();
+  t.regex(await atStopped, /^(?:nil \*|-\w+ .*nothing was popped)$/);
+  await primaryFirst([first, third, last]);
+  await progress([busy[0]!, busy[2]!, busy[3]!]);
+
+  t.like((await send(first.url, "POST", `/v1/primary?to=${third.name}`)).json, { name: third.name });
+  await until("the primary to leave", () => third.leave(), nodes);
+  t.not((await primaryStatus(third)).role, "primary");
+  await busy[2]!.stop();
+  await third.stop();
+  await progress([busy[0]!, busy[3]!]);
+
+  await Promise.all(busy.map(({ stop }) => stop()));
+  await client("RPUSH jobs 1 2 3");
+  t.deepEqual((await Promise.all(pops)).sort(), ["[$jobs $1]", "[$jobs $2]", "[$jobs $3]"]);
+  await client("SET end 1");
+  await until("the last event", () => events.includes("put end"), [first, last]);
+  t.false(events.includes("reset"));
+});
+
+test.serial("a write whose answer is lost is applied once and reported as unknown, and a read is repeated", async (t) => {
+  const [primary, follower] = await startBehindProxies(t, 2, (port) => startLossyProxy(t, `http://127.0.0.1:${port}`));
+  const client = await connectLines(t, follower.port);
+  primary.proxy.loseNext(FORWARD_PATH, "answer");
+  t.regex(await client("INCR n"), /^-UNKNOWN the write was sent to node\d/);
+  primary.proxy.loseNext(FORWARD_PATH, "answer");
+  t.is(await client("GET n"), "$1");
+});
+
+test.serial("on a ring, the next holder decides when the preferred one has stopped", async (t) => {
+  const nodes = await startRing(t, 3, () => PRIMARY);
+  const [preferred, next] = await serversOf(nodes, "k");
+  const others = nodes.filter((node) => node !== preferred);
+  t.deepEqual(await Promise.all(others.map(async ({ keys }) => (await keys.write([put("k")], { copies: 2 })).copies)), [2, 2]);
+  t.is((await next!.keys.get("k"))?.writer, preferred!.name);
+  await preferred!.stop();
+  for (const { keys } of others) {
+    await keys.write([put("k")]);
+    t.is((await keys.get("k"))?.writer, next!.name);
+  }
+});
+
+test.serial("a cluster gains and drops the setting by rolling restarts", async (t) => {
+  const [ports, home] = [await freePorts(3), await temporaryFolder(t)];
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const start = (at: number, setting: object) =>
+    startTestNode(t, { port: ports[at]!, peers, name: `node${at}`, folder: `${home}/${at}`, timeoutMs: PRIMARY.timeoutMs, ...setting });
+  const nodes = await Promise.all(range(3).map((at) => start(at, {})));
+  let count = 0;
+  for (const setting of [PRIMARY, {}]) {
+    for (const at of range(3)) {
+      await nodes[at]!.stop();
+      nodes[at] = await start(at, setting);
+      for (const node of nodes) await node.keys.write([put(`key${count++}`)]);
+      await until("all nodes to have all keys", () => nodes.every(({ kv }) => kv.status().keys === count), nodes);
+    }
+    if (setting === PRIMARY) await primaryFirst(nodes);
+    const statuses = await Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/primary")).status));
+    t.deepEqual(statuses.sort(), setting === PRIMARY ? [200, 503, 503] : [404, 404, 404]);
+  }
+});
+
+test.serial("after a pause and a kill of the primary, reads go on, and no number is given twice", async (t) => {
+  const ports = await freePorts(3);
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const all = ports.map((port, at) => new NodeProcess(t, port, { name: `node${at + 1}`, peers, timeout: 60 }));
+  await Promise.all(all.map((node) => node.start({ extra: ["--primary", "--failover=5"] })));
+  const numbers: number[] = [];
+  const increment = async (client: SendLine): Promise<string> => {
+    const reply = await client("INCR n");
+    if (reply.startsWith(":")) numbers.push(Number(reply.slice(1)));
+    return reply;
+  };
+
+  const [paused, follower] = await primaryFirst(all);
+  const clients = await Promise.all([paused, follower, follower].map(({ port }) => connectLines(t, port)));
+  const [atPaused, writer, reader] = clients as [SendLine, SendLine, SendLine];
+  t.deepEqual([await increment(writer), await atPaused("SET k old")], [":1", "+OK"]);
+  process.kill(paused.pid, "SIGSTOP");
+  const [lost, read] = await Promise.all([writer("INCR lost"), reader("GET n")]);
+  t.regex(lost, /^-UNKNOWN .*no longer the primary/);
+  t.deepEqual([read, await increment(writer), await writer("SET k new")], ["$1", ":2", "+OK"]);
+  const late = atPaused("GET k");
+  process.kill(paused.pid, "SIGCONT");
+  t.is(await late, "$new");
+
+  const [killed, survivor] = await primaryFirst(all);
+  const client = await connectLines(t, survivor.port);
+  const script = (await client("SCRIPT LOAD return(redis.call('get',KEYS[1]))")).slice(1);
+  let ended: Promise<unknown> | undefined;
+  for (let round = 0; numbers.length < 30; round++) {
+    if (round === 10) ended = killed.end("SIGKILL");
+    t.regex(await increment(client), /^(?::\d+$|-UNKNOWN )/);
+  }
+  await ended;
+  t.true(
+    numbers.every((number, at) => at === 0 || number > numbers[at - 1]!),
+    numbers.join(),
+  );
+  t.is(await client(`EVALSHA ${script} 1 k`), "$new");
+});
