@@ -122,6 +122,7 @@ export class Connection implements Session, Subscriber, Client {
   /** When the latest command began. Turns and statistics share one reading of the clock. */
   #begunMs = performance.now();
   readonly #openedMs = this.#begunMs;
+  #lastCommand: string | undefined;
   /** While a command waits: the bytes that have arrived behind it. */
   #bytesBehindWait: number | undefined;
   /** The database of the next command that MULTI queues, if a SELECT was queued before it. */
@@ -166,7 +167,7 @@ export class Connection implements Session, Subscriber, Client {
   get activity(): Activity {
     const sizes = { inputBytes: this.#reader.heldBytes, outputBytes: this.#output.unreadBytes };
     const times = { openedMs: this.#openedMs, commandMs: this.#begunMs, isBlocked: this.#bytesBehindWait !== undefined };
-    return { ...sizes, ...times, localEndpoint: `${this.localAddress}:${this.#socket.localPort}` };
+    return { ...sizes, ...times, command: this.#lastCommand, localEndpoint: `${this.localAddress}:${this.#socket.localPort}` };
   }
 
   get protocol(): Protocol {
@@ -452,6 +453,7 @@ export class Connection implements Session, Subscriber, Client {
   #measure(name: string, args: readonly Buffer[] | undefined, run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
     const { statistics } = this.#deps.about;
     const startedMs = this.#begunMs;
+    this.#lastCommand = name;
     try {
       const reply = run();
       if (!(reply instanceof Promise)) statistics.record(name, startedMs, this, args);

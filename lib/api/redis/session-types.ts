@@ -50,7 +50,8 @@ export interface Activity {
   /** The host and port to which the client has connected. */
   readonly localEndpoint: string;
   readonly openedMs: number;
-  /** When the latest command began. */
+  /** The latest known command, and when it began. */
+  readonly command: string | undefined;
   readonly commandMs: number;
   readonly isBlocked: boolean;
   readonly inputBytes: number;

@@ -130,6 +130,7 @@ for (const server of ["redis-server", "a node"]) {
     await waitFor("the pop to wait", async () => (await listed("", "flags")).join() === "N,P,b,x");
     t.deepEqual(await listed(" TYPE normal", "name"), ["", "waiter", "queuer"]);
     t.deepEqual(await listed(" TYPE pubsub", "name"), ["subscriber"]);
+    t.deepEqual((await listed("", "cmd")).slice(1), ["subscribe", "blpop", "get"]);
     t.deepEqual(await listed(" TYPE replica", "name"), []);
     t.deepEqual(await listed(` ID ${waiter.id} ${queuer.id} 999`, "multi"), ["-1", "1"]);
     for (const line of [

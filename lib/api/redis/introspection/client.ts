@@ -45,7 +45,7 @@ function lineAbout({ id, address, name, store, subscriptions, transaction, proto
     ...{ id, addr: address, name, db: store.database },
     ...{ sub: subscriptions.names("channel").length, psub: subscriptions.names("pattern").length, resp: protocol },
     ...{ laddr: activity.localEndpoint, age: secondsSince(activity.openedMs), idle: secondsSince(activity.commandMs) },
-    ...{ flags: flags || "N", multi: transaction.queued ?? -1, user: "default" },
+    ...{ flags: flags || "N", multi: transaction.queued ?? -1, cmd: activity.command?.toLowerCase() ?? "NULL", user: "default" },
     ...{ qbuf: activity.inputBytes, "qbuf-free": 0, "argv-mem": 0, obl: 0, oll: 0, omem: activity.outputBytes },
     "tot-mem": activity.inputBytes + activity.outputBytes,
   };
