@@ -2,11 +2,25 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { RunningNode } from "../../lib/server/serve.ts";
+import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
 import { freePorts } from "../support/ports.ts";
+import { startRing } from "../support/rings.ts";
 import { waitFor } from "../support/wait.ts";
+import { useMastodonTrends, useSidekiqMetrics } from "./applications/counters.ts";
 import { useBeeQueue, useSocketIo } from "./applications/libraries.ts";
-import { PYTHON, useCelery, useExporter, useLimits, useSidekiq } from "./applications/programs.ts";
+import {
+  installNewPython,
+  NEW_PYTHON,
+  PYTHON,
+  useChannels,
+  useClusterCheck,
+  useClusterClient,
+  useRq,
+  useCelery,
+  useExporter,
+  useLimits,
+  useSidekiq,
+} from "./applications/programs.ts";
 import { runChecks, startServer, type Section } from "./section.ts";
 
 type Use = (first: RunningNode, second: RunningNode) => Promise<void>;
@@ -16,7 +30,13 @@ const APPLICATIONS: Readonly<Record<string, Use>> = {
   "Sidekiq: jobs, a scheduled job, the retry set and statistics": useSidekiq,
   "bee-queue: jobs, results, a retry and a delayed job": useBeeQueue,
   "limits: a moving window": useLimits,
-  "socket.io: fetchSockets() and a broadcast": useSocketIo,
+  "RQ 1: results, a scheduled job, a retry, a dependency and a failure": (...nodes) => useRq(PYTHON, ...nodes),
+  "RQ 2: the same": (...nodes) => useRq(NEW_PYTHON, ...nodes),
+  "socket.io: fetchSockets() and a broadcast": (...nodes) => useSocketIo("channels", nodes),
+  "socket.io with its streams adapter: the same": (...nodes) => useSocketIo("streams", nodes),
+  "Django Channels: a message, a group and flush()": useChannels,
+  "Mastodon's commands for trends": useMastodonTrends,
+  "Sidekiq 7's commands for metrics": useSidekiqMetrics,
   "prometheus-redis-exporter: keys, memory and commands": useExporter,
 };
 
@@ -27,6 +47,8 @@ export const section: Section = {
     "python3-redis": [PYTHON, "-c", "import redis"],
     "python3-celery": [PYTHON, "-c", "import celery"],
     "python3-limits": [PYTHON, "-c", "import limits"],
+    "python3-rq": [PYTHON, "-c", "import rq"],
+    "python3-channels-redis": [PYTHON, "-c", "import channels_redis"],
     "ruby-sidekiq": ["ruby", "-e", "require 'sidekiq/version'"],
     "prometheus-redis-exporter": ["prometheus-redis-exporter", "-version"],
   },
@@ -36,10 +58,16 @@ export const section: Section = {
     "socket.io": "^4.8.4",
     "socket.io-client": "^4.8.4",
     "@socket.io/redis-adapter": "^8.3.0",
+    "@socket.io/redis-streams-adapter": "^0.3.1",
   },
+  prepare: installNewPython,
   run: (print) =>
     runChecks(
-      Object.entries(APPLICATIONS).map(([name, use]) => ({ name, run: () => onTwoNodes(use) })),
+      [
+        ...Object.entries(APPLICATIONS).map(([name, use]) => ({ name, run: () => onTwoNodes(use) })),
+        { name: "redis-py's cluster client, on a ring", run: () => onRing({ scan: "slots" }, useClusterClient) },
+        { name: "redis-cli --cluster check, on a ring", run: () => onRing({}, useClusterCheck) },
+      ],
       print,
     ),
 };
@@ -57,6 +85,16 @@ async function onTwoNodes(use: Use): Promise<void> {
   } finally {
     await Promise.all(nodes.map((node) => node.stop()));
     await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function onRing(options: Partial<ServeOptions>, use: (node: Pick<RunningNode, "port">) => Promise<void>): Promise<void> {
+  const ends: (() => unknown)[] = [];
+  try {
+    const [first] = await startRing({ teardown: (end: () => unknown) => void ends.push(end) }, 3, () => options);
+    await use(first!);
+  } finally {
+    for (const end of ends.toReversed()) await end();
   }
 }
 

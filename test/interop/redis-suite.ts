@@ -20,6 +20,10 @@ const UNITS = [
   "unit/type/list-2",
   "unit/type/list-3",
   "unit/type/zset",
+  "unit/type/stream",
+  "unit/hyperloglog",
+  "unit/bitops",
+  "unit/bitfield",
   "unit/expire",
   "unit/scan",
   "unit/keyspace",
@@ -28,7 +32,7 @@ const UNITS = [
 const FOLDER = join(FETCHED, "redis-source");
 
 /** The suite's tags to skip for an external server. Ordinary clients do not use DEBUG or Redis replication. */
-const OPTIONS = ["--ignore-encoding", "--ignore-digest", "--durable", "--tags", "-needs:debug -needs:repl"];
+const OPTIONS = ["--ignore-encoding", "--ignore-digest", "--durable", "--tags", "-needs:debug -needs:pfdebug -needs:repl"];
 
 /** The timeout for one unit. The set unit takes minutes on a slow machine, because it adds thousands of elements one by one. */
 const UNIT_MS_MAX = 900_000;

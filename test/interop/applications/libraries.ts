@@ -72,10 +72,11 @@ interface SocketClient {
 }
 
 /** One socket.io server for each node, with two clients each. */
-export async function useSocketIo(...nodes: readonly RunningNode[]): Promise<void> {
+export async function useSocketIo(carrier: "channels" | "streams", nodes: readonly RunningNode[]): Promise<void> {
   const { Redis: Client } = await load<{ readonly Redis: typeof Redis }>("ioredis");
   const { Server } = await load<{ readonly Server: new (http: unknown, options: object) => SocketServer }>("socket.io");
-  const { createAdapter } = await load<{ createAdapter(this: void, pub: Redis, sub: Redis): unknown }>("@socket.io/redis-adapter");
+  const adapterName = carrier === "streams" ? "@socket.io/redis-streams-adapter" : "@socket.io/redis-adapter";
+  const { createAdapter } = await load<{ createAdapter(this: void, ...clients: Redis[]): unknown }>(adapterName);
   const { io } = await load<{ io(this: void, url: string, options: object): SocketClient }>("socket.io-client");
   const [connections, servers, clients]: [Redis[], SocketServer[], SocketClient[]] = [[], [], []];
   try {
@@ -83,11 +84,14 @@ export async function useSocketIo(...nodes: readonly RunningNode[]): Promise<voi
       const [publisher, subscriber] = [new Client(port, "127.0.0.1"), new Client(port, "127.0.0.1")];
       connections.push(publisher, subscriber);
       const http = createServer();
-      const server = new Server(http, { adapter: createAdapter(publisher, subscriber) });
+      const server = new Server(http, { adapter: carrier === "streams" ? createAdapter(publisher) : createAdapter(publisher, subscriber) });
       servers.push(server);
       server.on("connection", (socket) => socket.join("room"));
       // The reply follows those to the adapter's subscriptions.
       await subscriber.ping();
+      // The streams adapter opens connections of its own.
+      const isListening = async () => /blocked_clients:1\s+pubsub_clients:1/.test(await subscriber.info("clients"));
+      if (carrier === "streams") await waitFor("the adapter to listen", isListening);
       await once(http.listen(0, "127.0.0.1"), "listening");
       const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}`;
       clients.push(io(url, { forceNew: true }), io(url, { forceNew: true }));

@@ -2,13 +2,24 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import type { RunningNode } from "../../../lib/server/serve.ts";
 import { freePorts } from "../../support/ports.ts";
 import { waitFor } from "../../support/wait.ts";
-import { runProgram } from "../section.ts";
+import { FETCHED, runProgram } from "../section.ts";
 
 /** Debian's modules are installed for this interpreter only. */
 export const PYTHON = "/usr/bin/python3";
+
+/** Debian's redis-py has no RESP3, and its RQ is a major version behind. */
+const NEW_PYTHON_FOLDER = join(FETCHED, "python");
+export const NEW_PYTHON = join(NEW_PYTHON_FOLDER, "bin/python");
+
+export async function installNewPython(): Promise<void> {
+  if (existsSync(NEW_PYTHON)) return;
+  await runProgram("micromamba", ["create", "-y", "-p", NEW_PYTHON_FOLDER, "-c", "conda-forge", "rq>=2", "redis-py>=5"]);
+}
 
 const FOLDER = "test/interop/applications";
 
@@ -49,6 +60,27 @@ export function useCelery(producer: RunningNode, consumer: RunningNode): Promise
 export function useSidekiq(producer: RunningNode, consumer: RunningNode): Promise<void> {
   const jobs = `./${FOLDER}/sidekiq_jobs.rb`;
   return whileRunning(["sidekiq", "-r", jobs, "-c", "4"], consumer, () => runProgram("ruby", [jobs], { env: environmentFor(producer) }));
+}
+
+export function useRq(python: string, producer: RunningNode, consumer: RunningNode): Promise<void> {
+  const worker = [python, "-c", "from rq.cli import main; main()", "worker", "--with-scheduler", "--url", urlOf(consumer)] as const;
+  return whileRunning(worker, consumer, () => runProgram(python, [`${FOLDER}/rq_jobs.py`], { env: environmentFor(producer) }));
+}
+
+export async function useChannels(sender: RunningNode, receiver: RunningNode): Promise<void> {
+  await runProgram(PYTHON, [`${FOLDER}/channel_layer.py`, urlOf(sender), urlOf(receiver)]);
+}
+
+/** The ring must be started with `--scan=slots`. */
+export async function useClusterClient({ port }: Pick<RunningNode, "port">): Promise<void> {
+  await runProgram(NEW_PYTHON, [`${FOLDER}/cluster_client.py`, String(port)]);
+}
+
+export async function useClusterCheck({ port }: Pick<RunningNode, "port">): Promise<void> {
+  const input = Array.from({ length: 100 }, (_, n) => `SET key${n} 1\nWAIT 1 60000\n`).join("");
+  await runProgram("redis-cli", ["-p", String(port)], { input });
+  const report = await runProgram("redis-cli", ["--cluster", "check", `127.0.0.1:${port}`]);
+  assert.match(report, /\[OK\] 100 keys in 3 masters[^]*All 16384 slots covered/);
 }
 
 export async function useLimits(first: RunningNode, second: RunningNode): Promise<void> {
