@@ -60,8 +60,8 @@ export const RING_LINK_LIMITS: LinkLimits = {
 /** A long conversion logs its progress this often. */
 const PROGRESS_EVERY_MS = 2_000;
 
-/** The partitions may take this much more space than the single store did. */
-const LARGER_SHARE = 1.3;
+/** The partitions may take this much more space than the single store did: each gets few dots of an index block. */
+const LARGER_SHARE = 1.6;
 
 /** Rejects with ConcordError: `invalid` if the options contradict the data, `disk-full`, or an error from opening a store. */
 export async function openData(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
