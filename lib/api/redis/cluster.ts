@@ -93,15 +93,18 @@ async function cluster(routes: () => Promise<RingRoutes>, [subcommand, ...args]:
   throw new CommandError(`ERR unknown subcommand or wrong number of arguments for '${word.slice(0, 40)}': ${advice}`);
 }
 
+/** A node as Redis clients know it. `url` is its base URL for clients. */
+export function instanceOf(id: string, url: string): Omit<Shard, "ranges"> {
+  const { protocol, hostname, port } = new URL(url);
+  const isTls = protocol === "https:";
+  // Clients expect 40 hexadecimal digits.
+  const name = createHash("sha256").update(id).digest("hex").slice(0, 40);
+  return { id: name, host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? (isTls ? 443 : 80) : Number(port), isTls };
+}
+
 /** A partition without a server goes to this node, whose error then names the holders. A client would refuse to start with a gap. */
 function layoutOf(routes: RingRoutes): Layout {
-  const all = routes.nodes.map(({ id, url }): Shard => {
-    const { protocol, hostname, port } = new URL(url);
-    const isTls = protocol === "https:";
-    // Clients expect 40 hexadecimal digits.
-    const name = createHash("sha256").update(id).digest("hex").slice(0, 40);
-    return { id: name, host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? (isTls ? 443 : 80) : Number(port), isTls, ranges: [] };
-  });
+  const all = routes.nodes.map(({ id, url }): Shard => ({ ...instanceOf(id, url), ranges: [] }));
   const total = routes.partitions.length;
   for (const [partition, [best = 0]] of routes.partitions.entries()) {
     const { ranges } = all[best]!;

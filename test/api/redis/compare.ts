@@ -18,16 +18,16 @@ export interface Mismatch {
 }
 
 /** Returns its port. */
-export async function startRedisServer(t: ExecutionContext): Promise<number> {
+export async function startRedisServer(t: ExecutionContext, first: readonly string[] = []): Promise<number> {
   needTool("redis-server");
   const port = await freePort();
   const flags = ["--port", String(port), "--bind", "127.0.0.1", "--save", "", "--dbfilename", `unused-${process.pid}.rdb`];
-  const child = spawn("redis-server", flags, { cwd: tmpdir(), stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn("redis-server", [...first, ...flags], { cwd: tmpdir(), stdio: ["ignore", "pipe", "inherit"] });
   const exited = once(child, "exit");
   t.teardown(async () => void (await (child.kill() && exited)));
   let log = "";
   await new Promise<void>((resolve, reject) => {
-    child.stdout.on("data", (text: Buffer) => (log += String(text)).includes("Ready to accept connections") && resolve());
+    child.stdout.on("data", (text: Buffer) => /Ready to accept connections|\+monitor/.test((log += String(text))) && resolve());
     exited.then(() => reject(new Error(`redis-server has ended: ${log}`)), reject);
   });
   return port;

@@ -10,7 +10,7 @@ export interface SentinelDeps {
   readonly failoverMs: number;
   readonly channels: Pick<Channels, "reserve" | "announce">;
   /** Makes another node the primary. Rejects with ConcordError. */
-  readonly handOver: () => Promise<void>;
+  readonly handOver: () => Promise<unknown>;
 }
 
 /** About as long as a takeover after a crash. A client that asks meanwhile gets the next primary instead of an error. */
