@@ -1,5 +1,6 @@
 /**
  * Sends a request about one key straight to a node that holds it, if the cluster is partitioned. That only saves a hop: any node answers.
+ * A cluster with a primary describes itself as one partition, so its batches and lists go straight there too.
  *
  * A node marks the responses that it had to forward, and only then does the client ask for the routes. An address is used after a request
  * without the token has shown that it leads to the expected node. From here it may lead nowhere, or to another program.
@@ -17,6 +18,9 @@ const PROBE_TIMEOUT_MS = 1_000;
 
 /** After these errors, a node is not used until the next refresh. */
 const GONE: ReadonlySet<string> = new Set(["unreachable", "timeout", "not-a-node", "stopping", "storage-failed", "no-token", "refused"]);
+
+/** The paths that read or write keys. Others, such as /status, are about the node that is asked. */
+const ON_KEYS = /^\/v1\/(?:kv|read|batch|count)\b/;
 
 export function goingToHolders(nodes: Nodes, transport: Transport, refreshAfterMs = REFRESH_AFTER_MS): Nodes {
   /** For each partition: the ids of the nodes that serve it, best first. */
@@ -47,8 +51,7 @@ export function goingToHolders(nodes: Nodes, transport: Transport, refreshAfterM
 
   /** Undefined if the request should take the usual way. */
   const holderOf = (request: NodeRequest): string | undefined => {
-    const key = partitions.length === 0 ? undefined : keyOf(request);
-    const ids = key === undefined ? [] : partitions[partitionOfSlot(slotOf(key), partitions.length)]!;
+    const ids = serversOf(request, partitions);
     const isNearest = ids.some((id) => reached.get(id)?.addresses[0] === nearest);
     return isNearest || !reached.has(ids[0] ?? "") ? undefined : ids[0];
   };
@@ -74,6 +77,13 @@ export function goingToHolders(nodes: Nodes, transport: Transport, refreshAfterM
       return reply;
     },
   };
+}
+
+/** The ids of the nodes that serve all keys of a request, if they are known. */
+function serversOf(request: NodeRequest, partitions: readonly (readonly string[])[]): readonly string[] {
+  if (partitions.length === 1) return ON_KEYS.test(request.path) ? partitions[0]! : [];
+  const key = partitions.length === 0 ? undefined : keyOf(request);
+  return key === undefined ? [] : partitions[partitionOfSlot(slotOf(key), partitions.length)]!;
 }
 
 /** The key that a request is about, as a byte string. */

@@ -18,6 +18,7 @@ export interface ConnectOptions {
   readonly fetch?: Fetch | undefined;
   /**
    * In a partitioned cluster, sends a request about one key straight to a node that holds it, even if `nodes` does not list that node.
+   * In a cluster with a primary, sends reads and writes straight to the primary.
    * Default: true, except in browsers. With false, only `nodes` are used, and they forward.
    */
   readonly direct?: boolean | undefined;

@@ -80,6 +80,7 @@ export function createForwarding<Routing extends { readonly servers: Servers; re
     },
     nodeId: () => printableId(id()),
     forwards: (key) => router.route(key) !== undefined,
+    forwardsAll: () => node.primary?.route === "forward",
     routes: (localAddress) =>
       routesOf({ replica: node.replica, servers, clientAddress }, stores.partitions, localAddress?.replace(/^::ffff:/, "")),
     bytesMax: MESSAGE_BYTES_MAX,

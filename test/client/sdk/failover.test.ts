@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import { ClientError } from "../../../lib/client/sdk/connect.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
+import { startWithPrimary } from "../../server/primary/support.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { CLOSED_URL, OTHER_CLOSED_URL, problem, startStub } from "./support.ts";
@@ -168,4 +169,28 @@ test("calls return to the nearest node once it is healthy, and not before", asyn
   isReady = true;
   await until("the nearest node is used again", async () => (await request()) === "near");
   t.is(await request(), "near");
+});
+
+test("the client goes straight to a primary that it was not given, follows a handover, and outlives a stop", async (t) => {
+  const [first, listed, next] = await startWithPrimary(t, 3);
+  let askedPort = 0;
+  const noting = (input: string, init: RequestInit): Promise<Response> => {
+    if (/\/v1\/(kv|batch|read)/.test(input)) askedPort = Number(new URL(input).port);
+    return fetch(input, init);
+  };
+  const store = connect({ nodes: [listed.url], fetch: noting });
+  let count = 0;
+  const incrementsAt = async ({ port }: { readonly port: number }): Promise<boolean> => {
+    t.like(await store.increment("n", 1), { value: ++count });
+    return askedPort === port;
+  };
+  await until("batches to go to the primary", async () => (await store.putMany([{ key: "a", value: 1 }]), askedPort === first.port));
+  t.true(await incrementsAt(first));
+  t.like(await store.status(), { name: listed.name });
+
+  t.is((await fetch(`${listed.url}/v1/primary?to=${next!.name}`, { method: "POST" })).status, 200);
+  await until("the client to follow", () => incrementsAt(next!));
+  await next!.stop();
+  t.is(await store.get("n"), count);
+  await incrementsAt(listed);
 });

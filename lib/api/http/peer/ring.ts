@@ -25,6 +25,8 @@ export interface RingForwarding {
   nodeId(): string;
   /** Whether another node answers for the key. */
   forwards(key: string): boolean;
+  /** Whether all keys are on one other node, as they are for a follower. */
+  forwardsAll(): boolean;
   /** `localAddress` is the address of this machine to which the client has connected. */
   routes(localAddress: string | undefined): Promise<RingRoutes>;
   readonly bytesMax: number;
@@ -96,9 +98,12 @@ function numberIn(text = ""): number {
   return Number(text);
 }
 
+const ON_MANY_KEYS = new Set(["/v1/kv", "/v1/read", "/v1/batch", "/v1/count"]);
+
 /** Adds the headers with which the client library finds holders (lib/client/sdk/holders.ts). */
 function ringHeaders(ring: RingForwarding, path: string): Middleware | undefined {
   if (path === "/livez") return addHeader("concord-node", () => ring.nodeId());
+  if (ON_MANY_KEYS.has(path)) return addHeader("concord-forwarded", () => (ring.forwardsAll() ? "1" : undefined));
   if (!path.startsWith("/v1/kv/")) return undefined;
   return addHeader("concord-forwarded", (c) => (ring.forwards(keyOf(c)) ? "1" : undefined));
 }
