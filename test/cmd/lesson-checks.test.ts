@@ -4,6 +4,8 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { LESSONS } from "../../cmd/commands/lesson/course.ts";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
+import { startWithPrimary } from "../server/primary/support.ts";
 import { startCluster, until, type TestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { runCommand } from "./terminal.ts";
@@ -105,6 +107,7 @@ const WRONG: readonly WrongSolution[] = [
     missing: ["lock:report is not an agreed key", "name:sun is not an agreed key"],
   },
   { writes: [[1, "key1", 1]], missing: ["these nodes are no ring", "these nodes are no ring"] },
+  { writes: [[1, "last-job", 4]], missing: ["these nodes have no primary", "these nodes have no primary"] },
 ];
 
 async function startPair(t: ExecutionContext): Promise<TestNode[]> {
@@ -144,6 +147,20 @@ test.serial("while the other node is unreachable, lesson 3 asks to join the link
   await one.kv.write([{ key: "drink", value: Buffer.from('"tea"') }]);
   const advice = "node2 cannot be reached: join the cut links";
   await assertMissing(t, ["3", `--node=${one.url}`], [advice, advice]);
+});
+
+test.serial("lesson 14 rejects a job that is stuck, lost or done twice, and a primary that was never away", async (t) => {
+  const [primary] = await startWithPrimary(t, 2);
+  const send = await connectLines(t, primary.port);
+  const attempts = [
+    [["INCRBY last-job 4", "RPUSH done job1 job3 job4", "RPUSH working job2"], "working still holds job2"],
+    [["LPOP working"], "job2 is in no list"],
+    [["RPUSH done job2 job3"], "job3 is in done 2 times"],
+  ] as const;
+  for (const [lines, missing] of attempts) {
+    for (const line of lines) await send(line);
+    await assertMissing(t, ["14", `--node=${primary.url}`], [missing, "node1 was not away"]);
+  }
 });
 
 test.serial("lesson 11 names the file and the line of an error in the rule", async (t) => {

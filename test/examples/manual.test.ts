@@ -2,6 +2,9 @@
 import { chmodSync, readFileSync } from "node:fs";
 import test from "ava";
 import type { RingReport } from "../../lib/core/interface/ring-status.ts";
+import { startRedisServer } from "../api/redis/compare.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
+import { primaryStatus } from "../server/primary/support.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { freePorts } from "../support/ports.ts";
 import { certificatesFor, secretFile } from "../support/secrets.ts";
@@ -23,6 +26,7 @@ const MEMBER = "lib/agree/member/README.md";
 const GRPC = "lib/api/grpc/README.md";
 const MEMBERSHIP = "lib/cluster/membership/README.md";
 const MQTT = "lib/net/mqtt/README.md";
+const PRIMARY = "lib/server/primary/README.md";
 const REDIS = "lib/api/redis/README.md";
 const RING = "lib/cluster/ring/README.md";
 
@@ -186,6 +190,21 @@ test.serial("the ring page", async (t) => {
   scene.replace({ "7,12": held.join() });
   await scene.page(RING, { from: "concord forget" });
   t.is((await getJson<unknown[]>(scene, "/store")).length, keys.length);
+});
+
+test.serial("the page that replaces Redis and Sentinel", async (t) => {
+  const [scene, redisPort] = await Promise.all([Scene.open(t), startRedisServer(t)]);
+  await (
+    await connectLines(t, redisPort)
+  )("RPUSH jobs imported");
+  scene.replace({ "localhost:6379": `127.0.0.1:${redisPort}` });
+  await scene.page(PRIMARY, { before: "SENTINEL" });
+  const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
+  const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);
+  await waitFor("two followers", allFollow);
+  await scene.page(PRIMARY, { from: "SENTINEL", around: ["", "redis.disconnect(); process.exit();"] });
+  t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
+  t.like(await primaryStatus(urls[0]!), { role: "primary" });
 });
 
 test.serial("every command and program in the reference pages has run", (t) => {
