@@ -1,26 +1,75 @@
 /** Nodes with a primary, on a manual clock. The simulator (lib/sim/primary/) tests the same under faults. */
-import test, { type ExecutionContext } from "ava";
-import { createDrivenCluster, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
+import test from "ava";
+import type { PrimaryStatus } from "../../../lib/core/interface/primary.ts";
+import { decodeRemembered, encodeRemembered } from "../../../lib/core/wire/member-gossip.ts";
+import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { createClock } from "../../support/deterministic.ts";
+import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 
 const PRIMARY = { name: "mymaster", failoverMs: 3_000 };
 
-async function startCluster(t: ExecutionContext, names: readonly string[]) {
-  const { nodes, network, tick } = await createDrivenCluster(names, { primary: PRIMARY });
-  const pass = async (ms: number): Promise<void> => {
-    for (let left = ms; left > 0; left -= 500) await tick(500);
-  };
-  await pass(2_000);
-  const [first, ...others] = nodes.toSorted((a, b) => Number(routeOf(b) === "here") - Number(routeOf(a) === "here"));
-  t.deepEqual([first!, ...others].map(routeOf), ["here", ...others.map(() => "forward")]);
-  return { first: first!, others, network, pass };
+class Cluster {
+  readonly nodes = new Map<string, DrivenNode>();
+  /** Messages from and to this node are lost. */
+  isolated: DrivenNode | undefined;
+  readonly #names: readonly string[];
+  readonly #clock = createClock();
+  readonly #network = createMemoryNetwork();
+
+  constructor(names: readonly string[]) {
+    this.#names = names;
+  }
+
+  get serving(): DrivenNode[] {
+    return [...this.nodes.values()].filter(({ node }) => node.primary?.route === "here");
+  }
+
+  get followers(): DrivenNode[] {
+    return [...this.nodes.values()].filter(({ node }) => node.primary?.route === "forward");
+  }
+
+  async start(address: string, options: DrivenNodeOptions = {}): Promise<DrivenNode> {
+    const [clock, network] = [this.#clock, this.#network];
+    const started = await createDrivenNode(address, { peers: this.#names, clock, network, primary: PRIMARY, ...options });
+    const { node } = started;
+    this.nodes.set(address, started);
+    network.attach(address, {
+      receive: (from, message, reply) => {
+        if (this.isolated !== started && this.isolated !== this.nodes.get(from)) node.receive(from, message, reply);
+      },
+      unreachable: (to) => node.unreachable(to, "connection refused"),
+    });
+    return started;
+  }
+
+  kill(driven: DrivenNode): void {
+    this.#network.detach(nameOf(driven));
+    this.nodes.delete(nameOf(driven));
+  }
+
+  async pass(ms: number): Promise<void> {
+    for (let left = ms; left > 0; left -= 500) {
+      this.#clock.advance(500);
+      for (const { node } of this.nodes.values()) node.tick();
+      await flushMicrotasks();
+    }
+  }
 }
 
-function routeOf({ node }: DrivenNode): string {
-  return node.primary!.route;
+async function startCluster(names: readonly string[], optionsOf: (name: string) => DrivenNodeOptions = () => ({})) {
+  const cluster = new Cluster(names);
+  for (const name of names) await cluster.start(name, optionsOf(name));
+  await cluster.pass(2_000);
+  return { cluster, first: cluster.serving[0]!, others: cluster.followers };
 }
 
 function nameOf({ node }: DrivenNode): string {
   return node.replica.self.name;
+}
+
+function statusOf({ node }: DrivenNode): PrimaryStatus {
+  return node.primary!.status();
 }
 
 async function put({ node, kv }: DrivenNode, key: string, ttlMs?: number): Promise<void> {
@@ -30,29 +79,121 @@ async function put({ node, kv }: DrivenNode, key: string, ttlMs?: number): Promi
 }
 
 test("one node takes the role, its replies have a second copy, and the others refuse writes", async (t) => {
-  const { first, others } = await startCluster(t, ["a", "b", "c"]);
+  const { first, others } = await startCluster(["a", "b", "c"]);
+  t.is(others.length, 2);
   await put(first, "k");
   t.true(others.some(({ kv }) => kv.get("k") !== undefined));
-  t.like(first.node.primary!.status(), { role: "primary", term: 1, hasSecondCopy: true, differing: [], splits: [] });
+  t.like(statusOf(first), { role: "primary", term: 1, hasSecondCopy: true, copies: others.map(nameOf) });
+  t.like(statusOf(others[0]!), { role: "follower", primary: { name: nameOf(first) }, hasSecondCopy: true });
   t.is(first.node.primary!.confirmed(1), undefined);
-  t.is(first.node.replica.members.remembered.term, 1);
   await t.throwsAsync(put(others[0]!, "refused"), { code: "elsewhere" });
   t.is(others[0]!.kv.get("refused"), undefined);
 });
 
 test("a handover goes to the named member, with the writes that were under way", async (t) => {
-  const { first, others } = await startCluster(t, ["a", "b", "c"]);
+  const { cluster, first, others } = await startCluster(["a", "b", "c"]);
   const next = others[1]!;
   await t.throwsAsync(first.node.primary!.handOver("nobody"), { code: "invalid" });
   await t.throwsAsync(next.node.primary!.handOver(), { code: "elsewhere" });
   const [, successor] = await Promise.all([put(first, "k"), first.node.primary!.handOver(nameOf(next))]);
   t.like(successor, { name: nameOf(next), term: 2 });
   await flushMicrotasks();
-  t.deepEqual([first, ...others].map(routeOf), ["forward", "forward", "here"]);
+  t.deepEqual(cluster.serving.map(nameOf), [nameOf(next)]);
   t.not(next.kv.get("k"), undefined);
   t.is(first.node.primary!.confirmed(1), undefined);
-  t.like(
-    first.events.findLast(({ kind }) => kind === "primary-changed"),
-    { why: "handover" },
-  );
+  t.true(first.events.some((event) => event.kind === "primary-changed" && event.why === "handover"));
+});
+
+test("a handover to a member that is down fails at once, and nodes that all stop do not wait for each other", async (t) => {
+  const { cluster, first, others } = await startCluster(["a", "b", "c"]);
+  cluster.kill(others[0]!);
+  await cluster.pass(500);
+  await t.throwsAsync(first.node.primary!.handOver(nameOf(others[0]!)), { code: "unavailable", message: /is down or stopping/ });
+  t.deepEqual(cluster.serving.map(nameOf), [nameOf(first)]);
+  await t.notThrowsAsync(Promise.all([first, others[1]!].map(({ node }) => node.primary!.retire())));
+});
+
+test("a refused connection ends the claim at once, and the survivor says that it is alone", async (t) => {
+  const { cluster, first, others } = await startCluster(["a", "b"]);
+  await put(first, "k");
+  cluster.kill(first);
+  await cluster.pass(500);
+  t.like(statusOf(others[0]!), { role: "primary", term: 2, hasSecondCopy: false });
+  t.true(others[0]!.events.some(({ kind }) => kind === "primary-alone"));
+  t.not(others[0]!.kv.get("k"), undefined);
+  await t.notThrowsAsync(put(others[0]!, "more"));
+});
+
+test("the term is saved with the member list, and a restarted cluster counts on from it", async (t) => {
+  const { first } = await startCluster(["a"]);
+  const remembered = decodeRemembered(encodeRemembered(first.node.replica.members.remembered));
+  t.is(statusOf((await startCluster(["a"], () => ({ remembered }))).first).term, 2);
+});
+
+test("after a split the side with more followers keeps the role, has the other's writes, and every node knows of it", async (t) => {
+  const { cluster, first, others } = await startCluster(["a", "b", "c"]);
+  const apart = (cluster.isolated = others[0]!);
+  await cluster.pass(4_000);
+  t.is(cluster.serving.length, 2);
+  await Promise.all([put(first, "here"), put(apart, "there")]);
+  cluster.isolated = undefined;
+  await cluster.pass(4_000);
+  t.deepEqual(cluster.serving.map(nameOf), [nameOf(first)]);
+  t.like(statusOf(first), { term: 3, hasSecondCopy: true });
+  t.not(first.kv.get("there"), undefined);
+  const [split] = statusOf(first).splits;
+  t.like(split, { kept: nameOf(first), yielded: nameOf(apart) });
+  t.true(split!.untilMs > split!.fromMs);
+  for (const other of others) t.deepEqual(statusOf(other).splits, [split]);
+});
+
+test("a request fails as unavailable when no primary appears in time, and as stopping when its node stops", async (t) => {
+  const cluster = new Cluster(["a", "b"]);
+  const { node } = await cluster.start("a");
+  cluster.isolated = await cluster.start("b");
+  const late = t.throwsAsync(node.primary!.routed(1_000), { code: "unavailable" });
+  const stopped = t.throwsAsync(node.primary!.routed(60_000), { code: "stopping" });
+  await cluster.pass(1_000);
+  await late;
+  await node.stop();
+  await stopped;
+});
+
+test("members without the option get no heartbeats, keep replicating, and are named in the status", async (t) => {
+  const options: Record<string, DrivenNodeOptions> = { b: { primary: undefined }, c: { primary: { ...PRIMARY, failoverMs: 5_000 } } };
+  const { cluster, first } = await startCluster(["a", "b", "c"], (name) => options[name] ?? {});
+  const [a, b] = [cluster.nodes.get("a")!, cluster.nodes.get("b")!];
+  t.deepEqual(statusOf(a).differing, [
+    { name: "b", address: "b", why: "it runs without --primary" },
+    { name: "c", address: "c", why: "it runs with --failover=5, and this node with --failover=3" },
+  ]);
+  await b.kv.write([{ key: "outside", value: Buffer.from("1") }]);
+  await put(first, "k");
+  await cluster.pass(500);
+  for (const { kv } of cluster.nodes.values()) t.true(kv.get("k") !== undefined && kv.get("outside") !== undefined);
+  t.false(a.sent.some(({ to, message }) => to === "b" && message.kind === "heartbeat"));
+});
+
+test("only the primary removes expired keys, also those that its predecessor wrote", async (t) => {
+  const { cluster, first, others } = await startCluster(["a", "b"]);
+  const changes = [{ kind: "set" as const, name: Buffer.from("m"), score: 1 }];
+  await first.kv.write([{ key: "scores", value: undefined, collection: { type: "zset", changes }, ttlMs: 2_000 }]);
+  await put(first, "k", 2_000);
+  await first.node.primary!.handOver();
+  await cluster.pass(20_000);
+  t.false(first.events.some(({ kind }) => kind === "swept"));
+  for (const { node } of [first, ...others]) t.is(node.replica.store.count, 0);
+});
+
+test("a primary whose disk is full hands over, and does not get the role back", async (t) => {
+  let full = "";
+  const { cluster, first, others } = await startCluster(["a", "b"], (name) => ({
+    storage: Object.assign(createMemoryStorage(), { hasSpace: () => name !== full }),
+  }));
+  full = nameOf(first);
+  await cluster.pass(1_000);
+  t.deepEqual(cluster.serving.map(nameOf), others.map(nameOf));
+  full = "";
+  await cluster.pass(5_000);
+  t.deepEqual(cluster.serving.map(nameOf), others.map(nameOf));
 });
