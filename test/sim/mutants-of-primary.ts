@@ -18,7 +18,6 @@ const bugs: readonly Mutant[] = [
     file: MODE,
     find: "extras?.claim !== undefined && sameClaim(extras.claim, tenure.claim)",
     replace: "true",
-    faults: ["cut-one-way", "cut-asymmetric"],
   },
   {
     name: "a follower confirms after a gap",

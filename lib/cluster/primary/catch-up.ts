@@ -1,17 +1,20 @@
 /** A candidate's repairs. It fetches what each peer holds after that peer has accepted its claim, and so confirms nothing to anybody else. */
-import type { Output } from "../../core/interface/output.ts";
+import type { Output, RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
+import type { NamedNode } from "../../core/interface/primary.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
-import { sameSummary } from "../../core/wire/message.ts";
 import type { Puller } from "../repair/puller.ts";
 import type { Peer } from "./peer.ts";
 
-/** A repair that fails this often needs an operator, and must not keep the cluster without a primary. */
+/** A repair that is rejected this often needs an operator, and must not keep the cluster without a primary. */
 const FAILURES_MAX = 3;
 
 interface Source {
+  readonly named: NamedNode;
   state: "wanted" | "running" | "done";
   failures: number;
+  /** Why this node has rejected data of the running repair. */
+  rejection?: string | undefined;
 }
 
 export class CatchUp {
@@ -30,36 +33,45 @@ export class CatchUp {
   }
 
   /** Call this only for a peer that has accepted the claim. */
-  fetchFrom({ member: { address }, summary }: Peer, now: Now): Output[] {
-    const source = this.#sources.get(address) ?? { state: "wanted", failures: 0 };
-    this.#sources.set(address, source);
-    if (summary !== undefined && sameSummary(summary, this.#store.summary())) source.state = "done";
+  fetchFrom(peer: Peer, now: Now): Output[] {
+    const { named } = peer;
+    const source = this.#sources.get(named.address) ?? { named, state: "wanted", failures: 0 };
+    this.#sources.set(named.address, source);
+    if (peer.isEqualTo(this.#store.summary())) source.state = "done";
     if (source.state !== "wanted") return [];
     // A repair that is already running may have passed the last changes. It is left to end, and does not count.
-    this.#puller.scheduleNow(address, now);
+    this.#puller.scheduleNow(named.address, now);
     return this.observe(this.#puller.onTick(now));
   }
 
-  /** Follows the repairs by their events. Returns its argument. */
+  /** Follows the repairs by their events. Returns the outputs, with a warning for each peer that it gives up on. */
   observe(outputs: Output[]): Output[] {
-    for (const output of outputs) {
-      if (output.type !== "event") continue;
-      const { event } = output;
-      if (event.kind === "repair-started") this.#onStarted(event.peer);
-      if (event.kind === "repair-ended") this.#onEnded(event.receipt.peer, event.receipt.result);
-    }
-    return outputs;
+    return [...outputs, ...outputs.flatMap((output) => (output.type === "event" ? this.#onEvent(output.event) : []))];
   }
 
-  #onStarted(address: string): void {
-    const source = this.#sources.get(address);
-    if (source?.state === "wanted") source.state = "running";
+  #onEvent(event: ReplicaEvent): Output[] {
+    if (event.kind === "repair-ended") return this.#onEnded(event.receipt);
+    if (event.kind !== "repair-started" && event.kind !== "refused") return [];
+    const source = this.#sources.get(event.peer);
+    if (event.kind === "repair-started" && source?.state === "wanted") source.state = "running";
+    if (event.kind === "refused" && source?.state === "running") source.rejection = event.why;
+    return [];
   }
 
-  #onEnded(address: string, result: string): void {
-    const source = this.#sources.get(address);
-    if (source?.state !== "running") return;
-    if (result !== "behind") source.failures++;
-    source.state = result === "joined" || source.failures >= FAILURES_MAX ? "done" : "wanted";
+  #onEnded({ peer, result }: RepairReceipt): Output[] {
+    const source = this.#sources.get(peer);
+    if (source?.state !== "running") return [];
+    const why = source.rejection ?? FAILURES[result];
+    source.rejection = undefined;
+    source.state = result === "joined" ? "done" : "wanted";
+    if (result === "joined" || why === undefined || ++source.failures < FAILURES_MAX) return [];
+    source.state = "done";
+    return [{ type: "event", event: { kind: "primary-incomplete", source: source.named, why } }];
   }
 }
+
+/** A timeout is no failure: the peer may be busy, and is tried for as long as it answers heartbeats. */
+const FAILURES: Partial<Record<RepairReceipt["result"], string>> = {
+  differs: "the data still differs after a full repair",
+  "too-many-drops": "the repair would remove too many values",
+};

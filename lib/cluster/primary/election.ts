@@ -105,8 +105,8 @@ export class Election {
       this.#promise = { leader, untilMs: nowMs + this.#deps.options.failoverMs };
   }
 
-  observe(outputs: Output[]): void {
-    if (this.#state.is === "candidate") this.#state.catchUp.observe(outputs);
+  observe(outputs: Output[]): Output[] {
+    return this.#state.is === "candidate" ? this.#state.catchUp.observe(outputs) : outputs;
   }
 
   retire(): void {
@@ -203,7 +203,7 @@ export class Election {
   }
 
   #asCandidate(catchUp: CatchUp, peers: readonly Peer[], reached: readonly Reached[], now: Now): void {
-    const { self, copy, options } = this.#deps;
+    const { self, copy } = this.#deps;
     const rival = this.#strongest(reached);
     const isBeaten = rival !== undefined && compareStrength(rival, { claim: this.claim, followers: -1 }) > 0;
     if (isBeaten || this.#readiness === READINESS.never) return this.#resign();
@@ -216,7 +216,14 @@ export class Election {
     for (const peer of reached) if (sameClaim(peer.standing.claim, this.claim)) this.#outputs.push(...catchUp.fetchFrom(peer, now));
     if (isAnyAwaited(peers, now.monotonicMs) || (gone !== undefined && isFromAbsent(gone))) return;
     if (!reached.every((peer) => catchUp.isDone(peer))) return;
+    this.#serve(reached, now);
+  }
+
+  #serve(reached: readonly Reached[], now: Now): void {
+    const { copy, options } = this.#deps;
     const tenure = new Tenure(this.claim, copy.pusher, options.failoverMs, now);
+    // A follower with equal data needs no repair before it counts.
+    for (const peer of reached) if (peer.isEqualTo(copy.store.summary())) copy.pusher.onCompared(peer.member, true);
     this.tenures = [...this.tenures.slice(-1), tenure];
     this.#state = { is: "primary", tenure };
     this.#isCurrent = true;

@@ -1,7 +1,7 @@
 /** A member as the heartbeats show it. All times are monotonic. */
 import type { NamedNode, PrimaryOptions } from "../../core/interface/primary.ts";
 import { sameClaim, type Claim, type Standing } from "../../core/wire/heartbeat.ts";
-import type { Summary } from "../../core/wire/message.ts";
+import { sameSummary, type Summary } from "../../core/wire/message.ts";
 import type { ClusterMember } from "../membership/member.ts";
 
 /** A heartbeat that has not been answered yet. */
@@ -20,8 +20,6 @@ export class Peer {
   /** From its pings. Undefined if it runs without a primary, or has not answered. */
   options: PrimaryOptions | undefined;
   standing: Standing | undefined;
-  /** Its data, when it reported that standing. */
-  summary: Summary | undefined;
   /** Its address refuses connections, so its process has ended. */
   isRefusing = false;
   /** When this node last sent it a heartbeat or a ping. */
@@ -32,6 +30,8 @@ export class Peer {
   /** Since when this node has been asking. */
   #sinceMs: number;
   #questions: Question[] = [];
+  /** Its data, when it reported its standing. */
+  #summary: Summary | undefined;
 
   constructor(member: ClusterMember, failoverMs: number, nowMs: number) {
     this.member = member;
@@ -68,6 +68,10 @@ export class Peer {
     return standing.instance === claim.instance && sameClaim(standing.claim, claim) && isClaimant(standing);
   }
 
+  isEqualTo(own: Summary): boolean {
+    return this.#summary !== undefined && this.standing?.instance === this.member.instance && sameSummary(this.#summary, own);
+  }
+
   ask(question: Question): void {
     this.askedMs = question.sentMs;
     this.#questions = [...this.#questions.filter(({ sentMs }) => question.sentMs - sentMs < this.#failoverMs), question];
@@ -88,7 +92,7 @@ export class Peer {
   update(standing: Standing, summary: Summary): void {
     if (standing.number < (this.standing?.number ?? 0)) return;
     this.standing = standing;
-    this.summary = summary;
+    this.#summary = summary;
   }
 
   /** A new process has answered a ping, or the old one is back. */

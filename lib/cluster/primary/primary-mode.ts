@@ -150,9 +150,8 @@ export class PrimaryMode {
   /** Takes note of a step's outputs, and adds this node's claim to the acknowledgement of a push. */
   observe(outputs: Output[], now: Now): Output[] {
     const { claim, serving } = this.election;
-    this.election.observe(outputs);
     const events = serving === undefined ? [] : outputs.flatMap((output) => this.#passOn(output, now));
-    return [...outputs, ...events].map((output) => {
+    return [...this.election.observe(outputs), ...events].map((output) => {
       if (output.type !== "reply" || output.message.kind !== "push-ack") return output;
       return { ...output, message: { ...output.message, extras: { ...output.message.extras, claim } } };
     });

@@ -96,6 +96,8 @@ export type PrimaryEvent =
     }
   /** This node no longer reaches the primary. */
   | { readonly kind: "primary-lost"; readonly primary: NamedNode; readonly why: string }
+  /** This node takes over without a complete repair from the peer, so acknowledged writes may be missing until one succeeds. */
+  | { readonly kind: "primary-incomplete"; readonly source: NamedNode; readonly why: string }
   /** This node is the primary, and now replies without a second copy. */
   | { readonly kind: "primary-alone"; readonly why: string }
   /** This node is the primary, and a follower holds every acknowledged write. */

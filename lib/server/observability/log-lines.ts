@@ -28,6 +28,7 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
       return lineOfMember(event);
     case "primary-changed":
     case "primary-lost":
+    case "primary-incomplete":
     case "primary-alone":
     case "primary-second-copy":
     case "primary-split":

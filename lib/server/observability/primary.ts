@@ -45,6 +45,11 @@ export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; 
       return { level: event.why === "takeover" ? "warn" : "info", text: changeText(event) };
     case "primary-lost":
       return { level: "warn", text: `The primary ${event.primary.name} is out of reach: ${event.why}` };
+    case "primary-incomplete":
+      return {
+        level: "warn",
+        text: `This node takes over without all writes of ${event.source.name}: ${event.why}. Some may be missing until concord repair succeeds`,
+      };
     case "primary-alone":
       return { level: "warn", text: `This node goes on as the primary without a second copy: ${event.why}` };
     case "primary-second-copy":

@@ -55,7 +55,9 @@ function generatePrimaryPlan(seed: number, limits: PlanLimits): Plan {
   const plan = generatePlan(seed, { ...limits, primary: false, faults: hasSingleFailures ? [] : limits.faults });
   const failures = generateFailures(new Prng(`primary ${seed}`), plan.endMs, FAILOVER_MS, hasSingleFailures);
   const faults = [...plan.faults, ...failures].sort((a, b) => a.atMs - b.atMs);
-  return { ...plan, faults, primary: { failoverMs: FAILOVER_MS, hasSingleFailures } };
+  // The busy clients delete hundreds of values, which would take minutes to repair in tiny pages.
+  const settings = { ...plan.settings, answerBytesMax: Math.max(1_000, plan.settings.answerBytesMax) };
+  return { ...plan, settings, faults, primary: { failoverMs: FAILOVER_MS, hasSingleFailures } };
 }
 
 function generateRingPlan(seed: number, limits: PlanLimits): Plan {

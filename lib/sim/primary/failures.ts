@@ -2,6 +2,7 @@
  * Injects the failures that aim at a role. In a plan of single failures each waits until the cluster is whole and the status shows a second
  * copy. The role must then move only when its holder fails, in time, and without errors if it is handed over.
  */
+import type { Dot } from "../../core/data/dot.ts";
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import type { Covered } from "../coverage.ts";
 import type { PlannedFailure } from "../plan.ts";
@@ -10,6 +11,9 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
 const RETRY_MS = 20;
+
+/** How long a failure waits for its worst moment. */
+const AIM_MS = 1_000;
 
 /** What a takeover may take beyond the failover time, on a fast network. */
 const TAKEOVER_MS = 2_000;
@@ -26,6 +30,7 @@ export class Failures {
   /** The primary that was last paused. It may not know the outcome of its requests. */
   #paused: Machine | undefined;
   #changes = 0;
+  readonly #aimed = new Set<PlannedFailure>();
 
   constructor(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults) {
     this.#world = world;
@@ -34,12 +39,25 @@ export class Failures {
     this.#isSingle = world.plan.primary?.hasSingleFailures === true;
   }
 
-  perform(failure: PlannedFailure): void {
+  /** The worst moment is just after a reply that some node lacks. */
+  aim(failure: PlannedFailure): void {
+    this.#aimed.add(failure);
+    this.#world.events.after(AIM_MS, () => this.#aimed.delete(failure) && this.#perform(failure));
+  }
+
+  onReply(dots: readonly Dot[]): void {
+    const [failure] = this.#aimed;
+    if (failure === undefined || [...this.#machines.values()].every(({ disk }) => dots.every((dot) => disk.knows(dot)))) return;
+    this.#aimed.delete(failure);
+    this.#world.events.after(0, () => this.#perform(failure));
+  }
+
+  #perform(failure: PlannedFailure): void {
     const { events, plan, prng, coverage } = this.#world;
     const machines = [...this.#machines.values()];
     const primary = machines.find(({ isRunning, running }) => isRunning && running!.node.primary!.route === "here");
     if (events.nowMs + failure.forMs >= plan.endMs || machines.length < 2) return;
-    if (primary === undefined || (this.#isSingle && !this.#isWhole(primary))) return events.after(RETRY_MS, () => this.perform(failure));
+    if (primary === undefined || (this.#isSingle && !this.#isWhole(primary))) return events.after(RETRY_MS, () => this.aim(failure));
     const follower = prng.fork(`follower ${failure.atMs}`).pick(machines.filter((machine) => machine !== primary));
     const isAtPrimary = failure.how === "hand-over" || (failure.victim === "primary" && failure.how !== "cut-off");
     const victim = isAtPrimary ? primary : follower;

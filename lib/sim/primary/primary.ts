@@ -3,14 +3,15 @@ import type { Faults } from "../world/faults.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { Failures } from "./failures.ts";
-import { SecondCopies } from "./second-copy.ts";
+import { SecondCopies, watchConfirmations } from "./second-copy.ts";
 import { Workers } from "./workers.ts";
 
 export function playPrimary(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults): void {
   const failures = new Failures(world, machines, faults);
   const copies = new SecondCopies(world, [...machines.values()]);
-  new Workers({ world, machines, copies, onUnknownOutcome: (machine) => failures.onUnknownOutcome(machine) }).start();
-  for (const fault of world.plan.faults) if (fault.kind === "failure") world.events.at(fault.atMs, () => failures.perform(fault));
+  new Workers({ world, machines, copies, failures }).start();
+  for (const fault of world.plan.faults) if (fault.kind === "failure") world.events.at(fault.atMs, () => failures.aim(fault));
+  world.onStarted = (replica) => watchConfirmations(world, replica);
   world.onEvent = (name, event) => {
     const machine = machines.get(name);
     if (machine === undefined) return;

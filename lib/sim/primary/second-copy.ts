@@ -3,6 +3,7 @@
  * ones have shown, and must have held it before it accepted a later claim. Otherwise the next primary could miss it.
  */
 import type { Tenure } from "../../cluster/primary/tenure.ts";
+import type { Replica } from "../../cluster/replica/replica.ts";
 import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { Machine } from "../world/machine.ts";
@@ -10,6 +11,20 @@ import type { World } from "../world/world.ts";
 
 /** A confirmation from before the loss of a disk may be on its way for this long. */
 const IN_FLIGHT_MS = 30_000;
+
+/** A peer that has accepted a later claim confirms nothing, although the end of the lease would usually hide that. */
+export function watchConfirmations(world: World, replica: Replica): void {
+  const step = replica.step.bind(replica);
+  replica.step = (input, now) => {
+    const tenure = replica.primary?.election.serving;
+    if (tenure === undefined || input.type !== "message" || input.message.kind !== "push-ack") return step(input, now);
+    const { released } = tenure;
+    const outputs = step(input, now);
+    if ((input.message.extras?.claim?.term ?? 0) > tenure.claim.term && tenure.released > released)
+      world.fail("confirmed-too-late", `${replica.self.name} counts a confirmation from ${input.from}, which has accepted a later claim`);
+    return outputs;
+  };
+}
 
 export class SecondCopies {
   readonly #world: World;

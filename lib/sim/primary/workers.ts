@@ -8,6 +8,7 @@ import type { WriteRecord } from "../checks/ledger.ts";
 import type { Prng } from "../prng.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
+import type { Failures } from "./failures.ts";
 import { History } from "./history.ts";
 import { atPrimary } from "./routing.ts";
 import type { SecondCopies } from "./second-copy.ts";
@@ -31,7 +32,7 @@ export interface WorkersDeps {
   readonly world: World;
   readonly machines: ReadonlyMap<string, Machine>;
   readonly copies: SecondCopies;
-  readonly onUnknownOutcome: (machine: Machine) => void;
+  readonly failures: Pick<Failures, "onReply" | "onUnknownOutcome">;
 }
 
 export class Workers {
@@ -54,7 +55,7 @@ export class Workers {
 
   #next(): void {
     const { world, machines } = this.#deps;
-    const atMs = world.events.nowMs + this.#prng.between(1, 400);
+    const atMs = world.events.nowMs + (this.#prng.chance(0.6) ? 1 : this.#prng.between(1, 1_000));
     if (atMs >= world.plan.endMs) return;
     let isOver = false;
     const end = (): void => {
@@ -67,7 +68,7 @@ export class Workers {
   }
 
   async #request(machine: Machine): Promise<void> {
-    const { world, copies, onUnknownOutcome } = this.#deps;
+    const { world, copies, failures } = this.#deps;
     const primary = machine.running!.node.primary!;
     const { term } = primary.current!;
     const checkCopy = copies.begin(machine);
@@ -77,10 +78,11 @@ export class Workers {
       world.log(() => `${machine.name} replies under term ${term} with ${dots.map((dot) => world.ledger.label(dot)).join(" ")}`);
       onReply();
       checkCopy(dots);
+      failures.onReply(dots);
     } catch (error) {
       if (!(error instanceof ConcordError) || !EXPECTED.has(error.code))
         world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
-      else if (error.code === "unknown-outcome") onUnknownOutcome(machine);
+      else if (error.code === "unknown-outcome") failures.onUnknownOutcome(machine);
     }
   }
 

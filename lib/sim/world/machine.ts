@@ -387,6 +387,7 @@ export class Machine implements Receiver {
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
     const replica = new Replica(data.forReplica, options, random, clock.now(), clock.time);
     const view = data.observe(replica, clock);
+    this.#world.onStarted?.(replica);
     this.#world.streams.watch(name, replica);
     const generation = this.#generation;
     const transport = {

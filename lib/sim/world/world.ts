@@ -1,4 +1,5 @@
 /** The shared state of a simulation: virtual time, randomness, the ledger, coverage, the first failure and the transcript. */
+import type { Replica } from "../../cluster/replica/replica.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import { Coverage } from "../coverage.ts";
 import type { Disk } from "./disk.ts";
@@ -49,6 +50,7 @@ export class World {
   onForeignPeer = (detail: string): void => this.fail("peer-foreign", detail);
   /** Called when the state of a copy has changed on the disk of this node. */
   onMoved: ((node: string) => void) | undefined;
+  onStarted: ((replica: Replica) => void) | undefined;
   onEvent: ((node: string, event: ReplicaEvent) => void) | undefined;
   failure: Failure | undefined;
   /** A promise was resolved, and its continuations must run before the next event. */

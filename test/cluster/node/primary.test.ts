@@ -31,7 +31,7 @@ class Cluster {
 
   async start(address: string, options: DrivenNodeOptions = {}): Promise<DrivenNode> {
     const [clock, network] = [this.#clock, this.#network];
-    const started = await createDrivenNode(address, { peers: this.#names, clock, network, primary: PRIMARY, ...options });
+    const started = await createDrivenNode(address, { peers: this.#names, clock, network, primary: PRIMARY, pushEveryMs: 50, ...options });
     const { node } = started;
     this.nodes.set(address, started);
     network.attach(address, {
@@ -196,4 +196,21 @@ test("a primary whose disk is full hands over, and does not get the role back", 
   full = "";
   await cluster.pass(5_000);
   t.deepEqual(cluster.serving.map(nameOf), others.map(nameOf));
+});
+
+test("a candidate that cannot store what a peer holds serves all the same, and warns", async (t) => {
+  const cluster = new Cluster(["a", "b"]);
+  const fullDisk = (): DrivenNodeOptions => ({ storage: Object.assign(createMemoryStorage(), { hasSpace: () => false }) });
+  const holder = await cluster.start("a");
+  await cluster.pass(2_000);
+  await put(holder, "k");
+  const candidate = await cluster.start("b", fullDisk());
+  await cluster.pass(1_000);
+  cluster.isolated = holder;
+  await holder.node.stop();
+  const returned = await cluster.start("a", { storage: holder.storage });
+  await returned.node.primary!.retire();
+  await cluster.pass(5_000);
+  t.deepEqual(cluster.serving.map(nameOf), ["b"]);
+  t.true(candidate.events.some((event) => event.kind === "primary-incomplete" && /disk is full/.test(event.why)));
 });
