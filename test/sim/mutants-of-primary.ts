@@ -9,12 +9,14 @@ const TENURE = "lib/cluster/primary/tenure.ts";
 const bugs: readonly Mutant[] = [
   {
     name: "a candidate serves before it has repaired",
+    from: 14,
     file: ELECTION,
     find: "catchUp.isDone(peer)",
     replace: "sameClaim(peer.standing.claim, this.claim)",
   },
   {
     name: "a batch of an older claim is confirmed",
+    from: 9,
     file: MODE,
     find: "extras?.claim !== undefined && sameClaim(extras.claim, tenure.claim)",
     replace: "true",
@@ -27,12 +29,14 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a read is answered before its batch is confirmed",
+    from: 2,
     file: "lib/cluster/node/primary.ts",
     find: "return last.opened;",
     replace: "return undefined;",
   },
   {
     name: "a node takes over while a peer still reaches the primary",
+    from: 12,
     file: ELECTION,
     find: "const reached = peers.filter((peer) => peer.isReached(now.monotonicMs));",
     replace: `const all = peers.filter((peer) => peer.isReached(now.monotonicMs));
@@ -40,18 +44,21 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a node acts on its timers after a pause",
+    from: 8,
     file: MODE,
     find: "if (wasPaused) this.#restartTimers(nowMs);",
     replace: "",
   },
   {
     name: "the role is handed over before the successor has caught up",
+    from: 3,
     file: ELECTION,
     find: "tenure.confirmedBy(successor, nowMs) < this.#deps.copy.pusher.position",
     replace: "false",
   },
   {
     name: "a lease never ends",
+    from: 8,
     file: MODE,
     find: "this.election.serving?.isSure(nowMs) === true && !this.#isPaused(nowMs)",
     replace: "this.election.serving !== undefined",
@@ -70,6 +77,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "followers that have left count for a paused primary",
+    from: 8,
     file: "lib/cluster/primary/rules.ts",
     find: "!hasLeft(id)",
     replace: "true",

@@ -2,6 +2,7 @@
  * Injects the failures that aim at a role. In a plan of single failures each waits until the cluster is whole and the status shows a second
  * copy. The role must then move only when its holder fails, in time, and without errors if it is handed over.
  */
+import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import type { Covered } from "../coverage.ts";
@@ -30,6 +31,8 @@ export class Failures {
   /** The primary that was last paused. It may not know the outcome of its requests. */
   #paused: Machine | undefined;
   #changes = 0;
+  /** The writes that clients were told of, or have read. */
+  readonly #shown = new Context();
   readonly #aimed = new Set<PlannedFailure>();
 
   constructor(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults) {
@@ -46,6 +49,7 @@ export class Failures {
   }
 
   onReply(dots: readonly Dot[]): void {
+    for (const dot of dots) this.#shown.add(dot);
     const [failure] = this.#aimed;
     if (failure === undefined || [...this.#machines.values()].every(({ disk }) => dots.every((dot) => disk.knows(dot)))) return;
     this.#aimed.delete(failure);
@@ -80,6 +84,8 @@ export class Failures {
     this.#world.coverage.count(event.why);
     if (this.#isSingle && (this.#keeper ?? machine) !== machine)
       this.#world.fail("needless-takeover", `${machine.name} takes the role from ${this.#keeper?.name}, which has not failed`);
+    if (this.#isSingle && !machine.disk.knewAllUntilNow(this.#shown))
+      this.#world.fail("acknowledged-lost", `${machine.name} begins to serve without a write that a client knows of`);
     this.#changes++;
     this.#keeper = machine;
   }
@@ -117,6 +123,7 @@ export class Failures {
     switch (how) {
       case "kill":
       case "lose-disk":
+        this.#faults.dropFramesOf(victim);
         return this.#faults.perform({ kind: "restart", atMs, node, downMs: forMs, disk: how === "kill" ? "kept" : "empty" });
       case "pause":
         return this.#faults.perform({ kind: "pause", atMs, node, forMs });

@@ -103,6 +103,10 @@ export class Faults {
     }
   }
 
+  dropFramesOf({ name }: Machine): void {
+    this.#network.dropFramesOf(name);
+  }
+
   /** Stops a node that has shut down. After the end of all faults it starts again at once. */
   restart(machine: Machine, downMs: number): void {
     this.#stop(machine);

@@ -41,6 +41,8 @@ interface Link {
   arrivalMs: number;
   /** When the latest of the reordered frames arrives. */
   strayMs: number;
+  /** How often the frames in flight were dropped. */
+  resets: number;
 }
 
 export class Network {
@@ -76,6 +78,11 @@ export class Network {
 
   heal(): void {
     this.#faults.clear();
+  }
+
+  /** The machine loses power, and with it the frames that it has sent and that have not arrived. */
+  dropFramesOf(from: string): void {
+    for (const link of this.#links.values()) if (link.from === from) link.resets++;
   }
 
   /** Whether some nodes cannot connect to others. */
@@ -146,7 +153,8 @@ export class Network {
     const copies = this.#hits("duplicate", link) ? 2 : 1;
     if (copies === 2) coverage.count("duplicate");
     for (let copy = 0; copy < copies; copy++) {
-      events.at(this.#arrivalOf(link), () => this.#arrive(link, frame, isRequest, arrive));
+      const { resets } = link;
+      events.at(this.#arrivalOf(link), () => link.resets === resets && this.#arrive(link, frame, isRequest, arrive));
     }
   }
 
@@ -231,7 +239,7 @@ export class Network {
     const name = `${from}→${to}`;
     let link = this.#links.get(name);
     if (link === undefined) {
-      link = { from, to, prng: this.#world.prng.fork(name), arrivalMs: 0, strayMs: 0 };
+      link = { from, to, prng: this.#world.prng.fork(name), arrivalMs: 0, strayMs: 0, resets: 0 };
       this.#links.set(name, link);
     }
     return link;
