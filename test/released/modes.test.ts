@@ -7,6 +7,7 @@ import test, { type ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { startTestNode } from "../support/nodes.ts";
 import type { NodeProcess } from "../support/processes.ts";
@@ -90,3 +91,22 @@ for (const release of releasesWith("modes.json")) {
     );
   }
 }
+
+for (const release of releasesWith("modes.json"))
+  for (const mode of ["unpartitioned", "ring"] as const)
+    test.serial(`${release}, ${mode}: nodes with --primary work beside it, also with pipelines and scripts`, async (t) => {
+      const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);
+      const [program, model] = [await releasedProgram(t, release), await startTestNode(t)];
+      await cluster.start(program);
+      for (const at of [0, 1]) await cluster.start(undefined, [at], ["--primary", "--failover=10"]);
+      for (const at of [0, 2]) {
+        t.deepEqual(await writeKinds(cluster.nodes[at]!.url, `at${at}`), await writeKinds(model.url, `at${at}`));
+        await expectKinds(t, cluster.nodes, `at${at}`, await readKinds(model.url, `at${at}`));
+      }
+      const client = await connectLines(t, cluster.ports[1]!);
+      for (let tag = 0; tag < 16; tag++) {
+        const script = `EVAL return(redis.call('incr',KEYS[1])) 1 n${tag}`;
+        const replies = await Promise.all([`SET n${tag} 1`, script, `INCR n${tag}`, "MULTI", script, "EXEC"].map(client));
+        t.deepEqual(replies, ["+OK", ":2", ":3", "+OK", "+QUEUED", "[:4]"]);
+      }
+    });

@@ -39,8 +39,8 @@ export class ModeCluster {
   }
 
   /** Starts these nodes, or restarts them. Without a program they run the current version. */
-  async start(program?: readonly string[], positions: readonly number[] = this.ports.map((_, at) => at)): Promise<void> {
-    await Promise.all(positions.map((at) => this.#startOne(at, program)));
+  async start(program?: readonly string[], positions: readonly number[] = this.ports.map((_, at) => at), extra: readonly string[] = []): Promise<void> {
+    await Promise.all(positions.map((at) => this.#startOne(at, program, extra)));
     await waitFor(`the ${this.#mode} cluster to settle`, () => this.#isSettled(), { nodes: this.nodes });
   }
 
@@ -54,7 +54,7 @@ export class ModeCluster {
     await Promise.all(this.nodes.map((node) => node.end("SIGTERM")));
   }
 
-  async #startOne(at: number, program: readonly string[] | undefined): Promise<void> {
+  async #startOne(at: number, program: readonly string[] | undefined, extra: readonly string[]): Promise<void> {
     await this.nodes[at]?.end("SIGTERM");
     const peers = this.ports.length === 1 ? [] : this.ports.map((port) => `http://localhost:${port}`);
     const options = { name: `node${at}`, folder: join(this.#home, `node${at}`), peers, timeout: 15 };
@@ -68,7 +68,7 @@ export class ModeCluster {
       ring: ["--copies=2", "--partitions=8"],
       agreed: ["--agree", `--agree-listen=${this.#etcdPorts[at]}`, "--merge=lock:=agreed"],
     };
-    await node.start({ extra: flags[this.#mode] });
+    await node.start({ extra: [...flags[this.#mode], ...extra] });
   }
 
   async #isSettled(): Promise<boolean> {

@@ -7,6 +7,7 @@ import { connectLines, type SendLine } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
+import { createGatedCluster } from "../../support/process-clusters.ts";
 import { NodeProcess } from "../../support/processes.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
@@ -214,4 +215,21 @@ test.serial("after a pause and a kill of the primary, reads go on, and no number
     numbers.join(),
   );
   t.is(await client(`EVALSHA ${script} 1 k`), "$new");
+});
+
+test.serial("a deposed primary reports an unknown outcome for a write that no follower has", async (t) => {
+  const { nodes, gates } = await createGatedCluster(t, { count: 2, memory: true, timeout: 60 });
+  await Promise.all(nodes.map((node) => node.start({ extra: ["--primary", "--failover=8"] })));
+  const [deposed, successor] = await primaryFirst(nodes);
+  const [writer, other] = [await connectLines(t, deposed.port), await connectLines(t, successor.port)];
+  for (const gate of gates) gate.hang();
+  const written = writer("INCR n");
+  await until("the primary to store the write", async () => (await deposed.status())?.keys === 1);
+  process.kill(deposed.pid, "SIGSTOP");
+  await until("the takeover", async () => (await send(successor.url, "GET", "/primary")).status === 200);
+  t.is(await other("INCR n"), ":1");
+  for (const gate of gates) gate.pass();
+  process.kill(deposed.pid, "SIGCONT");
+  t.regex(await written, /^-UNKNOWN this node is no longer the primary/);
+  await until("the write to take effect after all", async () => (await writer("GET n")) === "$2");
 });

@@ -11,6 +11,7 @@ import { findMismatches } from "../../api/redis/compare.ts";
 import { anyProgram } from "../../api/redis/random-commands.ts";
 import { connectLines, connectResp } from "../../api/redis/resp-client.ts";
 import { useEveryRoute } from "../../api/routing/every-route.ts";
+import { entry, externalStore, openBroker } from "../../net/mqtt/support.ts";
 import { startCountingProxy } from "../../support/counting-proxy.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
@@ -191,4 +192,19 @@ test.serial("gRPC, the console, embedding programs, locks, r and w go to the pri
     checks.map(({ status }) => status),
     [200, 503, 503, 404],
   );
+});
+
+test.serial("the MQTT bridge writes at the primary and publishes its writes, whichever node has the role", async (t) => {
+  const { url } = await openBroker(t);
+  const other = await externalStore(t, url);
+  const nodes = await startWithPrimary(t, 2, () => ({ mqtt: url }));
+  await Promise.all(nodes.map(({ ready }) => ready));
+  for (const [at, { name, keys }] of nodes.entries()) {
+    if (at > 0) t.is((await send(nodes[0].url, "POST", `/v1/primary?to=${name}`)).status, 200);
+    for (const version of [1, 2]) await other.publish(entry(`theirs${at}`, { value: `v${version}`, clock: { n1: version } }));
+    await until("the second version", async () => String((await keys.get(`theirs${at}`))?.value) === '"v2"', nodes);
+    t.like(await keys.get(`theirs${at}`), { writer: name, siblings: 1 });
+    await nodes[1 - at]!.command(`SET ours${at} 1`);
+    await other.receives(`ours${at}`, "1");
+  }
 });
