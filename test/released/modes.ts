@@ -39,7 +39,11 @@ export class ModeCluster {
   }
 
   /** Starts these nodes, or restarts them. Without a program they run the current version. */
-  async start(program?: readonly string[], positions: readonly number[] = this.ports.map((_, at) => at), extra: readonly string[] = []): Promise<void> {
+  async start(
+    program?: readonly string[],
+    positions: readonly number[] = this.ports.map((_, at) => at),
+    extra: readonly string[] = [],
+  ): Promise<void> {
     await Promise.all(positions.map((at) => this.#startOne(at, program, extra)));
     await waitFor(`the ${this.#mode} cluster to settle`, () => this.#isSettled(), { nodes: this.nodes });
   }

@@ -3,7 +3,7 @@
  *
  * Pipelined writes are submitted without waiting for each other, so they share a group commit. A command that reads waits until the writes
  * before it are durable, and so sees them. Pipelined commands that read and write collections form a group of their own.
- * With a primary, commands on keys run in batches instead (commands/routing/pipeline.ts).
+ * With a primary, pipelined commands run in batches instead (commands/routing/pipeline.ts).
  */
 import type { Socket } from "node:net";
 import { OverBudgetError } from "../../core/interface/reply-budget.ts";
@@ -368,7 +368,9 @@ export class Connection implements Session, Subscriber, Client {
     const { routed, database } = this.store;
     const effect = command === undefined ? "read" : effectOf(command, args);
     const stored = command === undefined ? args : argumentsIn(database, command, args);
-    const isPiped = command !== undefined && routed.pipelineTo(command, stored) !== undefined;
+    // A single command needs no batch, and its reply may be ready at once.
+    const hasCompany = this.#slots.length > 0 || this.#reader.hasPartialCommand;
+    const isPiped = hasCompany && command !== undefined && routed.pipelineTo(command, stored) !== undefined;
     // Any other write that goes to another node could be overtaken by the next one.
     const isOrdered = isPiped || ((effect === "write" || effect === "grouped") && routed.isLocal(command!, stored));
     const running = this.#running;
