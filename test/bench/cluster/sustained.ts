@@ -12,8 +12,8 @@ const WARM_UP_MS = 5_000;
 /** The memory is reported for this many equal periods. */
 const PERIODS = 5;
 
-/** Each client of the mixed load sends one pipeline in this time, which makes 1,200 writes per second. */
-const MIXED_EVERY_MS = 500;
+/** Each client of the mixed load sends one pipeline in this time, which makes 600 writes per second. */
+const MIXED_EVERY_MS = 1_000;
 
 export function runSustained(setup: Setup): Promise<void> {
   return sustain(setup, "SET", () => setStep([randomKey(setup.keys)]));
