@@ -7,7 +7,7 @@ import { checkKey } from "../../core/interface/checks.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { Check, KeyOperation } from "../../core/interface/operation.ts";
 import type { RemoteWriteOptions } from "../../core/interface/remote.ts";
-import { remotePatience, snapshotOf, type Conflict } from "../../core/transactions/backend.ts";
+import { remoteRetryLimit, snapshotOf, type Conflict } from "../../core/transactions/backend.ts";
 import { checkConditions, type Draft, type Snapshot } from "../../core/transactions/draft.ts";
 import { Transactions } from "../../core/transactions/transactions.ts";
 import { checkKeyCount, checkOperations } from "./checks.ts";
@@ -44,7 +44,7 @@ export class Writes {
       storesWholeValues: true,
       read: (keys) => this.read(keys),
       commit: (draft) => this.#commit(draft),
-      patience: remotePatience(() => performance.now()),
+      retryLimit: remoteRetryLimit(() => performance.now()),
     });
   }
 

@@ -20,7 +20,7 @@ export interface Backend extends DraftOptions {
   /** Without it, a retry holds back no other writer. */
   readonly reserve?: Reserve | undefined;
   /** Called when a transaction starts. The result says whether it gets another attempt after this many conflicts. */
-  patience(): (conflicts: number) => boolean;
+  retryLimit(): (conflicts: number) => boolean;
 }
 
 /** On this node a third attempt is rare: the second has read other keys, or outlasted its reservation. */
@@ -44,11 +44,11 @@ export function localBackend(keys: KeyAccess, { nowMs, random, policyOf, storesW
     get,
     read: (names) => snapshotOf(names, names.map(get)),
     commit: (draft) => commitTo(keys, draft),
-    patience: () => (conflicts) => conflicts < LOCAL_ATTEMPTS_MAX,
+    retryLimit: () => (conflicts) => conflicts < LOCAL_ATTEMPTS_MAX,
   };
 }
 
-export function remotePatience(monotonicMs: () => number): Backend["patience"] {
+export function remoteRetryLimit(monotonicMs: () => number): Backend["retryLimit"] {
   return () => {
     const untilMs = monotonicMs() + REMOTE_MS_MAX;
     return (conflicts) => conflicts < REMOTE_ATTEMPTS_MIN || monotonicMs() < untilMs;

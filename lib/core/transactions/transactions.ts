@@ -66,7 +66,7 @@ export class Transactions {
   /** A reader retries on a snapshot, and a writer with its keys reserved. Neither can lose again through a key that it has read before. */
   async #repeat<T>(declared: readonly string[], body: Body<T>, mayReserve: boolean): Promise<T> {
     const backend = this.#backend;
-    const mayRetry = backend.patience();
+    const mayRetry = backend.retryLimit();
     const reserved = new Set<string>();
     let fetched = backend.get === undefined ? declared : [];
     let known = NO_SNAPSHOT;

@@ -3,7 +3,7 @@ import { ConcordError } from "../../../core/errors.ts";
 import type { Source } from "../../../core/interface/remote.ts";
 import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError } from "../../../core/routing/spread.ts";
-import { commitTo, remotePatience, snapshotOf } from "../../../core/transactions/backend.ts";
+import { commitTo, remoteRetryLimit, snapshotOf } from "../../../core/transactions/backend.ts";
 import { Transactions, type Body, type Transact, type TransactingSource, type Turn } from "../../../core/transactions/transactions.ts";
 import { effectOf, isScript, type Command, type CommandContext, type Together } from "../command.ts";
 import { unlessError, type Reply } from "../reply.ts";
@@ -73,7 +73,7 @@ export class RemoteTransactions {
       storesWholeValues: true,
       read: async (keys) => snapshotOf(keys, (await source.read(keys)).values),
       commit: (draft) => commitTo(source, draft),
-      patience: remotePatience(() => performance.now()),
+      retryLimit: remoteRetryLimit(() => performance.now()),
     });
     const run: Transact = (keys, body, turn) => transactions.run(keys, body, turn);
     this.#fallbacks.set(source, run);
