@@ -275,6 +275,7 @@ test("the summary and the findings name the primary, and what is wrong with it",
   t.is(summaryOf(a, withPrimary("b", "b")), "a and b are primaries at the same time.");
   t.regex(findingsOf(a, withPrimary("b", "b")), /^! a and b are primaries at the same time: /);
   t.regex(findingsOf(withPrimary("a", undefined), withPrimary("b", undefined)), /^! There is no primary: /);
+  t.regex(findingsOf(b, a, withPrimary("c", undefined)), /^! c does not reach the primary a: /);
 
   const others = [withPrimary("c", "a", {}, "jobs"), node("d")];
   t.regex(

@@ -37,7 +37,7 @@ export function primaryFindings(cluster: Cluster): Finding[] {
   const report = primaryReportOf(cluster);
   const reporting = cluster.nodes.filter(({ status }) => status !== undefined);
   const always = [...settingFindings(reporting), ...sharedQueues(reporting)];
-  return report === undefined ? always : [...always, ...roleFindings(cluster, report), ...pastSplits(cluster)];
+  return report === undefined ? always : [...always, ...roleFindings(cluster, report), ...strandedNodes(cluster), ...pastSplits(cluster)];
 }
 
 function settingFindings(nodes: readonly ClusterNode[]): Finding[] {
@@ -68,6 +68,16 @@ function roleFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
   const remedy = isSingle ? "Add a node with --primary and --join." : "Start the nodes that are down, or wait for their repair.";
   const text = `If it fails now, its latest writes are missing until it returns, and lost with its disk. ${remedy}`;
   return [{ what: `The primary ${nameOf(report.primary)} has no second copy`, isBad: !isSingle, text }];
+}
+
+/** No node takes over while a peer still reaches the primary, so this lasts as long as the link is broken. */
+function strandedNodes(cluster: Cluster): Finding[] {
+  const [primary] = primariesIn(cluster);
+  if (primary === undefined) return [];
+  const text = "It cannot serve its clients. Check the network between the two.";
+  return cluster.nodes
+    .filter(({ status }) => status?.primary?.role === "searching")
+    .map((node) => ({ what: `${nameOf(node)} does not reach the primary ${nameOf(primary)}`, isBad: true, text }));
 }
 
 /** Each node reports the splits that it has heard of, so most appear several times. */
