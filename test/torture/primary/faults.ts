@@ -26,6 +26,8 @@ export interface Fault {
   readonly splits?: boolean;
   /** If the victim is the primary, another node must have the role before the fault ends, and must keep it. */
   readonly movesRole?: boolean;
+  /** The primary must keep the role and go on serving. A follower that cannot reach it refuses its clients. */
+  readonly keepsRole?: boolean;
   begin(scene: Scene): Promise<() => unknown>;
 }
 
@@ -93,7 +95,11 @@ export const FLAPPING_LINK: Fault = {
 export const SPLIT: Fault = { what: "cut off", maySplit: true, splits: true, begin: async (scene) => cut(scene, scene.others) };
 
 /** With three nodes, the third still reaches both. */
-export const ONE_CUT: Fault = { what: "cut from one other node", begin: async (scene) => cut(scene, [neighbourOf(scene)]) };
+export const ONE_CUT: Fault = {
+  what: "cut from one other node",
+  keepsRole: true,
+  begin: async (scene) => cut(scene, [neighbourOf(scene)]),
+};
 
 export const ONE_WAY: Fault = {
   what: "behind a one-way firewall",
@@ -126,11 +132,20 @@ export const FULL_DISK: Fault = {
     // The node's files have room left, which large values use up.
     let written = 0;
     const isFull = async (): Promise<boolean> => {
-      await fetch(`${victim.url}/v1/kv/ballast${written++}`, { method: "PUT", body: Buffer.alloc(200_000, written) });
+      await fetch(`${victim.url}/v1/kv/ballast${written++}`, { method: "PUT", body: Buffer.alloc(200_000, written) }).catch(
+        () => undefined,
+      );
       return written >= 20 && (await victim.view())?.role !== "primary";
     };
     await waitFor(`${victim.name} to give up the role`, isFull, { nodes: [victim] });
-    return () => rm(filler);
+    return async () => {
+      await rm(filler);
+      // A node that cannot store what it has already accepted exits with code 4. That is a single failure too.
+      if ((await victim.status()) !== undefined) return;
+      const { code } = await victim.exited;
+      if (code !== 4) throw new Error(`${victim.name} ended with exit code ${code}`);
+      await victim.start();
+    };
   },
 };
 

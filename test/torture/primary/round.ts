@@ -31,6 +31,9 @@ export async function playRound(t: Teardown, round: Round, log: (line: string) =
   const { seed, nodes, site, faults } = round;
   const prng = new Prng(`primary ${seed}`);
   await settled(nodes);
+  // Nodes that start slowly may each begin alone.
+  const splitsAtStart = await splitsIn(nodes);
+  if (splitsAtStart.length > 0) log("there were two primaries at the start, before any client");
   const clients = new Workload(nodes, seed, round);
   t.teardown(() => clients.stop());
   const broken: string[] = [];
@@ -47,7 +50,7 @@ export async function playRound(t: Teardown, round: Round, log: (line: string) =
   await serve(clients, nodes);
   await clients.stop();
   await converged(nodes);
-  const wasSplit = (await Promise.all(nodes.map(splitsAt))).some((count) => count > 0);
+  const wasSplit = await hasSplitSince(splitsAtStart, nodes);
   broken.push(...(await clients.findLosses()));
   const maySplit = faults.some((fault) => fault.maySplit);
   if (wasSplit && !maySplit) broken.push("the nodes report two primaries after single failures");
@@ -60,14 +63,15 @@ async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: nu
   const nodes = [victim, ...others];
   const seen = others.map((node) => Object.assign(clients.at(node), { pauseMs: 0 }));
   const failedBefore = seen.map(({ failures }) => failures.length);
-  const splitsBefore = await splitsAt(primary);
-  let successor: Host | undefined;
+  const splitsBefore = await splitsIn(nodes);
+  let successor = fault.keepsRole === true ? primary : undefined;
   const endFault = await fault.begin(scene);
   try {
     await sleep(faultMs);
     if (fault.splits === true) await Promise.all([settled([victim]), settled(others)]);
     if (fault.movesRole === true && victim === primary) successor = await settled(others);
-    await serve(clients, fault.splits === true ? nodes : others);
+    if (fault.keepsRole === true) await serve(clients, [primary]);
+    else await serve(clients, fault.splits === true ? nodes : others);
   } finally {
     await endFault();
   }
@@ -79,12 +83,18 @@ async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: nu
   if (fault.isUnnoticed === true && failures.length > 0)
     problems.push(`clients of the others saw errors: ${[...new Set(failures)].join("; ")}`);
   if (successor !== undefined && current !== successor) problems.push(`${current.name} took the role from ${successor.name} afterwards`);
-  if (fault.splits === true) await waitFor("a report of the split", async () => (await splitsAt(primary)) > splitsBefore, { nodes });
+  if (fault.splits === true) await waitFor("a report of the split", () => hasSplitSince(splitsBefore, [current]), { nodes });
   return { pauseMs: Math.max(...seen.map(({ pauseMs }) => pauseMs)), problems };
 }
 
-async function splitsAt(node: Host): Promise<number> {
-  return (await node.view())?.splits.length ?? 0;
+/** The end of each split that the nodes report. */
+async function splitsIn(nodes: readonly Host[]): Promise<number[]> {
+  const views = await Promise.all(nodes.map((node) => node.view()));
+  return views.flatMap((view) => view?.splits ?? []).map(({ untilMs }) => untilMs);
+}
+
+async function hasSplitSince(known: readonly number[], nodes: readonly Host[]): Promise<boolean> {
+  return (await splitsIn(nodes)).some((untilMs) => !known.includes(untilMs));
 }
 
 /** A slow machine is no fault, so each reply restarts the deadline. */
