@@ -14,6 +14,8 @@ interface PrimaryDeps extends ForwardingDeps {
   readonly round: Pick<FirstRound, "check">;
 }
 
+const NO_PRIMARY_IN_REACH = "this node reaches no primary that serves; see concord status";
+
 const ONE_PARTITION: HolderDeps["stores"] = { partitions: 1, partitionOf: () => 0, isServing: () => true };
 
 /** Undefined without the setting, and on a ring, which has no claims. */
@@ -25,7 +27,9 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     return { servers: finder, router: new PrimaryRouter(primary, finder) };
   });
   let assembled: Assembled | undefined;
+  let waitingSinceMs: number | undefined = performance.now();
   primary.onChange(() => {
+    waitingSinceMs = primary.route === "wait" ? (waitingSinceMs ?? performance.now()) : undefined;
     router.onChange();
     servers.update();
     deps.round.check();
@@ -40,6 +44,8 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
       return forwarding.start?.(node);
     },
     onTick: () => servers.update(),
+    // An ordinary takeover must not make a load balancer drop every node.
+    notReady: () => (performance.now() - (waitingSinceMs ?? Infinity) > 2 * primary.options.failoverMs ? NO_PRIMARY_IN_REACH : undefined),
     get isStarting() {
       return primary.route === "wait";
     },

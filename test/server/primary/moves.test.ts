@@ -1,5 +1,6 @@
 /** What clients see when the primary waits for its follower, hands its role over, or fails. */
 import test, { type ExecutionContext } from "ava";
+import type { Storage } from "../../../lib/core/ports.ts";
 import { FORWARD_PATH } from "../../../lib/server/forwarding/calls.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { startLossyProxy } from "../../agree/keys/support.ts";
@@ -19,17 +20,32 @@ async function blockedAt(t: ExecutionContext, { port }: { readonly port: number 
   await until(`${count} blocked clients`, async () => (await client("INFO clients")).includes(`blocked_clients:${count}\r`));
 }
 
-test.serial("no reply, event or message shows a write before a follower has it", async (t) => {
+/** Each write first waits for what `stall` returns. */
+function storageAfter(stall: () => Promise<void> | undefined): Storage {
+  const storage = createMemoryStorage();
+  const write = storage.write.bind(storage);
+  storage.write = async (batch) => {
+    await stall();
+    return write(batch);
+  };
+  return storage;
+}
+
+test.serial("a node is not ready while it has no primary for long", async (t) => {
+  const stalls: Promise<void>[] = [];
+  const node = await startTestNode(t, { primary: true, failoverMs: 100, timeoutMs: 100, storage: storageAfter(() => stalls[0]) });
+  let release!: () => void;
+  stalls.push(new Promise((resolve) => (release = resolve)));
+  t.teardown(() => release());
+  await until("the reason", async () => (await send(node.url, "GET", "/readyz")).text.includes("reaches no primary"), [node]);
+  release();
+  await until("the node to be ready", async () => (await send(node.url, "GET", "/readyz")).status === 200, [node]);
+  t.is(await node.command("INCR n"), "(integer) 1");
+});
+
+test.serial("no reply or event shows a write before a follower has it", async (t) => {
   const stalls = new Map<string, Promise<void>>();
-  const nodes = await startWithPrimary(t, 2, (at) => {
-    const storage = createMemoryStorage();
-    const write = storage.write.bind(storage);
-    storage.write = async (batch) => {
-      await stalls.get(`node${at + 1}`);
-      return write(batch);
-    };
-    return { storage };
-  });
+  const nodes = await startWithPrimary(t, 2, (at) => ({ storage: storageAfter(() => stalls.get(`node${at + 1}`)) }));
   const [primary, follower] = nodes;
   const lines = ["GET k", "SET k 2 NX", "EVAL return(redis.call('get','k')) 0", "LPOP k", "KEYS *", "DBSIZE", "WATCH k"];
   const asking = await Promise.all(nodes.flatMap(({ port }) => lines.map(async (line) => [await connectLines(t, port), line] as const)));
