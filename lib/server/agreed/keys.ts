@@ -101,7 +101,10 @@ function withoutEtcd({ agreedPlan, agreement, replica, kv, clock, fail }: Agreed
     isAlone: agreement !== undefined || agreedPlan.prefixes.length > 0,
     async start({ opened }) {
       void opened.then(checkPeers);
-      if (agreedPlan.restored.length > 0) await loadRestored(folder!, clock, (operation) => kv.apply([operation]));
+      if (agreedPlan.restored.length === 0) return;
+      // They must be stored before the node serves, and a primary accepts no write until then.
+      if (replica.primary !== undefined) throw invalid("to load the agreed keys of the restored backup, start once without --primary");
+      await loadRestored(folder!, clock, (operation) => kv.apply([operation]));
     },
     onTick: checkPeers,
   };
