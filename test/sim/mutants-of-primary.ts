@@ -3,7 +3,6 @@ import type { Mutant } from "./mutants-of-repair.ts";
 
 const ELECTION = "lib/cluster/primary/election.ts";
 const MODE = "lib/cluster/primary/primary-mode.ts";
-const TENURE = "lib/cluster/primary/tenure.ts";
 
 /** Without other faults, failures happen one at a time, and the clients' histories are checked. */
 const bugs: readonly Mutant[] = [
@@ -62,18 +61,6 @@ const bugs: readonly Mutant[] = [
     file: MODE,
     find: "this.election.serving?.isSure(nowMs) === true && !this.#isPaused(nowMs)",
     replace: "this.election.serving !== undefined",
-  },
-  {
-    name: "followers count without holding what the new primary has fetched",
-    file: TENURE,
-    find: "pusher.requireRepair();",
-    replace: "",
-  },
-  {
-    name: "what the primary has merged gets no second copy",
-    file: MODE,
-    find: "serving === undefined ? [] : outputs.flatMap(",
-    replace: "true ? [] : outputs.flatMap(",
   },
   {
     name: "followers that have left count for a paused primary",

@@ -13,6 +13,8 @@ class Cluster {
   readonly nodes = new Map<string, DrivenNode>();
   /** Messages from and to this node are lost. */
   isolated: DrivenNode | undefined;
+  /** Messages from the first node reach only the second. */
+  narrowed: readonly [string, DrivenNode] | undefined;
   readonly #names: readonly string[];
   readonly #clock = createClock();
   readonly #network = createMemoryNetwork();
@@ -36,6 +38,7 @@ class Cluster {
     this.nodes.set(address, started);
     network.attach(address, {
       receive: (from, message, reply) => {
+        if (this.narrowed?.[0] === from && this.narrowed[1] !== started) return;
         if (this.isolated !== started && this.isolated !== this.nodes.get(from)) node.receive(from, message, reply);
       },
       unreachable: (to) => node.unreachable(to, "connection refused"),
@@ -214,3 +217,22 @@ test("a candidate that cannot store what a peer holds serves all the same, and w
   t.deepEqual(cluster.serving.map(nameOf), ["b"]);
   t.true(candidate.events.some((event) => event.kind === "primary-incomplete" && /disk is full/.test(event.why)));
 });
+
+for (const when of ["before", "after"]) {
+  test(`a value that the primary has merged ${when} it took the role has a second copy when a read shows it`, async (t) => {
+    const { cluster, first, others } = await startCluster(["a", "b", "outside"], (name) =>
+      name === "outside" ? { primary: undefined } : {},
+    );
+    const next = others[0]!;
+    if (when === "after") await first.node.primary!.handOver();
+    await cluster.pass(500);
+    cluster.narrowed = ["outside", next];
+    await cluster.nodes.get("outside")!.kv.write([{ key: "k", value: Buffer.from("1") }]);
+    await flushMicrotasks();
+    if (when === "before") await first.node.primary!.handOver();
+    t.not(next.kv.get("k"), undefined);
+    const held = Promise.resolve(next.node.primary!.confirmed(2)).then(() => first.kv.get("k"));
+    await cluster.pass(2_000);
+    t.not(await held, undefined);
+  });
+}
