@@ -43,9 +43,10 @@ export async function createSentinel({ node, part, channels }: SentinelPartDeps)
     const peers = replica.membership.members().flatMap(({ id, address }) => instances(id, reached.has(address)));
     const [serving] = current === undefined ? [] : instances(current.id, true);
     // Before the first election, clients are sent here, where their requests wait for it.
-    const master = serving ?? { ...(before?.master ?? self), isUp: false };
+    const last = before?.master ?? self;
+    const master = serving ?? { ...last, isUp: [self, ...peers].some(({ id, isUp }) => isUp && id === last.id) };
     const term = serving === undefined ? (before?.term ?? 0) : current!.term;
-    return { term, self, master, replicas: [self, ...peers].filter(({ id }) => id !== master.id) };
+    return { term, self, master, isChanging: serving === undefined, replicas: [self, ...peers].filter(({ id }) => id !== master.id) };
   };
 
   await learnUrls();

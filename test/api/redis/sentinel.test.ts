@@ -33,7 +33,9 @@ async function startWithPrimary(t: ExecutionContext, count: number): Promise<Tes
     const infos = await Promise.all(sends.map((send) => send("INFO sentinel")));
     const quorums = await Promise.all(sends.map((send) => send("SENTINEL CKQUORUM jobs")));
     port = Number(/status=ok,address=localhost:(\d+)/.exec(infos[0]!)?.[1]);
-    return port > 0 && new Set(infos).size === 1 && quorums.every((quorum) => quorum.startsWith(`+OK ${count} `));
+    const roles = await Promise.all(sends.map((send) => send("INFO replication")));
+    const hasPrimary = roles.some((role) => role.includes("concord_role:primary"));
+    return hasPrimary && new Set(infos).size === 1 && quorums.every((quorum) => quorum.startsWith(`+OK ${count} `));
   };
   await until("all nodes to name one primary", isSettled, nodes);
   return nodes.toSorted((a, b) => Number(b.port === port) - Number(a.port === port));
@@ -120,7 +122,7 @@ test.serial("SENTINEL FAILOVER on a follower moves the role, all nodes announce 
   const switches: string[] = [];
   for (const address of sentinels) {
     const subscriber = connectIoredis(t, address).on("message", (_, message: string) => switches.push(message));
-    await subscriber.subscribe("+switch-master");
+    await subscriber.subscribe("+switch-master", "+sdown");
   }
   const portsOfClients = async () => [Number(/tcp_port:(\d+)/.exec(await ioredis.info("server"))![1]), nodeRedis.getMasterNode()?.port];
   t.deepEqual(await portsOfClients(), [nodes[0]!.port, nodes[0]!.port]);
@@ -129,9 +131,9 @@ test.serial("SENTINEL FAILOVER on a follower moves the role, all nodes announce 
   await until("ioredis to listen", async () => Number(/:(\d+)/.exec(await send("PUBSUB NUMSUB +switch-master"))![1]) > sentinels.length);
 
   t.is(await send("SENTINEL FAILOVER jobs"), "+OK");
+  await until("the announcements", () => switches.length >= 3, nodes);
   const next = Number(/\d+/.exec(await send("SENTINEL GET-MASTER-ADDR-BY-NAME jobs"))![0]);
   t.not(next, nodes[0]!.port);
-  await until("the announcements", () => switches.length >= 3, nodes);
   t.deepEqual(switches, Array(3).fill(`jobs localhost ${nodes[0]!.port} localhost ${next}`));
   await until("the clients to follow", async () => (await portsOfClients()).every((port) => port === next), nodes);
   t.is(await nodeRedis.incr("n"), 2);
@@ -158,9 +160,9 @@ test("a crash of the primary gives Sentinel's events, with addresses that a remo
     { id: "b", host: "localhost", port: 2, isUp: true },
   ] satisfies [Instance, Instance];
   const dead = { ...a, isUp: false };
-  const healthy: Topology = { term: 1, self: b, master: a, replicas: [b] };
-  const lost = { ...healthy, master: dead };
-  const replaced = { term: 2, self: b, master: b, replicas: [dead] };
+  const healthy: Topology = { term: 1, self: b, master: a, isChanging: false, replicas: [b] };
+  const lost = { ...healthy, master: dead, isChanging: true };
+  const replaced = { term: 2, self: b, master: b, isChanging: false, replicas: [dead] };
   const lines = (before: Topology, after: Topology) => eventsBetween(before, after, "m", "::ffff:10.0.0.2").map((one) => one.join(" "));
   t.deepEqual(lines(healthy, healthy), []);
   t.deepEqual(lines(healthy, lost), [

@@ -148,14 +148,14 @@ function checkQuorum({ topology }: Sentinel): Reply {
 async function failOver(sentinel: Sentinel, session: Session): Promise<Reply> {
   session.checkWriter();
   const topology = await sentinel.settled();
-  if (!topology.master.isUp) throw new CommandError("INPROG Failover already in progress");
+  if (topology.isChanging) throw new CommandError("INPROG Failover already in progress");
   if (!topology.replicas.some(({ isUp }) => isUp)) throw new CommandError("NOGOODSLAVE No suitable replica to promote");
   await sentinel.handOver();
   return OK;
 }
 
-function isPrimary({ self, master: { id, isUp } }: Topology): boolean {
-  return isUp && id === self.id;
+function isPrimary({ self, master: { id }, isChanging }: Topology): boolean {
+  return !isChanging && id === self.id;
 }
 
 function followersOf({ about: { sentinel } }: Asker): readonly Instance[] {

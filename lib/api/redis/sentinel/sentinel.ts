@@ -37,10 +37,10 @@ export class Sentinel {
     return this.#topology;
   }
 
-  /** The topology, after a short wait if the master is down. */
+  /** The topology, after a short wait if no primary is known. */
   async settled(): Promise<Topology> {
-    if (!this.#topology.master.isUp)
-      await once(this.#changes, "master-up", { signal: AbortSignal.timeout(MASTER_WAIT_MS) }).catch(() => undefined);
+    if (this.#topology.isChanging)
+      await once(this.#changes, "settled", { signal: AbortSignal.timeout(MASTER_WAIT_MS) }).catch(() => undefined);
     return this.#topology;
   }
 
@@ -51,6 +51,6 @@ export class Sentinel {
     // A subscriber's address changes only the hosts in the messages.
     for (const [at, [channel]] of eventsFor(undefined).entries())
       this.#channels.announce(channel, ({ localAddress }) => eventsFor(localAddress)[at]![1]);
-    if (after.master.isUp) this.#changes.emit("master-up");
+    if (!after.isChanging) this.#changes.emit("settled");
   }
 }

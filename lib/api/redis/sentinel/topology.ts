@@ -13,8 +13,10 @@ export interface Instance {
 export interface Topology {
   readonly term: number;
   readonly self: Instance;
-  /** Until the next primary serves, this is the last one, marked as down. */
+  /** Until the next primary is known, this is the last one. */
   readonly master: Instance;
+  /** No primary is known. In a handover the last one is up meanwhile. */
+  readonly isChanging: boolean;
   /** All nodes but the master. */
   readonly replicas: readonly Instance[];
 }
