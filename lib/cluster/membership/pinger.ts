@@ -9,6 +9,7 @@
  */
 import { NEWEST_MESSAGE, sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
+import type { PrimaryOptions } from "../../core/interface/primary.ts";
 import { HALF_A_TICK_MS, isDueAtTick } from "../../core/data/ticks.ts";
 import type { Now } from "../../core/ports.ts";
 import type { ClusterMember } from "./member.ts";
@@ -27,6 +28,8 @@ export interface Self {
 export interface PingerOptions {
   readonly pingEveryMs: number;
   readonly timeoutMs: number;
+  /** With a primary, members that are not up are pinged every second. */
+  readonly primary?: PrimaryOptions | undefined;
 }
 
 /** The number of consecutive differing summaries that triggers a repair. */
@@ -130,7 +133,7 @@ export class Pinger {
   #isDue(member: ClusterMember, { monotonicMs }: Now): boolean {
     const { pingEveryMs, timeoutMs } = this.#options;
     const waitsMs = member.ping === undefined ? 0 : monotonicMs - member.ping.sentMs;
-    if (member.needsAnotherPing && waitsMs >= LOST_AFTER_MS) return true;
+    if (member.needsAnotherPing && member.ping !== undefined && monotonicMs - member.lastPingMs >= LOST_AFTER_MS) return true;
     if (member.routes.length > 1 && waitsMs >= timeoutMs / 2) {
       member.useNextRoute();
       return true;
@@ -217,7 +220,7 @@ export class Pinger {
   }
 
   #pingNow(member: ClusterMember, address: string, mine: Summary, now: Now): Output[] {
-    if (member.ping === undefined || now.monotonicMs - member.ping.sentMs >= LOST_AFTER_MS) return [this.#ping(member, mine, now, address)];
+    if (member.ping === undefined || now.monotonicMs - member.lastPingMs >= LOST_AFTER_MS) return [this.#ping(member, mine, now, address)];
     member.needsAnotherPing = true;
     return [];
   }
@@ -334,8 +337,12 @@ export class Pinger {
   }
 
   #ping(member: ClusterMember, summary: Summary, now: Now, to = member.route): Output {
-    const exchange = this.#nextExchange();
-    member.ping = { exchange, sentMs: now.monotonicMs, to };
+    const { primary, timeoutMs } = this.#options;
+    const last = primary !== undefined && !member.isUp && member.ping?.to === to ? member.ping : undefined;
+    // A new exchange number would void an answer that takes longer than the interval between these pings.
+    const isRepeated = last !== undefined && now.monotonicMs - last.sentMs < timeoutMs;
+    member.ping = isRepeated ? last : { exchange: this.#nextExchange(), sentMs: now.monotonicMs, to };
+    const { exchange } = member.ping;
     member.needsAnotherPing = false;
     member.lastPingMs = now.monotonicMs;
     member.detector.onPingSent(now.monotonicMs);

@@ -27,16 +27,18 @@ export class Peer {
   readonly #failoverMs: number;
   /** When the last answered heartbeat was sent. An answer may be delayed, so its arrival proves nothing. */
   #answeredMs = -Infinity;
-  /** Since when this node has been asking. */
+  /** Its silence counts from this time. */
   #sinceMs: number;
+  /** The process that last answered a ping. */
+  #pinged = "";
   #questions: Question[] = [];
   /** Its data, when it reported its standing. */
   #summary: Summary | undefined;
 
-  constructor(member: ClusterMember, failoverMs: number, nowMs: number) {
+  constructor(member: ClusterMember, failoverMs: number, sinceMs: number) {
     this.member = member;
     this.#failoverMs = failoverMs;
-    this.#sinceMs = nowMs;
+    this.#sinceMs = sinceMs;
   }
 
   get named(): NamedNode {
@@ -95,10 +97,12 @@ export class Peer {
     this.#summary = summary;
   }
 
-  /** A new process has answered a ping, or the old one is back. */
-  onUp(nowMs: number): void {
-    if (this.isRefusing) this.restartTimers(nowMs);
-    this.askedMs = -Infinity;
+  /** A new process, or one that seemed gone, gets the whole failover time to answer its first heartbeat. */
+  onPong(nowMs: number): void {
+    const { instance } = this.member;
+    const isNew = instance !== this.#pinged;
+    this.#pinged = instance;
+    if (this.isRefusing || (isNew && instance !== this.standing?.instance)) this.restartTimers(nowMs);
   }
 
   /** Forgets the answers and the silence so far. */
@@ -106,7 +110,7 @@ export class Peer {
     this.isRefusing = false;
     this.askedMs = -Infinity;
     this.#answeredMs = -Infinity;
-    this.#sinceMs = nowMs;
+    this.#sinceMs = this.#pinged === "" ? Math.max(this.#sinceMs, nowMs) : nowMs;
     this.#questions = [];
   }
 }

@@ -31,6 +31,8 @@ export class PrimaryMode {
   readonly #beatMs: number;
   /** A new node that knows no members waits until then. It may have lost its disk, and its members will call. */
   readonly #startMs: number;
+  /** The first connections of a process are slow, so until then silence does not count against a peer that has never answered. */
+  readonly #warmMs: number;
   readonly #byMember = new WeakMap<ClusterMember, Peer>();
   /** When the last batch ended. Nothing leaves a node whose disk stalls, so to its peers that is a pause too. */
   #activeMs: number;
@@ -45,6 +47,7 @@ export class PrimaryMode {
     this.#deps = deps;
     this.#beatMs = Math.min(BEAT_MS_MAX, deps.options.failoverMs / BEATS_PER_FAILOVER);
     this.#startMs = monotonicMs + (deps.copy.store.context.isEmpty ? 2 * this.#beatMs : 0);
+    this.#warmMs = monotonicMs + 2 * deps.options.failoverMs;
     this.#activeMs = monotonicMs;
   }
 
@@ -86,9 +89,8 @@ export class PrimaryMode {
     // A first ping has no extras, whichever version sends it.
     if (kind === "ping" && extras === undefined) return;
     const peer = this.#peerOf(member, monotonicMs);
-    const isNews = peer.isRefusing || peer.standing?.instance !== member.instance;
     peer.options = extras?.primary;
-    if (isNews && kind === "pong") peer.onUp(monotonicMs);
+    if (kind === "pong") peer.onPong(monotonicMs);
   }
 
   onHeartbeat(from: string, { kind, exchange, standing, summary }: Heartbeat, now: Now): Output[] {
@@ -249,7 +251,7 @@ export class PrimaryMode {
 
   #peerOf(member: ClusterMember, nowMs: number): Peer {
     let peer = this.#byMember.get(member);
-    if (peer === undefined) this.#byMember.set(member, (peer = new Peer(member, this.options.failoverMs, nowMs)));
+    if (peer === undefined) this.#byMember.set(member, (peer = new Peer(member, this.options.failoverMs, Math.max(nowMs, this.#warmMs))));
     return peer;
   }
 }

@@ -15,6 +15,9 @@ class Cluster {
   isolated: DrivenNode | undefined;
   /** Messages from the first node reach only the second. */
   narrowed: readonly [string, DrivenNode] | undefined;
+  /** How long each message to `slow` takes. */
+  slow: { readonly name: string; readonly delayMs: number } | undefined;
+  readonly #delayed: { readonly atMs: number; readonly deliver: () => void }[] = [];
   readonly #names: readonly string[];
   readonly #clock = createClock();
   readonly #network = createMemoryNetwork();
@@ -39,7 +42,10 @@ class Cluster {
     network.attach(address, {
       receive: (from, message, reply) => {
         if (this.narrowed?.[0] === from && this.narrowed[1] !== started) return;
-        if (this.isolated !== started && this.isolated !== this.nodes.get(from)) node.receive(from, message, reply);
+        if (this.isolated === started || this.isolated === this.nodes.get(from)) return;
+        const deliver = () => node.receive(from, message, reply);
+        if (this.slow?.name === address) this.#delayed.push({ atMs: clock.now().monotonicMs + this.slow.delayMs, deliver });
+        else deliver();
       },
       unreachable: (to) => node.unreachable(to, "connection refused"),
     });
@@ -54,6 +60,7 @@ class Cluster {
   async pass(ms: number): Promise<void> {
     for (let left = ms; left > 0; left -= 500) {
       this.#clock.advance(500);
+      while ((this.#delayed[0]?.atMs ?? Infinity) <= this.#clock.now().monotonicMs) this.#delayed.shift()!.deliver();
       for (const { node } of this.nodes.values()) node.tick();
       await flushMicrotasks();
     }
@@ -236,3 +243,15 @@ for (const when of ["before", "after"]) {
     t.not(await held, undefined);
   });
 }
+
+test("a node that starts beside a slow primary waits for it, and never serves its empty store", async (t) => {
+  const cluster = new Cluster(["a", "b"]);
+  const first = await cluster.start("a");
+  await cluster.pass(2_000);
+  await put(first, "k");
+  cluster.slow = { name: "b", delayMs: 2_000 };
+  const { events, node } = await cluster.start("b");
+  await cluster.pass(12_000);
+  t.false(events.some((event) => event.kind === "primary-changed" && event.primary.isSelf));
+  t.is(node.primary!.current?.name, "a");
+});
