@@ -98,14 +98,18 @@ export class Overlay implements StorageReader {
     if (this.#sorted === undefined) {
       this.#sorted = [...new Set([...this.#pending.keys(), ...this.#writing.keys()])].sort();
       this.#added = [];
-    } else if (this.#added.length > 0) {
+    } else if (this.#added.length > INSERTED_MAX) {
       // Fast, because most keys are already in order.
       this.#sorted = this.#sorted.concat(this.#added).sort();
       this.#added = [];
     }
+    for (const key of this.#added.splice(0)) this.#sorted.splice(firstAtOrAfter(this.#sorted, key), 0, key);
     return this.#sorted.slice(firstAtOrAfter(this.#sorted, from), firstAtOrAfter(this.#sorted, to));
   }
 }
+
+/** So few new keys are inserted one by one. A batch that deletes many collections would otherwise sort all its keys for each of them. */
+const INSERTED_MAX = 64;
 
 /** Values of at least this size are not copied into the table. Each multiple of it counts as one extra row. */
 const LARGE_BYTES = 8_192;

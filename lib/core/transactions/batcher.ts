@@ -23,12 +23,15 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set(["invalid", "too-large", "elsew
 export class Batcher<Job, Result> {
   readonly #run: RunBatch<Job, Result>;
   readonly #pause: () => Promise<void>;
+  readonly #acceptsAnyKeys: boolean;
   readonly #queue = new KeyQueue();
   /** For each key, the last batch that others may still join. */
   readonly #open = new Map<string, Waiting<Job, Result>[]>();
   #lastOutage: ConcordError | undefined;
 
-  constructor(run: RunBatch<Job, Result>, pause = (): Promise<void> => Promise.resolve()) {
+  /** `acceptsAnyKeys`: `run` can handle keys that its batch has not declared, so one common key is enough to join a batch. */
+  constructor(run: RunBatch<Job, Result>, pause = (): Promise<void> => Promise.resolve(), acceptsAnyKeys = false) {
+    this.#acceptsAnyKeys = acceptsAnyKeys;
     this.#run = run;
     this.#pause = pause;
   }
@@ -48,9 +51,10 @@ export class Batcher<Job, Result> {
   }
 
   #batchToJoin(keys: readonly string[]): Waiting<Job, Result>[] | undefined {
-    const batch = this.#open.get(keys[0]!);
-    const fits = batch !== undefined && batch.length < BATCH_JOBS_MAX && keys.every((key) => this.#open.get(key) === batch);
-    return fits ? batch : undefined;
+    const batches = keys.map((key) => this.#open.get(key));
+    const batch = batches.find((one) => one !== undefined);
+    const fits = batches.every((one) => one === batch || (one === undefined && this.#acceptsAnyKeys));
+    return fits && batch !== undefined && batch.length < BATCH_JOBS_MAX ? batch : undefined;
   }
 
   #enqueue(keys: readonly string[], batch: Waiting<Job, Result>[], isShared: boolean): void {

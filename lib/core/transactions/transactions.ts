@@ -41,7 +41,7 @@ export class Transactions {
   /** `pause` lets other work run while a refused batch is repeated body by body. */
   constructor(backend: Backend, pause?: () => Promise<void>) {
     this.#backend = backend;
-    this.#batcher = new Batcher((keys, bodies) => this.#repeat(keys, inOrder(bodies), true), pause);
+    this.#batcher = new Batcher((keys, bodies) => this.#repeat(keys, inOrder(bodies), true), pause, backend.get !== undefined);
   }
 
   /** A retry has reserved keys, so a write may be delayed, and overtaken by a later write of another key. */

@@ -55,6 +55,8 @@ const SCRIPTS = String.raw`
   return {cjson.encode({a = {1, 2.5, 'x', cjson.null}}), cjson.decode('{"n":1798246700123}').n, (pcall(cjson.decode, '{'))}
   return {cmsgpack.pack({1798246700123, 'x'}), cmsgpack.unpack(cmsgpack.pack(-2^40)), bit.bxor(2^31, 5), bit.tohex(-1)}
   return {struct.pack('>I4hd', 2^32 - 1, -2, 2^40), struct.unpack('>I4', '\255\255\255\255')}
+  return {cmsgpack.unpack('\206\255\255\255\255\210\128\0\0\0\207\0\0\1\162\176\0\0\1\203\66\122\43\0\0\0\16\0\147\192\1\195')}
+  return {bit.band(1798246700123 * 4096 + 5, 0xfff), redis.call('ECHO', 2097151 * 0x100000000 + 7), cjson.encode({2^31, 3e9, {}})}
   error({err = 'MINE text'})
   error('MINE text', 0)
   undeclared = 1

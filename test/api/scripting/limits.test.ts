@@ -89,6 +89,32 @@ test.serial("SCRIPT KILL stops a script inside a library call, and its writes ar
   t.is(await run("EVAL", "return redis.call('EXISTS', 'k')", "0"), "0");
 });
 
+test.serial("pipelined scripts run in order and share commits, and one that is aborted loses only its own writes", async (t) => {
+  const node = await startTestNode(t);
+  const send = await connectResp(t, node.port);
+  const script = "redis.call('RPUSH', KEYS[1], ARGV[1]) local t = {} t[1] = ARGV[1] == '7' and t return ARGV[1] == '7' and t or ARGV[1]";
+  const numbers = Array.from({ length: 100 }, (_, n) => String(n));
+  let commits = 0;
+  node.kv.watch("order", () => commits++);
+  const replies = await Promise.all(
+    numbers.map((n) => send(...(n === "0" ? ["EVAL", script] : ["EVALSHA", hash("sha1", script)]), "1", "order", n)),
+  );
+  t.regex(replies.splice(7, 1)[0] as string, /nests more than 32 tables; it has written nothing/);
+  const expected = numbers.toSpliced(7, 1).map((n) => `$${n}`);
+  t.deepEqual([replies, itemsOf(await send("LRANGE", "order", "0", "-1"))], [expected, expected]);
+  t.true(commits < 50, `${commits} commits`);
+});
+
+test.serial("a script leaves nothing to the next one, and batches of 7,000 arguments and long replies pass", async (t) => {
+  const send = await connectResp(t, (await startTestNode(t)).port);
+  await send("EVAL", "redis.call, struct.pack, KEYS.x, ARGV[3] = nil, nil, 1, 1 setmetatable(ARGV, {__index = {7}})", "1", "k", "a", "b");
+  t.is(await send("EVAL", "return #redis.call('ECHO', struct.pack('B', 1)) .. tostring(next(KEYS)) .. tostring(ARGV[1])", "0"), "$1nilnil");
+  const batch =
+    "local t = {} for i = 1, 7000 do t[i] = i end redis.call('RPUSH', 'l', unpack(t)) return {redis.call('LRANGE', 'l', 0, -1), 1}";
+  const [list, last] = itemsOf(await send("EVAL", batch, "0"));
+  t.deepEqual([itemsOf(list!).length, itemsOf(list!).at(-1), last], [7_000, "$7000", ":1"]);
+});
+
 const MEGABYTE = "local s = ('x'):rep(1e3):rep(1e3)";
 
 test.serial("memory, stack, replies and writes are bounded, and a script that exceeds a bound writes nothing", async (t) => {

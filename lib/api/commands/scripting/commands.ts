@@ -41,7 +41,7 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
     name,
     usage: `${by} count [key ...] [argument ...]`,
     count: [2, MANY],
-    effect: role === "ro" ? "read" : "change",
+    effect: role === "ro" ? "read" : "grouped",
     keys: NO_KEYS,
     keyPositions: countedKeys(1),
     about: by === "script" ? "Runs a Lua script" : "Runs a cached script",
@@ -75,6 +75,7 @@ async function manage({ scripts, values }: CommandContext, [subcommand, ...args]
   return OK;
 }
 
+/** Scripts that are pipelined, or wait for the same keys, share one commit. Each has a draft of its own within it, because it may be aborted. */
 async function evaluate(
   store: CommandContext,
   commands: CommandTable,
@@ -91,23 +92,32 @@ async function evaluate(
 
   const thread = store.scripts.threads[role];
   const budget = store.scripts.budgetFor(store.values.kv);
-  const script = by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!);
-  if (script === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
-  if (role === "ro" && script.writes === true) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
-
-  const mayWrite = role === "rw" && script.writes !== false;
-  const job = { kind: "run", code: script.code, keys: words.slice(0, keyCount), args: words.slice(keyCount) } as const;
   const { bytes } = budget;
-  const body = async (draft: CommandContext): Promise<Reply> => {
+  const runOnce = async (draft: CommandContext): Promise<Reply> => {
+    // Only now, because the script before it in a pipeline may be the one that loads it.
+    const script = by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!);
+    if (script === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
+    if (role === "ro" && script.writes === true) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
     // A retry gets back the memory budget of the previous attempt, but not its time.
     budget.bytes = bytes;
-    const context: CallContext = { draft, commands, mayWrite, budget };
+    const context: CallContext = { draft, commands, mayWrite: role === "rw" && script.writes !== false, budget };
+    const job = { kind: "run", code: script.code, keys: words.slice(0, keyCount), args: words.slice(keyCount) } as const;
     const value = await thread.run(job, budget, (call) => runCall(context, call));
     if (context.elsewhere !== undefined) throw context.elsewhere;
     charge(budget, value);
     return toReply(value);
   };
-  return unlessError(await runAtomically(store, body, args.slice(0, keyCount), mayWrite ? "alone" : "none"));
+  if (role === "ro") return unlessError(await runAtomically(store, runOnce, args.slice(0, keyCount), "none"));
+  let failure: CommandError | undefined;
+  const body = async (shared: CommandContext): Promise<Reply> => {
+    // A conflict repeats all scripts of the commit. One that was killed must not start again.
+    if (failure !== undefined) throw failure;
+    return runAtomically(shared, runOnce, [], "none").catch((error: unknown) => {
+      if (error instanceof CommandError) failure = error;
+      throw error;
+    });
+  };
+  return unlessError(await store.groups.run(store, args.slice(0, keyCount), body));
 }
 
 interface CallContext {

@@ -1,7 +1,7 @@
 /** The main thread's handle on one Lua worker (worker.ts): starts it on demand, queues jobs for it, and terminates it when a job has to stop. */
-import { setImmediate } from "node:timers/promises";
-import { MessageChannel, Worker, type MessagePort } from "node:worker_threads";
+import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from "node:worker_threads";
 import { CommandError } from "../reply.ts";
+import { isTurnOver, nextTurn } from "../turns.ts";
 import type { Job, TimedMessage, Value, WorkerData } from "./messages.ts";
 import { startStopwatch } from "./stopwatch.ts";
 
@@ -22,6 +22,8 @@ export const TIME_MS_MAX = 5_000;
 const ELAPSED_MS_MAX = 60_000;
 
 const CHECK_EVERY_MS = 50;
+
+const BLOCKING_MS_MAX = 1;
 
 /** The running time of the scripts before it that a job waits for. */
 const QUEUE_MS_MAX = 2 * TIME_MS_MAX;
@@ -76,17 +78,16 @@ export class LuaThread {
     try {
       instance.send(job);
       for (;;) {
-        const message = await instance.receive();
+        const message = await instance.receiveSoon();
         budget.timeMs -= message.usedMs;
         if (message.kind === "done") return message.value;
         if (message.kind === "aborted") throw aborted(message.reason);
         if (budget.timeMs <= 0) throw timedOut();
-        // Node delivers a run of messages without polling for I/O in between.
-        await setImmediate();
+        if (isTurnOver()) await nextTurn();
         const stopwatch = startStopwatch();
         const value = message.kind === "call" ? await onCall(message.words) : null;
         budget.timeMs -= stopwatch();
-        instance.reply(value);
+        instance.send(value);
       }
     } catch (error) {
       instance.stop(error as Error);
@@ -113,7 +114,7 @@ function ignore(): void {}
 /** One worker, from start to termination. It sends exactly one message for each message that it receives, so no inbox is needed. */
 class Instance {
   readonly #worker: Worker;
-  readonly #replies: MessagePort;
+  readonly #port: MessagePort;
   readonly #signal = new Int32Array(new SharedArrayBuffer(4));
   #receiver: { resolve(message: TimedMessage): void; reject(error: Error): void } | undefined;
   #stoppedBy: Error | undefined;
@@ -121,10 +122,10 @@ class Instance {
 
   constructor() {
     const { port1, port2 } = new MessageChannel();
-    this.#replies = port1;
-    this.#worker = startWorker({ replies: port2, signal: this.#signal });
-    this.#worker.once("message", () => this.#worker.unref());
-    this.#worker.on("message", (message: TimedMessage) => this.#receiver?.resolve(message));
+    this.#port = port1;
+    this.#worker = startWorker({ port: port2, signal: this.#signal });
+    port1.once("message", () => this.#worker.unref());
+    port1.on("message", (message: TimedMessage) => this.#receiver?.resolve(message)).unref();
     this.#worker.on("error", (error: NodeJS.ErrnoException) =>
       this.stop(error.code === "ERR_WORKER_OUT_OF_MEMORY" ? aborted("the script needs too much memory") : error),
     );
@@ -139,17 +140,19 @@ class Instance {
     return Atomics.load(this.#signal, 0) === 1 ? this.#stopwatch() : 0;
   }
 
-  send(job: Job): void {
+  /** A job, or the reply to a call. */
+  send(message: Job | Value): void {
     this.#stopwatch = startStopwatch();
-    Atomics.store(this.#signal, 0, 1);
-    this.#worker.postMessage(job);
-  }
-
-  reply(value: Value): void {
-    this.#stopwatch = startStopwatch();
-    this.#replies.postMessage(value);
+    this.#port.postMessage(message);
     Atomics.store(this.#signal, 0, 1);
     Atomics.notify(this.#signal, 0);
+  }
+
+  /** Blocks for a moment, in which most scripts reach their next call. Waiting in the event loop would cost more than that call. */
+  receiveSoon(): TimedMessage | Promise<TimedMessage> {
+    if (this.#stoppedBy !== undefined) return this.receive();
+    Atomics.wait(this.#signal, 0, 1, BLOCKING_MS_MAX);
+    return (receiveMessageOnPort(this.#port)?.message as TimedMessage | undefined) ?? this.receive();
   }
 
   receive(): Promise<TimedMessage> {
@@ -167,7 +170,7 @@ class Instance {
 
 function startWorker(workerData: WorkerData): Worker {
   // The flags of an embedding program, such as --input-type or --import, are not meant for this thread.
-  const options = { workerData, transferList: [workerData.replies], execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX } };
+  const options = { workerData, transferList: [workerData.port], execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX } };
   if (import.meta.url.endsWith(".js"))
     return new Worker(new URL("./worker.js", import.meta.url), { ...options, execArgv: ["--enable-source-maps"] });
   // Run from the sources: tsx does not register itself in worker threads on Node 20.

@@ -30,9 +30,9 @@ export type WorkerMessage =
 /** `usedMs` is the time that the worker has run since it received its last message. */
 export type TimedMessage = WorkerMessage & { readonly usedMs: number };
 
-/** `signal` is 1 while the worker has work. After a call it blocks until the main thread has put the reply into `replies` and set it. */
+/** `signal` is 1 while the worker has work. After each message it blocks until the main thread has put its answer into `port` and set it. */
 export interface WorkerData {
-  readonly replies: MessagePort;
+  readonly port: MessagePort;
   readonly signal: Int32Array;
 }
 

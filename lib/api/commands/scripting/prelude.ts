@@ -11,6 +11,9 @@ export const LOCALS = "redis, string, struct, tonumber, pcall, __receiver";
 
 const DEPTH_MAX = 32;
 
+/** Lua can pass at most 8,000 arguments. */
+const WORDS_PER_CALL = 4_000;
+
 /** A C `long` has 32 bits in WebAssembly. These functions would otherwise saturate at 2^31 or 2^32 without an error. */
 const WIDE_INTEGERS = `
 local floor, format = math.floor, string.format
@@ -145,54 +148,100 @@ local function unwrapError(ok, ...)
 end
 `;
 
-/** The engine converts replies by unbounded recursion in C, so it only gets a checked copy. */
+/** A reply goes to the worker as pairs of words: a tag of `ReplyBuilder` (worker.ts) and a text. */
 const REPLIES = `
-local bytes = 0
+local bytes, words, count
 
-local function toReply(value, depth)
+local function emit(tag, text)
+  if count >= ${WORDS_PER_CALL} then
+    redis.pcall(secret, "part", unpack(words, 1, count))
+    count = 0
+  end
+  words[count + 1], words[count + 2], count = tag, text or "", count + 2
+end
+
+local function emitReply(value, depth, tag)
   local kind = type(value)
   bytes = bytes + ${ELEMENT_BYTES} + (kind == "string" and #value or 0)
   if bytes > ${MESSAGE_BYTES_MAX} then error("the script's reply is larger than ${MESSAGE_BYTES_MAX} bytes", 0) end
-  if kind == "number" then return toInt64(value) end
-  if kind ~= "table" then return (kind == "string" or kind == "boolean") and value end
+  if kind == "string" then return emit(tag or "string", value) end
+  if kind == "number" then return emit("number", format("%.0f", toInt64(value))) end
+  if value == true then return emit("number", "1") end
+  if kind ~= "table" then return emit("null") end
   if depth > ${DEPTH_MAX} then error("the script's reply nests more than ${DEPTH_MAX} tables", 0) end
-  if errorIn(value) then return { err = toReply(value.err) } end
-  if type(rawget(value, "ok")) == "string" then return { ok = toReply(value.ok) } end
-  if type(rawget(value, "double")) == "number" then return format("%.17g", value.double) end
-  local map, set, list = rawget(value, "map"), rawget(value, "set"), {}
-  local function add(element) list[#list + 1] = toReply(element, depth + 1) end
+  if errorIn(value) then return emitReply(value.err, depth, "err") end
+  if type(rawget(value, "ok")) == "string" then return emitReply(value.ok, depth, "ok") end
+  if type(rawget(value, "double")) == "number" then return emit("string", format("%.17g", value.double)) end
+  local map, set = rawget(value, "map"), rawget(value, "set")
+  emit("open")
   if type(map) == "table" then
-    for name, element in pairs(map) do add(name) add(element) end
+    for name, element in pairs(map) do emitReply(name, depth + 1) emitReply(element, depth + 1) end
   elseif type(set) == "table" then
-    for member in pairs(set) do add(member) end
+    for member in pairs(set) do emitReply(member, depth + 1) end
   else
-    for _, element in ipairs(value) do add(element) end
+    for _, element in ipairs(value) do emitReply(element, depth + 1) end
   end
-  return list
+  emit("close")
+end
+`;
+
+/** Each script gets its own copies of the tables that it could change. */
+const RUN = `
+local compiled = {}
+local narrowStruct = { pack = narrowOnly(struct.pack), unpack = narrowOnly(struct.unpack), size = narrowOnly(struct.size) }
+
+local function protectedCall(...) return unwrapError(pcall(...)) end
+
+local function refill(target, source)
+  setmetatable(target, nil)
+  for name in pairs(target) do target[name] = nil end
+  for i = 1, #source do target[i] = source[i] end
+end
+
+local function run(id, code, seed, keys, args)
+  compiled[id] = compiled[id] or assert(loadstring(code, "@user_script"))
+  math.randomseed(seed)
+  refill(KEYS, keys)
+  refill(ARGV, args)
+  local strings = extend(string, { format = wideFormat })
+  local ok, result = pcall(compiled[id], extend(api, {}), strings, extend(narrowStruct, {}), wideTonumber, protectedCall, receiver)
+  refill(KEYS, {})
+  refill(ARGV, {})
+  return ok, result
+end
+
+-- Lua 5.1 does not collect when memory runs out, so the next script must not inherit garbage or a stopped collector.
+local function collect()
+  collectgarbage("setpause", 200)
+  collectgarbage("setstepmul", 200)
+  collectgarbage(collectgarbage("count") > 4096 and "collect" or "restart")
+end
+
+local function serve(job)
+  local ok, result = run(unpack(job))
+  collect()
+  if not ok and not errorIn(result) then error("ERR " .. tostring(result), 0) end
+  bytes, words, count = 0, {}, 0
+  local fits, problem = pcall(emitReply, result, 1)
+  if not fits then return problem end
+  redis.pcall(secret, "done", unpack(words, 1, count))
+  words = nil
 end
 `;
 
 /**
- * Takes the script and a random seed from the end of ARGV. Returns `{reply}`, or a string that names the limit that the reply exceeds, or raises the script's error.
+ * Runs one job after another, because the engine keeps nothing between two of its own calls, and compiling a script takes longer than running
+ * it. Returns nothing when the worker gives it no job, or a string that names the limit that a reply exceeds. Raises a script's error.
+ *
+ * `secret` marks its calls to the worker, which are no commands.
  */
-export const PRELUDE = `${WIDE_INTEGERS}${REDIS_API}${REPLIES}
-math.randomseed(table.remove(ARGV))
-local ok, result = pcall(
-  assert(loadstring(table.remove(ARGV), "@user_script")),
-  api,
-  extend(string, { format = wideFormat }),
-  { pack = narrowOnly(struct.pack), unpack = narrowOnly(struct.unpack), size = narrowOnly(struct.size) },
-  wideTonumber,
-  function(...) return unwrapError(pcall(...)) end,
-  receiver
-)
-
--- Lua 5.1 does not collect when memory runs out, so the next script must not inherit garbage or a stopped collector.
-collectgarbage("setpause", 200)
-collectgarbage("setstepmul", 200)
-collectgarbage(collectgarbage("count") > 4096 and "collect" or "restart")
-
-if not ok and not errorIn(result) then error("ERR " .. tostring(result), 0) end
-local fits, reply = pcall(toReply, result, 1)
-return fits and { reply } or reply
+export const PRELUDE = `local secret = table.remove(ARGV)
+${WIDE_INTEGERS}${REDIS_API}${REPLIES}${RUN}
+while true do
+  collect()
+  local job = redis.pcall(secret, "next")
+  if not job then return end
+  local problem = serve(job)
+  if problem then return problem end
+end
 `;

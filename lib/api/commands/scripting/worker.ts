@@ -2,18 +2,24 @@
  * The worker thread that runs Lua, one job at a time. The engine is Redis's Lua 5.1 compiled to WebAssembly, with a fixed memory of 64 MiB and no access to
  * files or the network. The time limit is enforced from outside (lua-thread.ts).
  */
-import { randomInt } from "node:crypto";
-import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
+import { randomInt, randomUUID } from "node:crypto";
+import { receiveMessageOnPort, workerData } from "node:worker_threads";
 import { load, type ReplyValue } from "lua-redis-wasm";
-import { MESSAGE_BYTES_MAX, sizeOf, type Job, type RunJob, type Value, type WorkerData, type WorkerMessage } from "./messages.ts";
+import { MESSAGE_BYTES_MAX, sizeOf, type Job, type Value, type WorkerData, type WorkerMessage } from "./messages.ts";
 import { PRELUDE } from "./prelude.ts";
 import { toCode } from "./source.ts";
 import { startStopwatch } from "./stopwatch.ts";
 
-const { replies, signal } = workerData as WorkerData;
+const { port, signal } = workerData as WorkerData;
 
 /** The engine's instruction limit cannot be switched off. This is its maximum, which takes longer than the time limit. */
 const INSTRUCTIONS_MAX = 0xffff_ffff;
+
+/** One call of the engine is a session. It ends between two jobs, before they have used up its instructions or filled its memory. */
+const SESSION_MS_MAX = 2_000;
+const SESSION_CODE_BYTES_MAX = 1024 * 1024;
+
+const SECRET = randomUUID();
 
 const CHECK_SYNTAX = `local _, problem = loadstring(ARGV[1], "@user_script") return problem`;
 
@@ -29,28 +35,78 @@ const engine = (await load({ profile: "redis-7.0", limits: { maxFuel: INSTRUCTIO
   log: () => undefined,
 });
 
-let stopwatch = startStopwatch();
+/** Builds a script's reply from the words that the prelude sends. */
+class ReplyBuilder {
+  readonly #open: Value[][] = [[]];
 
-parentPort!.on("message", (job: Job) => {
-  stopwatch = startStopwatch();
-  try {
-    send(job.kind === "compile" ? { kind: "done", value: compile(job.source) } : run(job));
-  } catch (error) {
-    const isMemory = String(error).includes("OOM");
-    send({ kind: "aborted", reason: isMemory ? "the script needs more than 64 MiB of memory" : "the script overflowed the stack" });
+  add(words: readonly string[]): void {
+    for (let at = 0; at < words.length; at += 2) {
+      const [tag, text] = [words[at]!, words[at + 1]!];
+      if (tag === "open") this.#open.push([]);
+      else {
+        const value = tag === "close" ? this.#open.pop()! : scalarOf(tag, text);
+        this.#open.at(-1)!.push(value);
+      }
+    }
   }
-});
-send({ kind: "ready" });
 
-function send(message: WorkerMessage): void {
-  Atomics.store(signal, 0, 0);
-  parentPort!.postMessage({ ...message, usedMs: stopwatch() });
+  take(): Value {
+    return this.#open[0]!.pop()!;
+  }
 }
 
-function compile(source: string): Value {
-  const failure = (problem: string): Value => ({ err: `ERR Error compiling script (new function): ${problem}` });
-  const problem = engine.evalWithArgs(CHECK_SYNTAX, [], [bytesOf(source)]);
-  if (Buffer.isBuffer(problem)) return failure(problem.toString("latin1"));
+function scalarOf(tag: string, text: string): Value {
+  if (tag === "string") return text;
+  if (tag === "ok") return { ok: text };
+  if (tag === "err") return { err: text };
+  return tag === "number" ? Number(text) : null;
+}
+
+const reply = new ReplyBuilder();
+
+/** The scripts that the running prelude has compiled, each with its number, and what that prelude has used. */
+let session = newSession();
+let stopwatch = startStopwatch();
+let job = exchange({ kind: "ready" }) as Job;
+
+for (;;) {
+  try {
+    session = newSession();
+    const ending = fromEngine(engine.evalWithArgs(RUN_PRELUDE, [], [SECRET, PRELUDE].map(bytesOf)));
+    if (typeof ending === "string") exchange({ kind: "aborted", reason: ending });
+    else if (sizeOf(ending) > 2 * MESSAGE_BYTES_MAX) exchange({ kind: "aborted", reason: "the script's error message is too long" });
+    else if (ending !== null) finish(ending);
+  } catch (error) {
+    const isMemory = String(error).includes("OOM");
+    exchange({ kind: "aborted", reason: isMemory ? "the script needs more than 64 MiB of memory" : "the script overflowed the stack" });
+  }
+}
+
+function newSession() {
+  return { ids: new Map<string, number>(), codeBytes: 0, usedMs: 0 };
+}
+
+/** Blocks until the main thread has answered: a call with its reply, and any other message with the next job. */
+function exchange(message: WorkerMessage): Job | Value {
+  const usedMs = stopwatch();
+  session.usedMs += usedMs;
+  Atomics.store(signal, 0, 0);
+  port.postMessage({ ...message, usedMs });
+  Atomics.notify(signal, 0);
+  // A notification for the previous message can arrive late.
+  while (Atomics.load(signal, 0) === 0) Atomics.wait(signal, 0, 0);
+  stopwatch = startStopwatch();
+  return receiveMessageOnPort(port)!.message as Job | Value;
+}
+
+function finish(value: Value): void {
+  job = exchange({ kind: "done", value: job.kind === "compile" ? compiled(job.source, value) : value }) as Job;
+}
+
+/** `problem`: the result of CHECK_SYNTAX. */
+function compiled(source: string, problem: Value): Value {
+  const failure = (text: string): Value => ({ err: `ERR Error compiling script (new function): ${text}` });
+  if (typeof problem === "string") return failure(problem);
   try {
     return toCode(source);
   } catch (error) {
@@ -58,24 +114,30 @@ function compile(source: string): Value {
   }
 }
 
-function run({ code, keys, args }: RunJob): WorkerMessage {
-  const result = fromEngine(
-    engine.evalWithArgs(RUN_PRELUDE, keys.map(bytesOf), [...args, code, `${randomInt(2 ** 31)}`, PRELUDE].map(bytesOf)),
-  );
-  if (typeof result === "string") return { kind: "aborted", reason: result };
-  if (sizeOf(result) > 2 * MESSAGE_BYTES_MAX) return { kind: "aborted", reason: "the script's error message is too long" };
-  return { kind: "done", value: Array.isArray(result) ? (result as readonly Value[])[0]! : result };
+/** The arguments of the prelude's `run`; null to end the session. */
+function nextJob(): Value {
+  if (session.usedMs > SESSION_MS_MAX || session.codeBytes > SESSION_CODE_BYTES_MAX) return null;
+  const { code, keys, args } = job.kind === "run" ? job : { code: CHECK_SYNTAX, keys: [], args: [job.source] };
+  const isNew = !session.ids.has(code);
+  if (isNew) {
+    session.ids.set(code, session.ids.size + 1);
+    session.codeBytes += code.length;
+  }
+  return [session.ids.get(code)!, isNew ? code : "", randomInt(2 ** 31), keys, args];
 }
 
-/** Blocks until the main thread has run the command. */
 function call(command: Buffer[]): ReplyValue {
   const words = command.map((word) => word.toString("latin1"));
+  if (words[0] === SECRET) return toEngine(callOfPrelude(words[1]!, words.slice(2)));
   if (sizeOf(words) > MESSAGE_BYTES_MAX) return toEngine({ err: `ERR a command in a script is limited to ${MESSAGE_BYTES_MAX} bytes` });
-  send({ kind: "call", words });
-  // A notification for the previous call can arrive late.
-  while (Atomics.load(signal, 0) === 0) Atomics.wait(signal, 0, 0);
-  stopwatch = startStopwatch();
-  return toEngine(receiveMessageOnPort(replies)!.message as Value);
+  return toEngine(exchange({ kind: "call", words }) as Value);
+}
+
+function callOfPrelude(name: string, words: readonly string[]): Value {
+  if (name === "next") return nextJob();
+  reply.add(words);
+  if (name === "done") finish(reply.take());
+  return null;
 }
 
 function toEngine(value: Value): ReplyValue {
@@ -87,14 +149,10 @@ function toEngine(value: Value): ReplyValue {
   return "err" in value ? { err: bytesOf(value.err) } : value.map(toEngine);
 }
 
+/** What the prelude has returned or raised. */
 function fromEngine(value: ReplyValue): Value {
-  if (value === null) return null;
-  // Exact for a bigint too: it was a Lua number.
-  if (typeof value !== "object") return Number(value);
   if (Buffer.isBuffer(value)) return value.toString("latin1");
-  if (Array.isArray(value)) return value.map(fromEngine);
-  if ("ok" in value) return { ok: value.ok.toString("latin1") };
-  if (!("err" in value)) return null;
+  if (typeof value !== "object" || value === null || !("err" in value)) return null;
   const { code, err, meta } = value;
   if (meta?.kind === "global-read") return { err: `ERR Script attempted to access nonexistent global variable '${meta.name}'` };
   return { err: (code === undefined ? "" : `${code.toString("latin1")} `) + err.toString("latin1") };
