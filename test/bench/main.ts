@@ -7,6 +7,7 @@ import { cpus, totalmem } from "node:os";
 const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>> = {
   cluster: () => import("./cluster/main.ts"),
   failover: () => import("./failover/main.ts"),
+  bullmq: () => import("./bullmq.ts"),
   collections: () => import("./collections/main.ts"),
   core: () => import("./core.ts"),
   http: () => import("./http.ts"),

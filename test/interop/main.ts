@@ -10,6 +10,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Sectio
   redis: () => import("./redis.ts"),
   applications: () => import("./applications.ts"),
   failover: () => import("./failover.ts"),
+  bullmq: () => import("./bullmq.ts"),
   locks: () => import("./locks.ts"),
   mqtt: () => import("./mqtt.ts"),
   package: () => import("./package.ts"),

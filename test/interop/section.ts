@@ -29,7 +29,7 @@ export interface Section {
 export const FETCHED = join(tmpdir(), "concord-clients");
 
 /** Throws, or rejects, when something is missing and cannot be installed. */
-export async function prepare({ debian, npm, prepare: more }: Section): Promise<void> {
+export async function prepare({ debian, npm, prepare: more }: Pick<Section, "debian" | "npm" | "prepare">): Promise<void> {
   for (const [name, [program, ...args]] of Object.entries(debian)) needPackage(name, () => spawnSync(program, args).status === 0);
   const missing = Object.entries(npm).filter(([name]) => !existsSync(join(FETCHED, "node_modules", name)));
   if (missing.length > 0) await installFromNpm(missing.map(([name, version]) => `${name}@${version}`));

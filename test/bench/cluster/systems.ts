@@ -41,15 +41,23 @@ export function versionOf(program: string): string {
 }
 
 /** `program`: the arguments for Node.js that run the compiled command line. */
-export async function startConcord(program: readonly string[], parent: string, count: number): Promise<System> {
+export async function startConcord(
+  program: readonly string[],
+  parent: string,
+  count: number,
+  flags: readonly string[] = [],
+): Promise<System> {
   const folder = join(parent, "concord");
   const ports = await freePorts(count);
   const servers = await Promise.all(
     ports.map((port) => {
       const peers = ports.filter((other) => other !== port).map((other) => `http://localhost:${other}`);
-      return launch([...program, "serve", `--port=${port}`, `--peers=${peers.join(",")}`, `--data=${join(folder, String(port))}`], {
-        port,
-      });
+      return launch(
+        [...program, "serve", `--port=${port}`, `--peers=${peers.join(",")}`, `--data=${join(folder, String(port))}`, ...flags],
+        {
+          port,
+        },
+      );
     }),
   );
   for (const { url } of servers)
