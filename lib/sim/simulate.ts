@@ -7,6 +7,7 @@
 import { Clients } from "./world/clients.ts";
 import { checkCollections, hasCollections, scheduleCollectionClients } from "./checks/collections.ts";
 import { checkExpiringCollections, hasExpiringCollections, scheduleExpiringClients } from "./checks/expiring-collections.ts";
+import { checkStreamRecords, hasStreamRecords, scheduleStreamClients } from "./checks/stream-records.ts";
 import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts";
 import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
@@ -75,6 +76,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   if (plan.primary !== undefined) playPrimary(world, machines, faults);
   if (hasCollections(plan)) scheduleCollectionClients(world, [...machines.values()]);
   if (hasExpiringCollections(plan)) scheduleExpiringClients(world, [...machines.values()]);
+  if (hasStreamRecords(plan)) scheduleStreamClients(world, [...machines.values()]);
   await drain();
   await run(world, plan.endMs);
   faults.heal();
@@ -109,6 +111,7 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
       (isRing ? checkRing : checkConvergence)(world, machines);
       if (hasCollections(world.plan)) checkCollections(world, machines);
       if (hasExpiringCollections(world.plan)) checkExpiringCollections(world, machines);
+      if (hasStreamRecords(world.plan)) checkStreamRecords(world, machines);
       checkPeers(world, machines);
       const equalMs = world.events.nowMs;
       await run(world, equalMs + NEXT_SWEEP_MS);

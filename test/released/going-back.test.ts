@@ -28,14 +28,14 @@ async function writeToDatabase({ port }: NodeProcess): Promise<void> {
   await redis.set("k", "v").finally(() => redis.disconnect());
 }
 
-/** Runs 0.2.0 or the current version, on one folder and port. */
+/** Runs a release or the current version, on one folder and port. */
 interface Machine {
   readonly old: NodeProcess;
   readonly today: NodeProcess;
 }
 
-async function machines(t: ExecutionContext, count: number): Promise<Machine[]> {
-  const [program, home, ports] = await Promise.all([releasedProgram(t, SECOND), temporaryFolder(t), freePorts(count)]);
+async function machines(t: ExecutionContext, count: number, release: string = SECOND): Promise<Machine[]> {
+  const [program, home, ports] = await Promise.all([releasedProgram(t, release), temporaryFolder(t), freePorts(count)]);
   const peers = count === 1 ? [] : ports.map((port) => `http://localhost:${port}`);
   return ports.map((port, at) => {
     const options = { name: `node${at}`, folder: join(home, `node${at}`), peers };
@@ -143,4 +143,24 @@ test.serial("a node of 0.2.0 that joins a cluster with collections is reported",
   await rm(b.old.options.folder!, { recursive: true });
   await b.old.start();
   await waitFor("the older member to be reported", async () => (await attention()).includes("this cluster has collections"));
+});
+
+test.serial("a member of 0.3.0 prevents streams, and one that joins later gets no data until it is upgraded", async (t) => {
+  const [a, b] = (await machines(t, 2, "6f2023e")) as [Machine, Machine];
+  await allUp(await Promise.all([a.today.start(), b.old.start()]));
+  t.regex(await run(a.today, "XADD events 1 f v"), /last ran version 0.3.0 or older; upgrade it/);
+  await b.old.end("SIGTERM");
+  await b.today.start();
+  await waitFor("streams to be accepted", async () => (await run(a.today, "XADD events 1 f v")) === '"1-0"');
+  await b.today.end("SIGTERM");
+  await rm(b.old.options.folder!, { recursive: true });
+  await b.old.start();
+  const attention = async () => (await a.today.client.status()).attention?.join() ?? "";
+  await waitFor("the older member to be refused", async () => (await attention()).includes("this cluster has streams"));
+  await run(a.today, "SET other 1");
+  await waitFor("the release to see its peer", async () => (await b.old.client.status()).peers[0]?.status === "alive");
+  t.is(await run(b.old, "DBSIZE"), "(integer) 0");
+  await b.old.end("SIGTERM");
+  await sameHash([a.today, await b.today.start()]);
+  t.is(await run(b.today, "XLEN events"), "(integer) 1");
 });

@@ -1,11 +1,18 @@
 /** Seeds that play collections, which the few hundred seeds of `npm test` do not reach. */
 import test from "ava";
 import { hasExpiringCollections } from "../../lib/sim/checks/expiring-collections.ts";
+import { hasStreamRecords } from "../../lib/sim/checks/stream-records.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
 
 test("a hash with a TTL and a list keep their members through the faults", async (t) => {
   const plans = Array.from({ length: 4 }, (_, at) => generatePlan(1_006 + 20 * at)).filter(hasExpiringCollections);
+  for (const plan of plans) t.is((await simulate(plan)).failure, undefined, `seed ${plan.seed}`);
+});
+
+test("a capped stream keeps its records and its last id through the faults, also on a ring", async (t) => {
+  const plans = [...[2_013, 2_033, 2_053, 2_073].map((seed) => generatePlan(seed)), generatePlan(2_013, { ring: true })];
+  t.true(plans.every(hasStreamRecords));
   for (const plan of plans) t.is((await simulate(plan)).failure, undefined, `seed ${plan.seed}`);
 });
 

@@ -3,6 +3,27 @@ import type { Mutant } from "./mutants-of-repair.ts";
 
 export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
+    name: "streams: of concurrent heads only one counts",
+    file: "lib/core/collections/entries.ts",
+    find: "if (siblings.length === 1) return bufferOf(siblings[0]!.value);",
+    replace: "if (siblings.length > 0) return bufferOf(siblings[0]!.value);",
+    laws: true,
+  },
+  {
+    name: "streams: a removal forgets the last id",
+    from: 2_013,
+    file: "lib/core/collections/stream.ts",
+    find: "lastId: higherId(this.lastId, highest),",
+    replace: "lastId: this.head.lastId,",
+  },
+  {
+    name: "streams: concurrent records with one id are one member",
+    laws: true,
+    file: "lib/api/commands/collections/streams.ts",
+    find: "suffixOf(Math.floor(Math.random() * 2 ** 32))",
+    replace: "suffixOf(0)",
+  },
+  {
     name: "collections: a deletion leaves the members",
     from: 100,
     file: "lib/core/collections/writer.ts",

@@ -259,11 +259,11 @@ function planDifference(
 }
 
 /**
- * A list is replaced so that its ids follow from its content alone. Comparing a small value with a huge collection would take longer than
+ * A list or a stream is replaced so that its ids follow from its content alone. Comparing a small value with a huge collection would take longer than
  * replacing it.
  */
 function isBetterReplaced({ type, count }: Source, members: readonly Held[]): boolean {
-  return type === "list" || count > 2 * members.length + 10_000;
+  return type === "list" || type === "stream" || count > 2 * members.length + 10_000;
 }
 
 function changesTo(current: Source, wanted: Wanted, nowMs: number): MemberChange[] {

@@ -15,6 +15,7 @@ import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
 import type { MemberExchange } from "./member-exchange.ts";
 import { NodeReports } from "./node-reports.ts";
+import type { OlderPeers } from "./older-peers.ts";
 
 /** How pings concern the node's data. */
 export interface DataListener {
@@ -34,6 +35,7 @@ export interface PeerPingsDeps {
   readonly self: Identity;
   readonly membership: Membership;
   readonly members: MemberExchange;
+  readonly older: OlderPeers;
   readonly data: () => DataListener;
   readonly options: PingerOptions;
   readonly nextExchange: () => number;
@@ -67,7 +69,9 @@ export class PeerPings {
       if (output.type !== "send" || output.message.kind === "ping") return output;
       const { id } = this.#deps.self;
       const to = this.#deps.membership.find(output.to)?.route ?? output.to;
-      return { ...output, to, message: { ...output.message, extras: { ...output.message.extras, id } } };
+      const extras = { ...output.message.extras, id };
+      if (output.message.kind === "repair-request") extras.storesStreams = true;
+      return { ...output, to, message: { ...output.message, extras } };
     });
   }
 
@@ -132,8 +136,8 @@ export class PeerPings {
     if (renewed.length > 0) members.onRenewed();
     const gossip = members.onPong(from, pong, now);
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
-    if (gossip.isForeign !== undefined)
-      return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, gossip.isForeign, now), now)];
+    const refusal = gossip.isForeign ?? this.#deps.older.whyRefused(from, pong);
+    if (refusal !== undefined) return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, refusal, now), now)];
     this.reports.receive(pong);
     const result = this.#pinger.onPong(from, pong, this.#summary(), now);
     const outputs = result.isFirst === true ? result.outputs.map((output) => withHasJustMet(output, from)) : result.outputs;

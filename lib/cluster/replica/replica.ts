@@ -24,6 +24,7 @@ import type { Input } from "./input.ts";
 import { MemberExchange, type MemberExchangeOptions } from "./member-exchange.ts";
 import { rejectClient } from "./operations.ts";
 import { withPingExtras } from "./ping-extras.ts";
+import { OlderPeers } from "./older-peers.ts";
 import { PeerPings } from "./peer-pings.ts";
 import type { Load, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
 import { TimeExchange } from "./time-exchange.ts";
@@ -51,6 +52,7 @@ export class Replica {
   readonly placement: Placement;
   /** Undefined without the option. */
   readonly primary: PrimaryMode | undefined;
+  readonly #older: OlderPeers;
   readonly #peers: PeerPings;
   #exchange = 0;
   /** A `continue` output is outstanding: it has not come back as an input yet. */
@@ -74,7 +76,8 @@ export class Replica {
     this.members = members;
     this.time = new TimeExchange(time, membership, instance, (at) => (this.primary?.route(at.monotonicMs) ?? "here") === "here");
     const shared = { self, membership, members, options, nextExchange };
-    this.#peers = new PeerPings({ ...shared, isCompared: peering.isCompared, data: () => this.placement });
+    this.#older = new OlderPeers(membership, () => this.placement.copies);
+    this.#peers = new PeerPings({ ...shared, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
     this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, random }, now);
     if (primary === undefined) return;
     const { copy } = this;
@@ -200,7 +203,7 @@ export class Replica {
 
   /** `sender`: the peer's name. `address`: where the message came from. */
   #onMessage(message: Message, sender: string, address: string, now: Now): Output[] {
-    if (this.members.blocks(message)) return [];
+    if (this.members.blocks(message) || this.#older.blocks(message)) return [];
     this.time.onMessage(address, message, now);
     switch (message.kind) {
       case "ping":

@@ -17,7 +17,7 @@ import { PART_TTL_MS_MAX } from "../policy/parts.ts";
 import { idBetween, idOf, isListId, pushedId, wholeListId } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
 import { ChangedSource, NO_BYTES, type Held, type Source } from "./source.ts";
-import { checkStreamMember } from "./stream-records.ts";
+import { checkStreamMember, createRecordNamer, HEAD_NAME, idInName } from "./stream-records.ts";
 
 /** One change and its effect. Both members are undefined if it found nothing to remove or to expire. */
 export interface Step {
@@ -169,10 +169,13 @@ export function copyOf(collection: Collection, nowMs: number): CollectionWrite {
   };
   if (collection.count > MEMBER_CHANGES_MAX) throw refusal(`${MEMBER_CHANGES_MAX} members`);
   let bytes = 0;
+  const nameOfRecord = createRecordNamer();
   const changes = Array.from(collection.members(), (member) => {
     bytes += member.value.length + (type === "list" ? 0 : member.name.length);
     if (bytes > COPIED_BYTES_MAX) throw refusal(`${COPIED_BYTES_MAX} bytes`);
-    return additionOf(type, member, nowMs);
+    const name = type === "stream" ? member.name.toString("latin1") : HEAD_NAME;
+    if (name === HEAD_NAME) return additionOf(type, member, nowMs);
+    return additionOf(type, { ...member, name: Buffer.from(nameOfRecord(idInName(name), member.value), "latin1") }, nowMs);
   });
   return { type, replaces: true, changes };
 }

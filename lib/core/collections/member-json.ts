@@ -7,9 +7,10 @@
  */
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
 import { canonicalPart, elementsOf, propertiesOf } from "../policy/slices.ts";
-import { idOf, wholeRecordSuffix } from "./ids.ts";
+import { idOf } from "./ids.ts";
 import { NO_BYTES, type Held } from "./source.ts";
 import {
+  createRecordNamer,
   decodeFields,
   decodeHead,
   encodeFields,
@@ -18,7 +19,6 @@ import {
   HEAD_NAME,
   idInName,
   parseStreamId,
-  recordName,
   type StreamId,
 } from "./stream-records.ts";
 
@@ -102,14 +102,13 @@ function streamMemberJson(name: string, value: Buffer): string {
   return JSON.stringify({ lastId: formatStreamId(lastId), maxDeletedId: formatStreamId(maxDeletedId), removed });
 }
 
-/** A record's name follows from its content, so nodes that write the same stream write the same entries. */
 function streamMembersIn(json: string): Held[] | undefined {
   const members: Held[] = [];
-  const counts = new Map<StreamId, number>();
+  const nameOf = createRecordNamer();
   const elements = elementsOf(json);
   for (const element of elements ?? []) {
     const properties = new Map(propertiesOf(element)?.map(({ name, value }) => [JSON.parse(name) as string, value]));
-    const member = members.length === 0 && properties.has("lastId") ? headIn(properties) : recordIn(properties, counts);
+    const member = members.length === 0 && properties.has("lastId") ? headIn(properties) : recordIn(properties, nameOf);
     if (member === undefined) return undefined;
     members.push({ ...member, name: Buffer.from(member.id, "latin1"), score: 0, expiresAtMs: 0 });
   }
@@ -127,13 +126,11 @@ function headIn(properties: Properties): Pick<Held, "id" | "value"> | undefined 
     : undefined;
 }
 
-/** `counts`: how many of the earlier records have each id. */
-function recordIn(properties: Properties, counts: Map<StreamId, number>): Pick<Held, "id" | "value"> | undefined {
+function recordIn(properties: Properties, nameOf: ReturnType<typeof createRecordNamer>): Pick<Held, "id" | "value"> | undefined {
   const [id, words = []] = [idInJson(properties.get("id")), elementsOf(properties.get("fields") ?? "")];
   if (properties.size !== 2 || id === undefined || id === 0n || words.length === 0 || words.length % 2 !== 0) return undefined;
-  const [value, earlier] = [encodeFields(words.map(bytesOfJson)), counts.get(id) ?? 0];
-  counts.set(id, earlier + 1);
-  return { id: recordName(id, wholeRecordSuffix(earlier, value)), value };
+  const value = encodeFields(words.map(bytesOfJson));
+  return { id: nameOf(id, value), value };
 }
 
 function idInJson(json = ""): StreamId | undefined {

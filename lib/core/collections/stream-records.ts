@@ -6,6 +6,7 @@
  */
 import { ByteReader, ByteWriter } from "../data/bytes.ts";
 import { ConcordError } from "../errors.ts";
+import { wholeRecordSuffix } from "./ids.ts";
 
 /** The milliseconds in the upper 64 bits, and the sequence number in the lower. */
 export type StreamId = bigint;
@@ -40,6 +41,16 @@ const LENGTH_BASE = 0x60;
 export function recordName(id: StreamId, suffix: string): string {
   const [ms, sequence] = [(id >> 64n).toString(16), (id & ID_PART_MAX).toString(16)];
   return String.fromCharCode(LENGTH_BASE + ms.length) + ms + String.fromCharCode(LENGTH_BASE + sequence.length) + sequence + suffix;
+}
+
+/** Names the records of a stream that is written whole, in order. Nodes that write the same stream then write the same entries. */
+export function createRecordNamer(): (id: StreamId, value: Uint8Array) => string {
+  const counts = new Map<StreamId, number>();
+  return (id, value) => {
+    const earlier = counts.get(id) ?? 0;
+    counts.set(id, earlier + 1);
+    return recordName(id, wholeRecordSuffix(earlier, value));
+  };
 }
 
 export function idInName(name: string): StreamId {

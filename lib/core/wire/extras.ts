@@ -29,7 +29,7 @@ export interface Extras {
   readonly takesDeltas?: boolean | undefined;
   /** In a pong: the sender shows member entries as collections (lib/core/collections/README.md). */
   readonly storesMembers?: boolean | undefined;
-  /** In a ping: the sender knows streams. */
+  /** In a ping and in a repair request: the sender knows streams. */
   readonly storesStreams?: boolean | undefined;
   /** In a push: the receiver has missed changes, and is to repair. In its acknowledgement: it has (lib/cluster/repair/push-stream.ts). */
   readonly gap?: number | undefined;

@@ -7,6 +7,7 @@ import type { RepairReceipt, UnreachedPeer } from "../../core/interface/output.t
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../../cluster/membership/member.ts";
 import type { MemberExchange } from "../../cluster/replica/member-exchange.ts";
+import { LACKS_STREAMS } from "../../cluster/replica/older-peers.ts";
 
 export function attentionOf({ repairs, peers }: Pick<NodeStatus, "repairs" | "peers">): string[] {
   const differing = new Set(peers.filter(({ inSync }) => inSync !== true).map(({ address, formerAddress }) => formerAddress ?? address));
@@ -31,9 +32,12 @@ export function attentionOfMembers({
 export function attentionOfOlder(members: readonly ClusterMember[], stores: readonly Store[]): string[] {
   if (!stores.some(({ collections }) => collections.entries > 0)) return [];
   const advice = "It shows wrong values for them, and its writes to them are lost. Keep clients away from it, and upgrade it.";
-  return members
-    .filter(({ isUp, storesMembers }) => isUp && storesMembers === false)
-    .map(({ currentAddress }) => `${currentAddress} runs version 0.2.0 or older, and this cluster has collections. ${advice}`);
+  return members.flatMap(({ isUp, storesMembers, whyDown, currentAddress }) => {
+    if (!isUp && whyDown === LACKS_STREAMS) return `This node exchanges no data with ${currentAddress}: ${whyDown}. Upgrade it.`;
+    return isUp && storesMembers === false
+      ? `${currentAddress} runs version 0.2.0 or older, and this cluster has collections. ${advice}`
+      : [];
+  });
 }
 
 export function refusedText({ peer, why }: { readonly peer: string; readonly why: string }): string {

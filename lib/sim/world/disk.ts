@@ -230,6 +230,7 @@ export class Disk {
         return this.#rows.get(key);
       },
       range: (from, to, limit) => this.#range(from, to, limit),
+      rangeBack: (from, to, limit) => this.#rangeBack(from, to, limit),
       hasSpace: (bytes) => bytes < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs,
       write: (batch) =>
         new Promise((resolve, reject) => {
@@ -331,6 +332,15 @@ export class Disk {
       rows.push({ key, value: this.#rows.get(key)! });
     }
     return { rows, more: false };
+  }
+
+  #rangeBack(from: StorageKey, to: StorageKey, limit: number): StoragePage {
+    const keys = this.#keys.slice(firstAtOrAfter(this.#keys, from), firstAtOrAfter(this.#keys, to)).reverse();
+    const rows = keys.slice(0, limit).map((key) => {
+      this.damage.check(key);
+      return { key, value: this.#rows.get(key)! };
+    });
+    return { rows, more: keys.length > limit };
   }
 }
 

@@ -224,11 +224,12 @@ export class Faults {
       this.#world.coverage.count("forged");
       running.view.expectRotation(incarnation);
       const seen = Context.of([{ incarnation, counter: counter + FORGED_AHEAD }]);
-      const message = { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0 } as const;
+      const extras = { storesStreams: true };
+      const message = { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0, extras } as const;
       const ring = ringOf(running.node.replica);
       const parts = (ring?.copies ?? []).filter((copy) => copy.store === store).map(({ partition }) => ({ partition, message }));
       const bundle = { kind: "bundle", exchange: 0, origin: ring?.origin ?? "", partitions: ring?.stores.partitions ?? 0, parts } as const;
-      running.node.receive("n0", ring === undefined ? message : bundle, () => undefined);
+      running.node.receive("n0", ring === undefined ? message : { ...bundle, extras }, () => undefined);
     });
   }
 }

@@ -128,3 +128,19 @@ test("a forwarded pop waits at the holder, and ends there when its client leaves
   await pusher("RPUSH q a");
   t.is(await popped, "[$q $a]");
 });
+
+test("a record from another node wakes every reader whose id it follows, and no other", async (t) => {
+  const [first, second] = (await startCluster(t, 2)) as [TestNode, TestNode];
+  const [send, watcher] = [await connectLines(t, second.port), await connectLines(t, first.port)];
+  await watcher("XADD events 1 f old");
+  const lines = ["XREAD BLOCK 0 STREAMS events 5", "XREAD BLOCK 0 STREAMS events $", "XREAD COUNT 1 BLOCK 0 STREAMS other events 0 1"];
+  const { replies } = await block(t, first, lines);
+  await send("XADD events 2 f new");
+  const news = "[[$events [[$2-0 [$f $new]]]]]";
+  t.deepEqual(await Promise.all(replies.slice(1)), [news, news]);
+  await untilBlocked(t, watcher, 1);
+  await send("SET events text");
+  await send("DEL events");
+  await send("XADD events 6 f again");
+  t.is(await replies[0], "[[$events [[$6-0 [$f $again]]]]]");
+});

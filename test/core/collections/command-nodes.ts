@@ -28,7 +28,8 @@ export class CommandNodes {
   static async create(count: number, storing: Storing = "members"): Promise<CommandNodes> {
     const clock = createClock();
     const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createDrivenNode(`n${i}`, { clock, peers: ["absent"] })));
-    for (const { node } of nodes) for (const member of node.replica.membership.members()) member.storesMembers = storing === "members";
+    for (const { node } of nodes)
+      for (const member of node.replica.membership.members()) member.storesMembers = member.storesStreams = storing === "members";
     return new CommandNodes(nodes, clock);
   }
 
@@ -50,7 +51,7 @@ export class CommandNodes {
       const isGone = (dot: Dot): boolean => (this.#memberOfDot.get(formatDot(dot)) ?? KEY) === key && !includesDot(live, dot);
       return store.wireEntry(key, [...store.context.dots()].filter(isGone));
     });
-    const push = { kind: "push", exchange: 1, entries, context: store.context.clone() } as const;
+    const push = { kind: "push", exchange: 1, entries, context: store.context.clone(), extras: { storesStreams: true } } as const;
     this.nodes[to]!.node.receive(`n${from}`, push, () => undefined);
     await flushMicrotasks();
   }

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
+import { encodeReplies, type Reply } from "../../../lib/api/commands/reply.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
+import { CommandNodes } from "./command-nodes.ts";
 import { LAWS } from "./schedule-laws.ts";
 import { add, change, jsonAt, push, remove, restarted, rowKeys, scored, set, startNodes, write } from "./support.ts";
 
@@ -205,3 +207,48 @@ test("a whole value of an older version stays as the base, and its deletion is n
 });
 
 for (const { title, property, numRuns } of LAWS) test(title, (t) => holdsAsync(t, property, { numRuns }));
+
+const recordsOf = (node: DrivenNode): unknown[] => (jsonAt(node) as { fields?: unknown[] }[]).flatMap(({ fields }) => fields?.[1] ?? []);
+
+test("a capped stream keeps its rows, and an append to it writes a record and the head", async (t) => {
+  const nodes = await CommandNodes.create(1);
+  const node = nodes.nodes[0]!;
+  const [sizes, dots] = [new Set<number>(), new Set<number>()];
+  for (let i = 0; i < 120; i++) {
+    const { counter } = node.node.replica.store;
+    await nodes.run(0, `XADD k MAXLEN ~ 20 * n ${i}`);
+    if (i < 21) continue;
+    sizes.add(rowKeys(node, "e").length + rowKeys(node, "k").length);
+    dots.add(node.node.replica.store.counter - counter);
+  }
+  // The third dot names the removal.
+  t.deepEqual([sizes.size, [...dots], recordsOf(node).length], [1, [3], 20]);
+});
+
+test("COUNT does not end between records with one id, and XDEL removes them all", async (t) => {
+  const nodes = await CommandNodes.create(2);
+  for (const at of [0, 1]) for (const id of ["1-1", "2-1"]) await nodes.run(at, `XADD k ${id} n same`);
+  await nodes.converge();
+  for (const line of ["XREAD COUNT 1 STREAMS k 0", "XRANGE k - + COUNT 1", "XREVRANGE k + - COUNT 2"])
+    t.is(String(encodeReplies([(await nodes.run(0, line)) as Reply], 2)).match(/same/g)?.length, 2, line);
+  await nodes.run(0, "COPY k spare");
+  await nodes.run(0, "RENAME spare k");
+  t.is(recordsOf(nodes.nodes[0]!).length, 4);
+  await nodes.run(0, "XDEL k 1-1");
+  t.is(recordsOf(nodes.nodes[0]!).length, 2);
+});
+
+test("a PUT with a token edits the records of a stream that were read", async (t) => {
+  const nodes = await CommandNodes.create(1);
+  const node = nodes.nodes[0]!;
+  for (const n of [1, 2, 3]) await nodes.run(0, `XADD k ${n} n ${n}`);
+  const { token } = nodes.value(0)!;
+  const edited = [...(jsonAt(node) as unknown[]).slice(1), { id: "9-0", fields: ["n", 9] }];
+  await nodes.run(0, "XDEL k 3");
+  await nodes.run(0, "XADD k 4 n 4");
+  for (let i = 0; i < 2; i++) {
+    await write(node, { value: Buffer.from(JSON.stringify(edited)), token });
+    t.deepEqual(recordsOf(node), [2, 4, 9]);
+  }
+  await t.throwsAsync(change(node, "stream", set("a1a0", "\x09")), { message: /no record of a stream/ });
+});

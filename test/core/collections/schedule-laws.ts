@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { CommandNodes } from "./command-nodes.ts";
+import { STREAM_LAW } from "./stream-law.ts";
 
 const NODES = 3;
 const anyNode = fc.nat(NODES - 1);
@@ -30,6 +31,7 @@ const KINDS = {
   set: { write: (key, mark) => `SADD ${key} m${mark}m`, isCollection: true },
   "sorted set": { write: (key, mark) => `ZADD ${key} ${mark} m${mark}m`, isCollection: true },
   list: { write: (key, mark) => `RPUSH ${key} m${mark}m`, isCollection: true },
+  stream: { write: (key, mark) => `XADD ${key} 7-* m${mark}m v`, isCollection: true },
   counter: { write: (key, mark) => `INCRBY ${key} ${mark}`, isCollection: false },
 } satisfies Record<string, Kind>;
 
@@ -173,6 +175,7 @@ export interface Law {
 }
 
 export const LAWS: readonly Law[] = [
+  { title: "a stream shows the records that nobody has removed, and its last id never falls", property: STREAM_LAW, numRuns: 60 },
   ...Object.entries<Kind>(KINDS).map(([name, kind]) => ({
     title: `${name}: writing the same whole value again, on any node, gives that value once`,
     property: wholeValueOnce(name, kind),
