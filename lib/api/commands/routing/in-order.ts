@@ -1,6 +1,6 @@
 /** Runs the pipelined commands of one client on the node that stores their keys. */
 import { ElsewhereError, isElsewhere } from "../../../core/routing/spread.ts";
-import { effectOf, keysOf, type Command, type CommandContext, type Effect } from "../command.ts";
+import { effectOf, isScript, keysOf, type Command, type CommandContext, type Effect } from "../command.ts";
 import { CommandError, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
 import { isTurnOver, nextTurn } from "../turns.ts";
 
@@ -14,6 +14,9 @@ export type Replies = readonly (Reply | undefined)[];
 
 /** After either limit the remaining commands do not run, so that a call neither times out nor holds much memory. */
 const [REPLY_BYTES, RUN_MS] = [1024 * 1024, 500];
+
+/** The limits are checked between two commits, and a script takes far longer than another command. */
+const SCRIPTS_MAX = 16;
 
 /** Whether a command may start while earlier ones with the effect `running` are not durable yet. It then shares their commit. */
 export function mayJoin({ transactions, groups }: CommandContext, running: Effect, effect: Effect): boolean {
@@ -40,7 +43,8 @@ export async function runInOrder(context: CommandContext, piped: readonly Piped[
   };
   for (const [at, one] of piped.entries()) {
     const effect = effectOf(one.command, one.args);
-    if (at > 0 && !mayJoin(store, running, effect)) {
+    const isFull = isScript(one.command) && started.length >= SCRIPTS_MAX;
+    if (at > 0 && (isFull || !mayJoin(store, running, effect))) {
       await Promise.all(started.splice(0));
       const nowMs = performance.now();
       if (moved !== undefined || bytes > REPLY_BYTES || nowMs > untilMs) break;

@@ -42,6 +42,8 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
     usage: `${by} count [key ...] [argument ...]`,
     count: [2, MANY],
     effect: role === "ro" ? "read" : "grouped",
+    // Without a declared key, a script may turn out to belong to another source, and the next one in a pipeline would overtake it.
+    effectWith: ([, count]) => (role === "ro" ? "read" : Number(String(count)) > 0 ? "grouped" : "change"),
     keys: NO_KEYS,
     keyPositions: countedKeys(1),
     about: by === "script" ? "Runs a Lua script" : "Runs a cached script",
