@@ -8,12 +8,13 @@ import { Redis } from "ioredis";
 export interface Told {
   readonly members: string[];
   readonly numbers: number[];
-  errors: number;
+  /** The number of SADD commands, with or without a reply. */
+  sent: number;
   /** The longest time between two acknowledged writes. */
   pauseMs: number;
 }
 
-const EVERY_MS = 10;
+const EVERY_MS = 20;
 const RETRY_MS = 50;
 const SILENCE_MS = 500;
 
@@ -36,13 +37,12 @@ redis.on("error", () => undefined);
 // ioredis gives up for good if the master is switched while it asks a Sentinel.
 redis.on("end", () => void redis.connect().catch(() => undefined));
 
-const told: Told = { members: [], numbers: [], errors: 0, pauseMs: 0 };
+const told: Told = { members: [], numbers: [], sent: 0, pauseMs: 0 };
 let lastMs: number | undefined;
-let sent = 0;
 
 function write(): void {
-  const member = `${name}.${sent++}`;
-  const onError = (): void => void told.errors++;
+  const member = `${name}.${told.sent++}`;
+  const onError = (): void => undefined;
   redis.incr("counter").then((number) => told.numbers.push(number), onError);
   redis.sadd("writes", member).then(() => onWritten(member), onError);
 }

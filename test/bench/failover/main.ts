@@ -61,7 +61,7 @@ async function compareFailure({ program, redis, rounds }: Plan, failure: keyof t
       trials.push(await withSite(async (t, site) => runTrial(t, site, await start(t, site), FAILURES[failure])));
     const sum = (field: keyof Figures): string => trials.reduce((total, trial) => total + trial[field], 0).toLocaleString("en");
     const pauses = trials.map(({ pauseMs }) => (pauseMs / 1_000).toFixed(2)).join(", ");
-    const harm = `${sum("lost")} of ${sum("acknowledged")} writes lost, ${sum("repeated")} numbers repeated`;
+    const harm = `${sum("acknowledged")} of ${sum("sent")} writes acknowledged, ${sum("lost")} of them lost, ${sum("repeated")} numbers repeated`;
     console.log(`${failure.padEnd(6)} ${name.padEnd(11)} ${harm}, pauses of ${pauses} s`);
   }
 }

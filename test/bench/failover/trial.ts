@@ -10,6 +10,7 @@ import type { Told } from "./client.ts";
 import { ask, type Server, type System } from "./systems.ts";
 
 export interface Figures {
+  readonly sent: number;
   readonly acknowledged: number;
   readonly lost: number;
   /** Replies to INCR with a number that had been given before. */
@@ -50,6 +51,7 @@ export async function runTrial(t: Teardown, site: Site, system: System, fail: Fa
   const stored = new Set((await ask(machine, port, "SMEMBERS", "writes")).split(","));
   const [members, numbers] = [told.flatMap((one) => one.members), told.flatMap((one) => one.numbers)];
   return {
+    sent: told.reduce((sum, { sent }) => sum + sent, 0),
     acknowledged: members.length,
     lost: members.filter((member) => !stored.has(member)).length,
     repeated: numbers.length - new Set(numbers).size,
