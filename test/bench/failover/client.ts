@@ -1,6 +1,6 @@
 /**
- * The application on one machine: ioredis in its Sentinel mode, with the same settings for both systems. It writes at a fixed rate without
- * waiting for replies, and never repeats a write. The arguments are its name and the Sentinels as HOST:PORT.
+ * The application on one machine: ioredis in its Sentinel mode, with the same settings for both systems. It sends one write at a time, and
+ * never repeats one. The arguments are its name and the Sentinels as HOST:PORT.
  */
 import { Redis } from "ioredis";
 
@@ -14,7 +14,7 @@ export interface Told {
   pauseMs: number;
 }
 
-const EVERY_MS = 20;
+const EVERY_MS = 10;
 const RETRY_MS = 50;
 const SILENCE_MS = 500;
 
@@ -40,11 +40,16 @@ redis.on("end", () => void redis.connect().catch(() => undefined));
 const told: Told = { members: [], numbers: [], sent: 0, pauseMs: 0 };
 let lastMs: number | undefined;
 
+/** The write that waits for its replies. ioredis only settles those of a closed connection when they time out. */
+let pending: string | undefined;
+redis.on("close", () => (pending = undefined));
+
 function write(): void {
-  const member = `${name}.${told.sent++}`;
-  const onError = (): void => undefined;
-  redis.incr("counter").then((number) => told.numbers.push(number), onError);
-  redis.sadd("writes", member).then(() => onWritten(member), onError);
+  if (pending !== undefined || redis.status !== "ready") return;
+  const member = (pending = `${name}.${told.sent++}`);
+  const counted = redis.incr("counter").then((number) => told.numbers.push(number));
+  const added = redis.sadd("writes", member).then(() => onWritten(member));
+  void Promise.allSettled([counted, added]).then(() => pending === member && (pending = undefined));
 }
 
 function onWritten(member: string): void {
