@@ -89,8 +89,10 @@ function mixedJobs({ Queue, Worker, QueueEvents, FlowProducer }: BullMq, route: 
     await worker.waitUntilReady();
     await waitFor("the worker to be listed", async () => (await queue.getWorkersCount()) === 1);
     keepSending(t, ledger, (n) => {
-      if (n % 4 < 3) return queue.add("job", { n }, [{ priority: 1 + (n % 3) }, { delay: 300 }, { attempts: 2, backoff: 100 }][n % 4]);
-      return flows.add({ name: "job", queueName: "jobs", data: { n }, children: [{ name: "job", queueName: "jobs", data: { n: -1 } }] });
+      // A follower answers UNKNOWN for a result that was on its way to the primary, and BullMQ counts that as a failed attempt.
+      const opts = { attempts: 3, ...[{ priority: 1 + (n % 3) }, { delay: 300 }, { backoff: 100 }][n % 4] };
+      const job = { name: "job", queueName: "jobs", data: { n }, opts };
+      return n % 4 < 3 ? queue.add(job.name, job.data, opts) : flows.add({ ...job, children: [{ ...job, data: { n: -1 } }] });
     });
   };
 }
