@@ -47,17 +47,19 @@ export const section: Section = {
 
 /** The known reasons for failures, with a pattern for the test's output. */
 const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
-  ["streams are not supported, and their tests leave keys behind", /ERR X[A-Z]+ is not supported|MOVE basic usage/],
-  ["bitmaps, LCS and SWAPDB are not supported", /ERR (?:[SG]ETBIT|SWAPDB) is not supported|unknown command 'LCS'/],
+  ["consumer groups are left out, and their tests leave keys behind", /consumer groups are left out|MOVE basic usage/],
+  ["LCS and SWAPDB are not supported", /ERR SWAPDB is not supported|unknown command 'LCS'/],
   [
     "Redis's administration: DUMP, DEBUG, CONFIG SET, CLIENT UNBLOCK",
-    /unknown (?:sub)?command '(?:DUMP|DEBUG|UNBLOCK)'|no such variable|ERR CONFIG SET takes/,
+    /ERR (?:DUMP|RESTORE) is not supported|unknown (?:sub)?command '(?:DEBUG|UNBLOCK)'|no such variable|ERR CONFIG SET takes/,
   ],
   ["a blocked client is served after the push has been answered", /Linked LMOVEs|Circular BRPOPLPUSH/],
   ["a failed SWAPDB test leaves its client blocked for some seconds", /with 0.001 timeout.*Timeout waiting for blocked clients/],
   ["a score is printed with the fewest digits", /ZM?SCORE - .*Expected '0\.\d+' to be equal to '0\.\d+'/],
   ["adding a member that is already there aborts a WATCH", /SMOVE only notify dstset/],
   ["GET and MGET of a set give its JSON", /MGET against non-string key/],
+  ["PFCOUNT does not store its result", /PFCOUNT cache invalidation/],
+  ["INFO has no count of changes since the last snapshot", /only increase dirty/],
   ["counters are limited to 2^53 - 1", /the sum would be over 2\^53/],
   ["a key expires within a hundred years", /PEXPIREAT with big integer works/],
   ["the error message is more detailed than in Redis", /to (?:equal or )?match .*(?:ERR|value is|wrong number)/],

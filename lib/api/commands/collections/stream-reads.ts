@@ -171,13 +171,15 @@ function info(store: CommandContext, [subcommand, key, ...options]: Args): Reply
   return describeStream(collection, options.length === 0 ? undefined : count < 0 ? FULL_COUNT : count || Infinity);
 }
 
-/** `listed`: the number of records to include; undefined for only the first and the last. There is no radix tree, so its sizes are 0. */
+/** `listed`: the number of records to include; undefined for only the first and the last. */
 function describeStream(collection: BoundedCollection, listed: number | undefined): Reply {
   const { length, lastId, head, first, last } = new Stream(collection);
+  // There is no radix tree. These are the blocks of 100 records that Redis would need, since programs wait for the figure to grow.
+  const blocks = Math.ceil(length / 100);
   const about = new Map<string, Reply>([
     ["length", length],
-    ["radix-tree-keys", 0],
-    ["radix-tree-nodes", 0],
+    ["radix-tree-keys", blocks],
+    ["radix-tree-nodes", blocks + 1],
     ["last-generated-id", formatStreamId(lastId)],
     ["max-deleted-entry-id", formatStreamId(head.maxDeletedId)],
     ["entries-added", length + head.removed],
