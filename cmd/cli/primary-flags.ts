@@ -8,7 +8,7 @@ export const PRIMARY_ARGS = {
     type: "string",
     valueHint: "[NAME]",
     description:
-      "Has one node decide all requests, so that the cluster behaves as one server. NAME is the master's name for Redis Sentinel clients. Default: mymaster.",
+      "Has one node decide all requests, so that the cluster behaves as one server. NAME is the master's name for Redis Sentinel clients, mymaster if it is left out.",
   },
   failover: {
     type: "string",
