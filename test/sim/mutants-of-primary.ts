@@ -8,7 +8,7 @@ const MODE = "lib/cluster/primary/primary-mode.ts";
 const bugs: readonly Mutant[] = [
   {
     name: "a candidate serves before it has repaired",
-    from: 14,
+    from: 19,
     file: ELECTION,
     find: "catchUp.isDone(peer)",
     replace: "sameClaim(peer.standing.claim, this.claim)",
