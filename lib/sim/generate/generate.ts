@@ -55,8 +55,8 @@ function generatePrimaryPlan(seed: number, limits: PlanLimits): Plan {
   const plan = generatePlan(seed, { ...limits, primary: false, faults: hasSingleFailures ? [] : limits.faults });
   const failures = generateFailures(new Prng(`primary ${seed}`), plan.endMs, FAILOVER_MS, hasSingleFailures);
   const faults = [...plan.faults, ...failures].sort((a, b) => a.atMs - b.atMs);
-  // The busy clients delete hundreds of values, which would take minutes to repair in tiny pages.
-  const settings = { ...plan.settings, answerBytesMax: Math.max(1_000, plan.settings.answerBytesMax) };
+  // The busy clients delete hundreds of values, which would take minutes to repair in tiny pages or steps.
+  const settings = { ...plan.settings, answerBytesMax: Math.max(1_000, plan.settings.answerBytesMax), answerStepMax: 32 };
   return { ...plan, settings, faults, primary: { failoverMs: FAILOVER_MS, hasSingleFailures } };
 }
 

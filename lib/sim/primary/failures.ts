@@ -133,6 +133,8 @@ export class Failures {
         victim.disk.fullUntilMs = untilMs;
         return;
       case "cut-off": {
+        // For the two nodes, the cut lasts until their next heartbeats are answered.
+        this.#untilMs += TAKEOVER_MS;
         const links = [[node, other.name] as const, [other.name, node] as const];
         return this.#faults.perform({ kind: "cut", shape: "cut-asymmetric", atMs, untilMs, links });
       }
