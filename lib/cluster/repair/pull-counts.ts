@@ -10,8 +10,8 @@ export type PullFigures = Pick<
   "requests" | "differences" | "entriesIn" | "peerLacks" | "dropped" | "kept" | "bytesIn" | "bytesOut" | "entryBytesIn"
 >;
 
-/** Placeholder for the size calculation: each request carries the sender's node id, which has a fixed length. */
-const SENDER_PLACEHOLDER = { id: "\0".repeat(8) };
+/** Placeholder for the size calculation: the fields that peer-pings.ts adds to each request, which have a fixed length. */
+const SENDER_PLACEHOLDER = { id: "\0".repeat(8), storesStreams: true };
 
 export class PullCounts {
   requests = 0;
