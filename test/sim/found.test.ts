@@ -23,6 +23,7 @@ const FOUND: Record<string, readonly number[]> = {
   "a push that waited for a reverse poll may name a write that the disk has lost since": [49_621],
   "a rebuilt store does not count a collection's only member, which the disk has lost": [2500],
   "a hash that was stored whole and lost before any peer had it is refused": [3246],
+  "the checks follow a member whose first address now belongs to another machine": [564],
 };
 
 for (const [title, seeds] of Object.entries(FOUND)) {

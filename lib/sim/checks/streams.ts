@@ -10,7 +10,6 @@ import type { Dot } from "../../core/data/dot.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { CopyMessage, Message } from "../../core/wire/message.ts";
 import type { Coverage } from "../coverage.ts";
-import { machineAt } from "../world/address-aliases.ts";
 import type { Disk } from "../world/disk.ts";
 import type { Ledger, WriteRecord } from "./ledger.ts";
 
@@ -36,6 +35,8 @@ export class StreamChecks {
   readonly #world: World;
   /** By exchange number: the writes that the receiver of a push must hold afterwards. */
   readonly #promised = new Map<number, readonly Logged[]>();
+  /** By instance. A member's first address may name another machine, if two nodes have run on copies of one folder. */
+  readonly #machines = new Map<string, string>();
 
   constructor(world: World) {
     this.#world = world;
@@ -44,6 +45,7 @@ export class StreamChecks {
   /** Observes one process lifetime of a node. */
   watch(node: string, replica: Replica): void {
     const { ledger, plan } = this.#world;
+    this.#machines.set(replica.self.instance, node);
     const logs = new Map<Copy, Logged[]>();
     const [step, endBatch] = [replica.step.bind(replica), replica.endBatch.bind(replica)];
     this.#log(
@@ -101,9 +103,9 @@ export class StreamChecks {
   }
 
   #checkConfirmed(node: string, { peers, pusher }: Copy, log: readonly Logged[]): void {
-    for (const { address } of peers.members()) {
-      // The address of a peer that polls ends with its id.
-      const peer = machineAt(address.split("#")[0]!);
+    for (const { address, instance = "" } of peers.members()) {
+      const peer = this.#machines.get(instance);
+      if (peer === undefined) continue;
       const confirmed = pusher.confirmedBy(address);
       const knows = (dot: Dot) => this.#world.disks.get(peer)!.knows(dot);
       const missing = log.findLast((logged) => logged.position <= confirmed && this.#isMissing(logged, peer, knows));
