@@ -114,11 +114,11 @@ function findingsOf({ cluster, access }: Examination): Finding[] {
 /** Reports settings that should be the same on all nodes but are not. */
 function disagreements(nodes: readonly Examined[]): Finding[] {
   const reporting = nodes.filter(({ status }) => status !== undefined);
-  const compare = (what: string, describe: (node: Examined) => string, text: string): Finding[] => {
+  const compare = (what: string, describe: (node: Examined) => string, text: string, isBad = false): Finding[] => {
     const kinds = [...new Set(reporting.map(describe))];
     if (kinds.length < 2) return [];
     const parts = kinds.map((kind) => `${listed(reporting.filter((node) => describe(node) === kind).map(nameOf))}: ${kind}`);
-    return [{ what, isBad: false, text: `${parts.join("; ")}. ${text}` }];
+    return [{ what, isBad, text: `${parts.join("; ")}. ${text}` }];
   };
   return [
     ...compare("The nodes have different versions", ({ status }) => status?.version ?? "unknown", "This is expected during an upgrade."),
@@ -127,7 +127,19 @@ function disagreements(nodes: readonly Examined[]): Finding[] {
       ({ status }) => (status?.merge ?? []).map(({ prefix, policy }) => `${prefix}=${policy}`).join(",") || "none",
       "They may return different values for the same writes: give all nodes the same --merge.",
     ),
+    ...compare(
+      "The nodes differ in --primary",
+      primaryFlagsOf,
+      "The cluster behaves as one server only when all nodes have the same. This is expected during a rolling restart.",
+      true,
+    ),
   ];
+}
+
+function primaryFlagsOf({ status }: Examined): string {
+  if (status?.primaryName === undefined) return "no --primary";
+  const failover = status.primary === undefined ? "" : ` --failover=${status.primary.failoverMs / 1_000}`;
+  return `--primary=${status.primaryName}${failover}`;
 }
 
 function oneSided(nodes: readonly Examined[]): Finding[] {

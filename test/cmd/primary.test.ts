@@ -39,7 +39,7 @@ test("a node without the flag is named by the command and by doctor", async (t) 
   const first = await startTestNode(t, { name: "first", peers: [plain.address], primary: true, failoverMs: 60_000 });
   await until("they meet", () => first.lines.some((line) => line.includes("is up")), [first, plain]);
   const { stdout } = await runCommand(doctor, [`--node=${first.url}`]);
-  t.regex(stdout, /! The nodes differ in --primary\n +first: --primary=mymaster; plain: no --primary\./);
+  t.regex(stdout, /! The nodes differ in --primary\n +first: --primary=mymaster --failover=60; plain: no --primary\./);
 });
 
 test("the log says when there were two primaries", (t) => {

@@ -251,11 +251,11 @@ test("findings include their cause, and serious ones come first", (t) => {
   t.deepEqual(findingsIn({ nowMs: NOW_MS, nodes: [node("a", { asked: true }), node("b")] }), []);
 });
 
-function withPrimary(name: string, primary: string | undefined, more: Partial<PrimaryReport> = {}, primaryName = "mymaster"): ClusterNode {
+function withPrimary(name: string, primary: string | undefined, more: Partial<PrimaryReport> = {}): ClusterNode {
   const role = primary === undefined ? "searching" : primary === name ? "primary" : "follower";
   const known = primary === undefined ? undefined : { name: primary, address: `http://${primary}` };
   const report = { role, primary: known, failoverMs: 3_000, hasSecondCopy: true, copies: ["b"], splits: [], ...more } as const;
-  return node(name, {}, { primaryName, primary: report });
+  return node(name, {}, { primary: report });
 }
 
 const findingsOf = (...nodes: ClusterNode[]): string =>
@@ -276,13 +276,6 @@ test("the summary and the findings name the primary, and what is wrong with it",
   t.regex(findingsOf(a, withPrimary("b", "b")), /^! a and b are primaries at the same time: /);
   t.regex(findingsOf(withPrimary("a", undefined), withPrimary("b", undefined)), /^! There is no primary: /);
   t.regex(findingsOf(b, a, withPrimary("c", undefined)), /^! c does not reach the primary a: /);
-
-  const others = [withPrimary("c", "a", {}, "jobs"), node("d")];
-  t.regex(
-    findingsOf(a, b, ...others),
-    /^! The nodes differ in --primary: a and b: --primary=mymaster; c: --primary=jobs; d: no --primary\. /,
-  );
-  t.regex(findingsOf(a, withPrimary("b", "a", { failoverMs: 500 })), /^! .*: a: --failover=3; b: --failover=0\.5\. /);
 
   const splits = [{ kept: "a", yielded: "b", fromMs: NOW_MS - 90_000, untilMs: NOW_MS - 60_000 }];
   const merged = findingsOf(withPrimary("a", "a", { splits }), withPrimary("b", "a", { splits }));

@@ -36,23 +36,8 @@ export function primaryReportOf(cluster: Cluster): PrimaryReport | undefined {
 export function primaryFindings(cluster: Cluster): Finding[] {
   const report = primaryReportOf(cluster);
   const reporting = cluster.nodes.filter(({ status }) => status !== undefined);
-  const always = [...settingFindings(reporting), ...sharedQueues(reporting)];
+  const always = sharedQueues(reporting);
   return report === undefined ? always : [...always, ...roleFindings(cluster, report), ...strandedNodes(cluster), ...pastSplits(cluster)];
-}
-
-function settingFindings(nodes: readonly ClusterNode[]): Finding[] {
-  const compare = (describe: (node: ClusterNode) => string): string | undefined => {
-    const kinds = [...new Set(nodes.map(describe))];
-    const parts = kinds.map((kind) => `${listed(nodes.filter((node) => describe(node) === kind).map(nameOf))}: ${kind}`);
-    return kinds.length < 2 ? undefined : parts.join("; ");
-  };
-  const names = compare(({ status }) => (status!.primaryName === undefined ? "no --primary" : `--primary=${status!.primaryName}`));
-  if (names !== undefined) {
-    const advice = "The cluster does not behave as one server until all nodes have the same. This is expected during a rolling restart.";
-    return [{ what: "The nodes differ in --primary", isBad: true, text: `${names}. ${advice}` }];
-  }
-  const times = compare(({ status }) => `--failover=${(status!.primary?.failoverMs ?? 0) / 1_000}`);
-  return times === undefined ? [] : [{ what: "The nodes differ in --failover", isBad: true, text: `${times}. Give all nodes the same.` }];
 }
 
 function roleFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
