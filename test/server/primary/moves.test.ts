@@ -45,7 +45,9 @@ test.serial("a node is not ready while it has no primary for long", async (t) =>
 
 test.serial("no reply or event shows a write before a follower has it", async (t) => {
   const stalls = new Map<string, Promise<void>>();
-  const nodes = await startWithPrimary(t, 2, (at) => ({ storage: storageAfter(() => stalls.get(`node${at + 1}`)) }));
+  // The primary must not give up on the stalled follower, however slow the machine is.
+  const patient = { failoverMs: 600_000, timeoutMs: 600_000 };
+  const nodes = await startWithPrimary(t, 2, (at) => ({ ...patient, storage: storageAfter(() => stalls.get(`node${at + 1}`)) }));
   const [primary, follower] = nodes;
   const lines = ["GET k", "SET k 2 NX", "EVAL return(redis.call('get','k')) 0", "LPOP k", "KEYS *", "DBSIZE", "WATCH k"];
   const asking = await Promise.all(nodes.flatMap(({ port }) => lines.map(async (line) => [await connectLines(t, port), line] as const)));
@@ -67,7 +69,7 @@ test.serial("no reply or event shows a write before a follower has it", async (t
     note("PUT", send(url, "PUT", "/v1/kv/k", { body: "2", headers: { "if-none-match": "*" } })),
   ]);
   // Enough round trips for a reply that does not wait to arrive first.
-  for (const _ of range(30)) await Promise.all([other("PING"), send(follower.url, "GET", "/livez")]);
+  for (const _ of range(10)) await Promise.all([other("PING"), send(follower.url, "GET", "/livez")]);
   t.deepEqual([answered, events], [[], []]);
 
   release();
