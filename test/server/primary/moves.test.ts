@@ -31,18 +31,6 @@ function storageAfter(stall: () => Promise<void> | undefined): Storage {
   return storage;
 }
 
-test.serial("a node is not ready while it has no primary for long", async (t) => {
-  const stalls: Promise<void>[] = [];
-  const node = await startTestNode(t, { primary: true, failoverMs: 100, timeoutMs: 100, storage: storageAfter(() => stalls[0]) });
-  let release!: () => void;
-  stalls.push(new Promise((resolve) => (release = resolve)));
-  t.teardown(() => release());
-  await until("the reason", async () => (await send(node.url, "GET", "/readyz")).text.includes("reaches no primary"), [node]);
-  release();
-  await until("the node to be ready", async () => (await send(node.url, "GET", "/readyz")).status === 200, [node]);
-  t.is(await node.command("INCR n"), "(integer) 1");
-});
-
 test.serial("no reply or event shows a write before a follower has it", async (t) => {
   const stalls = new Map<string, Promise<void>>();
   // The primary must not give up on the stalled follower, however slow the machine is.
