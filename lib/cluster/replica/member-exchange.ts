@@ -426,6 +426,7 @@ export class MemberExchange implements GossipView {
     if (instance === this.#deps.self.instance) return { isForeign: undefined, discovered: [], outputs: [] };
     const { id = "", cluster, members } = extras ?? {};
     const [formerId] = this.cluster.ids;
+    const wasAlone = this.#identity.saved.isAlone;
     const rejection = cluster === undefined ? undefined : this.#admit(ping, cluster, address, now);
     if (rejection !== undefined) return rejection;
     if (ping.kind === "pong" && members === undefined && id !== "") this.#memberList.enter({ id, name, instance, address }, now.wallMs);
@@ -435,8 +436,9 @@ export class MemberExchange implements GossipView {
     if (id !== "") this.#recordReport(id, cluster, members, now);
     const discovered = this.#unmet(list, version);
     const outputs = this.#removeGone(now);
-    // Save a replaced id at once. After a crash the node would return with an id that no other node knows.
-    if (formerId !== undefined && !this.cluster.ids.includes(formerId)) outputs.push(...this.#announceIfChanged());
+    // Save an id at once when it is replaced or first shared. After a crash the node would return with an id that no other node knows.
+    const isShared = wasAlone && !this.#identity.saved.isAlone;
+    if (formerId !== undefined && (isShared || !this.cluster.ids.includes(formerId))) outputs.push(...this.#announceIfChanged());
     return { isForeign: undefined, discovered, outputs };
   }
 
