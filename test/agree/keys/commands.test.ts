@@ -180,3 +180,13 @@ test.serial("the hint of concord up leaves the manual's lock free, and a waiter 
   t.regex(await take(node, "/v1/locks/lock:report?holder=ada&ttl=600"), /never expires: .*concord del/);
   t.regex((await runCommand(lesson, ["12", "--check", `--node=${node.url}`])).stdout, /lock:report holds a value that is no lock/);
 });
+
+test.serial("concurrent bit and HyperLogLog writes of agreed keys all count, and a script lists the keys that it writes", async (t) => {
+  const clients = await connectTwo(t);
+  const lines = [0, 1, 2, 3].flatMap((n) => [`SETBIT lock:bits ${n} 1`, `PFADD lock:seen ${n}`, "BITFIELD lock:field INCRBY u8 0 1"]);
+  await Promise.all(lines.map((line, at) => clients[at % 2]!(line)));
+  const reads = ["BITCOUNT lock:bits", "PFCOUNT lock:seen", "BITFIELD_RO lock:field GET u8 0"];
+  t.deepEqual(await Promise.all(reads.map(clients[0])), [":4", ":4", "[:4]"]);
+  const script = "redis.call('RENAME',KEYS[1],KEYS[2])return(redis.call('KEYS','lock:[bn]*'))";
+  t.is(await clients[1](`EVAL ${script} 2 lock:bits lock:new`), "[$lock:new]");
+});
