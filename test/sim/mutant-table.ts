@@ -44,6 +44,7 @@ const durability: readonly Mutant[] = [
   },
   {
     name: "a batch without changes overtakes the batch in flight",
+    from: 2,
     file: "lib/cluster/node/node.ts",
     find: "return this.#inFlight === undefined && !this.#open.isEmpty;",
     replace: "return (this.#inFlight === undefined || this.replica.placement.data.pendingRows === 0) && !this.#open.isEmpty;",
@@ -184,7 +185,7 @@ const digests: readonly Mutant[] = [
   },
   {
     name: "an entry that arrives twice is counted twice",
-    from: 2,
+    from: 3,
     file: "lib/core/store/store.ts",
     find: "if (sameSiblings(before, after)) return {",
     replace: `if (sameSiblings(before, after)) for (const sibling of after) this.tally.root.add(sibling.digest);

@@ -4,6 +4,7 @@ import type { Mutant } from "./mutants-of-repair.ts";
 export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "streams: of concurrent heads only one counts",
+    from: 4,
     file: "lib/core/collections/entries.ts",
     find: "if (siblings.length === 1) return bufferOf(siblings[0]!.value);",
     replace: "if (siblings.length > 0) return bufferOf(siblings[0]!.value);",

@@ -30,7 +30,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a repair that began before the freeze yields a receipt",
-    from: 423,
+    from: 526,
     file: HANDOFF,
     find: "if (request.mark === atStart && request.mark === onLastPage) request",
     replace: "request",
@@ -46,7 +46,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a client writes after the freeze",
-    from: 3,
+    from: 6,
     file: "lib/cluster/replica/full-copy.ts",
     find: "copy.isFrozen ? rejectWhileLeaving(input.ticket) : write(",
     replace: "write(",
@@ -54,7 +54,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a push is accepted after the freeze",
-    from: 3,
+    from: 6,
     file: "lib/cluster/replica/copy.ts",
     find: 'if (this.isFrozen) return [{ type: "reply"',
     replace: 'if (false) return [{ type: "reply"',

@@ -48,6 +48,7 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "one peer is treated as storing no data",
+    from: 4,
     file: "lib/cluster/membership/pinger.ts",
     find: "if (!this.isCompared(ping)) return false;",
     replace: "if (!this.isCompared(ping) || member === this.#membership.members()[0]) return false;",

@@ -70,7 +70,7 @@ const repair: readonly Mutant[] = [
     file: "lib/cluster/repair/answer-page.ts",
     find: "if (this.shouldPause) return counter - 1;",
     replace: "if (this.shouldPause) return counter;",
-    from: 11,
+    from: 33,
   },
   {
     name: "a page built in several steps reports the context from its last step",
@@ -84,11 +84,11 @@ const repair: readonly Mutant[] = [
     file: "lib/cluster/repair/answer.ts",
     find: "(this.#began !== undefined && !sameSummary(this.#began.summary, summary))",
     replace: "false",
-    from: 217,
+    from: 276,
   },
   {
     name: "nodes that are both behind wait for each other",
-    from: 59,
+    from: 90,
     file: "lib/cluster/repair/puller.ts",
     find: "const canWait = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;",
     replace: "const canWait = (this.#behind.get(peer) ?? 0) < 1e9 * BEHIND_MAX;",
@@ -121,7 +121,7 @@ const sketch: readonly Mutant[] = [
     file: "lib/cluster/repair/pull.ts",
     find: "this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };\n    return this.#verify(page);",
     replace: "this.#beginFinish([...decoded.drops.dots()]);\n    return undefined;",
-    from: 258,
+    from: 366,
   },
   {
     name: "the context is joined after decoding a sketch, before the missing entries arrive",
