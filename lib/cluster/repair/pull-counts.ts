@@ -27,7 +27,7 @@ export class PullCounts {
   #requestBytes = 0;
 
   onRequest(request: RepairRequest): void {
-    this.#requestBytes = encodeFrame({ ...request, extras: { ...SENDER_PLACEHOLDER, storesStreams: true } }).length;
+    this.#requestBytes = encodeFrame({ ...request, extras: SENDER_PLACEHOLDER }).length;
     this.requests++;
     this.bytesOut += this.#requestBytes;
   }
