@@ -90,7 +90,8 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
     explains: ({ words, redis, node, earlier }) => {
       const between = earlier[earlier.findLastIndex(([[name]]) => name === "WATCH") + 1];
       const isOneAborted = matches(redis, /^nil/) !== matches(node, /^nil/) && !matches(node, /^-/);
-      return words[0] === "EXEC" && isOneAborted && between !== undefined && mayChangeNothing(between[0]);
+      const onlyGrows = between?.[0][0] === "BITFIELD" && between[0].includes("FAIL") && matches(node, /^nil/);
+      return words[0] === "EXEC" && isOneAborted && between !== undefined && (mayChangeNothing(between[0]) || onlyGrows);
     },
     changesState: true,
   },
