@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { addElement, estimate } from "../../../lib/api/commands/binary/cardinality.ts";
 import { latestOf } from "../../../lib/core/data/entry.ts";
 import { HyperLogLog } from "../../../lib/core/policy/hyperloglog.ts";
+import { byOriginal } from "../../../lib/core/store/touches.ts";
 import { holds, holdsAsync } from "../../support/property.ts";
 import { CommandNodes } from "../collections/command-nodes.ts";
 
@@ -72,7 +73,9 @@ function keepsAdditions(shownAt: (nodes: CommandNodes, at: number) => Uint8Array
       check(at, all);
       assert.equal(await nodes.run(at, "PFCOUNT k"), estimate(sketchOf(all)));
       assert.ok(nodes.nodes[at]!.kv.siblings("k").length <= 1);
-      assert.ok(new Set(nodes.siblings(at).map(({ expiresAtMs }) => expiresAtMs)).size <= 1 || all.length === 0, "one deadline");
+      // Concurrent touches leave several copies of one value, which lives as long as the last of them.
+      const ends = [...byOriginal(nodes.siblings(at))].map((copies) => Math.max(...copies.map((copy) => copy.expiresAtMs || Infinity)));
+      assert.ok(new Set(ends).size <= 1 || all.length === 0, "one deadline");
     }
     assert.equal(new Set(nodes.texts()).size, 1);
   });
