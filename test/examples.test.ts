@@ -28,12 +28,15 @@ test("each page with commands has a test file, which runs it", (t) => {
 test.serial("cmd/SETTINGS.md: every flag of serve and up is in the table, with its default", async (t) => {
   const clone = await cloneFor(t, { compiles: false });
   const sections = readText("cmd/SETTINGS.md").split("\n## ");
+  const sectionOf = (command: string): string => sections.find((section) => section.startsWith(`concord ${command}\n`))!;
   for (const command of ["serve", "up"]) {
-    const lines = sections.find((section) => section.startsWith(`concord ${command}\n`))!.split("\n");
     const help = await clone.run(`node --import=tsx cmd/main.ts ${command} --help`);
     const flags = Object.entries(parseHelp(help.join("\n")).flags);
     t.true(flags.length >= 6, `${command}: ${flags.length} flags`);
     for (const [name, { default: value = "" }] of flags) {
+      // A flag that `up` passes on to its nodes has its row, and its default, under `serve`.
+      const isPassedOn = /^It passes these flags on[^.]*/m.exec(sectionOf(command))?.[0].includes(`\`--${name}\``) === true;
+      const lines = sectionOf(isPassedOn ? "serve" : command).split("\n");
       const row = lines.find((line) => isRowOf(line, name, value));
       t.truthy(row, `${command} --${name}, default ${value || "none"}`);
     }
