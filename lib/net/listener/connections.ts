@@ -50,8 +50,8 @@ class Connection implements Watched {
     const progress = this.#socket.bytesWritten;
     if (response === undefined) return { reason: "request", progress };
     if (response.headersSent && !response.writableFinished) return { reason: "reader", progress };
-    if (response.req.complete) return { reason: "handler", progress };
-    return { reason: "body", progress: this.#requests, bytes: this.#socket.bytesRead - this.#bytesBefore };
+    const bytes = this.#socket.bytesRead - this.#bytesBefore;
+    return response.req.complete ? { reason: "handler", progress, bytes } : { reason: "body", progress: this.#requests, bytes };
   }
 
   expire(reason: Wait["reason"]): void {

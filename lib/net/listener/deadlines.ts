@@ -39,13 +39,16 @@ const STALLED_MS = 8_000;
 /** Base time for a request to arrive. Longer than the body reader's timeout, whose error is more specific. */
 const ARRIVAL_MS = 10_500;
 
+/** A larger body asks for more work. A node stores a list of small pairs at about ten times this rate. */
+const HANDLED_BYTES_PER_MS_MIN = 64;
+
 /** When the listener is full, a connection is closed after this long without a request. */
 const IDLE_WHEN_FULL_MS = 2_000;
 
 /** Pings detect an HTTP/2 client that vanished while its streams are open. */
 const PING_EVERY_MS = 29_000;
 
-/** `handlerMsMax` is the time allowed until a response starts. */
+/** `handlerMsMax` is the time allowed until the response to a small request starts. */
 export function createDeadlines(handlerMsMax: number, isFull: () => boolean = () => false): Deadlines {
   const all = new Map<Watched, { last: Wait | undefined; ms: number }>();
 
@@ -56,7 +59,7 @@ export function createDeadlines(handlerMsMax: number, isFull: () => boolean = ()
       case "body":
         return arrivalMsMax(ARRIVAL_MS, bytes);
       case "handler":
-        return handlerMsMax;
+        return handlerMsMax + bytes / HANDLED_BYTES_PER_MS_MIN;
       case "reader":
         return Math.min(handlerMsMax, STALLED_MS);
       case "ping":

@@ -1,6 +1,6 @@
 /** The periodic check ends requests that make no progress, and no others. */
 import { once } from "node:events";
-import { createServer, get, request as ask, type RequestListener } from "node:http";
+import { createServer, get, request as ask, type RequestListener, type ServerResponse } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
@@ -78,6 +78,18 @@ test("a handler that never responds results in 503", async (t) => {
   const { status, json, headers } = await send(url, "GET", "/");
   t.deepEqual([status, headers.connection], [503, "close"]);
   t.regex((json as { error: string }).error, /took too long/);
+});
+
+test("a large body gives its handler more time", async (t) => {
+  let outgoing: ServerResponse | undefined;
+  const url = await start(t, (incoming, response) => {
+    if (incoming.url === "/large") incoming.resume().on("end", () => (outgoing = response));
+  });
+  const large = fetch(`${url}/large`, { method: "POST", body: Buffer.alloc(4 << 20) });
+  await until("the body has arrived", () => outgoing !== undefined);
+  t.is((await send(url, "GET", "/small")).status, 503);
+  outgoing?.end();
+  t.is((await large).status, 200);
 });
 
 test("a handler that responds after its timeout is harmless", async (t) => {
