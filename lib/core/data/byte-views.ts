@@ -1,4 +1,6 @@
 /** A buffer with access by byte and by word. */
+import { copyBytes } from "./bytes.ts";
+
 export class Memory {
   readonly bytes: Buffer;
   readonly words: DataView;
@@ -15,11 +17,13 @@ export class Memory {
 
   /** A copy that is unaffected by later writes and does not keep this buffer alive. */
   copy(at: number, length: number): Buffer {
-    return Buffer.from(this.view(at, length));
+    const copy = Buffer.allocUnsafe(length);
+    copyBytes(this.bytes, at, at + length, copy, 0);
+    return copy;
   }
 
   /** Copies bytes of another memory to `at`. */
   put(at: number, source: Memory, from: number, length: number): void {
-    source.bytes.copy(this.bytes, at, from, from + length);
+    copyBytes(source.bytes, from, from + length, this.bytes, at);
   }
 }
