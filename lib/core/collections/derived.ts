@@ -16,21 +16,22 @@ import { endsWith, scoreChars } from "./ids.ts";
 import {
   CLEARING,
   COLLECTION_ROWS,
-  copyOfSummary,
   decodeClearing,
+  decodeSummary,
   DUE,
   emptySummary,
   encodeClearing,
+  encodeSummary,
   LEFTOVER,
   LISTED,
   MIXED,
   orderPrefix,
+  SUMMARY,
   TOTALS,
   typeCount,
   type Clearing,
   type Summary,
 } from "./rows.ts";
-import { Summaries } from "./summaries.ts";
 
 /** The value of a row whose key says everything. */
 export const PRESENT = Uint8Array.of(1);
@@ -57,7 +58,6 @@ export class DerivedRows {
   /** Keys whose deletion in steps a client's write is waiting for. That write runs the steps. */
   readonly driven = new Set<EntryKey>();
   readonly overlay: Overlay;
-  readonly summaries: Summaries;
   /** Tells the store that it has rows to write. */
   readonly touch: () => void;
   readonly #ownName: string;
@@ -72,7 +72,6 @@ export class DerivedRows {
   ) {
     this.touch = touch;
     this.overlay = overlay;
-    this.summaries = new Summaries(overlay);
     this.#ownName = name;
     this.#hasher = new DotHasher(digestKey);
     if (dotRoot === undefined) return;
@@ -99,8 +98,8 @@ export class DerivedRows {
     return this.listed - this.entries;
   }
 
-  endBatch(dotRoot: Digest): void {
-    this.summaries.flush();
+  /** Call this for each batch. */
+  writeTotals(dotRoot: Digest): void {
     if (!this.isUsed || this.isStale) return;
     const writer = new ByteWriter(32);
     writer.fixedChars(dotRoot.toHash());
@@ -114,11 +113,12 @@ export class DerivedRows {
 
   /** Includes pending changes. Throws `damaged`. */
   summaryOf(key: EntryKey): Summary | undefined {
-    return this.isUsed ? this.summaries.get(key) : undefined;
+    const bytes = this.isUsed ? this.overlay.get(SUMMARY + key) : undefined;
+    return bytes && decodeSummary(bytes);
   }
 
   has(key: EntryKey): boolean {
-    return this.isUsed && this.summaries.tryGet(key) !== undefined;
+    return this.isUsed && valueAt(this.overlay, SUMMARY + key) !== undefined;
   }
 
   clearingOf(key: EntryKey): Clearing | undefined {
@@ -160,8 +160,8 @@ export class DerivedRows {
 
   /** Call this when a key has gained or lost its own entry. */
   onOwnEntry(key: EntryKey): void {
-    const summary = this.isUsed ? this.summaries.tryGet(key) : undefined;
-    if (summary !== undefined) this.#setFlags(key, summary === "damaged" ? this.summarise(key) : summary);
+    const bytes = this.isUsed ? valueAt(this.overlay, SUMMARY + key) : undefined;
+    if (bytes !== undefined) this.#setFlags(key, bytes === "damaged" ? this.summarise(key) : decodeSummary(bytes));
   }
 
   /** Starts, continues or ends a deletion in steps. A start hides all present members at once. */
@@ -228,12 +228,12 @@ export class DerivedRows {
   }
 
   #update(key: EntryKey, change: (summary: Summary) => void): void {
-    const held = this.summaries.tryGet(key);
-    const isDamaged = held === "damaged";
-    const summary = isDamaged ? this.summarise(key) : held === undefined ? emptySummary() : copyOfSummary(held);
+    const bytes = valueAt(this.overlay, SUMMARY + key);
+    const isDamaged = bytes === "damaged";
+    const summary = isDamaged ? this.summarise(key) : bytes === undefined ? emptySummary() : decodeSummary(bytes);
     const [oldTypes, oldDue] = [typeCount(summary), this.#dueRow(key, summary)];
     if (!isDamaged) change(summary);
-    this.summaries.set(key, summary);
+    this.overlay.set(SUMMARY + key, encodeSummary(summary));
     const due = this.#dueRow(key, summary);
     if (oldDue !== undefined && oldDue !== due) this.overlay.set(oldDue, undefined);
     if (due !== undefined && (oldDue !== due || isDamaged)) this.overlay.set(due, PRESENT);

@@ -31,7 +31,6 @@ const SLICE_ROWS = 4_096;
 /** Yields after each slice, so that the caller can write the changes so far. Nothing else may change the store meanwhile. */
 export function* rebuildDerived(derived: DerivedRows): Generator<void> {
   derived.isStale = true;
-  derived.summaries.flush();
   derived.overlay.set(TOTALS, undefined);
   derived.entries = derived.values = derived.listed = derived.mixed = derived.streamEntries = 0;
   for (const pass of [addMissingRows, removeSurplusRows]) {
@@ -66,7 +65,7 @@ function* addMissingRows(derived: DerivedRows): Generator<void> {
 }
 
 function writeSummary(derived: DerivedRows, key: EntryKey, summary: Summary): void {
-  ensure(derived, SUMMARY + key, encodeSummary(summary));
+  ensure(derived, SUMMARY + key, encodeSummary(summary)!);
   for (const flag of derived.flagsOf(key, summary)) {
     ensure(derived, flag, PRESENT);
     if (flag.startsWith(LISTED)) derived.listed++;

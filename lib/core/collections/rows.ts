@@ -70,10 +70,6 @@ export function emptySummary(): Summary {
   };
 }
 
-export function copyOfSummary(summary: Summary): Summary {
-  return { ...summary, counts: { ...summary.counts }, writers: new Map(summary.writers) };
-}
-
 export function typeCount({ counts }: Summary): number {
   return Math.sign(counts.hash) + Math.sign(counts.set) + Math.sign(counts.zset) + Math.sign(counts.list) + Math.sign(counts.stream);
 }
@@ -89,8 +85,10 @@ const writer = new ByteWriter();
 
 const [IS_CLEARING, HAS_STREAM] = [1, 2];
 
-export function encodeSummary(summary: Summary): Uint8Array {
+/** Undefined if the key needs no summary. */
+export function encodeSummary(summary: Summary): Uint8Array | undefined {
   const { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing } = summary;
+  if (writers.size === 0 && !isClearing) return undefined;
   writer.reset();
   writer.fixedChars(sum);
   for (const count of [counts.hash, counts.set, counts.zset, counts.list]) writer.varint(count);

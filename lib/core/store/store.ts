@@ -307,7 +307,7 @@ export class Store {
     this.#changedIncarnations.clear();
     this.#changed = false;
     this.#written = this.#totals();
-    this.collections.endBatch(this.tally.dotRoot);
+    this.collections.writeTotals(this.tally.dotRoot);
     return this.#overlay.take();
   }
 
