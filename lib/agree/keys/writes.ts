@@ -1,6 +1,6 @@
 /**
  * Writes agreed keys. etcd can only put and delete, on condition that keys have given revisions (commit.ts). Every other write is a
- * transaction (lib/core/transactions/README.md): it reads its keys, applies its operations to a draft, and commits the result.
+ * transaction ("Transactions" in lib/README.md): it reads its keys, applies its operations to a draft, and commits the result.
  */
 import { ConcordError } from "../../core/errors.ts";
 import { checkKey } from "../../core/interface/checks.ts";

@@ -1,5 +1,5 @@
 /**
- * Optimistic concurrency control for everything that reads and then writes, on any backend (README.md).
+ * Optimistic concurrency control for everything that reads and then writes, on any backend (lib/README.md).
  *
  * An attempt runs a body against a draft, and commits the draft on condition that every key it read is unchanged. After a conflict the body
  * runs again.

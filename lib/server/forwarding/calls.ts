@@ -1,4 +1,4 @@
-/** The calls that a node makes on a holder, and their results. README.md describes the protocol. */
+/** The calls that a node makes on a holder, and their results. "Forwarding" in lib/README.md describes the protocol. */
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";

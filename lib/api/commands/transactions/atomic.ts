@@ -1,4 +1,4 @@
-/** Runs commands as a transaction (lib/core/transactions/README.md). They get a `CommandContext` whose keys are those of the draft. */
+/** Runs commands as a transaction ("Transactions" in lib/README.md). They get a `CommandContext` whose keys are those of the draft. */
 import type { KvValue } from "../../../core/interface/kv.ts";
 import type { KeyOperation } from "../../../core/interface/operation.ts";
 import { localBackend } from "../../../core/transactions/backend.ts";
