@@ -1,4 +1,5 @@
 /** The flags of a partitioned cluster, which `concord serve` and `concord up` share. */
+import { isZoneName, ZONE_NAME } from "../../lib/cluster/ring/zones.ts";
 import { isPartitionCount, PARTITIONS_DEFAULT, PARTITIONS_MAX } from "../../lib/core/partitions/slots.ts";
 import { usageFailure } from "./exit.ts";
 import { readCount } from "./settings.ts";
@@ -24,6 +25,31 @@ export const RING_ARGS = {
       "With --copies: what SCAN, KEYS and DBSIZE cover. all, or slots for Redis Cluster clients, which ask every node. Default: all.",
   },
 } as const;
+
+export const ZONE_ARG = {
+  type: "string",
+  valueHint: "rack1",
+  description: "With --copies: this node's rack or data centre. The copies of a key are kept in different zones. Default: a zone of its own.",
+} as const;
+
+export const ZONES_ARG = {
+  type: "string",
+  valueHint: "a,b,c",
+  description: "With --copies: gives these zones to the nodes in turn, as --zone does in concord serve.",
+} as const;
+
+/** An empty value, as from a variable that is not set, stands for no zone. */
+export function readZone(text: string | undefined): { readonly zone?: string } {
+  if (text === undefined || text === "") return {};
+  if (isZoneName(text)) return { zone: text };
+  throw usageFailure(`--zone must be ${ZONE_NAME}, not ${JSON.stringify(text)}`);
+}
+
+export function readZones(text: string | undefined): string[] {
+  const zones = text === undefined || text === "" ? [] : text.split(",").map((zone) => zone.trim());
+  if (zones.every(isZoneName)) return zones;
+  throw usageFailure(`--zones must be separated by commas, and each must be ${ZONE_NAME}, not ${JSON.stringify(text)}`);
+}
 
 export interface RingSettings {
   readonly copies: number | undefined;

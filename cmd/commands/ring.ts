@@ -1,6 +1,7 @@
 /** `concord ring`: shows who holds which partitions, changes the number of copies, and declares partitions lost. */
 import type { RingMove, RingPartition, RingReport } from "../../lib/core/interface/ring-status.ts";
 import { rangesText } from "../../lib/web/format.ts";
+import { zoneFindings } from "../../lib/web/run/layout-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
@@ -70,14 +71,15 @@ function readPartitionList(text: string): number[] {
 export function renderRing(report: RingReport, showsAll: boolean, output: Output): string {
   const paint = createPaint(output);
   const { version, copies, keys, nodes, partitions, moves } = report;
+  const zoneCell = (text: string): string[] => (report.zones === undefined ? [] : [printable(text)]);
   const section = (rows: string[][]): string[] => ["", ...table(rows).map((line, at) => (at === 0 ? paint("bold", line) : line))];
   const layout = version === 0 ? "no layout table yet" : `layout table ${version}`;
   const lines = [
     `${counted(keys, "key")} in ${counted(partitions.length, "partition")}, ${counted(copies, "copy", "copies")} of each; ${layout}`,
     ...section([
-      ["NODE", "ADDRESS", "STATE", "KEYS", "PARTITIONS"],
-      ...nodes.map(({ name, address, isUp, keysHere, partitions: held }) => [
-        ...[printable(name), printable(address), isUp ? "up" : "down", String(keysHere ?? "-")],
+      ["NODE", "ADDRESS", ...zoneCell("ZONE"), "STATE", "KEYS", "PARTITIONS"],
+      ...nodes.map(({ name, address, zone = "-", isUp, keysHere, partitions: held }) => [
+        ...[printable(name), printable(address), ...zoneCell(zone), isUp ? "up" : "down", String(keysHere ?? "-")],
         held.length === 0 ? "0" : `${held.length}: ${rangesText(held)}`,
       ]),
     ]),
@@ -92,6 +94,7 @@ export function renderRing(report: RingReport, showsAll: boolean, output: Output
   if (shown.length < moves.length) lines.push(`and ${moves.length - shown.length} more; --all lists them`);
   lines.push("", movesText(moves));
   for (const [isBad, text] of shortages(report)) lines.push(paint(isBad ? "red" : "yellow", text));
+  for (const { what, isBad, text } of zoneFindings(report)) lines.push(paint(isBad ? "red" : "yellow", printable(`${what}. ${text}`)));
   return `${lines.join("\n")}\n`;
 }
 

@@ -25,7 +25,7 @@ import {
 } from "../cli/settings.ts";
 import { mergeLines } from "../cli/merge-lines.ts";
 import { PRIMARY_ARGS, readPrimary } from "../cli/primary-flags.ts";
-import { readRing, RING_ARGS } from "../cli/ring-settings.ts";
+import { readRing, readZone, RING_ARGS, ZONE_ARG } from "../cli/ring-settings.ts";
 import { flagsFromSeedVariables, unusedVariableLines, usesRaftVariables, usesSeedVariables } from "../cli/seed-variables.ts";
 import { DATA_FOLDER, rememberCommand } from "../cli/last-command.ts";
 import { listenForStop } from "../cli/signals.ts";
@@ -77,6 +77,7 @@ export const SERVE_ARGS = {
   },
   ...PRIMARY_ARGS,
   ...RING_ARGS,
+  zone: ZONE_ARG,
   gossip: {
     type: "string",
     valueHint: "4",
@@ -327,6 +328,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     join: readPeerUrls("join", values.join),
     ...readPrimary(values),
     ...readRing(values),
+    ...readZone(values.zone),
     gossipPeers: values.gossip === undefined ? undefined : readCount("gossip", values.gossip, 1, GOSSIP_MAX),
     cluster: values.cluster === undefined ? undefined : readId("cluster", values.cluster),
     folder: values.memory ? undefined : readFolder(values.data, id, port),

@@ -2,6 +2,7 @@
 import { checkAgreeOptions, type AgreeOptions } from "../agree/member/options.ts";
 import type { ReplicaDefaults } from "../cluster/config.ts";
 import type { RingOptions } from "../cluster/ring/ring.ts";
+import { isZoneName, ZONE_NAME } from "../cluster/ring/zones.ts";
 import { COPIES_MAX } from "../cluster/ring/table.ts";
 import { NAME_BYTES_MAX } from "../core/data/codec.ts";
 import { DEFAULT_HOSTNAME } from "../net/listener/server.ts";
@@ -72,6 +73,8 @@ export interface NodeOptions {
    * By default every node holds all keys.
    */
   readonly copies?: number | undefined;
+  /** On a ring: this node's rack or data centre. The copies of a key are kept in different zones. By default a node is a zone of its own. */
+  readonly zone?: string | undefined;
   /** On a ring: whether SCAN, KEYS and DBSIZE cover the whole cluster (the default), or this node's slots, as Redis Cluster clients expect. */
   readonly scan?: "all" | "slots" | undefined;
   /** The number of partitions of a new partitioned cluster: a power of two up to 256; 64 by default. It cannot be changed later. */
@@ -110,7 +113,7 @@ export interface NodeOptions {
   /** Overrides the defaults in lib/cluster/config.ts, for tests and experiments. */
   readonly tuning?: Partial<ReplicaDefaults> | undefined;
   /** The same for a partitioned node. */
-  readonly ringTuning?: Omit<RingOptions, "copies"> | undefined;
+  readonly ringTuning?: Omit<RingOptions, "copies" | "zone"> | undefined;
   /** Creates the timer that ticks about once a second. Uses node-cron by default. */
   readonly createTicker?: CreateTicker | undefined;
 }
@@ -167,7 +170,8 @@ function checkPrimary({ primary = false, failoverMs }: NodeOptions): void {
   checkMs("the failover time", failoverMs);
 }
 
-function checkRing({ copies, partitions, scan = "all" }: NodeOptions): void {
+function checkRing({ copies, partitions, scan = "all", zone }: NodeOptions): void {
+  if (zone !== undefined && !isZoneName(zone)) throw invalid(`the zone is ${JSON.stringify(zone)}; it must be ${ZONE_NAME}`);
   if (!["all", "slots"].includes(scan)) throw invalid(`scan is ${JSON.stringify(scan)}; it must be "all" or "slots"`);
   if (copies !== undefined && !(Number.isInteger(copies) && copies >= 1 && copies <= COPIES_MAX))
     throw invalid(`the number of copies is ${copies}; it must be an integer from 1 to ${COPIES_MAX}`);

@@ -141,7 +141,23 @@ export function nameOf({ name, address }: Pick<ClusterNode, "name" | "address">)
   return name === "" ? address : name;
 }
 
-export interface PartitionsReport {
+/** All fields are missing if no node has a zone. */
+export interface ZonesReport {
+  readonly zones?: readonly ZoneReport[];
+  readonly nodesWithoutZone?: readonly string[];
+  readonly waitsForZones?: true;
+}
+
+export interface ZoneReport {
+  readonly name: string;
+  readonly nodes: readonly string[];
+  /** The number of partitions on its fullest node. */
+  readonly partitionsPerNode: number;
+  /** The partitions that its loss would take out. */
+  readonly atRisk: readonly number[];
+}
+
+export interface PartitionsReport extends ZonesReport {
   readonly total: number;
   readonly copies: number;
   /** The number of nodes in the layout table. */

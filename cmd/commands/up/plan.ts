@@ -18,6 +18,8 @@ export interface ClusterOptions {
   readonly primary?: readonly string[];
   /** The flags that partition the data. */
   readonly ring?: readonly string[];
+  /** The nodes get these zones in turn. */
+  readonly zones?: readonly string[];
   /** The flags that switch agreement on. */
   readonly agree?: readonly string[];
 }
@@ -49,6 +51,7 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
   return ports.map((port, i) => {
     const name = `node${i + 1}`;
     const folder = options.folder === undefined ? undefined : join(options.folder, name);
+    const zone = options.zones?.[i % options.zones.length];
     const argv = [
       "serve",
       `--port=${port}`,
@@ -59,6 +62,7 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
       ...folderFlags(folder, name),
       ...(options.primary ?? []),
       ...(options.ring ?? []),
+      ...(zone === undefined ? [] : [`--zone=${zone}`]),
       ...(options.agree ?? []),
       ...(options.merge === "" ? [] : [`--merge=${options.merge}`]),
       ...(options.clusterKeyFile === undefined ? [] : [`--cluster-key-file=${options.clusterKeyFile}`]),

@@ -13,7 +13,7 @@ import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { DATA_FOLDER } from "../../cli/last-command.ts";
 import { readCount, readMerge, readPort, readSeconds } from "../../cli/settings.ts";
 import { PRIMARY_ARGS, primaryFlags, readPrimary } from "../../cli/primary-flags.ts";
-import { readRing, RING_ARGS, ringFlags } from "../../cli/ring-settings.ts";
+import { readRing, readZones, RING_ARGS, ringFlags, ZONES_ARG } from "../../cli/ring-settings.ts";
 import { listenForStop } from "../../cli/signals.ts";
 import { createPaint, type Colour, type Paint } from "../../cli/terminal.ts";
 import { startChild, type ChildNode } from "./child.ts";
@@ -74,6 +74,7 @@ const args = {
   etcd: AGREE_ARGS.etcd,
   ...PRIMARY_ARGS,
   ...RING_ARGS,
+  zones: ZONES_ARG,
   "page-port": {
     type: "string",
     valueHint: "8000",
@@ -205,8 +206,9 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
   const isChosen = agree.length === 0 || rules.some(({ prefix, policy }) => policy === "agreed" || prefix === "lock:");
   const merge = isChosen ? values.merge : [values.merge, "lock:=agreed"].filter((part) => part !== "").join(",");
   const ring = ringFlags(readRing(values));
+  const zones = readZones(values.zones);
   const primary = primaryFlags(readPrimary(values));
-  return planCluster({ primary, ring, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
+  return planCluster({ primary, ring, zones, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
 }
 
 /** A lone node runs without etcd. */

@@ -12,6 +12,7 @@ import type { PartitionStores } from "../../core/partitions/partition-stores.ts"
 import { PARTITIONS_DEFAULT } from "../../core/partitions/slots.ts";
 import type { Now } from "../../core/ports.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
+import type { Layout } from "./layout.ts";
 import type { RingPeer } from "./peers.ts";
 import { firstTable, withReplacedNode, type Table } from "./table.ts";
 
@@ -64,11 +65,11 @@ function claimOf(hasCopies: boolean, partitions: number): number {
 export function foundRing(
   { self, random }: PlacementDeps,
   stores: PartitionStores,
-  copies: number,
+  { copies, zoneList }: Layout,
   live: readonly RingPeer[],
   now: Now,
 ): Founded {
-  const first = firstTable([self, ...live], copies, stores.partitions);
+  const first = firstTable([self, ...live], copies, stores.partitions, zoneList.zones);
   const isNew = stores.held().length === 0;
   // Version 1 is reserved for a lone and empty founder (layout.ts).
   const table = isNew && live.length === 0 ? first : withReplacedNode(first, self.id, { id: self.id, address: self.address });

@@ -1,12 +1,14 @@
 /**
- * This node's layout: the table and the settings that it uses. Both are written with the current batch, so no other node and no client
+ * This node's layout: the table, the settings and the zones that it uses. They are written with the current batch, so no other node and no client
  * sees their effects before they are durable.
  */
 import { ByteReader, ByteWriter } from "../../core/data/bytes.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
-import { readRingSettings, writeRingSettings, type RingLayout, type RingSettings } from "../../core/wire/ring-report.ts";
-import { compareTables, COPIES_MAX, decodeTable, encodeTable, type Table } from "./table.ts";
+import type { Now } from "../../core/ports.ts";
+import { readRingSettings, readZones, writeRingSettings, writeZones, type RingLayout, type RingSettings } from "../../core/wire/ring-report.ts";
+import { compareTables, COPIES_MAX, decodeTable, encodeTable, type NodeId, type Table } from "./table.ts";
+import { ZoneList, type ZoneOptions } from "./zones.ts";
 
 type Rank = Pick<RingLayout, "origin" | "version" | "hash">;
 
@@ -21,6 +23,7 @@ export function compareLayouts(one: Rank, other: Rank): number {
 }
 
 export class Layout {
+  readonly zoneList: ZoneList;
   readonly #stores: PartitionStores;
   /** The `--copies` of this start. */
   readonly #flag: number;
@@ -28,15 +31,20 @@ export class Layout {
   #settings: RingSettings | undefined;
   #events: Output[] = [];
 
-  constructor(stores: PartitionStores, flag: number) {
+  constructor(stores: PartitionStores, options: ZoneOptions & { readonly copies: number }) {
     this.#stores = stores;
-    this.#flag = flag;
-    if (stores.table === undefined || stores.note === undefined) return;
+    this.#flag = options.copies;
+    if (stores.table === undefined || stores.note === undefined) {
+      this.zoneList = new ZoneList([], undefined, options);
+      return;
+    }
     const reader = new ByteReader(stores.note);
     this.#table = decodeTable(stores.table);
     this.#settings = readRingSettings(reader);
+    const lastFlag = reader.varint(COPIES_MAX);
+    this.zoneList = new ZoneList(reader.left === 0 ? [] : readZones(reader), this.#table, options);
     // Only a changed flag is a request. Otherwise each restart would undo a change made on the running cluster.
-    if (reader.varint(COPIES_MAX) !== flag) this.setCopies(flag);
+    if (lastFlag !== this.#flag) this.setCopies(this.#flag);
   }
 
   /** Undefined until this node has founded or joined a ring. */
@@ -95,6 +103,13 @@ export class Layout {
     if (known !== undefined) this.#setSettings({ ...known, copies, revision: known.revision + (copies === known.copies ? 0 : 1) });
   }
 
+  /** Call before the table is edited. Returns whether the list of zones has changed. */
+  updateZones(selfId: NodeId, live: readonly { readonly id: NodeId }[], now: Now): boolean {
+    const hasChanged = this.zoneList.update(selfId, live, this.#table, now);
+    if (hasChanged && this.#settings !== undefined) this.#setSettings(this.#settings);
+    return hasChanged;
+  }
+
   takeEvents(): Output[] {
     return this.#events.splice(0);
   }
@@ -104,6 +119,8 @@ export class Layout {
     const writer = new ByteWriter();
     writeRingSettings(writer, settings);
     writer.varint(this.#flag);
+    // A release without zones ignores the rest of the note.
+    if (this.zoneList.entries.length > 0) writeZones(writer, this.zoneList.entries);
     this.#stores.setNote(writer.copy());
   }
 

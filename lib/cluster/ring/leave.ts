@@ -7,7 +7,7 @@ import type { PartitionStores } from "../../core/partitions/partition-stores.ts"
 import type { Now } from "../../core/ports.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
 import type { RingPeer } from "./peers.ts";
-import { hasNode, withoutNode, type Table } from "./table.ts";
+import { hasNode, withoutNode, type Table, type Zones } from "./table.ts";
 
 type Obstacle = Exclude<LeaveResult, "left">;
 
@@ -28,9 +28,9 @@ export class RingLeave {
   }
 
   /** `timeoutMs` limits the time without progress, because the moves may take hours. Ends with the event `leave-ended`. */
-  begin(timeoutMs: number, table: Table | undefined, live: readonly RingPeer[], now: Now): Output[] {
+  begin(timeoutMs: number, table: Table | undefined, zones: Zones, live: readonly RingPeer[], now: Now): Output[] {
     if (this.isLeaving) return [];
-    const obstacle = this.#obstacle(table, live);
+    const obstacle = this.#obstacle(table, zones, live);
     if (obstacle !== undefined) return [ended(obstacle)];
     [this.#timeoutMs, this.#progressMs] = [timeoutMs, now.monotonicMs];
     return [{ type: "event", event: { kind: "leave-started" } }];
@@ -49,12 +49,12 @@ export class RingLeave {
     return now.monotonicMs - this.#progressMs >= this.#timeoutMs ? this.#stay("timeout") : [];
   }
 
-  #obstacle(table: Table | undefined, live: readonly RingPeer[]): Obstacle | undefined {
+  #obstacle(table: Table | undefined, zones: Zones, live: readonly RingPeer[]): Obstacle | undefined {
     const { self, membership } = this.#node;
     if (!membership.members().some(({ isUp }) => isUp)) return "no-member-up";
     if (table === undefined) return this.#stores.held().length === 0 ? undefined : "no-member-up";
     if (table.nodes.every(({ id }) => id === self.id)) return live.length === 0 ? "no-member-up" : "all-leaving";
-    const { holders } = withoutNode(table, self.id);
+    const { holders } = withoutNode(table, self.id, zones);
     const needed = this.#stores.held().flatMap((partition) => (this.#stores.get(partition) === undefined ? [] : holders[partition]!));
     return needed.every((id) => live.some((peer) => peer.id === id)) ? undefined : "holder-down";
   }

@@ -33,10 +33,11 @@ import { Repairs } from "./repairs.ts";
 import { Requests } from "./requests.ts";
 import { Scrubs } from "./scrubs.ts";
 import { TableEditor } from "./table-editor.ts";
-import { COPIES_MAX, hasNode, withoutNode, type Table } from "./table.ts";
+import { COPIES_MAX, hasNode, withoutNode, type Table, type Zones } from "./table.ts";
 import { viewMove, viewPartition, type PartitionView, type RingView } from "./view.ts";
+import type { ZoneOptions } from "./zones.ts";
 
-export interface RingOptions {
+export interface RingOptions extends ZoneOptions {
   /** The number of copies of a new ring. If it differs from the last start's, it also changes that of an existing ring. */
   readonly copies: number;
   /** How long a node without a table waits before it founds a ring (founding.ts). */
@@ -117,9 +118,9 @@ export class Ring implements Placement {
     this.#options = options;
     this.#node = node;
     this.#foundAtMs = now.monotonicMs + (options.foundAfterMs ?? FOUND_AFTER_MS);
-    this.#layout = new Layout(stores, options.copies);
+    this.#layout = new Layout(stores, options);
     this.#peers = new RingPeers(node.membership);
-    this.#editor = new TableEditor(node);
+    this.#editor = new TableEditor(node, this.#layout.zoneList);
     const deps = copyDepsOf(node, () => this.#repairs.isTurnOffered);
     this.#copies = new Copies(stores, deps, (copy, output, into, at) => this.#onOutput(copy, output, into, at), now);
     this.#moves = new Moves(this.#copies, this.#layout, node.self);
@@ -145,6 +146,10 @@ export class Ring implements Placement {
   /** Identifies the founding of this ring. */
   get origin(): string | undefined {
     return this.#layout.origin;
+  }
+
+  get zones(): Zones {
+    return this.#layout.zoneList.zones;
   }
 
   /** The peers that serve the partition now, best first: responsive before slow, holders before sources, then in the order of the table. */
@@ -190,6 +195,7 @@ export class Ring implements Placement {
       all,
       moves,
       isLeaving: this.#leave.isLeaving,
+      waitsForZones: table !== undefined && this.#layout.zoneList.isWaiting(table, now),
     };
   }
 
@@ -288,6 +294,7 @@ export class Ring implements Placement {
     const peer = why === undefined ? this.#peers.receive(member, ping, report!) : undefined;
     if (peer === undefined) return outputs;
     if (isFirst && this.#isOfRing(peer)) this.#announcer.renew(member);
+    this.#layout.zoneList.receive(ping.extras?.zones ?? []);
     outputs.push(...this.#adopt(peer, now));
     return this.#isOfRing(peer) ? [...outputs, ...this.#repairs.compare(peer, ping.summary, isFirst, now)] : outputs;
   }
@@ -313,7 +320,8 @@ export class Ring implements Placement {
         receipts: this.#copies.all.flatMap(({ puller }) => puller.receipts.issued).slice(0, RING_RECEIPTS_MAX),
       };
       const theirs = output.type === "reply" ? this.#pinger : this.#peers.of(this.#node.membership.find(output.to))?.report;
-      return { ring: { ...shared, layout: this.#layout.report(theirs?.layout) } };
+      const { entries: zones } = this.#layout.zoneList;
+      return { ring: { ...shared, layout: this.#layout.report(theirs?.layout) }, ...(zones.length > 0 && { zones }) };
     });
   }
 
@@ -371,7 +379,7 @@ export class Ring implements Placement {
       case "leave":
         return input.withoutProof === true
           ? this.#node.pings.leave(now)
-          : this.#leave.begin(input.timeoutMs ?? LEAVE_TIMEOUT_MS, table, this.#live, now);
+          : this.#leave.begin(input.timeoutMs ?? LEAVE_TIMEOUT_MS, table, this.zones, this.#live, now);
       case "set-copies":
         if (Number.isInteger(input.copies) && input.copies >= 1 && input.copies <= COPIES_MAX) this.#layout.setCopies(input.copies);
         return [];
@@ -385,7 +393,7 @@ export class Ring implements Placement {
     const { table } = this;
     // A holder that the member list does not know has no row from which table-editor.ts could derive this edit.
     const gone = table?.nodes.find((node) => node.id !== self.id && members.stateOf(node.id) === undefined && node.address === address);
-    if (gone !== undefined && table!.nodes.length > 1) this.#edit(withoutNode(table!, gone.id));
+    if (gone !== undefined && table!.nodes.length > 1) this.#edit(withoutNode(table!, gone.id, this.zones));
     // A member that has never answered here has no id, although the others may list it, and it may have assignments.
     const rows = id === "" ? members.rows.filter((row) => row.id !== self.id && row.addresses.includes(address)) : [];
     return [id, ...rows.map((row) => row.id)].flatMap((one) => pings.forget(one, address, now));
@@ -446,6 +454,7 @@ export class Ring implements Placement {
 
   #applyRules(now: Now): Output[] {
     const outputs: Output[] = [];
+    if (this.#layout.updateZones(this.#node.self.id, this.#peers.live, now)) this.#announcer.renew();
     if (this.table === undefined && !this.#leave.isLeaving && this.#whyNotFounding() === undefined) {
       if (now.monotonicMs >= this.#foundAtMs) this.#found(this.#peers.live, now);
       else outputs.push(...this.#alarm.at(this.#foundAtMs, now));
@@ -480,7 +489,7 @@ export class Ring implements Placement {
   }
 
   #found(live: readonly RingPeer[], now: Now): void {
-    const { table, origin } = foundRing(this.#node, this.stores, this.#layout.copies, live, now);
+    const { table, origin } = foundRing(this.#node, this.stores, this.#layout, live, now);
     if (this.stores.held().length === 0)
       for (const partition of allPartitions(table.partitions)) this.#copies.create(partition, "ready", now);
     this.#layout.found(table, origin);

@@ -1,12 +1,13 @@
 /**
  * Decides this node's edits of the layout table. An edit may lose to another node's, so each is derived from lasting facts (the member
- * list, the wanted number of copies, and whether this node is leaving) and is repeated until the table agrees with them.
+ * list, the zones, the wanted number of copies, and whether this node is leaving) and is repeated until the table agrees with them.
  *
  * Whether a member is up is never a reason for an edit.
  */
 import type { Now } from "../../core/ports.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
-import { hasNode, withCopies, withNode, withoutNode, withReplacedNode, type NodeId, type Table, type TableNode } from "./table.ts";
+import { hasNode, withCopies, withNode, withoutNode, withReplacedNode, withZones, type NodeId, type Table, type TableNode, type Zones } from "./table.ts";
+import type { ZoneList } from "./zones.ts";
 
 /** How long the assignments of a replaced member are kept for the new node at its address. */
 const HEIR_MS = 30_000;
@@ -21,23 +22,28 @@ type Standing = "member" | "replaced" | "gone";
 
 export class TableEditor {
   readonly #node: PlacementDeps;
+  readonly #zoneList: ZoneList;
+  /** The last table that was found to suit the zones. Checking one takes milliseconds. */
+  #placed: { readonly table: Table; readonly zones: Zones } | undefined;
   /** When each assigned node was first seen to be replaced. */
   readonly #replacedMs = new Map<NodeId, number>();
   #unassignedSinceMs: number | undefined;
   #addressMs = -Infinity;
 
-  constructor(node: PlacementDeps) {
+  constructor(node: PlacementDeps, zoneList: ZoneList) {
     this.#node = node;
+    this.#zoneList = zoneList;
   }
 
   /** Returns the same table if it needs no edit. A table always keeps one node. */
   next(table: Table, copies: number, isLeaving: boolean, now: Now): Table {
     const { id: ownId } = this.#node.self;
+    const { zones } = this.#zoneList;
     let next = isLeaving ? table : this.#withSelf(table, now);
     const gone = next.nodes.filter((node) => node.id !== ownId && this.#mustGo(node, now)).map(({ id }) => id);
-    for (const id of isLeaving && hasNode(next, ownId) ? [...gone, ownId] : gone) if (next.nodes.length > 1) next = withoutNode(next, id);
+    for (const id of isLeaving && hasNode(next, ownId) ? [...gone, ownId] : gone) if (next.nodes.length > 1) next = withoutNode(next, id, zones);
     for (const id of this.#replacedMs.keys()) if (!hasNode(next, id)) this.#replacedMs.delete(id);
-    return withCopies(next, copies);
+    return this.#withZones(withCopies(next, copies, zones), now);
   }
 
   /** The assigned nodes that this node has no contact with, as after the loss of its member list. */
@@ -47,6 +53,14 @@ export class TableEditor {
     return nodes.filter(
       (node) => node.id !== self.id && node.address !== self.address && !isKnown(node) && this.#standingOf(node) === "member",
     );
+  }
+
+  /** Needed after a zone has changed, and after an edit by a node that knows no zones. */
+  #withZones(table: Table, now: Now): Table {
+    const { zones, entries } = this.#zoneList;
+    if (entries.length === 0 || this.#zoneList.isWaiting(table, now)) return table;
+    if (this.#placed?.table !== table || this.#placed.zones !== zones) this.#placed = { table: withZones(table, zones), zones };
+    return this.#placed.table;
   }
 
   #withSelf(table: Table, { monotonicMs }: Now): Table {
@@ -59,7 +73,7 @@ export class TableEditor {
       return withReplacedNode(table, self.id, self);
     }
     const former = table.nodes.find(({ id, address }) => address === self.address && !this.#isUp(id));
-    if (former === undefined) return withNode(table, self);
+    if (former === undefined) return withNode(table, self, this.#zoneList.zones);
     this.#unassignedSinceMs ??= monotonicMs;
     const isSure = this.#standingOf(former) !== "member" || monotonicMs - this.#unassignedSinceMs >= SAME_ADDRESS_MS;
     return isSure ? withReplacedNode(table, former.id, self) : table;

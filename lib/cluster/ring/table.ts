@@ -9,7 +9,8 @@ import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { assert } from "../../core/errors.ts";
 import { allPartitions, isPartitionCount, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
-import { assignPartitions } from "./assignments.ts";
+import { assignEvenly } from "./assignments.ts";
+import { assignAcrossZones } from "./zone-assignments.ts";
 
 /** A node's persistent id: eight characters, one per byte. */
 export type NodeId = string;
@@ -35,6 +36,11 @@ export interface Table {
   readonly hash: string;
 }
 
+/** The zones of the nodes that have one. Any other node is a zone of its own. */
+export type Zones = ReadonlyMap<NodeId, string>;
+
+const NO_ZONES: Zones = new Map();
+
 export const COPIES_MAX = 255;
 const TABLE_NODES_MAX = 1_024;
 /** Older removed ids are forgotten. */
@@ -44,29 +50,29 @@ const ID_BYTES = 8;
 const ADDRESS_BYTES_MAX = 1_024;
 
 /** Version 1. The result does not depend on the order of `nodes`. */
-export function firstTable(nodes: readonly TableNode[], copies: number, partitions: number): Table {
+export function firstTable(nodes: readonly TableNode[], copies: number, partitions: number, zones = NO_ZONES): Table {
   assert(isPartitionCount(partitions), "the number of partitions is a power of two");
   const holders = allPartitions(partitions).map(() => []);
   const sorted = [...nodes].sort((one, other) => (one.id < other.id ? -1 : 1));
-  return next({ version: 0, copies, partitions, nodes: sorted, holders, removed: [] });
+  return next(assigned({ version: 0, copies, partitions, nodes: sorted, holders, removed: [] }, zones));
 }
 
 /** Adds a node. Returns the same table if the node is already in it. An id that was removed is no longer listed as removed. */
-export function withNode(table: Table, node: TableNode): Table {
+export function withNode(table: Table, node: TableNode, zones = NO_ZONES): Table {
   if (hasNode(table, node.id)) return table;
-  return next({ ...table, nodes: [...table.nodes, node], removed: table.removed.filter((id) => id !== node.id) });
+  return next(assigned({ ...table, nodes: [...table.nodes, node], removed: table.removed.filter((id) => id !== node.id) }, zones));
 }
 
 /** Removes a node and lists it as removed. Returns the same table if that is already so. */
-export function withoutNode(table: Table, id: NodeId): Table {
+export function withoutNode(table: Table, id: NodeId, zones = NO_ZONES): Table {
   if (table.removed.includes(id)) return table;
-  return next({ ...table, nodes: table.nodes.filter((node) => node.id !== id), removed: [...table.removed, id] });
+  return next(assigned({ ...table, nodes: table.nodes.filter((node) => node.id !== id), removed: [...table.removed, id] }, zones));
 }
 
 /** Gives all assignments of `old` to `node`; no other assignment moves. With the same id, it only changes the address. */
-export function withReplacedNode(table: Table, old: NodeId, node: TableNode): Table {
-  if (!hasNode(table, old)) return withNode(table, node);
-  if (old !== node.id && hasNode(table, node.id)) return withoutNode(table, old);
+export function withReplacedNode(table: Table, old: NodeId, node: TableNode, zones = NO_ZONES): Table {
+  if (!hasNode(table, old)) return withNode(table, node, zones);
+  if (old !== node.id && hasNode(table, node.id)) return withoutNode(table, old, zones);
   return next({
     ...table,
     nodes: table.nodes.map((other) => (other.id === old ? node : other)),
@@ -75,8 +81,15 @@ export function withReplacedNode(table: Table, old: NodeId, node: TableNode): Ta
   });
 }
 
-export function withCopies(table: Table, copies: number): Table {
-  return copies === table.copies ? table : next({ ...table, copies });
+export function withCopies(table: Table, copies: number, zones = NO_ZONES): Table {
+  return copies === table.copies ? table : next(assigned({ ...table, copies }, zones));
+}
+
+/** Moves assignments so that they suit the zones. Returns the same table if they already do. */
+export function withZones(table: Table, zones: Zones): Table {
+  const placed = assigned(table, zones);
+  const isSame = placed.holders.every((ids, partition) => ids.every((id) => isHolder(table, partition, id)));
+  return isSame ? table : next(placed);
 }
 
 /** Positive if `one` wins, negative if `other` does, and 0 if they are the same table. */
@@ -134,16 +147,29 @@ export function decodeTable(bytes: Uint8Array): Table {
   return withHash({ version, copies, partitions, nodes, holders, removed });
 }
 
-function next({ version, copies, partitions, nodes, holders, removed }: Omit<Table, "hash">): Table {
+/** Gives each partition its holders. The former ones may include nodes that are no longer in the table. */
+function assigned(table: Omit<Table, "hash">, zones: Zones): Omit<Table, "hash"> {
+  const { copies, nodes } = table;
   assert(Number.isInteger(copies) && copies >= 1 && copies <= COPIES_MAX, "the number of copies is within its limits");
   assert(nodes.length <= TABLE_NODES_MAX, "the number of nodes is within its limit");
-  const ids = nodes.map(({ id }) => id);
+  const positions = new Map(nodes.map(({ id }, position) => [id, position]));
+  const before = table.holders.map((ids) => ids.flatMap((id) => positions.get(id) ?? []));
+  const names = nodes.map(({ id }) => zones.get(id));
+  // A zone has the number of its first node.
+  const numbers = names.map((name, position) => (name === undefined ? position : names.indexOf(name)));
+  const wanted = Math.min(copies, nodes.length);
+  const sharesZones = new Set(numbers).size < nodes.length;
+  const holders = sharesZones ? assignAcrossZones(before, numbers, wanted) : assignEvenly(before, nodes.length, wanted);
+  return { ...table, holders: holders.map((some) => some.map((position) => nodes[position]!.id)) };
+}
+
+function next({ version, copies, partitions, nodes, holders, removed }: Omit<Table, "hash">): Table {
   return withHash({
     version: version + 1,
     copies,
     partitions,
     nodes: nodes.map(({ id, address }) => ({ id, address })),
-    holders: assignPartitions(holders, ids, copies),
+    holders,
     removed: removed.slice(-REMOVED_MAX),
   });
 }

@@ -59,6 +59,8 @@ export interface RingView {
   readonly all: readonly PartitionView[];
   readonly moves: readonly MoveView[];
   readonly isLeaving: boolean;
+  /** The copies do not follow the zones yet, because more nodes are expected to get one (zones.ts). */
+  readonly waitsForZones: boolean;
 }
 
 /** `known`: the peers of this ring, including those that are down. */

@@ -1,7 +1,7 @@
 /** What a partitioned cluster reports to operators. Nodes are given by name, or by address if the name is unknown. */
 
 /** The body of GET /v1/ring. */
-export interface RingReport {
+export interface RingReport extends RingZones {
   /** The version of the layout table; 0 until the node has one. */
   readonly version: number;
   /** The wanted number of copies of each key. */
@@ -13,9 +13,28 @@ export interface RingReport {
   readonly moves: readonly RingMove[];
 }
 
+/** All fields are missing if no node has a zone. */
+export interface RingZones {
+  readonly zones?: readonly RingZone[];
+  /** Each of these counts as a zone of its own. */
+  readonly nodesWithoutZone?: readonly string[];
+  /** The copies do not follow the zones yet, because those nodes are expected to get one soon. */
+  readonly waitsForZones?: true;
+}
+
+export interface RingZone {
+  readonly name: string;
+  readonly nodes: readonly string[];
+  /** The number of partitions on its fullest node. */
+  readonly partitionsPerNode: number;
+  /** The partitions that its loss would take out: all their complete copies in reach are in this zone. */
+  readonly atRisk: readonly number[];
+}
+
 export interface RingNode {
   readonly name: string;
   readonly address: string;
+  readonly zone?: string;
   /** False if the node is down, or has not reported its copies. */
   readonly isUp: boolean;
   /** The partitions that the layout table gives it. */
@@ -57,7 +76,7 @@ export interface RingMove {
 
 /** The fields that a partitioned node adds to GET /status. They are as fresh as the last pings. */
 export interface RingStatus {
-  readonly partitions: {
+  readonly partitions: RingZones & {
     readonly total: number;
     readonly copies: number;
     readonly version: number;

@@ -14,7 +14,7 @@ import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
-import { readRingReport, writeRingReport, type RingReport } from "./ring-report.ts";
+import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
 
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
@@ -51,6 +51,8 @@ export interface Extras {
   readonly report?: NodeReport | undefined;
   /** In a ping of a partitioned node: its layout table and its copies. */
   readonly ring?: RingReport | undefined;
+  /** In a ping of a partitioned node: the zones of all nodes (lib/cluster/ring/zones.ts). */
+  readonly zones?: readonly ZoneEntry[] | undefined;
   /** In a ping: the sender runs with a primary, with these settings. */
   readonly primary?: PrimaryOptions | undefined;
   /** In its acknowledgement of a push: the highest claim that it had accepted then. */
@@ -127,6 +129,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
     read: (reader) => Array.from({ length: reader.varint(RECEIPTS_MAX) }, () => reader.fixedChars(8)),
   },
   ring: { number: 64, write: writeRingReport, read: readRingReport },
+  zones: { number: 65, write: writeZones, read: readZones },
   primary: { number: 96, write: writePrimaryOptions, read: readPrimaryOptions },
   claim: { number: 97, write: writeClaim, read: readClaim },
   report: {

@@ -50,6 +50,19 @@ export interface RingReport {
   readonly receipts: readonly string[];
 }
 
+export interface ZoneEntry {
+  /** The id of the node. */
+  readonly id: string;
+  /** "" if the node no longer has one. */
+  readonly zone: string;
+  readonly revision: number;
+}
+
+export const ZONE_BYTES_MAX = 63;
+
+/** The nodes of the largest table, and as many that are joining or leaving. */
+const ZONE_ENTRIES_MAX = 2_048;
+
 const PARTITIONS_MAX = 256;
 const COPIES_MAX = 255;
 export const RING_RECEIPTS_MAX = 1_024;
@@ -67,6 +80,23 @@ export function readRingSettings(reader: ByteReader): RingSettings {
   const settings = { origin: reader.fixedChars(8), copies: reader.varint(COPIES_MAX), revision: reader.varint(2 ** 48) };
   if (settings.copies === 0) throw malformed("a ring without copies");
   return settings;
+}
+
+export function writeZones(writer: ByteWriter, entries: readonly ZoneEntry[]): void {
+  writer.varint(entries.length);
+  for (const { id, zone, revision } of entries) {
+    writer.fixedChars(id);
+    writer.text(zone);
+    writer.varint(revision);
+  }
+}
+
+export function readZones(reader: ByteReader): ZoneEntry[] {
+  return Array.from({ length: reader.varint(ZONE_ENTRIES_MAX) }, () => ({
+    id: reader.fixedChars(8),
+    zone: reader.text(ZONE_BYTES_MAX),
+    revision: reader.varint(2 ** 48),
+  }));
 }
 
 export function writeRingReport(writer: ByteWriter, { number, partitions, layout, copies, receipts }: RingReport): void {

@@ -53,7 +53,7 @@ export class RingServers implements Servers {
   peersOf(partition: Partition): Peer[] {
     const written = this.#written.get(partition);
     const last = written !== undefined && performance.now() - written.atMs < STICKY_MS ? written.server : undefined;
-    const rankOf = (peer: Peer): number => (peer === last && !peer.isAvoided ? -1 : this.#rankOf(peer, partition));
+    const rankOf = (peer: Peer): number => (peer === last && !peer.isAvoided ? -Infinity : this.#rankNearby(peer, partition));
     return this.#peersOf(partition).sort((a, b) => rankOf(a) - rankOf(b));
   }
 
@@ -160,6 +160,15 @@ export class RingServers implements Servers {
     // Each node has its own opinion of who is slow.
     const isSlow = !this.hasPrimaries && peer !== undefined && (peer.isAvoided || peer.member.status !== "alive");
     return (isSlow ? 2 * COPIES_MAX : 0) + (at < 0 ? COPIES_MAX : at);
+  }
+
+  /** Puts a responsive holder in this node's zone before the others. Writes go there too, or the next reads would follow them away. */
+  #rankNearby(peer: Peer, partition: Partition): number {
+    const rank = this.#rankOf(peer, partition);
+    const { zones } = this.#ring;
+    const zone = zones.get(this.#selfId());
+    const isNear = !this.hasPrimaries && zone !== undefined && zones.get(peer.member.id) === zone;
+    return isNear && rank < COPIES_MAX ? rank - COPIES_MAX : rank;
   }
 
   #noteWrite(partition: Partition, server: Server): void {

@@ -93,7 +93,7 @@ export function placementOf({ store, ring }: NodeData, options: NodeOptions): St
   const isUnknown = "port" in options && options.port === 0 && options.address === undefined;
   return ring === undefined
     ? store
-    : onRing(ring.stores, { ...(isUnknown && { foundAfterMs: 0 }), ...options.ringTuning, copies: ring.copies });
+    : onRing(ring.stores, { ...(isUnknown && { foundAfterMs: 0 }), ...options.ringTuning, copies: ring.copies, zone: options.zone });
 }
 
 async function openSingleStore(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {

@@ -7,7 +7,7 @@ import { COPIES_MAX } from "../../cluster/ring/table.ts";
 import type { RingView } from "../../cluster/ring/view.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
-import type { RingReport, RingStatus } from "../../core/interface/ring-status.ts";
+import type { RingReport, RingStatus, RingZones } from "../../core/interface/ring-status.ts";
 import type { RingMode } from "../../core/partitions/partition-rows.ts";
 import type { Clock, StorageChange } from "../../core/ports.ts";
 import type { Family } from "../../runtime/metrics.ts";
@@ -18,7 +18,7 @@ import type { NodePart } from "../parts.ts";
 import { askPeer, Census, NO_ROOT, type CensusDeps } from "./census.ts";
 import { clusterRows } from "./cluster-backup.ts";
 import { PartitionCopies, type PartRequest } from "./partition-copies.ts";
-import { clusterTotals, describeRing, holdersText, shortOfCopies, type CopyTotals, type NodeCopies } from "./report.ts";
+import { clusterTotals, describeRing, holdersText, shortOfCopies, zonesOfRing, type CopyTotals, type NodeCopies } from "./report.ts";
 
 export interface RingNodeParts {
   readonly name: string;
@@ -65,7 +65,8 @@ export class RingOperations implements RingAdmin, NodePart {
   }
 
   async report(): Promise<RingReport> {
-    return this.#describe(await this.#census.take());
+    const nodes = await this.#census.take();
+    return { ...this.#describe(nodes), ...this.#zones(nodes) };
   }
 
   /** The hash of all data in the cluster. */
@@ -133,6 +134,7 @@ export class RingOperations implements RingAdmin, NodePart {
       here: stores.serving(),
       short: short.map(({ partition }) => partition),
       unavailable: short.flatMap(({ partition, complete }) => (complete === 0 ? [partition] : [])),
+      ...this.#zones(nodes),
     };
     const own = report.nodes[0]!;
     return { keys, count, hash, keysHere: own.keysHere!, partitions, moves: report.moves.filter(({ node }) => node === own.name) };
@@ -192,7 +194,13 @@ export class RingOperations implements RingAdmin, NodePart {
   }
 
   #describe(nodes: readonly NodeCopies[]): RingReport {
-    return describeRing(this.#deps.ring.table, this.#mode(), nodes);
+    return describeRing(this.#deps.ring.table, this.#mode(), nodes, this.#deps.ring.zones);
+  }
+
+  #zones(nodes: readonly NodeCopies[]): RingZones {
+    const { table, zones } = this.#deps.ring;
+    if (table === undefined || zones.size === 0) return {};
+    return { ...zonesOfRing(table, zones, nodes), ...(this.#view().waitsForZones && { waitsForZones: true }) };
   }
 
   /** This node, then the others with the copies that their last pings listed. */

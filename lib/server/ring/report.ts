@@ -1,11 +1,12 @@
 /** Compares the layout table with the copies that the nodes report: who holds what, what is moving, and what is short of copies. */
-import { partitionsOf, type NodeId, type Table } from "../../cluster/ring/table.ts";
+import { partitionsOf, type NodeId, type Table, type Zones } from "../../cluster/ring/table.ts";
 import { Digest, storeHash } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
-import type { RingCopy, RingMove, RingPartition, RingReport } from "../../core/interface/ring-status.ts";
+import type { RingCopy, RingMove, RingPartition, RingReport, RingZones } from "../../core/interface/ring-status.ts";
 import type { RingMode } from "../../core/partitions/partition-rows.ts";
 import type { CopyState } from "../../core/partitions/partition-stores.ts";
 import { allPartitions, slotsOf } from "../../core/partitions/slots.ts";
+import { describeZones } from "./zones.ts";
 
 /** One copy, as its node reports it. */
 export interface CopyTotals {
@@ -27,7 +28,7 @@ export interface NodeCopies {
 }
 
 /** `nodes`: the members, starting with this node. `mode` applies until there is a table. */
-export function describeRing(table: Table | undefined, mode: RingMode, nodes: readonly NodeCopies[]): RingReport {
+export function describeRing(table: Table | undefined, mode: RingMode, nodes: readonly NodeCopies[], zones?: Zones): RingReport {
   const all = withAssignedNodes(table, nodes);
   const copiesOf = byPartition(all, mode.partitions);
   const moves: RingMove[] = [];
@@ -56,6 +57,7 @@ export function describeRing(table: Table | undefined, mode: RingMode, nodes: re
     nodes: all.map(({ id, name, address, copies }) => ({
       name,
       address,
+      ...(zones?.has(id) === true && { zone: zones.get(id)! }),
       isUp: copies !== undefined,
       partitions: table === undefined ? [] : partitionsOf(table, id),
       keysHere: copies && sum(copies.map(({ keys }) => keys)),
@@ -63,6 +65,12 @@ export function describeRing(table: Table | undefined, mode: RingMode, nodes: re
     partitions,
     moves,
   };
+}
+
+export function zonesOfRing(table: Table, zones: Zones, nodes: readonly NodeCopies[]): RingZones {
+  const all = withAssignedNodes(table, nodes);
+  const complete = byPartition(all, table.partitions).map((found) => [...found].flatMap(([{ id }, copy]) => (isComplete(copy) ? id : [])));
+  return describeZones({ table, zones, complete, nameOf: (id) => all.find((node) => node.id === id)!.name });
 }
 
 export interface ClusterTotals {

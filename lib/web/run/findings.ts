@@ -1,6 +1,7 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
 import { clockTime, count, duration, listed, plural, size, visible } from "../format.ts";
+import { layoutFindings } from "./layout-findings.ts";
 import { primaryFindings } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
 import { isUp, findOutliers } from "./verdict.ts";
@@ -30,6 +31,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
     ...groupFindings(cluster),
     ...etcdVersions(cluster),
     ...ringFindings(cluster.nodes[0]?.status?.partitions),
+    ...layoutFindings(cluster),
     ...differences(cluster),
     ...severalValues(cluster),
   ];

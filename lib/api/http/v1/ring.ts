@@ -10,6 +10,13 @@ const state = described(
   "Only a ready copy serves clients. waiting: the holder has not begun its copy. away: it is down.",
 );
 
+const zone = v.object({
+  name: v.string(),
+  nodes: v.array(v.string()),
+  partitionsPerNode: described(v.number(), "The number of partitions on its fullest node."),
+  atRisk: described(v.array(v.number()), "The partitions whose complete copies in reach are all in this zone."),
+});
+
 const report = v.object({
   version: described(v.number(), "The version of the layout table; 0 until the node has one."),
   copies: described(v.number(), "The wanted number of copies of each key."),
@@ -18,11 +25,15 @@ const report = v.object({
     v.object({
       name: v.string(),
       address: v.string(),
+      zone: v.optional(v.string()),
       isUp: v.boolean(),
       partitions: described(v.array(v.number()), "The partitions that the layout table gives this node."),
       keysHere: v.optional(described(v.number(), "The number of keys stored on this node.")),
     }),
   ),
+  zones: v.optional(described(v.array(zone), "Missing if no node has a zone.")),
+  nodesWithoutZone: v.optional(described(v.array(v.string()), "Each of these counts as a zone of its own.")),
+  waitsForZones: v.optional(described(v.literal(true), "The copies move once these nodes have a zone too, or after five minutes.")),
   partitions: v.array(
     v.object({
       partition: v.number(),
