@@ -37,6 +37,7 @@ export const simulateCommand = createCommand({
     from: { type: "string", description: "The first seed.", valueHint: "1", default: "1" },
     seed: { type: "string", description: "Runs this seed twice and prints the transcript.", valueHint: "42" },
     ring: { type: "boolean", description: "Simulates rings, whose nodes join and leave while copies move." },
+    zones: { type: "boolean", description: "Simulates rings whose nodes have zones, with outages of whole zones." },
     primary: { type: "boolean", description: "Simulates clusters with a primary, which fails or hands over while clients work." },
     nodes: { type: "string", description: "Nodes per cluster, 1 to 9, or to 20 with --ring. Default: chosen by the seed.", valueHint: "3" },
     ops: { type: "string", description: "Client operations per run. Default: chosen by the seed.", valueHint: "100" },
@@ -56,6 +57,8 @@ export const simulateCommand = createCommand({
     ["rule", "ring"],
     ["rule", "primary"],
     ["ring", "primary"],
+    ["rule", "zones"],
+    ["zones", "primary"],
     ["rule", "faults"],
   ],
   examples: [
@@ -72,9 +75,9 @@ export const simulateCommand = createCommand({
       const [from, count] = values.seed === undefined ? [values.from, values.seeds ?? String(SCHEDULES)] : [values.seed, "1"];
       return judgeRule(values.rule, integer("from", from, 0, SEED_MAX), integer("seeds", count, 1, 1_000_000), stdout);
     }
-    const isRing = values.ring === true;
+    const isRing = values.ring === true || values.zones === true;
     const limits: PlanLimits = {
-      ring: isRing,
+      ring: values.zones === true ? "zones" : isRing,
       primary: values.primary,
       nodes: values.nodes === undefined ? undefined : integer("nodes", values.nodes, 1, isRing ? 20 : 9),
       operations: values.ops === undefined ? undefined : integer("ops", values.ops, 0, 10_000),
@@ -120,7 +123,8 @@ async function showFailure(plan: Plan, outcome: Outcome, shrinks: boolean, stdou
   if (shrinks) stdout.write(`shrunk from ${from} to ${to}\n`);
   stdout.write(`${["", ...linesOf(smallest), "", ...transcript, ""].join("\n")}\n`);
   stdout.write(`seed ${plan.seed} violates a guarantee: ${failure?.check}: ${failure?.detail}\n`);
-  stdout.write(`full transcript: ${modeOf(plan) === "full-copy" ? "" : `--${modeOf(plan)} `}--seed ${plan.seed}\n`);
+  const mode = plan.ring?.zonesAfterMs === undefined ? modeOf(plan) : "zones";
+  stdout.write(`full transcript: ${mode === "full-copy" ? "" : `--${mode} `}--seed ${plan.seed}\n`);
   return EXIT.checkFailed;
 }
 
@@ -152,7 +156,7 @@ function linesOf({ seed, nodes, settings, ring, operations, faults, endMs }: Pla
   const limits = Object.entries({ ...ring, ...settings }).map(([name, value]) => `${name} ${value}`);
   return [
     `seed ${seed}: ${endMs / 1000} s of virtual time; ${limits.join(", ")}`,
-    ...nodes.map(({ name, peers }) => `node ${name}, peers: ${peers.filter((peer) => peer !== name).join(" ") || "none"}`),
+    ...nodes.map(({ name, peers, zone }) => `node ${name}${zone === undefined ? "" : ` in zone ${zone.name}`}, peers: ${peers.filter((peer) => peer !== name).join(" ") || "none"}`),
     ...faults.map((fault) => `fault ${formatFault(fault)}`),
     ...operations.map((operation) => `client ${formatOperation(operation)}`),
   ];

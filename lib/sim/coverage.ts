@@ -58,6 +58,8 @@ const ROLES = [
 export type Mode = "full-copy" | "ring" | "primary";
 
 export type Covered =
+  | "zone-outage"
+  | "zone-outage-survived"
   | (typeof ROLES)[number]
   | (typeof MOVES)[number]
   | (typeof FAULTS)[number]

@@ -28,6 +28,8 @@ export interface PlannedNode {
   readonly startMs: number;
   /** It names its peers with `--join`. */
   readonly joins?: boolean;
+  /** Its `--zone`, at each start from this time on. */
+  readonly zone?: { readonly name: string; readonly fromMs: number };
 }
 
 export interface PlannedRing {
@@ -35,8 +37,10 @@ export interface PlannedRing {
   readonly partitions: number;
   /** Often so low that a crash or a new table meets a half-dropped copy. */
   readonly dropRowsMax: number;
-  /** As in `RingOptions`. */
+  /** These are as in `RingOptions`, but by default no node counts as idle. */
   readonly moveRest?: number;
+  readonly idleBelow?: number;
+  readonly zonesAfterMs?: number;
 }
 
 export interface PlannedPrimary {
@@ -176,6 +180,8 @@ export type PlannedFault =
       readonly afterMs: number;
       readonly downMs: number;
     }
+  /** All nodes of the zone crash, or are cut off from the other nodes. */
+  | { readonly kind: "zone-outage"; readonly atMs: number; readonly untilMs: number; readonly zone: string; readonly how: "crash" | "cut" }
   | { readonly kind: "set-copies"; readonly atMs: number; readonly node: string; readonly copies: number }
   /** A peer claims to have seen dots that this node never issued, as a running copy of its data would. */
   | { readonly kind: "forged"; readonly atMs: number; readonly node: string };

@@ -98,7 +98,7 @@ export async function run(world: World, untilMs: number): Promise<void> {
 async function converge(world: World, machines: readonly Machine[]): Promise<number> {
   const healedMs = world.events.nowMs;
   const isRing = world.plan.ring !== undefined;
-  const whyDifferent = () => (isRing ? whyUnsettled(machines) : areEqual(machines) ? undefined : "the nodes still differ");
+  const whyDifferent = () => (isRing ? whyUnsettled(world, machines) : areEqual(machines) ? undefined : "the nodes still differ");
   let rounds = 0;
   for (let round = 1; round <= ROUNDS_END && world.failure === undefined; round++) {
     // Damage that occurred during a scrub needs another scrub.

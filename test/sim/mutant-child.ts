@@ -15,7 +15,7 @@ export interface Search {
   readonly from: number;
   readonly count: number;
   readonly faults: readonly FaultName[] | undefined;
-  readonly ring?: boolean | undefined;
+  readonly ring?: boolean | "zones" | undefined;
   readonly primary?: boolean | undefined;
   readonly laws?: boolean | undefined;
 }
@@ -32,7 +32,7 @@ async function search({ bug, from, count, faults, ring, primary, laws }: Search)
   onSeed(0);
   if (laws === true) return report(await checkLaws(from, Math.min(count, LAW_SEEDS_MAX)));
   // Four nodes are enough for every move, and keep a run short.
-  const limits = ring === true ? { faults, ring, nodes: 4 } : { faults, primary };
+  const limits = ring !== undefined ? { faults, ring, nodes: 4 } : { faults, primary };
   const { seeds, failed } = await runSeeds({ from, count, limits, onSeed });
   // Deferred, so that a pending unhandled rejection is reported first.
   setImmediate(report, { seeds, seed: failed?.plan.seed, check: failed?.outcome.failure?.check, detail: failed?.outcome.failure?.detail });

@@ -9,6 +9,7 @@ import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
+import { ZONE_MUTANTS } from "./mutants-of-zones.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
 import { PEER_MUTANTS } from "./mutants-of-peers.ts";
 import { PRIMARY_MUTANTS } from "./mutants-of-primary.ts";
@@ -345,7 +346,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REVERSE_POLL_MUTANTS,
   ...PEER_MUTANTS,
   ...LEAVING_MUTANTS,
-  ...MOVING_MUTANTS,
+  ...MOVING_MUTANTS, ...ZONE_MUTANTS,
   ...PRIMARY_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,

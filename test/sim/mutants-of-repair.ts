@@ -8,8 +8,8 @@ export interface Mutant {
   readonly replace: string;
   /** Restricts the simulation to the faults that expose the bug, to save time. Default: all faults. */
   readonly faults?: readonly FaultName[];
-  /** The bug shows only in rings. */
-  readonly ring?: boolean;
+  /** The bug shows only in rings, or only in those with zones. */
+  readonly ring?: true | "zones";
   /** The bug shows only with a primary. */
   readonly primary?: boolean;
   /** The bug is sought with the laws of test/core/collections/schedule-laws.ts instead of the simulator. */

@@ -10,6 +10,12 @@ test("a sample of rings passes all checks while copies move", async (t) => {
   for (const name of ["filled", "closed", "dropped-copy", "split-batch"] as const) t.true(coverage.of(name) > 0, name);
 });
 
+test("a sample of rings with zones passes all checks while whole zones fail", async (t) => {
+  const { failed, coverage } = await runSeeds({ from: 1, count: 8, limits: { ring: "zones", nodes: 4 } });
+  t.is(failed?.outcome.failure, undefined);
+  for (const name of ["zone-outage", "zone-outage-survived", "dropped-copy"] as const) t.true(coverage.of(name) > 0, name);
+});
+
 test("the same seed gives the same ring", async (t) => {
   const plan = generatePlan(2, { ring: true, nodes: 3 });
   t.deepEqual((await simulate(plan, { transcript: true })).transcript, (await simulate(plan, { transcript: true })).transcript);

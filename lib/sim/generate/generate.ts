@@ -12,6 +12,7 @@ import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { generateFailures } from "./primary.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
+import { withPlannedZones } from "./zones.ts";
 import { Prng } from "../prng.ts";
 
 export interface PlanLimits {
@@ -21,13 +22,14 @@ export interface PlanLimits {
   readonly operations?: number | undefined;
   /** Restricts the faults to these. Each seed still chooses a non-empty subset. */
   readonly faults?: readonly FaultName[] | undefined;
-  /** The nodes run with `--copies`. */
-  readonly ring?: boolean | undefined;
+  /** The nodes run with `--copies`. With "zones" they also have `--zone`, and whole zones fail. */
+  readonly ring?: boolean | "zones" | undefined;
   /** The nodes run with `--primary`. */
   readonly primary?: boolean | undefined;
 }
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
+  if (limits.ring === "zones") return withPlannedZones(generateRingPlan(seed, limits));
   if (limits.ring === true) return generateRingPlan(seed, limits);
   if (limits.primary === true) return generatePrimaryPlan(seed, limits);
   const prng = new Prng(`plan ${seed}`);

@@ -13,7 +13,7 @@ import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 
 /** What is not settled yet; undefined if the ring has converged. */
-export function whyUnsettled(machines: readonly Machine[]): string | undefined {
+export function whyUnsettled(world: World, machines: readonly Machine[]): string | undefined {
   const busy = machines.find((machine) => !machine.isRunning || !machine.disk.isIdle || ringAt(machine).stores.pendingRows > 0);
   if (busy !== undefined) return `${busy.name} is down or still writing`;
   const first = ringAt(machines[0]!);
@@ -23,6 +23,9 @@ export function whyUnsettled(machines: readonly Machine[]): string | undefined {
   if (other !== undefined) return `${other.name} and ${machines[0]!.name} have different tables`;
   const listsAll = table.nodes.length === machines.length && table.nodes.every(({ id }) => machines.some((machine) => machine.id === id));
   if (!listsAll) return `the table's ${table.nodes.length} nodes are not the ${machines.length} that run`;
+  if (machines.some((machine) => ringAt(machine).view(machine.running!.clock.now()).waitsForZones)) return "a node waits for more zones";
+  const misplaced = machines.map((machine) => world.zones.whyUnsettled(ringAt(machine))).find((why) => why !== undefined);
+  if (misplaced !== undefined) return misplaced;
   for (const partition of allPartitions(table.partitions)) {
     const holders = holdersOf(machines, table, partition);
     for (const machine of machines) {
@@ -68,6 +71,13 @@ export function operateRing(world: World, machines: readonly Machine[]): void {
   world.coverage.count("declared-lost");
   for (const partition of lost) world.moves.declaredLost.add(partition);
   for (const machine of running) machine.operate({ type: "declare-lost", partitions: lost });
+}
+
+/** Call this just before the nodes of a zone fail. */
+export function checkZoneOutage(world: World, machines: readonly Machine[], zone: string): void {
+  if (whyUnsettled(world, machines) !== undefined) return;
+  const survivors = machines.filter(({ name }) => world.zones.zoneOf(name) !== zone);
+  world.zones.checkOutage(zone, ringAt(machines[0]!).table!, survivors.map(ringAt));
 }
 
 function holdersOf(machines: readonly Machine[], table: Table, partition: Partition): Machine[] {

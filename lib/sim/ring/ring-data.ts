@@ -18,13 +18,14 @@ import type { World } from "../world/world.ts";
 export async function openRingData(world: World, ring: PlannedRing, storage: Storage, options: StoreOptions): Promise<NodeData> {
   const { stores, rebuilt, healed } = await openPartitions(storage, options, ring.partitions, ring.copies);
   return {
-    forReplica: onRing(stores, { copies: ring.copies, dropRowsMax: ring.dropRowsMax, moveRest: ring.moveRest }),
+    forReplica: onRing(stores, { idleBelow: 0, ...ring, zone: world.zones.onStart(options.name) }),
     partitions: stores,
     count: stores.durableTotals().count,
     rebuilt: [...rebuilt.values()][0],
     healed: [...healed.values()][0],
     observe(replica, clock) {
       world.moves.watch(options.name, replica, ringOf(replica)!);
+      world.zones.watch(options.name, replica, ringOf(replica)!);
       return new RingObserver(world, options.name, clock, stores, replica);
     },
   };

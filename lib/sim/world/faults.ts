@@ -3,6 +3,7 @@ import { ringOf } from "../../cluster/ring/ring.ts";
 import { Context } from "../../core/data/context.ts";
 import { allPartitions } from "../../core/partitions/slots.ts";
 import { haveFormedSeparately } from "../checks/peers.ts";
+import { checkZoneOutage } from "../ring/convergence.ts";
 import type { Machine } from "./machine.ts";
 import type { Network } from "./network.ts";
 import { formatFault, type PlannedFailure, type PlannedFault } from "../plan.ts";
@@ -42,6 +43,7 @@ export class Faults {
     // The network applies this fault from the start (network.ts).
     if (fault.kind === "one-side") return;
     if (fault.kind === "crash-in-move") return void this.#armed.add(fault);
+    if (fault.kind === "zone-outage") return this.#failZone(fault);
     if (!("node" in fault)) {
       this.#network.begin(fault);
       events.at(fault.untilMs, () => this.#network.end(fault));
@@ -127,6 +129,18 @@ export class Faults {
         }
       });
     }
+  }
+
+  #failZone({ atMs, untilMs, zone, how }: Extract<PlannedFault, { readonly kind: "zone-outage" }>): void {
+    const names = [...this.#machines.keys()];
+    const inside = names.filter((name) => this.#world.zones.zoneOf(name) === zone);
+    if (inside.length === 0) return;
+    this.#world.coverage.count("zone-outage");
+    checkZoneOutage(this.#world, [...this.#machines.values()], zone);
+    if (how === "crash") return inside.forEach((node) => this.perform({ kind: "restart", atMs, node, downMs: untilMs - atMs, disk: "kept" }));
+    const outside = names.filter((name) => !inside.includes(name));
+    const links = inside.flatMap((one) => outside.flatMap((other) => [[one, other] as const, [other, one] as const]));
+    this.perform({ kind: "cut", shape: "split", atMs, untilMs, links });
   }
 
   #changeRing(machine: Machine, fault: Extract<PlannedFault, { readonly kind: "retire" | "set-copies" }>): void {

@@ -12,6 +12,7 @@ import { StreamChecks } from "../checks/streams.ts";
 import { losesFolder, type Plan } from "../plan.ts";
 import { Prng } from "../prng.ts";
 import { MoveChecks } from "../ring/moves.ts";
+import { ZoneChecks } from "../ring/zones.ts";
 
 /** A violated invariant. The shrinker treats two failures as the same if their `check` is equal. */
 export interface Failure {
@@ -30,6 +31,7 @@ export class World {
   readonly lifetimes: Lifetimes;
   readonly leaves: Leaves = new Leaves(this);
   readonly moves: MoveChecks = new MoveChecks(this);
+  readonly zones: ZoneChecks = new ZoneChecks(this);
   readonly streams: StreamChecks = new StreamChecks(this);
   readonly disks = new Map<string, Disk>();
   /** The current addresses of machines that have moved. */

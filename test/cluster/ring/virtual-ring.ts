@@ -115,7 +115,7 @@ export class VirtualRing {
   async until(what: string, isReached: () => boolean, stepMs = 1): Promise<void> {
     const endMs = this.world.events.nowMs + PATIENCE_MS;
     while (!isReached()) {
-      if (this.world.events.nowMs >= endMs) assert.fail(`waited in vain for ${what}; ${whyUnsettled(this.running)}`);
+      if (this.world.events.nowMs >= endMs) assert.fail(`waited in vain for ${what}; ${whyUnsettled(this.world, this.running)}`);
       await this.pass(stepMs);
     }
   }
@@ -131,7 +131,7 @@ export class VirtualRing {
 
   /** Waits until the running nodes have converged, and checks their data against all writes so far. */
   async settle(): Promise<void> {
-    await this.until("the ring to settle", () => whyUnsettled(this.running) === undefined, 100);
+    await this.until("the ring to settle", () => whyUnsettled(this.world, this.running) === undefined, 100);
     checkRing(this.world, this.running);
     await this.pass(200);
   }
