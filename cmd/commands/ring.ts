@@ -1,7 +1,7 @@
 /** `concord ring`: shows who holds which partitions, changes the number of copies, and declares partitions lost. */
 import type { RingMove, RingPartition, RingReport } from "../../lib/core/interface/ring-status.ts";
 import { rangesText } from "../../lib/web/format.ts";
-import { zoneFindings } from "../../lib/web/run/layout-findings.ts";
+import { stuckMoves, zoneFindings } from "../../lib/web/run/layout-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
@@ -86,15 +86,14 @@ export function renderRing(report: RingReport, showsAll: boolean, output: Output
   ];
   if (showsAll) lines.push(...section([["PARTITION", "SLOTS", "KEYS", "COPIES"], ...partitions.map(partitionCells)]));
   // The moves that are copying come first.
-  const sorted = [...moves].sort(
-    (one, other) => Number(other.way === "in") - Number(one.way === "in") || (other.values ?? 0) - (one.values ?? 0),
-  );
+  const rankOf = ({ way, stuck }: RingMove): number => (stuck === undefined ? 0 : 2) + (way === "in" ? 0 : 1);
+  const sorted = [...moves].sort((one, other) => rankOf(one) - rankOf(other) || (other.values ?? 0) - (one.values ?? 0));
   const shown = showsAll ? sorted : sorted.slice(0, MOVES_SHOWN);
   if (moves.length > 0) lines.push(...section([["PARTITION", "MOVE", "PROGRESS"], ...shown.map(moveCells)]));
   if (shown.length < moves.length) lines.push(`and ${moves.length - shown.length} more; --all lists them`);
   lines.push("", movesText(moves));
   for (const [isBad, text] of shortages(report)) lines.push(paint(isBad ? "red" : "yellow", text));
-  for (const { what, isBad, text } of zoneFindings(report)) lines.push(paint(isBad ? "red" : "yellow", printable(`${what}. ${text}`)));
+  for (const { what, isBad, text } of [...stuckMoves(moves), ...zoneFindings(report)]) lines.push(paint(isBad ? "red" : "yellow", printable(`${what}. ${text}`)));
   return `${lines.join("\n")}\n`;
 }
 
@@ -111,7 +110,8 @@ const GIVING_UP: Readonly<Partial<Record<RingMove["state"], string>>> = {
   dropping: "removing its rows",
 };
 
-function moveCells({ partition, node, way, state, values = 0, valuesExpected }: RingMove): string[] {
+function moveCells({ partition, node, way, state, values = 0, valuesExpected, stuck }: RingMove): string[] {
+  if (stuck !== undefined) return [String(partition), `${way === "in" ? "to" : "off"} ${printable(node)}`, `stuck: ${printable(stuck)}`];
   if (way === "out") return [String(partition), `off ${printable(node)}`, GIVING_UP[state] ?? "waits for the holders' receipts"];
   const progress = valuesExpected === undefined ? "no complete copy is in reach" : `${values} of ${counted(valuesExpected, "value")}`;
   return [String(partition), `to ${printable(node)}`, progress];

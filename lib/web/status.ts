@@ -2,6 +2,7 @@
 export interface NodeReport {
   /** Only on a partitioned node. */
   readonly partitions?: PartitionsReport;
+  readonly moves?: readonly MoveReport[];
   readonly name: string;
   readonly address: string;
   readonly hash: string;
@@ -139,6 +140,13 @@ export interface Cluster {
 /** Falls back to the address, because a node that has never responded has no known name. */
 export function nameOf({ name, address }: Pick<ClusterNode, "name" | "address">): string {
   return name === "" ? address : name;
+}
+
+export interface MoveReport {
+  readonly partition: number;
+  readonly way: "in" | "out";
+  /** Why it makes no progress. */
+  readonly stuck?: string;
 }
 
 /** All fields are missing if no node has a zone. */

@@ -42,6 +42,7 @@ export function singleStore(store: Store, storage: Storage): KvStores {
 
 export function partitionedStores(stores: PartitionStores): KvStores {
   const servingPartitionOf = (key: EntryKey): Partition => {
+    stores.clientRequests++;
     const partition = stores.partitionOf(key);
     if (stores.isServing(partition)) return partition;
     throw elsewhere(`the key ${JSON.stringify(keyFromBytes(ownerOf(key)))} is in partition ${partition}, which`);
@@ -58,7 +59,10 @@ export function partitionedStores(stores: PartitionStores): KvStores {
     storeOf: (key) => stores.get(servingPartitionOf(key))!,
     readerOf: (key) => stores.storageOf(servingPartitionOf(key)),
     serving: (partitions) => chosen(partitions).map((partition) => stores.get(partition)!),
-    merged: (partitions) => new MergedReader(chosen(partitions).map((partition) => stores.storageOf(partition))),
+    merged(partitions) {
+      stores.clientRequests++;
+      return new MergedReader(chosen(partitions).map((partition) => stores.storageOf(partition)));
+    },
     totals: (partitions) => stores.durableTotals(chosen(partitions)),
   };
 }

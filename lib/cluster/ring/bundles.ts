@@ -88,6 +88,8 @@ export class Bundles {
         parts.push({ partition, message: message?.kind === "push" ? refusalOf(message) : undefined });
         continue;
       }
+      // A client of another node may be waiting for these.
+      if (message.kind === "push" || message.kind === "read-request") this.#copies.stores.clientRequests++;
       for (const output of this.#copies.run(copy, now, () => copy.onMessage(message, from, now), from)) {
         if (output.type !== "reply") outputs.push(output);
         else parts.push({ partition, message: output.message as CopyMessage, isComplete: isComplete(state) });

@@ -17,6 +17,8 @@ export interface RingPeer {
   readonly copies: readonly (CopyReport | undefined)[];
   /** The hash of the peer's member list; undefined while it waits for a configured peer. */
   readonly settledMembers: string | undefined;
+  /** It has next to no clients (pace.ts). */
+  readonly isIdle: boolean;
 }
 
 export class RingPeers {
@@ -38,13 +40,17 @@ export class RingPeers {
     return peer?.instance === member?.instance ? peer : undefined;
   }
 
+  at(address: string): RingPeer | undefined {
+    return this.of(this.#membership.find(address));
+  }
+
   /** Returns undefined if a later report has already arrived. */
   receive(member: ClusterMember, { instance, address, extras }: Ping, report: RingReport): RingPeer | undefined {
     if ((this.of(member)?.report.number ?? -1) > report.number) return undefined;
     const copies: CopyReport[] = [];
     for (const copy of report.copies) copies[copy.partition] = copy;
     const settledMembers = extras?.cluster?.isWaiting === false ? extras.members?.hash : undefined;
-    const peer = { member, id: extras?.id ?? "", instance, address, report, copies, settledMembers };
+    const peer = { member, id: extras?.id ?? "", instance, address, report, copies, settledMembers, isIdle: extras?.isIdle === true };
     this.#byMember.set(member, peer);
     return peer;
   }

@@ -11,16 +11,12 @@ import { NO_FIGURES, type PullFigures } from "../repair/pull-counts.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Copies, RingCopy } from "./copies.ts";
 import { hintFrom } from "./moves.ts";
+import type { Pace } from "./pace.ts";
 import { isReady, type RingPeer } from "./peers.ts";
 
 export interface RepairsOptions {
   readonly pingEveryMs: number;
-  /** After each page that fills a copy, the repair rests for this multiple of the time that the page took. */
-  readonly moveRest: number;
 }
-
-/** Far below the timeout of a request, which runs meanwhile. */
-const REST_MS_MAX = 500;
 
 const STALL_REPORT_EVERY_MS = 600_000;
 
@@ -35,6 +31,7 @@ export class Repairs {
   endedCount = 0;
   readonly #copies: Copies;
   readonly #options: RepairsOptions;
+  readonly #pace: Pace;
   readonly #alarm: Alarm;
   #last: RingCopy | undefined;
   /** By peer. Undefined while its first repair is running. */
@@ -44,9 +41,10 @@ export class Repairs {
   #resting: { readonly request: Output; readonly untilMs: number } | undefined;
   #stallReportedMs = -Infinity;
 
-  constructor(copies: Copies, options: RepairsOptions, alarm: Alarm) {
+  constructor(copies: Copies, options: RepairsOptions, pace: Pace, alarm: Alarm) {
     this.#copies = copies;
     this.#options = options;
+    this.#pace = pace;
     this.#alarm = alarm;
   }
 
@@ -107,7 +105,7 @@ export class Repairs {
     this.#resting = undefined;
     this.#requestMs = undefined;
     const after = this.#last?.partition ?? -1;
-    const waiting = this.#copies.all.filter(({ puller }) => puller.scheduledCount > 0);
+    const waiting = this.#copies.all.filter((copy) => copy.puller.scheduledCount > 0 && this.#mayRepair(copy));
     const outputs: Output[] = [];
     for (const copy of [
       ...waiting.filter(({ partition }) => partition > after),
@@ -126,13 +124,10 @@ export class Repairs {
     return outputs;
   }
 
-  /**
-   * Returns the outputs to send in place of the running repair's next request. The rest follows the time that a page takes, so a move
-   * slows down when either node is busy.
-   */
+  /** Returns the outputs to send in place of the running repair's next request. */
   pace(copy: RingCopy, request: Output, now: Now): Output[] {
     const tookMs = now.monotonicMs - (this.#requestMs ?? now.monotonicMs);
-    const restMs = this.#copies.stateOf(copy) === "filling" ? Math.min(REST_MS_MAX, this.#options.moveRest * tookMs) : 0;
+    const restMs = this.#copies.stateOf(copy) === "filling" ? this.#pace.restMs(copy.puller.activePeer!, tookMs) : 0;
     this.#resting = { request, untilMs: now.monotonicMs + restMs };
     return this.#endRest(now);
   }
@@ -152,6 +147,11 @@ export class Repairs {
     if (this.#sums.has(event.peer)) return false;
     this.#sums.set(event.peer, undefined);
     return true;
+  }
+
+  /** Filling a copy on a full disk would fetch all its values, only to refuse them. */
+  #mayRepair(copy: RingCopy): boolean {
+    return !this.#pace.waitsForSpace || this.#copies.stateOf(copy) !== "filling";
   }
 
   #endRest(now: Now): Output[] {

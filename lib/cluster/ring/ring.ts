@@ -15,7 +15,6 @@ import { RING_RECEIPTS_MAX, type RingReport } from "../../core/wire/ring-report.
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import { refusedOf } from "../repair/puller.ts";
-import type { CopyDeps } from "../replica/copy.ts";
 import { LEAVE_TIMEOUT_MS } from "../replica/leave.ts";
 import { withPingExtras } from "../replica/ping-extras.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan } from "../replica/placement.ts";
@@ -28,6 +27,7 @@ import { foundRing, isConverted, whyNotFounding } from "./founding.ts";
 import { Layout } from "./layout.ts";
 import { RingLeave } from "./leave.ts";
 import { Moves } from "./moves.ts";
+import { copyDepsOf, Pace, type PaceOptions } from "./pace.ts";
 import { isReady, RingPeers, type RingPeer } from "./peers.ts";
 import { Repairs } from "./repairs.ts";
 import { Requests } from "./requests.ts";
@@ -37,28 +37,15 @@ import { COPIES_MAX, hasNode, withoutNode, type Table, type Zones } from "./tabl
 import { viewMove, viewPartition, type PartitionView, type RingView } from "./view.ts";
 import type { ZoneOptions } from "./zones.ts";
 
-export interface RingOptions extends ZoneOptions {
+export interface RingOptions extends ZoneOptions, PaceOptions {
   /** The number of copies of a new ring. If it differs from the last start's, it also changes that of an existing ring. */
   readonly copies: number;
   /** How long a node without a table waits before it founds a ring (founding.ts). */
   readonly foundAfterMs?: number | undefined;
-  /** After each page that fills a copy, the move rests for this multiple of the time that the page took. */
-  readonly moveRest?: number | undefined;
-  /** The rows of a dropped copy that are removed in one batch. */
-  readonly dropRowsMax?: number | undefined;
 }
 
 /** Two of the pings that a ring sends to an absent holder. */
 const FOUND_AFTER_MS = 2_000;
-
-/** Leaves three quarters of the time to clients. */
-const MOVE_REST = 3;
-
-/** The pace of dropping. Removals that come faster than checkpoints absorb them would make the clients' writes wait. */
-const [DROP_PAUSE_MS_MIN, DROP_ROWS_PER_MS] = [4, 16];
-
-/** A move runs for minutes beside the clients, so its steps are shorter than those of an unpartitioned repair: about a millisecond. */
-const [PAGE_BYTES_MAX, STEP_ENTRIES_MAX, ANSWER_STEP_MAX] = [256 * 1024, 96, 256];
 
 /** The data of a partitioned node, for the constructor of `Replica`. */
 export function onRing(stores: PartitionStores, options: RingOptions): PlacementPlan {
@@ -83,7 +70,7 @@ export class Ring implements Placement {
   readonly reader: StorageReader;
   readonly scrubber: Scrubs;
   readonly #copies: Copies;
-  readonly #options: RingOptions;
+  readonly #pace: Pace;
   readonly #node: PlacementDeps;
   readonly #alarm = new Alarm();
   readonly #layout: Layout;
@@ -110,22 +97,21 @@ export class Ring implements Placement {
   /** The copies whose sweep is due. */
   #unswept: RingCopy[] = [];
   #isDropping = false;
-  #nextDropMs = -Infinity;
 
   constructor(stores: PartitionStores, options: RingOptions, node: PlacementDeps, now: Now) {
     this.stores = this.data = stores;
     this.reader = stores.reader;
-    this.#options = options;
     this.#node = node;
     this.#foundAtMs = now.monotonicMs + (options.foundAfterMs ?? FOUND_AFTER_MS);
     this.#layout = new Layout(stores, options);
     this.#peers = new RingPeers(node.membership);
+    this.#pace = new Pace(stores, this.#peers, this.#alarm, options);
     this.#editor = new TableEditor(node, this.#layout.zoneList);
     const deps = copyDepsOf(node, () => this.#repairs.isTurnOffered);
     this.#copies = new Copies(stores, deps, (copy, output, into, at) => this.#onOutput(copy, output, into, at), now);
     this.#moves = new Moves(this.#copies, this.#layout, node.self);
     this.#bundles = new Bundles(node, this.#copies, this.#layout, this.#alarm);
-    this.#repairs = new Repairs(this.#copies, { ...node.options, moveRest: options.moveRest ?? MOVE_REST }, this.#alarm);
+    this.#repairs = new Repairs(this.#copies, node.options, this.#pace, this.#alarm);
     this.#comparisons = new Comparisons(this.#copies);
     this.#requests = new Requests(this.#copies);
     this.scrubber = new Scrubs(this.#copies, now);
@@ -150,6 +136,11 @@ export class Ring implements Placement {
 
   get zones(): Zones {
     return this.#layout.zoneList.zones;
+  }
+
+  /** The copies that are filling make no progress, because the disk is full. */
+  get lacksSpace(): boolean {
+    return this.#pace.lacksSpace;
   }
 
   /** The peers that serve the partition now, best first: responsive before slow, holders before sources, then in the order of the table. */
@@ -253,6 +244,7 @@ export class Ring implements Placement {
     switch (input.type) {
       case "write":
         this.#isClientStep = true;
+        this.stores.clientRequests += input.operations.length;
         return this.#requests.write(input, now);
       case "read":
       case "holders":
@@ -303,7 +295,8 @@ export class Ring implements Placement {
     this.#isUnsettled = true;
     this.#peers.prune();
     this.#bundles.onTick(now);
-    if (this.table === undefined) this.#announcer.renew();
+    const isPaceNews = this.#pace.onTick();
+    if (isPaceNews || this.table === undefined) this.#announcer.renew();
     const outputs = this.#copies.runEach(now, (copy) => [...copy.onTick(now), ...copy.scrubber.onTick()]);
     outputs.push(...this.#copies.runEach(now, (copy) => copy.reads.onTick(now)), ...this.scrubber.step(now), ...this.#pingAbsent(now));
     if (this.#unswept.length === 0) this.#unswept = this.#copies.all;
@@ -319,20 +312,16 @@ export class Ring implements Placement {
         copies: this.#copies.report(),
         receipts: this.#copies.all.flatMap(({ puller }) => puller.receipts.issued).slice(0, RING_RECEIPTS_MAX),
       };
-      const theirs = output.type === "reply" ? this.#pinger : this.#peers.of(this.#node.membership.find(output.to))?.report;
+      const theirs = output.type === "reply" ? this.#pinger : this.#peers.at(output.to)?.report;
       const { entries: zones } = this.#layout.zoneList;
-      return { ring: { ...shared, layout: this.#layout.report(theirs?.layout) }, ...(zones.length > 0 && { zones }) };
+      const ring = { ...shared, layout: this.#layout.report(theirs?.layout) };
+      return { ring, ...(zones.length > 0 && { zones }), ...(this.#pace.isIdle && { isIdle: true }) };
     });
   }
 
   endBatch(now: Now): Output[] {
     const outputs = this.#bundles.flush(now);
-    if (!this.#isDropping) return outputs;
-    if (now.monotonicMs >= this.#nextDropMs) {
-      this.stores.dropSlice(this.#options.dropRowsMax);
-      this.#nextDropMs = now.monotonicMs + Math.max(DROP_PAUSE_MS_MIN, this.stores.pendingRows / DROP_ROWS_PER_MS);
-    }
-    return [...outputs, ...this.#alarm.at(this.#nextDropMs, now)];
+    return this.#isDropping ? [...outputs, ...this.#pace.dropSome(now)] : outputs;
   }
 
   /** The pinger compares no summaries in a ring; `onPing` compares the copies. */
@@ -426,6 +415,9 @@ export class Ring implements Placement {
       case "repair-started":
       case "repair-stalled":
         return this.#repairs.onEvent(event, now) ? [output] : [];
+      case "refused":
+        if (event.reason === "no-room" && this.#copies.stateOf(copy) === "filling") this.#pace.onNoRoom();
+        return [output];
       case "compared":
         this.#comparisons.onCompared(event.comparison);
         return [];
@@ -564,15 +556,4 @@ export class Ring implements Placement {
     }
     return [];
   }
-}
-
-function copyDepsOf(node: PlacementDeps, mayStart: () => boolean): CopyDeps {
-  const { answerBytesMax, stepEntriesMax, answerStepMax } = node.options;
-  const steps = {
-    answerBytesMax: Math.min(answerBytesMax, PAGE_BYTES_MAX),
-    stepEntriesMax: Math.min(stepEntriesMax, STEP_ENTRIES_MAX),
-    answerStepMax: Math.min(answerStepMax, ANSWER_STEP_MAX),
-  };
-  // The pushes are paced per bundle (bundles.ts).
-  return { ...node, options: { ...node.options, ...steps, pushEveryMs: 0, mayStart } };
 }

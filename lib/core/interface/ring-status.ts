@@ -72,6 +72,8 @@ export interface RingMove {
   /** For a move in: the values that have arrived, and those of a complete copy, if one is in reach. */
   readonly values?: number;
   readonly valuesExpected?: number | undefined;
+  /** Why the move makes no progress. */
+  readonly stuck?: string;
 }
 
 /** The fields that a partitioned node adds to GET /status. They are as fresh as the last pings. */

@@ -69,6 +69,8 @@ export class PartitionStores {
   readonly storage: Storage;
   /** The durable rows of all partitions, for checking the free space. */
   readonly reader: StorageReader & Bounded;
+  /** Counts roughly how often clients have used the copies. Moves yield to them. */
+  clientRequests = 0;
   readonly #views: readonly PrefixedStorage[];
   readonly #copies: (Copy | undefined)[];
   readonly #firstCopies: number;

@@ -53,6 +53,8 @@ export interface Extras {
   readonly ring?: RingReport | undefined;
   /** In a ping of a partitioned node: the zones of all nodes (lib/cluster/ring/zones.ts). */
   readonly zones?: readonly ZoneEntry[] | undefined;
+  /** In a ping of a partitioned node: it has next to no clients, so moves need not yield (lib/cluster/ring/pace.ts). */
+  readonly isIdle?: boolean | undefined;
   /** In a ping: the sender runs with a primary, with these settings. */
   readonly primary?: PrimaryOptions | undefined;
   /** In its acknowledgement of a push: the highest claim that it had accepted then. */
@@ -130,6 +132,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   },
   ring: { number: 64, write: writeRingReport, read: readRingReport },
   zones: { number: 65, write: writeZones, read: readZones },
+  isIdle: { number: 66, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   primary: { number: 96, write: writePrimaryOptions, read: readPrimaryOptions },
   claim: { number: 97, write: writeClaim, read: readClaim },
   report: {

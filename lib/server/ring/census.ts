@@ -10,6 +10,7 @@ export interface CensusDeps {
   readonly name: string;
   readonly address: string;
   readonly stores: PartitionStores;
+  readonly ring: { readonly lacksSpace: boolean };
   readonly replica: Pick<Replica, "membership" | "self">;
   readonly links: Pick<Links, "request">;
 }
@@ -19,6 +20,7 @@ export interface CopiesBody {
   readonly id: string;
   readonly partitions: number;
   readonly copies: readonly CopyTotals[];
+  readonly lacksSpace?: boolean | undefined;
 }
 
 /** Kept short, because a user is waiting. */
@@ -38,14 +40,14 @@ export class Census {
 
   /** This node's copies, with their durable totals. */
   own(): NodeCopies & CopiesBody {
-    const { name, address, stores, replica } = this.#deps;
+    const { name, address, stores, replica, ring } = this.#deps;
     const copies = stores.held().map((partition): CopyTotals => {
       const { root, count = 0, keyCount: keys = 0, siblingCount = 0 } = stores.get(partition)?.durable ?? {};
       const state = stores.stateOf(partition)!;
       const isPending = state === "ready" && !stores.isServing(partition);
       return { partition, state: isPending ? "filling" : state, root: root?.toHash() ?? NO_ROOT, count, keys, siblingCount };
     });
-    return { id: replica.self.id, name, address, partitions: stores.partitions, copies };
+    return { id: replica.self.id, name, address, partitions: stores.partitions, copies, lacksSpace: ring.lacksSpace };
   }
 
   /** This node, then all members. Resolves once all have answered, `isEnough` holds, or the deadline has passed. */
@@ -58,7 +60,7 @@ export class Census {
       timer = setTimeout(resolve, DEADLINE_MS);
       const asked = members.map(async (member, at) => {
         const body = member.isUp ? await this.#ask(member.route) : undefined;
-        if (body?.id === member.id && body.partitions === this.#deps.stores.partitions) nodes[1 + at] = nodeOf(member, body.copies);
+        if (body?.id === member.id && body.partitions === this.#deps.stores.partitions) nodes[1 + at] = nodeOf(member, body);
         if (isEnough(nodes)) resolve(undefined);
       });
       void Promise.all(asked).then(resolve);
@@ -91,8 +93,8 @@ export class Census {
   }
 }
 
-function nodeOf({ id, name, currentAddress: address }: ClusterMember, copies: NodeCopies["copies"]): NodeCopies {
-  return { id, name: name === "" ? address : name, address, copies };
+function nodeOf({ id, name, currentAddress: address }: ClusterMember, body: CopiesBody | undefined): NodeCopies {
+  return { id, name: name === "" ? address : name, address, copies: body?.copies, lacksSpace: body?.lacksSpace };
 }
 
 /** Sends a request to a member. Rejects with the member's own explanation. */

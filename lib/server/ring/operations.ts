@@ -168,8 +168,8 @@ export class RingOperations implements RingAdmin, NodePart {
       gauge("concord_ring_partitions_here", "Partitions that serve clients on this node.", ({ partitions }) => partitions.here.length),
       gauge(
         "concord_ring_partitions_short",
-        "Partitions with fewer complete copies in reach than holders.",
-        ({ partitions }) => partitions.short.length,
+        "Partitions with fewer complete copies in reach than are wanted.",
+        ({ partitions: { nodes, copies, total, short } }) => (nodes < copies ? total : short.length),
       ),
       gauge(
         "concord_ring_partitions_unavailable",

@@ -25,6 +25,8 @@ export interface NodeCopies {
   readonly address: string;
   /** Undefined if the node is down, or has not reported them. */
   readonly copies: readonly CopyTotals[] | undefined;
+  /** Its disk has no space for the copies that it is filling. */
+  readonly lacksSpace?: boolean | undefined;
 }
 
 /** `nodes`: the members, starting with this node. `mode` applies until there is a table. */
@@ -37,11 +39,14 @@ export function describeRing(table: Table | undefined, mode: RingMode, nodes: re
     const holders = table?.holders[partition] ?? [...found.keys()].map(({ id }) => id);
     const complete = [...found.values()].filter(isComplete);
     const assigned = holders.map((id) => all.find((node) => node.id === id)!);
+    const full = assigned.filter((node) => node.lacksSpace === true && found.get(node)?.state !== "ready");
     const copies = [...new Set([...assigned, ...found.keys()])].map((node): RingCopy => {
       const copy = found.get(node);
       const state = copy?.state ?? (node.copies === undefined ? "away" : "waiting");
       const isHolder = assigned.includes(node);
-      const move = { partition, node: node.name, state } as const;
+      // A node gives up its copy only when all holders have theirs.
+      const awaited = isHolder ? full.find((one) => one === node) : state === "dropping" ? undefined : full[0];
+      const move = { partition, node: node.name, state, ...(awaited && { stuck: `the disk of ${awaited.name} is full` }) } as const;
       if (!isHolder) moves.push({ ...move, way: "out" });
       else if (state !== "ready" && state !== "away")
         moves.push({ ...move, way: "in", values: copy?.count ?? 0, valuesExpected: complete[0]?.count });

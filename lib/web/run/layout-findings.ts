@@ -1,13 +1,23 @@
 /** Finds what is wrong with the placement of a ring's copies. `concord ring` shows the same findings as doctor and the page. */
 import { listed, plural, rangesText } from "../format.ts";
-import type { Cluster, ZoneReport, ZonesReport } from "../status.ts";
+import type { Cluster, MoveReport, ZoneReport, ZonesReport } from "../status.ts";
 import type { Finding } from "./findings.ts";
 
 type Layout = ZonesReport & { readonly copies: number };
 
 export function layoutFindings({ nodes }: Cluster): Finding[] {
   const partitions = nodes[0]?.status?.partitions;
-  return partitions === undefined ? [] : zoneFindings(partitions);
+  if (partitions === undefined) return [];
+  return [...stuckMoves(nodes.flatMap(({ status }) => status?.moves ?? [])), ...zoneFindings(partitions)];
+}
+
+export function stuckMoves(moves: readonly MoveReport[]): Finding[] {
+  const arriving = moves.filter(({ way }) => way === "in");
+  return [...new Set(arriving.flatMap(({ stuck }) => stuck ?? []))].map((why) => {
+    const partitions = arriving.filter(({ stuck }) => stuck === why).map(({ partition }) => partition);
+    const text = `The old holders keep ${rangesText(partitions)} meanwhile. Free or add disk space there, or remove that node with concord leave.`;
+    return { what: `${plural(partitions.length, "partition")} cannot move, because ${why}`, isBad: true, text };
+  });
 }
 
 export function zoneFindings(layout: Layout): Finding[] {

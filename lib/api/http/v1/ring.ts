@@ -51,6 +51,7 @@ const report = v.object({
       state,
       values: v.optional(described(v.number(), "The values that have arrived.")),
       valuesExpected: v.optional(described(v.number(), "The values in a complete copy.")),
+      stuck: v.optional(described(v.string(), "Why the move makes no progress.")),
     }),
   ),
 });
