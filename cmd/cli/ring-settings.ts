@@ -29,7 +29,8 @@ export const RING_ARGS = {
 export const ZONE_ARG = {
   type: "string",
   valueHint: "rack1",
-  description: "With --copies: this node's rack or data centre. The copies of a key are kept in different zones. Default: a zone of its own.",
+  description:
+    "With --copies: this node's rack or data centre. The copies of a key are kept in different zones. Default: a zone of its own.",
 } as const;
 
 export const ZONES_ARG = {

@@ -7,6 +7,7 @@ import type { MemberRow } from "../../lib/server/members.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
+import { DRY_RUN_ARG, printPreview, printWarnings } from "../cli/preview.ts";
 import { durationText } from "./status.ts";
 import { createPaint, printable, table, type Output } from "../cli/terminal.ts";
 
@@ -53,14 +54,21 @@ export const leave = createCommand({
       required: false,
       description: "The member's name, URL or id. Default: the node given by --node.",
     },
+    "dry-run": DRY_RUN_ARG,
     ...CLIENT_FLAGS,
   },
   examples: [
     ["concord leave --node=http://localhost:8003", "remove the node on port 8003"],
     ["concord leave node3", "remove node3, through the node on port 8001"],
+    ["concord leave node3 --dry-run", "show what its leave would move"],
   ],
-  async run({ name, ...connection }, { stdout, stderr }) {
-    await withClient(connection, (client) => leaveToEnd(client, name, (line) => void stderr.write(`${printable(line)}\n`)));
+  async run({ name, "dry-run": isDryRun, ...connection }, { stdout, stderr }) {
+    const query = { leave: name ?? "" };
+    if (isDryRun) return withClient(connection, (client) => printPreview(client, query, false, stdout));
+    await withClient(connection, async (client) => {
+      await printWarnings(client, query, stderr);
+      await leaveToEnd(client, name, (line) => void stderr.write(`${printable(line)}\n`));
+    });
     stdout.write(`${name === undefined ? connection.node : printable(name)} has left the cluster\n`);
     return EXIT.done;
   },
@@ -75,11 +83,16 @@ export const forget = createCommand({
   ],
   args: {
     name: { type: "positional", required: true, description: "The member's name, URL or id, as listed by concord members." },
+    "dry-run": DRY_RUN_ARG,
     ...CLIENT_FLAGS,
   },
   examples: [["concord forget node3", "forget node3; the node on port 8001 informs the others with its next pings"]],
-  async run({ name, ...connection }, { stdout }) {
-    await withClient(connection, (client) => client.request("POST", `/v1/members/forget?name=${encodeURIComponent(name)}`));
+  async run({ name, "dry-run": isDryRun, ...connection }, { stdout, stderr }) {
+    if (isDryRun) return withClient(connection, (client) => printPreview(client, { forget: name }, false, stdout));
+    await withClient(connection, async (client) => {
+      await printWarnings(client, { forget: name }, stderr);
+      await client.request("POST", `/v1/members/forget?name=${encodeURIComponent(name)}`);
+    });
     stdout.write(`${printable(name)} is forgotten\n`);
     return EXIT.done;
   },

@@ -5,6 +5,7 @@ import { stuckMoves, zoneFindings } from "../../lib/web/run/layout-findings.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
+import { DRY_RUN_ARG, printPreview, printWarnings } from "../cli/preview.ts";
 import { readCopies } from "../cli/ring-settings.ts";
 import { createPaint, printable, table, type Output } from "../cli/terminal.ts";
 import { counted, movesText } from "./status.ts";
@@ -24,6 +25,7 @@ export const ring = createCommand({
   args: {
     all: { type: "boolean", description: "Lists every partition and every move." },
     copies: { type: "string", valueHint: "4", description: "Changes the number of copies of each key, in the whole cluster." },
+    "dry-run": { ...DRY_RUN_ARG, description: `With --copies. ${DRY_RUN_ARG.description}` },
     lost: { type: "string", valueHint: "7,12-15", description: "Declares these partitions lost." },
     json: { type: "boolean", description: "Prints the node's response as JSON." },
     ...CLIENT_FLAGS,
@@ -33,11 +35,17 @@ export const ring = createCommand({
   examples: [
     ["concord ring", "show the nodes, their partitions and the running moves"],
     ["concord ring --copies=4", "keep each key on four nodes from now on"],
+    ["concord ring --copies=4 --dry-run", "show what that would move, and whether it fits on the disks"],
     ["concord ring --lost=7,12", "serve two partitions again whose holders are all gone"],
   ],
-  async run({ all, copies, lost, json, ...connection }, { stdout }) {
+  async run({ all, copies, lost, json, "dry-run": isDryRun, ...connection }, { stdout, stderr }) {
     const change = changeOf(copies, lost);
+    if (isDryRun) {
+      if (copies === undefined) throw usageFailure("--dry-run previews another number of copies: add --copies, such as --copies=4");
+      return withClient(connection, (client) => printPreview(client, { copies }, json, stdout));
+    }
     const report = await withClient(connection, async (client) => {
+      if (copies !== undefined) await printWarnings(client, { copies }, stderr);
       if (change !== undefined) await client.request("POST", change.path);
       const { status, text } = await client.request("GET", "/v1/ring");
       if (status !== 200) throw new Failure(EXIT.refused, `${connection.node} has no partitions: its version holds all keys on each node`);
@@ -93,7 +101,8 @@ export function renderRing(report: RingReport, showsAll: boolean, output: Output
   if (shown.length < moves.length) lines.push(`and ${moves.length - shown.length} more; --all lists them`);
   lines.push("", movesText(moves));
   for (const [isBad, text] of shortages(report)) lines.push(paint(isBad ? "red" : "yellow", text));
-  for (const { what, isBad, text } of [...stuckMoves(moves), ...zoneFindings(report)]) lines.push(paint(isBad ? "red" : "yellow", printable(`${what}. ${text}`)));
+  for (const { what, isBad, text } of [...stuckMoves(moves), ...zoneFindings(report)])
+    lines.push(paint(isBad ? "red" : "yellow", printable(`${what}. ${text}`)));
   return `${lines.join("\n")}\n`;
 }
 

@@ -156,7 +156,10 @@ function linesOf({ seed, nodes, settings, ring, operations, faults, endMs }: Pla
   const limits = Object.entries({ ...ring, ...settings }).map(([name, value]) => `${name} ${value}`);
   return [
     `seed ${seed}: ${endMs / 1000} s of virtual time; ${limits.join(", ")}`,
-    ...nodes.map(({ name, peers, zone }) => `node ${name}${zone === undefined ? "" : ` in zone ${zone.name}`}, peers: ${peers.filter((peer) => peer !== name).join(" ") || "none"}`),
+    ...nodes.map(
+      ({ name, peers, zone }) =>
+        `node ${name}${zone === undefined ? "" : ` in zone ${zone.name}`}, peers: ${peers.filter((peer) => peer !== name).join(" ") || "none"}`,
+    ),
     ...faults.map((fault) => `fault ${formatFault(fault)}`),
     ...operations.map((operation) => `client ${formatOperation(operation)}`),
   ];

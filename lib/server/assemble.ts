@@ -51,6 +51,7 @@ import { definedOf, primarySettingsOf, type NodeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
 import { primaryPartOf } from "./primary/part.ts";
 import { createSentinel } from "./primary/sentinel.ts";
+import { previewChange } from "./preview.ts";
 import { partitionedLineOf, partitionedView } from "./ring/events.ts";
 import { placementOf, RING_LINK_LIMITS, type NodeData } from "./ring/open-data.ts";
 import { ringOperationsOf, type RingOperations } from "./ring/operations.ts";
@@ -92,7 +93,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
 
   const primary = primaryPartOf(base, options);
   const forwarding = primary ?? ringForwardingOf(base, options);
-  const ring = ringOperationsOf(base);
+  const ring = ringOperationsOf({ ...base, folder: options.folder });
   const agreement = options.agree && createAgreement({ ...base, allAreKnown: () => !links.isStarting, onRound: () => round.check() });
   const agreed = createAgreedKeys({ ...base, agreement, stored: forwarding?.stored ?? new Keyspace(kv) }, options);
   parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring);
@@ -119,7 +120,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
   const reports = createReports({ ...base, version: VERSION, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
-  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, maintenance, members, primary, events: observer });
+  const operator = { maintenance, members, primary, preview: previewChange.bind(undefined, { members, ring, agreement }) };
+  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, ...operator, events: observer });
 
   node.listen({
     onEvent: (event) => parts.onEvent(event),

@@ -56,6 +56,8 @@ export interface MemberRow {
 
 export interface Members {
   list(): { readonly cluster: { readonly name?: string; readonly id?: string }; readonly members: readonly MemberRow[] };
+  /** Finds a member by name, address or id. Throws `invalid`. */
+  find(name: string): MemberRow;
   /** Resolves with true once the member has left, or with false if it is still leaving. Rejects with ConcordError if it cannot leave. */
   leave(name: string | undefined): Promise<boolean>;
   /** Throws ConcordError. */
@@ -136,7 +138,6 @@ export function createMembers(deps: MembersDeps): Members {
     ];
   };
 
-  /** Finds a member by name, address or id. Throws `invalid`. */
   const find = (memberName: string): MemberRow => {
     const rows = list();
     const found = rows.filter(({ id, name, addresses }) => [name, id, ...addresses].includes(memberName.replace(/\/$/, "")));
@@ -155,6 +156,7 @@ export function createMembers(deps: MembersDeps): Members {
       const { name, ids } = exchange.cluster;
       return { cluster: { ...(name !== "" && { name }), ...(ids.length > 0 && { id: formatIncarnation(ids[0]!) }) }, members: list() };
     },
+    find,
     async leave(name) {
       if (name === undefined) return own.request();
       const awaited = forwarded.get(name);

@@ -3,19 +3,18 @@ import { randomFillSync } from "node:crypto";
 import { join } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { META } from "../core/data/layout.ts";
-import type { Storage } from "../core/ports.ts";
 import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
 import { storageError, recoveryAdvice } from "./failure.ts";
 import { growBallast } from "./ballast.ts";
 import { createAdmission, freeBytes, hasFreeSpace } from "./lmdb/free-space.ts";
 import { WAL_FILE, walFile } from "./wal/wal-file.ts";
 import { WAL_LIMITS } from "./wal/wal-segment.ts";
-import { openWalStorage } from "./wal/wal-storage.ts";
+import { openWalStorage, type WalStorage } from "./wal/wal-storage.ts";
 import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 import { ballastBytes, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
 
-export interface DiskStorage extends Storage, Pick<CompactableStorage, "compact" | "usage"> {}
+export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage"> {}
 
 /** Rejects with ConcordError `foreign`, `newer-format`, `locked`, `damaged`, `disk-full` or `storage-failed`. */
 export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<DiskStorage> {

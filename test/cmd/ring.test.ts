@@ -1,9 +1,11 @@
 /** The flags of a partitioned cluster, and `concord ring`. */
 import test from "ava";
-import { readRing } from "../../cmd/cli/ring-settings.ts";
+import { readRing, readZone, readZones } from "../../cmd/cli/ring-settings.ts";
 import { ring } from "../../cmd/commands/ring.ts";
 import { rangesText } from "../../lib/web/format.ts";
-import { startRing } from "../support/rings.ts";
+import { send } from "../support/http.ts";
+import { startTestNode } from "../support/nodes.ts";
+import { ringReport, startRing } from "../support/rings.ts";
 
 async function run(...argv: string[]): Promise<string> {
   let text = "";
@@ -21,6 +23,32 @@ test("--copies, --partitions and --scan are checked", (t) => {
   t.throws(() => readRing({ scan: "own" }), { message: /^--scan must be all or slots/ });
 });
 
+test("zones are checked, as flags and as an option", async (t) => {
+  t.deepEqual([readZone("eu-west-1a"), readZone("")], [{ zone: "eu-west-1a" }, {}]);
+  t.deepEqual([readZones("a, b"), readZones(undefined)], [["a", "b"], []]);
+  for (const zone of ["a,b", "a b", "x".repeat(64)]) t.throws(() => readZone(zone), { message: /^--zone must be a name of 1 to 63/ });
+  t.throws(() => readZones("a,,b"), { message: /^--zones must/ });
+  await t.throwsAsync(startTestNode(t, { zone: "" }), { message: /^the zone is ""/ });
+});
+
+test("concord ring shows the zones, and says if they are unequal or the only one", async (t) => {
+  const [unequal] = await startRing(t, 3, (at) => ({ zone: "aab"[at] }));
+  t.regex(await run(`--node=${unequal!.url}`), /The zones are unequal. A node in b holds 8 partitions, and one in a 4. Add nodes to b/);
+  t.deepEqual((await ringReport(unequal!)).zones![0], { name: "a", nodes: ["node1", "node2"], partitionsPerNode: 4, atRisk: [] });
+  const [single] = await startRing(t, 2, () => ({ zone: "a" }));
+  t.regex(await run(`--node=${single!.url}`), /Losing zone a would take out 8 partitions. .* Add nodes in another zone/);
+});
+
+for (const primary of [false, true]) {
+  test(`reads ${primary ? "follow a primary to any zone" : "stay in their zone"}`, async (t) => {
+    const nodes = await startRing(t, 4, (at) => ({ zone: "aabb"[at], primary }));
+    const forwardedTo = async ({ url }: { url: string }) => (await send(url, "GET", "/metrics")).text.includes("/peer/ring/forward");
+    for (const { url } of nodes.slice(0, 2))
+      for (let key = 0; key < 40; key++) t.is((await send(url, "GET", `/v1/kv/k${key}`)).status, 404);
+    t.is((await Promise.all(nodes.slice(2).map(forwardedTo))).includes(true), primary);
+  });
+}
+
 test("runs of numbers are shortened", (t) => {
   t.deepEqual([[], [4], [0, 1, 2, 3, 7, 9, 10]].map(rangesText), ["", "4", "0-3, 7, 9-10"]);
 });
@@ -31,7 +59,7 @@ test("concord ring changes the copies only when the flag is typed, and explains 
     await run(node),
     /^0 keys in 8 partitions, 2 copies of each.*node1 .* 8: 0-7\n.*2 copies need 2 nodes, and the cluster has 1\n$/s,
   );
-  t.regex(await run(node, "--copies=1"), /^each key is now kept on 1 node\n.*1 copy of each/s);
+  t.regex(await run(node, "--copies=1"), /^warning: Each key then has a single copy.*\neach key is now kept on 1 node\n.*1 copy of each/s);
   await t.throwsAsync(run(node, "--lost=2-3"), { message: /partition 2 is not lost/ });
   await t.throwsAsync(run(node, "--lost=3-2"), { message: /^--lost must be numbers/ });
 });

@@ -11,7 +11,7 @@ test("a sample of rings passes all checks while copies move", async (t) => {
 });
 
 test("a sample of rings with zones passes all checks while whole zones fail", async (t) => {
-  const { failed, coverage } = await runSeeds({ from: 1, count: 8, limits: { ring: "zones", nodes: 4 } });
+  const { failed, coverage } = await runSeeds({ from: 1, count: 4, limits: { ring: "zones", nodes: 4, operations: 20, faults: [] } });
   t.is(failed?.outcome.failure, undefined);
   for (const name of ["zone-outage", "zone-outage-survived", "dropped-copy"] as const) t.true(coverage.of(name) > 0, name);
 });

@@ -208,7 +208,10 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
   const ring = ringFlags(readRing(values));
   const zones = readZones(values.zones);
   const primary = primaryFlags(readPrimary(values));
-  return planCluster({ primary, ring, zones, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree }, program);
+  return planCluster(
+    { primary, ring, zones, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree },
+    program,
+  );
 }
 
 /** A lone node runs without etcd. */

@@ -73,6 +73,7 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/peer/ring/copies", who: "peer", urgent: true, handle: ({ ring }) => ring.copies },
   { method: "POST",   path: "/peer/ring/backup", who: "peer", handle: ({ ring }) => ring.backup },
   { method: "POST",   path: "/peer/ring/forward", who: "peer", urgent: true, endless: true, handle: ({ ring }) => ring.forward },
+  { method: "POST",   path: "/peer/ring/space",  who: "peer", handle: ({ ring }) => ring.space },
   { method: "POST",   path: "/peer/ring/lost",   who: "peer", handle: ({ ring }) => ring.lost },
 
   // For operators.
@@ -125,6 +126,7 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, exposesNoData: true, operation: "members" },
   { method: "POST",   path: "/v1/members/leave",      who: "peer or writer", operation: "leave" },
   { method: "POST",   path: "/v1/members/forget",     who: "writer", operation: "forget" },
+  { method: "GET",    path: "/v1/preview",            who: "reader", operation: "preview" },
   { method: "POST",   path: "/v1/primary",            who: "writer", operation: "handOver" },
   { method: "GET",    path: "/v1/ring",               who: "reader", urgent: true, exposesNoData: true, operation: "ring" },
   { method: "GET",    path: "/v1/ring/routes",        who: "reader", urgent: true, exposesNoData: true, operation: "ringRoutes" },

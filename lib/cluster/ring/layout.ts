@@ -6,7 +6,14 @@ import { ByteReader, ByteWriter } from "../../core/data/bytes.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Now } from "../../core/ports.ts";
-import { readRingSettings, readZones, writeRingSettings, writeZones, type RingLayout, type RingSettings } from "../../core/wire/ring-report.ts";
+import {
+  readRingSettings,
+  readZones,
+  writeRingSettings,
+  writeZones,
+  type RingLayout,
+  type RingSettings,
+} from "../../core/wire/ring-report.ts";
 import { compareTables, COPIES_MAX, decodeTable, encodeTable, type NodeId, type Table } from "./table.ts";
 import { ZoneList, type ZoneOptions } from "./zones.ts";
 

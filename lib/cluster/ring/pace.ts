@@ -47,6 +47,8 @@ export class Pace {
   lacksSpace = false;
   /** Not even the next pages fit. */
   waitsForSpace = false;
+  /** The sum of all rests. */
+  restedMs = 0;
   readonly #stores: PartitionStores;
   readonly #peers: RingPeers;
   readonly #alarm: Alarm;
@@ -85,10 +87,12 @@ export class Pace {
     this.#checkSpace();
   }
 
-  /** The rest follows the time that the last page took, so a move slows down further when either node is busy. */
-  restMs(source: string, pageMs: number): number {
+  /** Returns its length. The rest follows the time that the last page took, so a move slows down further when either node is busy. */
+  takeRest(source: string, pageMs: number): number {
     if (this.isIdle && this.#peers.at(source)?.isIdle === true) return 0;
-    return Math.min(REST_MS_MAX, (this.#options.moveRest ?? MOVE_REST) * pageMs);
+    const restMs = Math.min(REST_MS_MAX, (this.#options.moveRest ?? MOVE_REST) * pageMs);
+    this.restedMs += restMs;
+    return restMs;
   }
 
   /** Call at the end of each batch while a copy is being dropped. */

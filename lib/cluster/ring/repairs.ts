@@ -127,7 +127,7 @@ export class Repairs {
   /** Returns the outputs to send in place of the running repair's next request. */
   pace(copy: RingCopy, request: Output, now: Now): Output[] {
     const tookMs = now.monotonicMs - (this.#requestMs ?? now.monotonicMs);
-    const restMs = this.#copies.stateOf(copy) === "filling" ? this.#pace.restMs(copy.puller.activePeer!, tookMs) : 0;
+    const restMs = this.#copies.stateOf(copy) === "filling" ? this.#pace.takeRest(copy.puller.activePeer!, tookMs) : 0;
     this.#resting = { request, untilMs: now.monotonicMs + restMs };
     return this.#endRest(now);
   }

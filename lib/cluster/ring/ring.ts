@@ -138,9 +138,8 @@ export class Ring implements Placement {
     return this.#layout.zoneList.zones;
   }
 
-  /** The copies that are filling make no progress, because the disk is full. */
-  get lacksSpace(): boolean {
-    return this.#pace.lacksSpace;
+  get pace(): Readonly<Pick<Pace, "lacksSpace" | "restedMs">> {
+    return this.#pace;
   }
 
   /** The peers that serve the partition now, best first: responsive before slow, holders before sources, then in the order of the table. */

@@ -6,7 +6,18 @@
  */
 import type { Now } from "../../core/ports.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
-import { hasNode, withCopies, withNode, withoutNode, withReplacedNode, withZones, type NodeId, type Table, type TableNode, type Zones } from "./table.ts";
+import {
+  hasNode,
+  withCopies,
+  withNode,
+  withoutNode,
+  withReplacedNode,
+  withZones,
+  type NodeId,
+  type Table,
+  type TableNode,
+  type Zones,
+} from "./table.ts";
 import type { ZoneList } from "./zones.ts";
 
 /** How long the assignments of a replaced member are kept for the new node at its address. */
@@ -41,7 +52,8 @@ export class TableEditor {
     const { zones } = this.#zoneList;
     let next = isLeaving ? table : this.#withSelf(table, now);
     const gone = next.nodes.filter((node) => node.id !== ownId && this.#mustGo(node, now)).map(({ id }) => id);
-    for (const id of isLeaving && hasNode(next, ownId) ? [...gone, ownId] : gone) if (next.nodes.length > 1) next = withoutNode(next, id, zones);
+    for (const id of isLeaving && hasNode(next, ownId) ? [...gone, ownId] : gone)
+      if (next.nodes.length > 1) next = withoutNode(next, id, zones);
     for (const id of this.#replacedMs.keys()) if (!hasNode(next, id)) this.#replacedMs.delete(id);
     return this.#withZones(withCopies(next, copies, zones), now);
   }

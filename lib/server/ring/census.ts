@@ -1,5 +1,6 @@
 /** Asks the members for their copies now. Pings carry the same numbers, but may be a whole ping interval old. */
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import type { Ring } from "../../cluster/ring/ring.ts";
 import { Digest } from "../../core/data/digest.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
@@ -10,7 +11,7 @@ export interface CensusDeps {
   readonly name: string;
   readonly address: string;
   readonly stores: PartitionStores;
-  readonly ring: { readonly lacksSpace: boolean };
+  readonly ring: Pick<Ring, "pace">;
   readonly replica: Pick<Replica, "membership" | "self">;
   readonly links: Pick<Links, "request">;
 }
@@ -47,7 +48,7 @@ export class Census {
       const isPending = state === "ready" && !stores.isServing(partition);
       return { partition, state: isPending ? "filling" : state, root: root?.toHash() ?? NO_ROOT, count, keys, siblingCount };
     });
-    return { id: replica.self.id, name, address, partitions: stores.partitions, copies, lacksSpace: ring.lacksSpace };
+    return { id: replica.self.id, name, address, partitions: stores.partitions, copies, lacksSpace: ring.pace.lacksSpace };
   }
 
   /** This node, then all members. Resolves once all have answered, `isEnough` holds, or the deadline has passed. */

@@ -3,10 +3,12 @@ import { setTimeout as pause } from "node:timers/promises";
 import type { RingAdmin } from "../../api/http/peer/ring.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import { ringOf, type Ring } from "../../cluster/ring/ring.ts";
-import { COPIES_MAX } from "../../cluster/ring/table.ts";
+import { COPIES_MAX, withCopies, withoutNode, type Table } from "../../cluster/ring/table.ts";
 import type { RingView } from "../../cluster/ring/view.ts";
+import { formatIncarnation } from "../../core/data/dot.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
+import type { Preview } from "../../core/interface/preview.ts";
 import type { RingReport, RingStatus, RingZones } from "../../core/interface/ring-status.ts";
 import type { RingMode } from "../../core/partitions/partition-rows.ts";
 import type { Clock, StorageChange } from "../../core/ports.ts";
@@ -14,13 +16,25 @@ import type { Family } from "../../runtime/metrics.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
 import type { Links } from "../links.ts";
 import { healDamage } from "../maintenance/maintenance.ts";
+import { LEAVE_FAILURE_MESSAGES, type MemberRow } from "../members.ts";
 import type { NodePart } from "../parts.ts";
 import { askPeer, Census, NO_ROOT, type CensusDeps } from "./census.ts";
 import { clusterRows } from "./cluster-backup.ts";
 import { PartitionCopies, type PartRequest } from "./partition-copies.ts";
-import { clusterTotals, describeRing, holdersText, shortOfCopies, zonesOfRing, type CopyTotals, type NodeCopies } from "./report.ts";
+import { previewTable, type MeasuredNode } from "./preview.ts";
+import {
+  clusterTotals,
+  describeRing,
+  holdersText,
+  shortOfCopies,
+  withAssignedNodes,
+  zonesOfRing,
+  type CopyTotals,
+  type NodeCopies,
+} from "./report.ts";
+import { measureSpace, type Space, type SpaceDeps } from "./space.ts";
 
-export interface RingNodeParts {
+export interface RingNodeParts extends SpaceDeps {
   readonly name: string;
   readonly address: string;
   readonly storage: CopiedStorage;
@@ -49,6 +63,7 @@ export class RingOperations implements RingAdmin, NodePart {
 
   readonly forPeers: RingAdmin["forPeers"] = {
     copies: () => this.#census.own(),
+    space: () => measureSpace(this.#deps),
     readPart: (request) => this.#backups.read(request, () => healDamage(this.#deps.node)),
     declareLost: async (partitions) => {
       const { node, stores } = this.#deps;
@@ -80,11 +95,28 @@ export class RingOperations implements RingAdmin, NodePart {
 
   async setCopies(copies: number): Promise<void> {
     const { node, ring } = this.#deps;
-    if (!(copies >= 1 && copies <= COPIES_MAX)) throw new ConcordError("invalid", `the number of copies must be from 1 to ${COPIES_MAX}`);
-    if (ring.table === undefined)
-      throw new ConcordError("unavailable", "this node has no layout table yet; try again, or ask another node");
+    checkCopies(copies);
+    this.#table();
     node.operate({ type: "set-copies", copies });
     await this.#until(() => ring.table?.copies === copies, "another change of the table has won");
+  }
+
+  async previewCopies(copies: number): Promise<Preview> {
+    checkCopies(copies);
+    const [before, { zones }] = [this.#table(), this.#deps.ring];
+    return previewTable({ before, after: withCopies(before, copies, zones), zones, nodes: await this.#measure(before) });
+  }
+
+  async previewRemoval(kind: "leave" | "forget", { id, addresses }: MemberRow): Promise<Preview> {
+    const [before, { zones }] = [this.#table(), this.#deps.ring];
+    // A member that has never answered here is known only by its address.
+    const removed = before.nodes.find((node) => (id === "" ? addresses.includes(node.address) : formatIncarnation(node.id) === id));
+    const after = removed === undefined || before.nodes.length === 1 ? before : withoutNode(before, removed.id, zones);
+    const nodes = await this.#measure(before);
+    const handedOff = kind === "leave" ? (nodes.find((node) => node.id === removed?.id)?.copies ?? []) : [];
+    const needed = new Set(handedOff.flatMap(({ partition }) => after.holders[partition]!));
+    const isHolderDown = nodes.some((node) => needed.has(node.id) && node.copies === undefined);
+    return { ...previewTable({ before, after, zones, nodes }), refusals: isHolderDown ? [LEAVE_FAILURE_MESSAGES["holder-down"]] : [] };
   }
 
   async declareLost(partitions: readonly Partition[]): Promise<void> {
@@ -177,11 +209,34 @@ export class RingOperations implements RingAdmin, NodePart {
         ({ partitions }) => partitions.unavailable.length,
       ),
       gauge("concord_ring_moves", "Partitions that are moving to this node or off it.", ({ moves }) => moves.length),
+      {
+        kind: "counter",
+        name: "concord_ring_move_rest_seconds_total",
+        help: "Time for which moves to this node have yielded to clients.",
+        read: () => [{ value: this.#deps.ring.pace.restedMs / 1_000 }],
+      },
     ];
   }
 
   onTick(): void {
     this.#backups.onTick();
+  }
+
+  /** Throws `unavailable` if there is none yet. */
+  #table(): Table {
+    const { table } = this.#deps.ring;
+    if (table === undefined) throw new ConcordError("unavailable", "this node has no layout table yet; try again, or ask another node");
+    return table;
+  }
+
+  async #measure(table: Table): Promise<MeasuredNode[]> {
+    const spaceOf = async (node: NodeCopies): Promise<Space | undefined> => {
+      if (node.id === this.#deps.replica.self.id) return measureSpace(this.#deps);
+      return node.copies && (JSON.parse(Buffer.from(await askPeer(this.#deps, node, "/peer/ring/space")).toString("utf8")) as Space);
+    };
+    const nodes = withAssignedNodes(table, await this.#census.take());
+    // An older node lacks the route, and a full disk may fail to answer.
+    return Promise.all(nodes.map(async (node) => ({ ...node, space: await spaceOf(node).catch(() => undefined) })));
   }
 
   #view(): RingView {
@@ -241,4 +296,8 @@ export class RingOperations implements RingAdmin, NodePart {
     const flushed = await this.#deps.node.write([], 1);
     if (!flushed.ok) throw flushed.error;
   }
+}
+
+function checkCopies(copies: number): void {
+  if (!(copies >= 1 && copies <= COPIES_MAX)) throw new ConcordError("invalid", `the number of copies must be from 1 to ${COPIES_MAX}`);
 }

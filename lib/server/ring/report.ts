@@ -116,7 +116,7 @@ export function holdersText(partitions: readonly RingPartition[]): string {
 }
 
 /** A node may have an assignment although this node does not list it as a member. */
-function withAssignedNodes(table: Table | undefined, nodes: readonly NodeCopies[]): NodeCopies[] {
+export function withAssignedNodes(table: Table | undefined, nodes: readonly NodeCopies[]): NodeCopies[] {
   const unlisted = (table?.nodes ?? []).filter(({ id }) => !nodes.some((node) => node.id === id));
   const isSame = (node: NodeCopies): boolean => node.copies === undefined && unlisted.some(({ address }) => address === node.address);
   return [
@@ -131,6 +131,6 @@ function byPartition(nodes: readonly NodeCopies[], partitions: number): Map<Node
   return found;
 }
 
-function sum(numbers: readonly number[]): number {
+export function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, number) => total + number, 0);
 }

@@ -137,7 +137,8 @@ export class Faults {
     if (inside.length === 0) return;
     this.#world.coverage.count("zone-outage");
     checkZoneOutage(this.#world, [...this.#machines.values()], zone);
-    if (how === "crash") return inside.forEach((node) => this.perform({ kind: "restart", atMs, node, downMs: untilMs - atMs, disk: "kept" }));
+    if (how === "crash")
+      return inside.forEach((node) => this.perform({ kind: "restart", atMs, node, downMs: untilMs - atMs, disk: "kept" }));
     const outside = names.filter((name) => !inside.includes(name));
     const links = inside.flatMap((one) => outside.flatMap((other) => [[one, other] as const, [other, one] as const]));
     this.perform({ kind: "cut", shape: "split", atMs, untilMs, links });

@@ -1,7 +1,12 @@
 /** Finds what is wrong with the placement of a ring's copies. `concord ring` shows the same findings as doctor and the page. */
 import { listed, plural, rangesText } from "../format.ts";
 import type { Cluster, MoveReport, ZoneReport, ZonesReport } from "../status.ts";
-import type { Finding } from "./findings.ts";
+
+interface Finding {
+  readonly what: string;
+  readonly isBad: boolean;
+  readonly text: string;
+}
 
 type Layout = ZonesReport & { readonly copies: number };
 
@@ -22,7 +27,7 @@ export function stuckMoves(moves: readonly MoveReport[]): Finding[] {
 
 export function zoneFindings(layout: Layout): Finding[] {
   const { zones = [] } = layout;
-  return [...zones.flatMap((zone) => dependenceOn(zone, layout)), ...nodesWithoutZone(layout), ...unequalZones(zones)];
+  return [...zones.flatMap((zone) => dependenceOn(zone, layout)), ...missingZones(layout), ...unequalZones(zones)];
 }
 
 function dependenceOn({ name, atRisk }: ZoneReport, { copies, zones = [], nodesWithoutZone = [] }: Layout): Finding[] {
@@ -34,7 +39,7 @@ function dependenceOn({ name, atRisk }: ZoneReport, { copies, zones = [], nodesW
   return [{ what, isBad: true, text: `${fact} Start the holders that are down, or wait until the copies have moved.` }];
 }
 
-function nodesWithoutZone({ nodesWithoutZone: names = [], waitsForZones }: Layout): Finding[] {
+function missingZones({ nodesWithoutZone: names = [], waitsForZones }: Layout): Finding[] {
   if (names.length === 0) return [];
   const waiting = waitsForZones === true ? " Copies move once all nodes have a zone, or five minutes after the last change." : "";
   const text = `A node without a zone counts as a zone of its own. Restart it with --zone=NAME.${waiting}`;

@@ -11,6 +11,7 @@ export interface BenchNode extends Server {
 
 interface Status extends Partial<RingStatus> {
   readonly ready: boolean;
+  readonly keys: number;
   readonly keysHere: number;
   readonly peers: readonly { readonly status: string; readonly inSync?: boolean }[];
 }

@@ -1,4 +1,4 @@
-/** A node joins a loaded ring while clients read and write. The baseline sends the same number of bytes over a socket into a file. */
+/** A node joins a loaded ring, with and without clients. The baselines are a copy of its file, and an unpartitioned node's first fill. */
 import { once } from "node:events";
 import { createReadStream, createWriteStream } from "node:fs";
 import { rm, stat } from "node:fs/promises";
@@ -7,8 +7,9 @@ import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { DATA_FILE } from "../../../lib/storage/lmdb/probe.ts";
+import { line, perSecondText } from "../measure.ts";
 import { post, stop, text, type Server } from "../servers.ts";
-import { keyAt, settle, startMember, statusOf, VALUE, type BenchNode } from "./clusters.ts";
+import { fill, keyAt, PARTITIONS, settle, startBenchCluster, startMember, statusOf, VALUE, type BenchNode } from "./clusters.ts";
 
 export interface JoinFigures {
   readonly keys: number;
@@ -22,6 +23,11 @@ export interface JoinFigures {
 const CLIENTS = 4;
 const THINK_MS = 10;
 const AT_REST_MS = 12_000;
+const SHORT_REST_MS = 4_000;
+const JOIN_POLL_MS = 50;
+/** A node counts as idle after two quiet seconds. */
+const QUIET_MS = 3_000;
+const ONE_COPY = ["--copies=1"];
 
 /** Stops the new node afterwards. The time runs from its first response until the old holders have dropped their copies. */
 export async function measureJoin(home: string, ring: readonly BenchNode[], flags: readonly string[], keys: number): Promise<JoinFigures> {
@@ -44,8 +50,55 @@ export async function measureJoin(home: string, ring: readonly BenchNode[], flag
   };
 }
 
+/** In each of three clusters a second node joins, and receives `keys` keys. In a ring that is half of them, with one copy. */
+export async function printMoves(home: string, keys: number): Promise<void> {
+  const whole = await startLoaded(home, [], keys);
+  const filled = await timeJoin(home, whole, []);
+  await stop(whole, filled.added);
+  line("first fill of an unpartitioned node", perSecondText(filled.rate));
+
+  const idle = await startLoaded(home, ONE_COPY, 2 * keys);
+  await sleep(QUIET_MS);
+  const moved = await timeJoin(home, idle, ONE_COPY);
+  await stop(idle, moved.added);
+  line("move on an idle ring", perSecondText(moved.rate), `ratio ${(moved.rate / filled.rate).toFixed(2)}`);
+
+  const busy = await startLoaded(home, ONE_COPY, 2 * keys);
+  await p99During([busy], 2 * keys, sleep(QUIET_MS));
+  const beforeMs = await p99During([busy], 2 * keys, sleep(SHORT_REST_MS));
+  const joining = timeJoin(home, busy, ONE_COPY);
+  const duringMs = await p99During([busy], 2 * keys, joining);
+  // Half of the requests are forwarded by the end of the move, so the time before it is no fair baseline.
+  const afterMs = await p99During([busy], 2 * keys, sleep(SHORT_REST_MS));
+  const { added, rate } = await joining;
+  await stop(busy, added);
+  line("move beside clients", perSecondText(rate));
+  const atRest = `at rest ${beforeMs.toFixed(1)} ms before and ${afterMs.toFixed(1)} ms after`;
+  line("client p99 during that move", `${duringMs.toFixed(1)} ms`, `${atRest}; ratio ${(duringMs / afterMs).toFixed(2)}`);
+}
+
+async function startLoaded(home: string, flags: readonly string[], keys: number): Promise<BenchNode> {
+  const nodes = await startBenchCluster(home, 1, flags);
+  await fill(nodes, keys, 1);
+  return nodes[0]!;
+}
+
+/** The rate is in keys per second, from the new node's first response until it has all of its keys. Resolves when nothing moves. */
+async function timeJoin(home: string, first: BenchNode, flags: readonly string[]): Promise<{ added: BenchNode; rate: number }> {
+  const { keys } = await statusOf(first);
+  const added = await startMember(home, [Number(new URL(first.url).port)], flags);
+  const startedMs = performance.now();
+  for (; ; await sleep(JOIN_POLL_MS)) {
+    const { keysHere, partitions } = await statusOf(added);
+    if (partitions === undefined ? keysHere < keys : partitions.here.length < PARTITIONS / 2) continue;
+    const rate = (1_000 * keysHere) / (performance.now() - startedMs);
+    await settle([first, added], false);
+    return { added, rate };
+  }
+}
+
 /** The clients use all old nodes and all keys. One request in four is a write. */
-async function p99During(nodes: readonly Server[], keys: number, work: Promise<void>): Promise<number> {
+async function p99During(nodes: readonly Server[], keys: number, work: Promise<unknown>): Promise<number> {
   const latencies: number[] = [];
   let [isDone, sent] = [false, 0];
   const client = async (): Promise<void> => {

@@ -9,22 +9,24 @@ import { stop } from "../servers.ts";
 import { printBalance } from "./balance.ts";
 import { diskBytes, memoryBytes, REST_MS } from "../cluster/usage.ts";
 import { fill, startBenchCluster, type BenchNode } from "./clusters.ts";
-import { measureJoin } from "./move.ts";
+import { measureJoin, printMoves } from "./move.ts";
 import { measureWrites, type WriteFigures } from "./writes.ts";
 
 const RING = ["--copies=3"];
 
-const PARTS = ["balance", "writes", "sizes"] as const;
+const PARTS = ["balance", "writes", "moves", "sizes"] as const;
 
 const USAGE = `Usage: npm run bench -- ring [flags]
   --only=${PARTS.join(",")}
   --keys=5000000   the larger of the two sizes
+  --moved=200000   the keys that a node receives in the part "moves"
   --rounds=5       rounds of writes
   --built          measure dist/ as it is`;
 
 const FLAGS = {
   only: { type: "string", default: PARTS.join(",") },
   keys: { type: "string", default: "5000000" },
+  moved: { type: "string", default: "200000" },
   rounds: { type: "string", default: "5" },
   built: { type: "boolean", default: false },
 } as const;
@@ -33,10 +35,11 @@ const FLAGS = {
 type Figures = Record<string, number>;
 
 export function run(): Promise<void> {
-  return runBenchmark(USAGE, readPlan, async ({ parts, keys, rounds }, home) => {
+  return runBenchmark(USAGE, readPlan, async ({ parts, keys, moved, rounds }, home) => {
     if (parts.includes("balance")) printBalance();
     const { load } = chooseGenerator(home);
     if (parts.includes("writes")) for (const count of [1, 3]) await compareWrites(home, load, count, rounds);
+    if (parts.includes("moves")) await printMoves(home, moved);
     if (!parts.includes("sizes")) return;
     const sizes = [Math.round(keys / 10), keys];
     const [small, large] = [await measureSize(home, load, sizes[0]!, rounds), await measureSize(home, load, keys, rounds)];
@@ -50,7 +53,13 @@ function readPlan(args: string[]) {
   const parts = values.only.split(",").map((name) => oneOf(PARTS, name));
   const keys = positive("keys", values.keys);
   if (keys < 1_000) throw new Error("--keys must be at least 1000.");
-  return { parts, keys, rounds: positive("rounds", values.rounds), needsBuild: !values.built && parts.some((part) => part !== "balance") };
+  return {
+    parts,
+    keys,
+    moved: positive("moved", values.moved),
+    rounds: positive("rounds", values.rounds),
+    needsBuild: !values.built && parts.some((part) => part !== "balance"),
+  };
 }
 
 /** As many copies as nodes, so that both clusters store the same, and the difference is the cost of partitioning. */

@@ -34,17 +34,20 @@ test("a join moves the newcomer's share, shows progress, and leaves every key se
   t.is(cluster.world.coverage.of("filled") - filled, 4);
 });
 
-test("a move rests after each page for a multiple of the time that the page took", async (t) => {
-  const virtualMsToFill = async (tuning: { moveRest?: number }): Promise<number> => {
+test("a move rests after each page for a multiple of the time that the page took, unless both nodes are idle", async (t) => {
+  const virtualMsToFill = async (tuning: { moveRest?: number; idleBelow?: number }): Promise<number> => {
     const cluster = await ringBeforeJoin(2, { copies: 1, partitions: 2, ...tuning }, 400);
+    await cluster.pass(3_000);
     await cluster.start("n2");
     await cluster.until("the move to begin", () => hasCopy(cluster, "n2", "filling"));
     const beganMs = cluster.world.events.nowMs;
     await cluster.until("the copy to be filled", () => hasCopy(cluster, "n2", "ready"));
     return cluster.world.events.nowMs - beganMs;
   };
-  const ratio = (await virtualMsToFill({})) / (await virtualMsToFill({ moveRest: 0 }));
+  const unrestedMs = await virtualMsToFill({ moveRest: 0 });
+  const ratio = (await virtualMsToFill({})) / unrestedMs;
   t.true(ratio > 2 && ratio < 5, `${ratio} times as long as without rests`);
+  t.true((await virtualMsToFill({ idleBelow: 10 })) < 1.2 * unrestedMs);
 });
 
 for (const [side, victim] of [

@@ -53,7 +53,9 @@ function checkTable(table: Table, zones: Zones): void {
 }
 
 const anyLetters = (minLength: number, maxLength: number) =>
-  fc.constantFrom("ab", "abc", "aaabbc", "abcde", "ab-").chain((some) => fc.array(fc.constantFrom(...some), { minLength, maxLength, size: "max" }));
+  fc
+    .constantFrom("ab", "abc", "aaabbc", "abcde", "ab-")
+    .chain((some) => fc.array(fc.constantFrom(...some), { minLength, maxLength, size: "max" }));
 
 test("up to 100 nodes: after any edit the copies are in different zones, a zone's nodes are even, and the table is stable", (t) => {
   const anyEdit = fc.record({ kind: fc.constantFrom("join", "leave", "copies", "leave without zones"), pick: fc.nat(1_000) });
@@ -120,7 +122,7 @@ test("zones that no two nodes share change nothing", (t) => {
 
 /** Four nodes without zones. Those that restart afterwards are in the zones a, a, b and b. */
 async function ringBeforeZones(): Promise<VirtualRing> {
-  const nodes = listing(4).map((node, at) => ({ ...node, zone: { name: "aabb"[at]!, fromMs: 1 } }));
+  const nodes = listing(4).map((node, at) => ({ ...node, zone: { name: "aabb"[at]!, fromMs: 2_000 } }));
   const cluster = new VirtualRing(nodes, { partitions: 16, zonesAfterMs: 60_000 });
   await cluster.start("n1", "n2", "n3", "n4");
   await cluster.settle();

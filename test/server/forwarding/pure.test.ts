@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
-import { assignPartitions } from "../../../lib/cluster/ring/assignments.ts";
+import { assignEvenly } from "../../../lib/cluster/ring/assignments.ts";
 import { decode, encode } from "../../../lib/server/forwarding/codec.ts";
 import { preferredHolders } from "../../../lib/server/forwarding/preference.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
@@ -32,10 +32,11 @@ test("a message decodes to what was encoded", (t) => {
 });
 
 test("as a ring grows, every node is asked first for about its share of the partitions", (t) => {
-  let holders: string[][] = Array.from({ length: 64 }, () => []);
+  let assigned: number[][] = Array.from({ length: 64 }, () => []);
   for (let count = 1; count <= 10; count++) {
     const ids = Array.from({ length: count }, (_, at) => `node${at}`);
-    holders = assignPartitions(holders, ids, 3);
+    assigned = assignEvenly(assigned, count, Math.min(3, count));
+    const holders = assigned.map((some) => some.map((at) => ids[at]!));
     const ordered = preferredHolders({ holders });
     t.deepEqual(
       ordered.map((some) => [...some].sort()),

@@ -15,6 +15,7 @@ export interface RingAdmin {
   /** What this node does for another node's command. */
   readonly forPeers: {
     copies(): object;
+    space(): Promise<object>;
     readPart(request: { readonly session: string; readonly partition: number; readonly part: number }): Promise<Uint8Array>;
     declareLost(partitions: readonly number[]): Promise<void>;
   };
@@ -48,7 +49,7 @@ interface RingServices {
   forwarding(): RingForwarding;
 }
 
-const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
+export const NOT_PARTITIONED = "this node is not partitioned: it holds all keys. To partition a cluster, restart its nodes with --copies=3";
 
 export function ringApiOf(admin: RingAdmin | undefined, forwarding: RingForwarding | undefined): RingApi {
   const servicesOr = (refusal: () => Error): RingServices => {
@@ -80,6 +81,7 @@ export function createRingPeerRoutes(ring: RingApi, bodies: Bodies) {
       return respond(c, answer, 200, { "content-type": BINARY });
     },
     copies: (c) => json(c, peers().copies()),
+    space: async (c) => json(c, await peers().space()),
     async backup(c) {
       const query = c.get("query");
       const [partition, part] = [numberIn(query.get("partition")), numberIn(query.get("part"))];

@@ -1,7 +1,9 @@
 /**
  * GET /v1/members lists the members. The leave route removes a running member safely; the forget route removes one that will not come back.
+ * GET /v1/preview shows what such a change would do.
  */
 import * as v from "valibot";
+import { HttpError } from "../exchange/errors.ts";
 import { json } from "../exchange/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 
@@ -72,6 +74,56 @@ export function createForget({ members }: OperationDeps): Operation {
     handle(c, { query: { name } }) {
       members.forget(name);
       return json(c, { forgotten: name });
+    },
+  });
+}
+
+const estimatedBytes = v.optional(v.pipe(v.number(), v.description("The estimated disk space of the copied data. Missing if unknown.")));
+
+const preview = v.object({
+  nodes: v.array(
+    v.object({
+      name: v.string(),
+      receives: v.pipe(v.array(v.number()), v.description("The partitions that would be copied to this node.")),
+      givesUp: v.array(v.number()),
+      values: v.number(),
+      bytes: estimatedBytes,
+      freeBytes: v.optional(v.pipe(v.number(), v.description("The disk space that is left for values."))),
+      fits: v.optional(v.boolean()),
+    }),
+  ),
+  bytes: estimatedBytes,
+  afterwards: v.object({
+    copies: v.number(),
+    nodeFailures: v.pipe(v.number(), v.description("How many more nodes could fail, with all keys still available.")),
+    zoneFailure: v.optional(v.pipe(v.boolean(), v.description("With zones: whether any one of them could fail."))),
+    etcd: v.optional(v.object({ voters: v.number(), failures: v.pipe(v.number(), v.description("How many more voters could fail.")) })),
+  }),
+  refusals: v.pipe(v.array(v.string()), v.description("Why the change would be refused.")),
+  warnings: v.pipe(v.array(v.string()), v.description("The harm that it would do.")),
+});
+
+export function createPreview(deps: OperationDeps): Operation {
+  return createOperation({
+    summary: "Previews a change of the cluster",
+    description: "What would be copied, whether it fits on the disks, and what the cluster could then survive. Give one of the parameters.",
+    query: {
+      leave: v.optional(v.pipe(v.string(), v.description("The member that would leave. Empty for the responding node."))),
+      forget: v.optional(memberName),
+      copies: v.optional(
+        v.pipe(v.string(), v.regex(/^\d{1,9}$/, "must be a whole number"), v.description("Copies of each key: 1 to 255.")),
+      ),
+    },
+    headers: {},
+    responses: { 200: { description: "Nothing has changed.", content: { "application/json": preview } } },
+    errorStatuses: [400, 503],
+    example: "curl 'localhost:8001/v1/preview?leave='",
+    async handle(c, { query: { leave, forget, copies } }) {
+      if ([leave, forget, copies].filter((given) => given !== undefined).length !== 1)
+        throw new HttpError(400, "give exactly one of the parameters leave, forget and copies");
+      if (copies !== undefined) return json(c, await deps.preview({ kind: "copies", copies: Number(copies) }));
+      if (forget !== undefined) return json(c, await deps.preview({ kind: "forget", name: forget }));
+      return json(c, await deps.preview({ kind: "leave", name: leave === "" ? undefined : leave }));
     },
   });
 }

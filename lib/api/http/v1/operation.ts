@@ -5,6 +5,7 @@
  * Unknown query parameters are rejected. Otherwise a mistyped `ttl` would store a value that never expires.
  */
 import * as v from "valibot";
+import type { PlannedChange, Preview } from "../../../core/interface/preview.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Policies } from "../../../core/policy/names.ts";
 import { keyOf, type Handler, type HttpContext } from "../exchange/context.ts";
@@ -23,6 +24,7 @@ export interface OperationDeps {
   /** The status of every node, optionally with the history of the last hour. */
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberAdmin;
+  readonly preview: (change: PlannedChange) => Promise<Preview>;
   readonly ring: RingApi;
   /** Undefined unless the cluster has a primary. */
   readonly primary?: PrimaryAdmin | undefined;

@@ -22,7 +22,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
   const { json, text } = await send(url, "GET", "/openapi.json");
   const document = json as OpenApi;
   t.is(document.openapi, "3.1.0");
-  t.deepEqual(Object.keys(document.paths).slice(0, 25), [
+  t.deepEqual(Object.keys(document.paths).slice(0, 26), [
     "/v1/kv/{key}",
     "/v1/kv/{key}/touch",
     "/v1/kv",
@@ -41,6 +41,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
     "/v1/members",
     "/v1/members/leave",
     "/v1/members/forget",
+    "/v1/preview",
     "/v1/primary",
     "/v1/ring",
     "/v1/ring/routes",
