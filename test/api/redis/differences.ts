@@ -40,9 +40,13 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   },
   "error order": {
     example: "SET a text; HSET a f 1 g",
-    explains: ({ words, redis, node }) =>
-      isClientError(node) &&
-      (isClientError(redis) || (words[0] === "GETEX" && matches(redis, /^nil/) && matches(node, /expire time|integer/))),
+    explains: ({ words: [name], redis, node }) => {
+      if (!isClientError(node)) return false;
+      // Redis answers these before it has read all arguments.
+      if (name === "GETEX" && matches(redis, /^nil/)) return matches(node, /expire time|integer/);
+      if (name === "BITCOUNT" && redis === ":0") return matches(node, /unit of a range/);
+      return isClientError(redis);
+    },
   },
   "collections as text": {
     example: "HSET h f 1; GET h",

@@ -80,6 +80,7 @@ const CORNER_CASES = [
   "XADD x 18446744073709551615-7 f 1; XADD x * f 2; XADD x MAXLEN ~ 0 * f 3; XADD x MAXLEN ~ 5 LIMIT 9 * f 4; XSETID x 1; XREAD STREAMS x >",
   "BITFIELD a SET u63 0 -1 GET i64 0; EVAL return{redis.call('BITFIELD','a','GET','u63',0)[1]/2^60} 0",
   "MSET a 1 b 2; MULTI; DEL a; SADD s 1; MOVE b 1; KEYS *; SCAN 0 TYPE set; EVAL redis.call('DEL','s')return(redis.call('KEYS','*')) 0; SELECT 1; KEYS *; EXEC",
+  "SET a 1; BITCOUNT a -1 -2 x",
   "AUTH default secret; AUTH secret",
   "HMSET h f 1; APPEND h x; SETRANGE h 0 x; GETSET h x; GETDEL h; GETEX h; SET h x GET",
   "SET a 1 NX NX; GETEX a EX 0; SET a 2 EXAT 0; EXPIRE a 100000 NX NX; COPY a b REPLACE DB 0; SMOVE s a x",
