@@ -49,6 +49,7 @@ async function runOtherChecks() {
   // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened.
   await step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]);
   await step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=40"]);
+  await step("simulation of zones", ["dist/cmd/main.js", "simulate", "--zones", "--seeds=20"]);
   await step("simulation of a primary", ["dist/cmd/main.js", "simulate", "--primary", "--seeds=60"]);
 }
 
