@@ -1,5 +1,6 @@
 /** Shared by all commands that connect to a node: the flags for its URL, token and CA, and advice for connection errors. */
 import { createClient, type Client } from "../../lib/client/sdk/client.ts";
+import { DATABASES } from "../../lib/core/data/reserved-keys.ts";
 import { clientFailure, Failure, usageFailure } from "./exit.ts";
 import { readNodeUrl, readPeerUrls } from "./settings.ts";
 
@@ -17,6 +18,19 @@ export const CLIENT_FLAGS = {
     description: "CA certificate for an https:// node. Default: the CAs built into Node.js.",
   },
 } as const;
+
+/** For commands about keys. */
+export const KEY_FLAGS = {
+  database: { type: "string", valueHint: "3", description: "The database, from 0 to 15, as a Redis client selects it. Default: 0." },
+  ...CLIENT_FLAGS,
+} as const;
+
+/** Throws Failure. */
+export function databaseIn(flag: string | undefined): number | undefined {
+  if (flag === undefined) return undefined;
+  if (/^\d{1,2}$/.test(flag) && Number(flag) < DATABASES) return Number(flag);
+  throw usageFailure(`--database=${flag} is no database; use a number from 0 to ${DATABASES - 1}`);
+}
 
 /** For long-running commands, during which a node may restart. */
 export const SEVERAL_NODES = {
@@ -40,8 +54,11 @@ export interface NodeConnection {
   readonly ca?: string;
 }
 
-export async function withClient<T>(values: ClientValues, use: (client: Client, connection: NodeConnection) => Promise<T>): Promise<T> {
-  return withNodes([readNodeUrl("node", values.node)], values, use);
+export async function withClient<T>(
+  values: ClientValues & { readonly database?: string | undefined },
+  use: (client: Client, connection: NodeConnection) => Promise<T>,
+): Promise<T> {
+  return withNodes([readNodeUrl("node", values.node)], values, use, databaseIn(values.database));
 }
 
 /** Like withClient, for commands with SEVERAL_NODES. */
@@ -54,9 +71,10 @@ async function withNodes<T>(
   [node, ...others]: readonly [string, ...string[]],
   values: ClientValues,
   use: (client: Client, connection: NodeConnection) => Promise<T>,
+  database?: number,
 ): Promise<T> {
   const files = await readFiles(values);
-  const client = createClient({ node, others, ...files });
+  const client = createClient({ node, others, database, ...files });
   try {
     return await use(client, { url: node, ...files });
   } catch (error) {

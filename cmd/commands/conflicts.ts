@@ -1,10 +1,11 @@
 /** `concord conflicts` lists the keys that have siblings. `concord resolve` replaces a key's siblings with one value. */
 import { createInterface } from "node:readline/promises";
-import type { Sibling, TextOrBytes } from "../../lib/client/sdk/connect.ts";
+import type { Client } from "../../lib/client/sdk/client.ts";
+import { ClientError, type Conflict, type Sibling, type TextOrBytes } from "../../lib/client/sdk/connect.ts";
 import { createCommand, type Terminal } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
-import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
-import { isJson } from "./kv.ts";
+import { KEY_FLAGS, withClient } from "../cli/client.ts";
+import { isJson } from "./keys/kv.ts";
 import { printable, table, writeAll } from "../cli/terminal.ts";
 import { jsonOf } from "../cli/values.ts";
 
@@ -17,26 +18,39 @@ export const conflicts = createCommand({
   details: [
     "When nodes write to a key concurrently, the key keeps all the values until a client reads them and writes a replacement. Each " +
       "line shows the key, the number of distinct values, and the merge policy that decides what a read returns.",
+    "All databases are listed, unless --database selects one. A key outside database 0 has a fourth column, with the flag that selects its database.",
   ],
   args: {
     prefix: { type: "string", valueHint: "user/", default: "", description: "Only keys with this prefix." },
-    json: { type: "boolean", description: "Prints one JSON object per line: key, siblings, rule, token." },
-    ...CLIENT_FLAGS,
+    json: { type: "boolean", description: "Prints one JSON object per line: key, siblings, rule, token, type, database." },
+    ...KEY_FLAGS,
+    database: { ...KEY_FLAGS.database, description: "Only this database, from 0 to 15. Default: all." },
   },
   examples: [
     ["concord conflicts", "list all conflicts"],
     ["concord conflicts --prefix=user/ --json", "list conflicts under user/ as JSON"],
   ],
   async run({ prefix, json, ...connection }, { stdout }) {
-    await withClient(connection, async ({ store }) => {
-      for await (const conflict of store.conflicts({ prefix })) {
-        const { key, siblings, rule } = conflict;
-        await writeAll(stdout, json ? `${JSON.stringify(conflict)}\n` : `${printable(key)}\t${siblings} values\t${rule}\n`);
+    await withClient(connection, async (client) => {
+      for await (const conflict of conflictsIn(client, prefix, connection.database === undefined)) {
+        const { key, siblings, rule, database } = conflict;
+        const place = database === 0 ? "" : `\t--database=${database}`;
+        await writeAll(stdout, json ? `${JSON.stringify(conflict)}\n` : `${printable(key)}\t${siblings} values\t${rule}${place}\n`);
       }
     });
     return EXIT.done;
   },
 });
+
+async function* conflictsIn({ store }: Client, prefix: string, allDatabases: boolean): AsyncGenerator<Conflict> {
+  try {
+    yield* store.conflicts({ prefix, allDatabases });
+  } catch (error) {
+    // An older node lists only database 0.
+    if (!(allDatabases && error instanceof ClientError && error.field === "db")) throw error;
+    yield* store.conflicts({ prefix });
+  }
+}
 
 export const resolve = createCommand({
   name: "resolve",
@@ -56,7 +70,7 @@ export const resolve = createCommand({
     },
     latest: { type: "boolean", description: "Keeps the value with the latest timestamp." },
     json: { type: "boolean", description: "Prints the node's receipt as JSON instead of OK." },
-    ...CLIENT_FLAGS,
+    ...KEY_FLAGS,
   },
   conflicts: [
     ["value", "take"],
@@ -66,6 +80,7 @@ export const resolve = createCommand({
   examples: [
     ["concord resolve user/1", "choose a value interactively"],
     ["concord resolve user/1 --latest", "keep the latest value"],
+    ["concord resolve seat --database=3 --latest", "resolve a key of database 3"],
     ['concord resolve user/1 --value=\'{"name":"Ada"}\'', "write a new value"],
   ],
   async run({ key, value, take, latest, json, ...connection }, terminal) {
@@ -117,9 +132,16 @@ function findByDot(siblings: Siblings, take: string): TextOrBytes {
 
 /** One line per sibling, numbered from 1. */
 function renderSiblings(siblings: Siblings): string {
-  const rows = siblings.map(({ dot, writtenAt, time, value, contentType }, i) => {
+  const rows = siblings.map(({ dot, writtenAt, time, value, contentType, type = "string" }, i) => {
     const shown = typeof value === "string" ? value : `${contentType}: ${jsonOf({ contentType, bytes: value })}`;
-    return [`${i + 1}`, dot, writtenAt, time, printable(shown.length > SHOWN_CHARS_MAX ? `${shown.slice(0, SHOWN_CHARS_MAX)}…` : shown)];
+    return [
+      `${i + 1}`,
+      dot,
+      writtenAt,
+      time,
+      type,
+      printable(shown.length > SHOWN_CHARS_MAX ? `${shown.slice(0, SHOWN_CHARS_MAX)}…` : shown),
+    ];
   });
   return `${table(rows).join("\n")}\n`;
 }

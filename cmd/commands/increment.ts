@@ -1,5 +1,5 @@
 /** `concord increment`: adds to a replicated counter and prints the new value. */
-import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
+import { KEY_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, usageFailure } from "../cli/exit.ts";
 import { IF_MATCH, readIfMatch, readTtl } from "../cli/write-flags.ts";
@@ -22,7 +22,7 @@ export const increment = createCommand({
     },
     "if-match": IF_MATCH,
     json: { type: "boolean", description: "Prints the node's response as JSON, including the ETag." },
-    ...CLIENT_FLAGS,
+    ...KEY_FLAGS,
   },
   examples: [
     ["concord increment visits", "add 1"],

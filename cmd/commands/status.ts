@@ -69,7 +69,7 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
 
 function keysOf({ keys, count, agreedKeys = 0 }: NodeReport): string {
   const siblings = count - keys;
-  const total = agreedKeys === 0 ? String(keys) : `${keys + agreedKeys}, of which ${agreedKeys} agreed`;
+  const total = `${keys + agreedKeys} in all databases${agreedKeys === 0 ? "" : `, of which ${agreedKeys} agreed`}`;
   if (siblings <= 0) return total;
   return `${total} (${siblings} more ${siblings === 1 ? "value" : "values"} from concurrent writes)`;
 }

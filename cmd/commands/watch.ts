@@ -5,7 +5,7 @@
 import type { WatchEvent } from "../../lib/client/sdk/client.ts";
 import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
 import type { ConcordError } from "../../lib/core/errors.ts";
-import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
+import { KEY_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
 import { createPaint, printable, writeAll, type Colour, type Paint } from "../cli/terminal.ts";
@@ -26,23 +26,25 @@ export const watch = createCommand({
   ],
   args: {
     prefix: { type: "string", valueHint: "user/", default: "", description: "Only keys with this prefix." },
+    types: { type: "boolean", description: "Prints the key's type before the value of a put." },
     json: {
       type: "boolean",
-      description: "Prints one JSON object per line: kind, id, key, token, and for a put also value, etag and more.",
+      description: "Prints one JSON object per line: kind, id, key, token, and for a put also type, value, etag and more.",
     },
-    ...CLIENT_FLAGS,
+    ...KEY_FLAGS,
   },
   examples: [
     ["concord watch", "watch all keys"],
+    ["concord watch --database=3 --types", "watch database 3, with the type of each key"],
     ["concord watch --prefix=user/ --json", "watch the keys under user/ and print JSON"],
   ],
-  async run({ prefix, json, ...connection }, { stdout, stderr }) {
+  async run({ prefix, types, json, ...connection }, { stdout, stderr }) {
     const paint = createPaint(stdout);
     await withClient(connection, async (client) => {
       const onBreak = ({ code, message }: ConcordError): void =>
         void stderr.write(`concord watch: ${code === "unavailable" ? printable(message) : "connection lost; reconnecting"}\n`);
       for await (const event of client.watch({ prefix, onBreak })) {
-        await writeAll(stdout, `${json ? jsonLine(event) : textLine(event, paint)}\n`);
+        await writeAll(stdout, `${json ? jsonLine(event) : textLine(event, paint, types)}\n`);
       }
     });
     return EXIT.done;
@@ -54,13 +56,13 @@ function jsonLine({ kind, id, text }: WatchEvent): string {
   return `{"kind":"${kind}","id":${JSON.stringify(id)},${text.slice(1).replace(/[\r\n]+/g, " ")}`;
 }
 
-export function textLine({ kind, text }: WatchEvent, paint: Paint): string {
-  const { key = "", value, contentType, encoding, bytes } = JSON.parse(valuesAsTexts(text)) as EventData;
+export function textLine({ kind, text }: WatchEvent, paint: Paint, withType = false): string {
+  const { key = "", type = "", value, contentType, encoding, bytes } = JSON.parse(valuesAsTexts(text)) as EventData;
   const name = paint(COLOURS[kind], kind.padEnd("expire".length));
   if (kind === "reset") return `${name}  some events may have been missed`;
   if (kind !== "put") return `${name}  ${printable(key)}`;
   const shown = encoding === undefined && value !== undefined ? shownValue(value) : `${bytes} bytes of ${contentType ?? "JSON"}`;
-  return `${name}  ${printable(key)}\t${printable(shown.length > SHOWN_CHARS_MAX ? `${shown.slice(0, SHOWN_CHARS_MAX)}…` : shown)}`;
+  return `${name}  ${printable(key)}\t${withType ? `${type}\t` : ""}${printable(shown.length > SHOWN_CHARS_MAX ? `${shown.slice(0, SHOWN_CHARS_MAX)}…` : shown)}`;
 }
 
 /** Formats JSON on one line. Text with long numbers is not parsed, because JavaScript would round them. */
@@ -70,6 +72,7 @@ function shownValue(json: string): string {
 
 interface EventData {
   readonly key?: string;
+  readonly type?: string;
   /** JSON text. */
   readonly value?: string;
   readonly contentType?: string;

@@ -2,7 +2,7 @@
 import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
-import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
+import { KEY_FLAGS, withClient } from "../cli/client.ts";
 import { createPaint, printable, table, writeAll, type Paint } from "../cli/terminal.ts";
 
 /** Longer values are truncated to fit on a line. */
@@ -12,6 +12,7 @@ const DEPTH_MAX = 8;
 
 export interface Why {
   readonly key: string;
+  readonly type?: string;
   readonly rule?: string;
   readonly because: string;
   /** A string contains the original JSON text. */
@@ -58,7 +59,7 @@ export const why = createCommand({
   args: {
     key: { type: "positional", required: true, description: "The key." },
     json: { type: "boolean", description: "Prints the node's response as JSON." },
-    ...CLIENT_FLAGS,
+    ...KEY_FLAGS,
   },
   examples: [
     ["concord why hello", "show where the value comes from"],
@@ -83,7 +84,8 @@ const HOLDS: Readonly<Record<string, string>> = {
 export function renderWhy(about: Why, paint: Paint): string {
   const { key, because, writes, gone, holders } = about;
   const title = about.rule === undefined ? paint("gray", "(nothing)") : valueOf(about);
-  const lines = [`${paint("bold", printable(key))}  ${title}`, `  ${printable(because)}`, ""];
+  const type = about.type === undefined || about.type === "string" ? "" : paint("gray", `  (${about.type})`);
+  const lines = [`${paint("bold", printable(key))}  ${title}${type}`, `  ${printable(because)}`, ""];
   const shown = new Set<string>();
   for (const { dot, node, time, expired, replaced, seen, member, ...value } of writes) {
     const ended = expired === true ? paint("yellow", "  expired") : "";

@@ -121,7 +121,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const reports = createReports({ ...base, version: VERSION, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
   const operator = { maintenance, members, primary, preview: previewChange.bind(undefined, { members, ring, agreement }) };
-  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, ...operator, events: observer });
+  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, ...operator, commands: runner.store, events: observer });
 
   node.listen({
     onEvent: (event) => parts.onEvent(event),

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { execute } from "../../cmd/commands/console/commands.ts";
 import { remoteBackend, localBackend } from "../../cmd/commands/console/backends.ts";
-import { get, ls, put } from "../../cmd/commands/kv.ts";
+import { get, ls, put } from "../../cmd/commands/keys/kv.ts";
 import { toFileBytes } from "../../cmd/cli/values.ts";
 import type { StoredValue } from "../../cmd/cli/values.ts";
 import type { RunningNode } from "../../lib/server/serve.ts";

@@ -8,7 +8,7 @@ import { gzipSync } from "node:zlib";
 import test, { type ExecutionContext } from "ava";
 import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
-import { ls } from "../../cmd/commands/kv.ts";
+import { ls } from "../../cmd/commands/keys/kv.ts";
 import type { PolicyRule } from "../../lib/core/policy/names.ts";
 import { MEMBER_CHANGES_MAX } from "../../lib/core/interface/collections.ts";
 import { send } from "../support/http.ts";

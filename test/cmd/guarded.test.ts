@@ -6,7 +6,7 @@ import { accessLines } from "../../cmd/cli/access-lines.ts";
 import { certs } from "../../cmd/commands/certs.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import { keygen } from "../../cmd/commands/keygen.ts";
-import { del, get, ls, put } from "../../cmd/commands/kv.ts";
+import { del, get, ls, put } from "../../cmd/commands/keys/kv.ts";
 import { status } from "../../cmd/commands/status.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, secretFile, secretFolder, TOKEN_LINES } from "../support/secrets.ts";
@@ -27,7 +27,7 @@ test("keygen and certs create the files that a node and its clients need", async
   t.is((await runCommand(put, ["hello", "world", ...flags])).stdout, "OK\n");
   t.is((await runCommand(get, ["hello", ...flags])).stdout, "world\n");
   t.is((await runCommand(ls, flags)).stdout, "hello\n");
-  t.regex((await runCommand(status, flags)).stdout, /^keys +1$/m);
+  t.regex((await runCommand(status, flags)).stdout, /^keys +1 in all databases$/m);
   const env = { CONCORD_NODE: node.address, CONCORD_TLS_CA: tls.ca, CONCORD_TOKEN_FILE: tokens };
   t.is((await runCommand(get, ["hello"], { env })).stdout, "world\n");
 

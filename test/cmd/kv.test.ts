@@ -1,6 +1,6 @@
 /** The client commands against an in-process node. */
 import test, { type ExecutionContext } from "ava";
-import { del, get, ls, put } from "../../cmd/commands/kv.ts";
+import { del, get, ls, put } from "../../cmd/commands/keys/kv.ts";
 import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { lock } from "../../cmd/commands/lock.ts";
 import { why } from "../../cmd/commands/why.ts";
@@ -169,7 +169,7 @@ test("status prints text or JSON", async (t) => {
   await run(["put", "k", "1"]);
   const { stdout } = await run(["status"]);
   t.regex(stdout, /^node +localhost:\d+ {2}http:\/\/localhost:\d+, version \d+\.\d+\.\d+, up for \d+ s$/m);
-  t.regex(stdout, /^keys +1$/m);
+  t.regex(stdout, /^keys +1 in all databases$/m);
   t.regex(stdout, /^hash +[0-9a-f]+$/m);
   t.regex(stdout, /\nno peers\n$/);
   const answer = JSON.parse((await run(["status", "--json"])).stdout);

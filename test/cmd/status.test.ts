@@ -70,7 +70,7 @@ const report: NodeReport = {
 test("status: plain text when the output is not a terminal", (t) => {
   t.deepEqual(renderStatus(report, 100_000, plain).split("\n"), [
     "node         node1  http://localhost:8001, version 1.2.3, up for 61 s",
-    "keys         12 (1 more value from concurrent writes)",
+    "keys         12 in all databases (1 more value from concurrent writes)",
     "hash         abc",
     "last repair  delta from http://localhost:8002: 4 values differed, 2 entries received, 1 value removed (1 request, 340 bytes received, 60 bytes sent, 5 ms; complete); delta, because the contexts tell what is missing",
     "last sent    1 entry (52 bytes) to http://localhost:8003, which repaired from this node 10 s ago",

@@ -44,7 +44,7 @@ const layers: Readonly<Record<string, Layer>> = {
     from: ["core", "net/auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts", "lib/storage/atomic-file.ts"],
     node: true,
   },
-  "api/http": { from: ["core", "net/auth", "net/listener"], node: true },
+  "api/http": { from: ["core", "api/commands", "net/auth", "net/listener"], node: true },
   "api/commands": { from: ["core", "lib/runtime/install-command.ts"], node: true },
   "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts"], node: true },
   "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },

@@ -5,10 +5,9 @@ import { isRecord, type Parsed, type Rejection } from "../../../lib/client/forma
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import { databasePrefix, splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import { environmentName } from "../../cli/environment.ts";
-import { SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
+import { databaseIn, SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
-import { databaseIn } from "./databases.ts";
 import { openFileInput, type Input } from "./input.ts";
 import { createLoader, type Tally } from "./load.ts";
 import { createProgress, type Progress } from "./progress.ts";

@@ -6,7 +6,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import { collectionOf, collectionTypeOf } from "../../core/collections/whole.ts";
-import type { Collection, CollectionType } from "../../core/interface/collections.ts";
+import { COLLECTION_TYPES, TYPE_NAMES, type Collection, type CollectionType } from "../../core/interface/collections.ts";
 import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
@@ -24,6 +24,16 @@ export const ALL_DATABASES: readonly string[] = ["", OTHER_DATABASES];
 
 export type Kind = "string" | CollectionType;
 
+/** What /v1 reports. To Redis, a counter is a string. */
+export const KEY_TYPES = ["string", "counter", ...COLLECTION_TYPES] as const;
+
+export type KeyType = (typeof KEY_TYPES)[number];
+
+export function wrongTypeText(found: KeyType, wanted: KeyType): string {
+  const names = { string: "string", counter: "counter", ...TYPE_NAMES };
+  return `the key holds a ${names[found]}, not a ${names[wanted]}; to change its type, delete it first`;
+}
+
 export interface Values {
   readonly kv: KeyAccess;
   /** Returns the same view over other keys, such as a draft. */
@@ -33,6 +43,7 @@ export interface Values {
   /** Like `get`, for a value that was already read. */
   unlessEmpty(key: string, value: KvValue | undefined): KvValue | undefined;
   kindOf(key: string, value: KvValue): Kind;
+  readonly typeOf: (key: string, value: KvValue) => KeyType;
   /** Undefined for a string. */
   collectionIn(key: string, value: KvValue): Collection | undefined;
   policyOf(key: string): PolicyName;
@@ -44,6 +55,11 @@ export function createValues(kv: KeyAccess, policies: Policies): Values {
   const policyOf = (key: string): PolicyName => (policies.rules.length === 0 ? "latest" : policies.of(keyToBytes(key)));
 
   const kindOf = (key: string, value: KvValue): Kind => collectionTypeOf(value, policyOf(key)) ?? "string";
+
+  const typeOf = (key: string, value: KvValue): KeyType => {
+    const policy = policyOf(key);
+    return collectionTypeOf(value, policy) ?? (value.rule === "counter" || policy === "counter" ? "counter" : "string");
+  };
 
   const unlessEmpty = (key: string, value: KvValue | undefined): KvValue | undefined => {
     if (value === undefined || value.collection !== undefined) return value;
@@ -66,6 +82,7 @@ export function createValues(kv: KeyAccess, policies: Policies): Values {
     on: (other) => createValues(other, policies),
     policyOf,
     kindOf,
+    typeOf,
     collectionIn: (key, value) => collectionOf(value, policyOf(key)),
     unlessEmpty,
     get(arg) {

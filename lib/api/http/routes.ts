@@ -116,6 +116,8 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/v1/export",             who: "reader", waits: true, operation: "export" },
   { method: "POST",   path: "/v1/import",             who: "writer", waits: true, readsBeforeWriting: true, operation: "import" },
   { method: "POST",   path: "/v1/kv/{key}/increment", who: "writer", waits: true, operation: "increment" },
+  { method: "POST",   path: "/v1/collections/{key}",  who: "writer", waits: true, readsBeforeWriting: true, operation: "changeMembers" },
+  { method: "GET",    path: "/v1/collections/{key}",  who: "reader", waits: true, operation: "readMembers" },
   { method: "GET",    path: "/v1/conflicts",          who: "reader", waits: true, operation: "conflicts" },
   { method: "GET",    path: "/v1/why/{key}",          who: "reader", waits: true, operation: "why" },
   { method: "PUT",    path: "/v1/locks/{key}",        who: "writer", waits: true, operation: "lock" },

@@ -3,12 +3,13 @@
  * methods give session guarantees.
  *
  * In a session, an unconditional write carries the token, so it replaces exactly what the session has seen. Conditional writes, touches and
- * increments cannot carry one. They are preceded by a read with the token on the same node, which makes that node catch up.
+ * increments cannot carry one, nor can writes of a named type. They are preceded by a read with the token on the same node, which makes that node catch up.
  */
 import { ClientError } from "./error.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
 import { listKeys } from "./list.ts";
 import { createBatch, coalesceReads, createMany, createReadMany, staleError, readInSession } from "./many.ts";
+import type { KeyType } from "./member-types.ts";
 import type { Attempt, Nodes } from "./nodes.ts";
 import type { SessionMemory } from "./session.ts";
 import type {
@@ -24,7 +25,7 @@ import type {
   Receipt,
   WriteOptions,
 } from "./types.ts";
-import { encodeKey, needsKeyInBody, jsonOf } from "./value.ts";
+import { encodeKey, needsKeyInBody, jsonOf, queryOf } from "./value.ts";
 import { createWatch } from "./watch.ts";
 
 type Headers = Record<string, string>;
@@ -65,12 +66,12 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
   /** Sends a single-key write and records its token in the session. Returns undefined if the key does not exist. */
   const write = (
     key: string,
-    options: WriteOptions,
+    options: PutOptions,
     make: (headers: Headers) => Omit<Attempt, "kind" | "before">,
   ): Promise<Reply | undefined> =>
     inOrder(key, async () => {
       const token = options.token ?? memory?.seenOf(key)?.token;
-      const sendsToken = options.token !== undefined || !isConditional(options);
+      const sendsToken = options.token !== undefined || (!isConditional(options) && options.type === undefined);
       const headers = { ...conditionHeaders(options), ...(sendsToken ? tokenHeader(token) : {}) };
       const attempt = make(headers);
       const repeatable = attempt.request.method === "DELETE" && "concord-token" in headers && !isConditional(options);
@@ -98,12 +99,13 @@ export function createCalls(nodes: Nodes, memory: SessionMemory | undefined): Ca
     get: async (key: string, options?: ReadOptions) => (await read(key, options))?.value as never,
     read: read as never,
     async put(key, value, options = {}) {
-      if (needsKeyInBody(key)) {
+      // A batch cannot name a type, so such a key is refused below.
+      if (needsKeyInBody(key) && options.type === undefined) {
         const [written] = await batch([{ ...options, op: "put", key, value }], options);
         return { copies: options.copies ?? 1, etag: undefined, ...written! };
       }
       const { contentType, body } = nodes.codec.encode(value, options.contentType);
-      const path = pathOf(key, "", { w: options.copies, ttl: secondsOf(options.ttlMs) });
+      const path = pathOf(key, "", { w: options.copies, ttl: secondsOf(options.ttlMs), type: options.type });
       const request = (headers: Headers): NodeRequest => ({
         method: "PUT",
         path,
@@ -174,8 +176,7 @@ function catchUpRequest(key: string, token: string, signal: AbortSignal | undefi
 
 /** Throws `invalid` if the key cannot be encoded in a URL. */
 function pathOf(key: string, suffix: string, query: Readonly<Record<string, string | number | undefined>>): string {
-  const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${value}`]));
-  return `/v1/kv/${encodeKey(key)}${suffix}${params.length === 0 ? "" : `?${params.join("&")}`}`;
+  return `/v1/kv/${encodeKey(key)}${suffix}${queryOf(query)}`;
 }
 
 function secondsOf(ttlMs: number | undefined): string | undefined {
@@ -203,7 +204,7 @@ function needsCopies({ copies = 1 }: WriteOptions): boolean {
 }
 
 /** True for a node's "key not found". Any other 404 means that the server does not know the route, and throws `not-a-node`. */
-function isMissing({ status, node, bytes }: Reply): boolean {
+export function isMissing({ status, node, bytes }: Reply): boolean {
   if (status !== 404) return false;
   const text = new TextDecoder().decode(bytes);
   if (text.includes('"/docs#key-not-found"')) return true;
@@ -219,6 +220,7 @@ function foundIn({ codec }: Nodes, { node, headers, bytes }: Reply): Found<unkno
   const seconds = headers.get("concord-expires-in");
   return {
     value: codec.decode(bytes, contentType),
+    type: (headers.get("concord-type") ?? undefined) as KeyType | undefined,
     contentType,
     etag: originalEtag(headers.get("etag") ?? ""),
     token: headers.get("concord-token") ?? "",

@@ -12,10 +12,12 @@ import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { validateJson } from "../../core/json/json.ts";
 import { textOfType } from "../../core/json/text.ts";
 import { createConnection } from "./connection.ts";
+import { inDatabase } from "./databases.ts";
 import { ClientError } from "./error.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
 import { createHttp } from "./http.ts";
 import { elementsIn } from "./json-text.ts";
+import type { KeyType } from "./member-types.ts";
 import { createNodes, type Nodes } from "./nodes.ts";
 import { onAbort } from "./signals.ts";
 import type { Connection, RangeOptions } from "./types.ts";
@@ -82,6 +84,8 @@ export interface ClientEntry {
   readonly key: string;
   /** The value as JSON text. A non-JSON value becomes a JSON string, base64-encoded if it is binary. */
   readonly text: string;
+  /** Absent in a listing of all keys with values, which uses the base protocol. */
+  readonly type?: KeyType;
   /** Absent for JSON. */
   readonly contentType?: string;
   /** `base64` for a binary value, otherwise absent. */
@@ -105,6 +109,8 @@ export interface ClientOptions {
   readonly others?: readonly string[] | undefined;
   /** Access token, sent with each request. */
   readonly token?: string | undefined;
+  /** The database, from 0 to 15, as a Redis client selects it. Default: 0. */
+  readonly database?: number | undefined;
   /** PEM certificates of the CA to trust for https. Default: the CAs that Node.js trusts. */
   readonly ca?: string | undefined;
   /** Idle timeout: the longest wait for the start of a response, or for its next chunk. Default: 10,000. */
@@ -172,13 +178,16 @@ const TIMEOUT_MS = 10_000;
 const NO_DEADLINE_MS = 2 ** 31 - 1;
 
 /** Creates a Node.js client with operator commands. Applications that only read and write keys can use `connect` from "concord/client". */
-export function createClient({ node, others = [], token, ca, timeoutMs = TIMEOUT_MS }: ClientOptions): Client {
+export function createClient({ node, others = [], token, database = 0, ca, timeoutMs = TIMEOUT_MS }: ClientOptions): Client {
   const http = createHttp({ ca, idleTimeoutMs: timeoutMs });
-  const nodes = createNodes([node, ...others].map(parseBaseUrl), { fetch: http.fetch, token, timeoutMs: NO_DEADLINE_MS }, AS_TEXT);
-  const store = createConnection(nodes) as unknown as Client["store"];
+  const cluster = createNodes([node, ...others].map(parseBaseUrl), { fetch: http.fetch, token, timeoutMs: NO_DEADLINE_MS }, AS_TEXT);
+  const nodes = inDatabase(cluster, database);
+  const store = createConnection(cluster, database) as unknown as Client["store"];
   const send = (method: string, path: string, more: Partial<NodeRequest> = {}): Promise<Reply> => sendRequest(nodes, method, path, more);
   const read = (key: string): Promise<ClientEntry | undefined> => withConcordErrors(readEntry(nodes, store, key));
   const putText = async (key: string, text: string): Promise<JsonValue> => {
+    // The base protocol has only database 0.
+    if (database !== 0) return store.put(key, text).then(({ copies, token: written }) => ({ key, stored: true, copies, token: written }));
     const body = `{"key":${JSON.stringify(key)},"value":${text}}`;
     return parseJsonReply(await send("POST", "/store", { body })) as JsonValue;
   };
@@ -199,7 +208,8 @@ export function createClient({ node, others = [], token, ca, timeoutMs = TIMEOUT
     put: (key, value) => withConcordErrors(putText(key, JSON.stringify(value))),
     delete: (key) => withConcordErrors(deleteKey(nodes, store, key)),
     async *entries(range = {}) {
-      for await (const entry of iterateWithConcordErrors(listEntries(nodes, store, range))) yield { ...entry, text: onOneLine(entry.text) };
+      const entries = listEntries(nodes, store, database === 0 ? range : { prefix: "", ...range });
+      for await (const entry of iterateWithConcordErrors(entries)) yield { ...entry, text: onOneLine(entry.text) };
     },
     watch({ prefix = "", onBreak }) {
       const reportBreak = (why: unknown): void =>
@@ -402,6 +412,7 @@ function entryIn(pair: Pair): ClientEntry {
 
 interface DecodedEntry {
   readonly key: string;
+  readonly type?: KeyType | undefined;
   readonly value: TextOrBytes | undefined;
   readonly contentType: string;
   readonly expiresInMs: number | undefined;
@@ -414,12 +425,12 @@ function onOneLine(json: string): string {
   return checked.ok ? checked.text : json;
 }
 
-function entryOf({ key, value = "null", contentType, expiresInMs }: DecodedEntry): ClientEntry {
-  const ttl = expiresInMs === undefined ? {} : { ttl: expiresInMs / 1000 };
-  if (typeof value === "string") return { key, text: value, ...ttl };
+function entryOf({ key, type, value = "null", contentType, expiresInMs }: DecodedEntry): ClientEntry {
+  const about = { ...(type !== undefined && { type }), ...(expiresInMs !== undefined && { ttl: expiresInMs / 1000 }) };
+  if (typeof value === "string") return { key, text: value, ...about };
   const text = textOfType(contentType, value);
-  if (text !== undefined) return { key, text: JSON.stringify(text), contentType, ...ttl };
-  return { key, text: JSON.stringify(Buffer.from(value).toString("base64")), contentType, encoding: "base64", ...ttl };
+  if (text !== undefined) return { key, text: JSON.stringify(text), contentType, ...about };
+  return { key, text: JSON.stringify(Buffer.from(value).toString("base64")), contentType, encoding: "base64", ...about };
 }
 
 const KINDS: ReadonlySet<string> = new Set(["put", "delete", "expire", "reset"] satisfies WatchEvent["kind"][]);
@@ -434,6 +445,7 @@ const CODES: Readonly<Record<number, ErrorCode>> = {
   400: "invalid",
   401: "not-allowed",
   403: "not-allowed",
+  409: "invalid",
   413: "too-large",
   414: "too-large",
   429: "overloaded",

@@ -2,8 +2,8 @@
 import { parseJsonReply, type Reply } from "./exchange.ts";
 import type { Nodes } from "./nodes.ts";
 import { timeLeft } from "./parts.ts";
-import type { Calls, CallOptions, Conflict, ConflictCalls, Prefixed, Sibling } from "./types.ts";
-import { encodeKey, encodeText, needsKeyInBody, jsonOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
+import type { Calls, Conflict, ConflictCalls, DatabasesOptions, Prefixed, Sibling } from "./types.ts";
+import { encodeKey, needsKeyInBody, jsonOf, queryOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
 
 interface ListedSibling extends WireValue {
   readonly dot: string;
@@ -24,7 +24,7 @@ interface SiblingSet {
 }
 
 interface Page {
-  readonly conflicts: readonly Conflict[];
+  readonly conflicts: readonly (Conflict<never> & { readonly db?: number })[];
   readonly cursor?: string;
 }
 
@@ -55,15 +55,14 @@ export function createConflictCalls(
   };
   return {
     siblings: async (key, { signal } = {}) => ((await readAll(key, signal))?.siblings ?? []) as never,
-    async *conflicts({ prefix = "", signal }: Prefixed<CallOptions, string> = {}) {
-      const base = `/v1/conflicts?prefix=${encodeText(prefix)}`;
+    async *conflicts({ prefix = "", allDatabases, signal }: Prefixed<DatabasesOptions, string> = {}) {
       let cursor: string | undefined;
       do {
-        const path = cursor === undefined ? base : `${base}&cursor=${encodeText(cursor)}`;
+        const path = `/v1/conflicts${queryOf({ prefix, db: allDatabases && "all", cursor })}`;
         const page = parseJsonReply(
           await nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200] } }),
         ) as Page;
-        yield* page.conflicts as readonly Conflict<never>[];
+        for (const { db = 0, ...conflict } of page.conflicts) yield { ...conflict, database: db };
         cursor = page.cursor;
       } while (cursor !== undefined);
     },
@@ -112,5 +111,5 @@ function siblingsIn(reply: Reply, codec: ValueCodec): SiblingSet {
 function siblingOf(listed: ListedSibling, codec: ValueCodec): Sibling<unknown> {
   const { dot, node, time, expiresIn } = listed;
   const expiresInMs = expiresIn === undefined ? undefined : expiresIn * 1000;
-  return { value: codec.valueOf(listed), contentType: typeOf(listed), dot, writtenAt: node, time, expiresInMs };
+  return { value: codec.valueOf(listed), type: listed.type, contentType: typeOf(listed), dot, writtenAt: node, time, expiresInMs };
 }

@@ -15,6 +15,17 @@ export { ClientError } from "./error.ts";
 export type { ClientErrorCode } from "./error.ts";
 export type { Fetch } from "./exchange.ts";
 export type {
+  ChangeOptions,
+  KeyType,
+  Member,
+  MemberCalls,
+  MemberChanges,
+  MemberPage,
+  MemberPageOptions,
+  MembersChanged,
+  MembersOptions,
+} from "./member-types.ts";
+export type {
   BatchOperation,
   BatchResult,
   Calls,
@@ -26,6 +37,9 @@ export type {
   Connection,
   ConnectOptions,
   CopiesOptions,
+  Counted,
+  CountOptions,
+  DatabasesOptions,
   Entry,
   FolderOptions,
   Found,
@@ -42,6 +56,7 @@ export type {
   MirrorOptions,
   NodeState,
   PartCalls,
+  PartialOptions,
   PartOptions,
   PeerState,
   PutEntry,
@@ -90,7 +105,7 @@ export function connect(target: string | ConnectOptions): unknown {
   const codec = json === "text" ? AS_TEXT : AS_JAVASCRIPT;
   const transport = { fetch, token, timeoutMs };
   const nodes = createNodes(addresses.map(parseBaseUrl), transport, codec);
-  return createConnection(direct ? goingToHolders(nodes, transport) : nodes);
+  return createConnection(direct ? goingToHolders(nodes, transport) : nodes, options.database);
 }
 
 /** Validates a base URL and strips its trailing slash. */

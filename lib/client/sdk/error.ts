@@ -21,6 +21,7 @@ export type ClientErrorCode =
   | "no-such-route"
   | "key-not-found"
   | "wrong-method"
+  | "wrong-type"
   | "condition-failed"
   | "too-large"
   | "url-too-long"
@@ -85,6 +86,7 @@ const PROBLEM_KINDS: ReadonlySet<string> = new Set<ClientErrorCode>([
     "no-such-route",
     "key-not-found",
     "wrong-method",
+    "wrong-type",
     "timeout",
     "condition-failed",
     "too-large",

@@ -1,9 +1,9 @@
-/** Pages through GET /v1/kv. A cursor is not tied to a node, so the next page may come from another one. */
+/** Counts keys, and pages through GET /v1/kv. A cursor is not tied to a node, so the next page may come from another one. */
 import { ClientError } from "./error.ts";
 import { parseJsonReply } from "./exchange.ts";
 import type { Nodes } from "./nodes.ts";
-import type { Entry, FolderOptions, RangeOptions } from "./types.ts";
-import { encodeText, typeOf, type WireValue } from "./value.ts";
+import type { Counted, CountOptions, Entry, FolderOptions, RangeOptions } from "./types.ts";
+import { queryOf, typeOf, type WireValue } from "./value.ts";
 
 /** About 50 kB without values. With values, the node also ends a page after 1 MiB. */
 const PAGE_KEYS = 1_000;
@@ -21,17 +21,19 @@ interface Page {
   readonly entries: readonly ListedEntry[];
   readonly folders?: readonly string[];
   readonly cursor?: string;
+  readonly unavailable?: string;
 }
 
 export async function* listKeys(nodes: Nodes, options: RangeOptions = {}): AsyncGenerator<Entry<unknown>> {
-  const { prefix = "", start, end, separator, reverse, values = true, limit = Infinity, signal } = options;
+  const { prefix = "", start, end, separator, reverse, values = true, limit = Infinity, match, type, onUnavailable, signal } = options;
   if (!(limit >= 0)) throw new ClientError("invalid", `the limit must be 0 or more, got ${limit}`);
-  const query = { prefix, start, end, separator, reverse: reverse === true || undefined, values: values || undefined };
+  const query = { prefix, start, end, separator, reverse, values, match, type, partial: onUnavailable !== undefined };
   let remaining = limit;
   const read = (cursor?: string): Promise<Page> =>
     readPage(nodes, { ...query, limit: Math.min(Math.ceil(remaining), PAGE_KEYS), cursor }, signal);
   let page = remaining > 0 ? await read() : undefined;
   for (let pages = 1; page !== undefined; pages++) {
+    if (page.unavailable !== undefined) onUnavailable?.(page.unavailable);
     remaining -= page.entries.length;
     const { cursor } = page;
     const isLast = cursor === undefined || remaining <= 0;
@@ -55,13 +57,24 @@ export async function listFolders(nodes: Nodes, { prefix = "", separator = "/", 
   return folders;
 }
 
-async function readPage(
-  nodes: Nodes,
-  query: Readonly<Record<string, string | number | true | undefined>>,
-  signal: AbortSignal | undefined,
-): Promise<Page> {
-  const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeText(String(value))}`]));
-  const request = { method: "GET", path: `/v1/kv?${params.join("&")}`, signal, accepted: [200] } as const;
+interface Count {
+  readonly count: number;
+  readonly more?: true;
+  readonly db?: number;
+  readonly databases?: Counted["databases"];
+  readonly unavailable?: string;
+}
+
+export async function countKeys(nodes: Nodes, { prefix, allDatabases, onUnavailable, signal }: CountOptions = {}): Promise<Counted> {
+  const path = `/v1/count${queryOf({ prefix, db: allDatabases && "all", partial: onUnavailable !== undefined })}`;
+  const reply = await nodes.request({ kind: "read", request: { method: "GET", path, signal, accepted: [200] } });
+  const { count, more, db = 0, databases, unavailable } = parseJsonReply(reply) as Count;
+  if (unavailable !== undefined) onUnavailable?.(unavailable);
+  return { count, databases: databases ?? (count === 0 ? {} : { [db]: count }), isComplete: more !== true };
+}
+
+async function readPage(nodes: Nodes, query: Parameters<typeof queryOf>[0], signal: AbortSignal | undefined): Promise<Page> {
+  const request = { method: "GET", path: `/v1/kv${queryOf(query)}`, signal, accepted: [200] } as const;
   return parseJsonReply(await nodes.request({ kind: "read", request }), nodes.codec) as Page;
 }
 
@@ -71,6 +84,7 @@ function entryOf({ codec }: Nodes, listed: ListedEntry, withValue: boolean): Ent
   return {
     key,
     value: withValue ? codec.valueOf(listed) : undefined,
+    type: listed.type,
     contentType: typeOf(listed),
     bytes,
     siblings,

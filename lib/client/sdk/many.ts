@@ -65,7 +65,7 @@ export function createReadMany(nodes: Nodes): ReadMany {
       for (const entry of entries) {
         const { key, siblings = 1, expiresIn, etag, token } = entry;
         const expiresInMs = expiresIn === undefined ? undefined : expiresIn * 1000;
-        const metadata = { contentType: typeOf(entry), etag, token, siblings, expiresInMs, node: reply.node };
+        const metadata = { type: entry.type, contentType: typeOf(entry), etag, token, siblings, expiresInMs, node: reply.node };
         found.set(key, { value: nodes.codec.valueOf(entry), ...metadata });
       }
       from += Math.max(1, next);

@@ -6,12 +6,15 @@
  */
 import type { ClientError } from "./error.ts";
 import type { Fetch } from "./exchange.ts";
+import type { KeyType, MemberCalls } from "./member-types.ts";
 
 export interface ConnectOptions {
   /** Base URLs of nodes in one cluster, nearest first, such as `http://localhost:8001`. Include the path of a mounted node. */
   readonly nodes: readonly string[];
   /** Access token, sent as `Authorization: Bearer …`. */
   readonly token?: string | undefined;
+  /** The database, from 0 to 15, as a Redis client selects it. Default: 0. */
+  readonly database?: number | undefined;
   /** Timeout per request and node. Default: 10,000, because a node may wait 5 s for replicas and 5 s to contact its peers. */
   readonly timeoutMs?: number | undefined;
   /** Default: the global `fetch`. Pass the `fetch` of an embedded node to bypass the network. */
@@ -99,6 +102,8 @@ export interface PutOptions extends WriteOptions {
   readonly ttlMs?: number | undefined;
   /** Media type of a string or binary value. Default: `application/octet-stream` for bytes, otherwise JSON. */
   readonly contentType?: string;
+  /** Writes the value as this type, in the form that `get` returns. Rejects with `wrong-type` if the key holds another type. */
+  readonly type?: KeyType | undefined;
 }
 
 export interface IncrementOptions extends ConditionOptions {
@@ -118,7 +123,26 @@ export interface ListOptions extends CallOptions {
   readonly values?: boolean;
 }
 
-export interface RangeOptions extends ListOptions {
+export interface PartialOptions {
+  /** While etcd has no majority, leaves the agreed keys out instead of rejecting, and is called with the reason. */
+  readonly onUnavailable?: ((why: string) => void) | undefined;
+}
+
+export interface DatabasesOptions extends CallOptions {
+  /** Covers all databases instead of the client's own. */
+  readonly allDatabases?: boolean | undefined;
+}
+
+export interface CountOptions extends DatabasesOptions, PartialOptions {
+  /** Only keys that start with this prefix. */
+  readonly prefix?: string | undefined;
+}
+
+export interface RangeOptions extends ListOptions, PartialOptions {
+  /** Only keys that match this Redis pattern, such as `user:*:name`. */
+  readonly match?: string | undefined;
+  /** Only keys of this type. */
+  readonly type?: KeyType | undefined;
   /** Start of the range, inclusive. The key need not exist. */
   readonly start?: string | undefined;
   /** End of the range, exclusive. */
@@ -158,6 +182,8 @@ export interface MirrorOptions extends WatchOptions {
 /** A value with its metadata, as returned by `read()`. */
 export interface Found<T> {
   readonly value: T;
+  /** Undefined if the node is too old to report it. */
+  readonly type?: KeyType | undefined;
   readonly contentType: string;
   /** Pass it as `ifMatch` for a conditional write. */
   readonly etag: string;
@@ -197,6 +223,7 @@ export interface Entry<T, K extends string = string> {
   readonly key: K;
   /** Undefined when listed with `values: false`. */
   readonly value: T | undefined;
+  readonly type?: KeyType | undefined;
   readonly contentType: string;
   readonly bytes: number;
   readonly siblings: number;
@@ -215,6 +242,7 @@ export type Change<T, K extends string = string> =
       readonly key: K;
       /** Undefined for a value over 1 MiB. Fetch it with `get()`. */
       readonly value: T | undefined;
+      readonly type?: KeyType | undefined;
       readonly contentType: string;
       readonly token: string;
     }
@@ -265,6 +293,7 @@ export interface Mirror<T, K extends string = string> extends ReadonlyMap<string
 /** One of several concurrent values of a key. Writes are concurrent if neither had seen the other. */
 export interface Sibling<T> {
   readonly value: T;
+  readonly type?: KeyType | undefined;
   readonly contentType: string;
   /** Unique ID of the write that created this value. */
   readonly dot: string;
@@ -279,12 +308,23 @@ export interface Sibling<T> {
 /** A key with several concurrent values. */
 export interface Conflict<K extends string = string> {
   readonly key: K;
+  readonly database?: number;
+  /** The type of the value that a read returns. */
+  readonly type?: KeyType | undefined;
   /** Number of distinct values. */
   readonly siblings: number;
   /** The merge policy that determines what a read returns. */
   readonly rule: string;
   /** Covers all the values. A write with this token replaces them. */
   readonly token: string;
+}
+
+export interface Counted {
+  readonly count: number;
+  /** The count of each database that was covered and has keys. */
+  readonly databases: Readonly<Record<number, number>>;
+  /** False if the node stopped counting after a few seconds. */
+  readonly isComplete: boolean;
 }
 
 export interface NodeState {
@@ -294,6 +334,7 @@ export interface NodeState {
   readonly version: string;
   /** True once the node has contacted its peers, or has timed out waiting for them. */
   readonly ready: boolean;
+  /** In all databases. */
   readonly keys: number;
   /** Equal on all nodes that store the same data. */
   readonly hash: string;
@@ -425,7 +466,7 @@ export interface ConflictCalls<S> {
   /** Returns the key's distinct concurrent values, starting with the one that `get` returns. Empty if there is no conflict. */
   siblings<T = Unset, const K extends Key<S> = Key<S>>(key: K, options?: CallOptions): Promise<readonly Sibling<Value<S, K, T>>[]>;
   /** Iterates over the keys that have concurrent values. The cost depends on the number of conflicts, not on the number of keys. */
-  conflicts<const P extends string, K extends KeysWith<S, P>>(options?: Prefixed<CallOptions, P>): AsyncIterable<Conflict<K>>;
+  conflicts<const P extends string, K extends KeysWith<S, P>>(options?: Prefixed<DatabasesOptions, P>): AsyncIterable<Conflict<K>>;
   /**
    * Resolves a conflict: calls `choose` with the concurrent values and replaces exactly those values with its result. Values written in the
    * meantime remain as siblings.
@@ -441,7 +482,12 @@ export interface ConflictCalls<S> {
 }
 
 /** A client for one cluster, as returned by `connect()`. `S` is the optional schema that maps keys to value types. */
-export interface Connection<S = Record<string, unknown>> extends Calls<S>, ManyCalls<S>, PartCalls<S>, ConflictCalls<S> {
+export interface Connection<S = Record<string, unknown>>
+  extends Calls<S>, ManyCalls<S>, PartCalls<S>, ConflictCalls<S>, MemberCalls<Key<S>> {
+  /** Returns a client for another database, from 0 to 15, that shares this one's nodes. */
+  database<Other = S>(database: number): Connection<Other>;
+  /** Counts keys without reading their values. */
+  count(options?: CountOptions): Promise<Counted>;
   /** Streams changes from now on. Reconnects automatically, and fails over if the node is down or cut off from its peers. */
   watch<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<LiveWatchOptions, P>): LiveWatch<T, K>;
   watch<T>(options?: LiveWatchOptions): LiveWatch<T, Key<S>>;

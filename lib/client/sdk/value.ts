@@ -4,6 +4,7 @@
  */
 import { ClientError } from "./error.ts";
 import { valuesAsTexts } from "./json-text.ts";
+import type { KeyType } from "./member-types.ts";
 
 const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";
@@ -106,6 +107,7 @@ function rejectLossy(_name: string, part: unknown): unknown {
 
 /** The properties that represent a value inside a JSON request or response. */
 export interface WireValue {
+  readonly type?: KeyType;
   readonly value?: unknown;
   readonly contentType?: string;
   readonly encoding?: string;
@@ -164,6 +166,12 @@ export function encodeKey(key: string): string {
     throw new ClientError("invalid", `the key ${JSON.stringify(key)} cannot be used in a URL; choose another one`);
   if (key === "") throw new ClientError("invalid", "the key is empty; a key must have 1 to 1024 bytes");
   return encodeText(key);
+}
+
+/** The query with its question mark, without the parameters that are undefined or false; "" if none is left. Throws `invalid`. */
+export function queryOf(query: Readonly<Record<string, string | number | boolean | undefined>>): string {
+  const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== false);
+  return given.map(([name, value], at) => `${at === 0 ? "?" : "&"}${name}=${encodeText(String(value))}`).join("");
 }
 
 /** Throws `invalid` if the text contains an unpaired surrogate. */

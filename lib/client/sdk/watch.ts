@@ -156,7 +156,7 @@ function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Change<unkno
   const payload = codec.parse(data) as WireValue & { readonly key: string; readonly token: string };
   const { key, token } = payload;
   return event === "put"
-    ? { kind: "put", key, value: codec.valueOf(payload), contentType: typeOf(payload), token }
+    ? { kind: "put", key, value: codec.valueOf(payload), type: payload.type, contentType: typeOf(payload), token }
     : { kind: event, key, token };
 }
 

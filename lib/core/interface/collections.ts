@@ -99,6 +99,9 @@ export interface CollectionWrite {
   readonly dropsLost?: boolean | undefined;
 }
 
+/** From this size on, HTTP streams a collection, and lists and explanations give only an estimate of its size. */
+export const LARGE_COLLECTION_BYTES = 256 * 1024;
+
 /** The most changes in one write. They are applied in one step, during which the node serves nobody else. */
 export const MEMBER_CHANGES_MAX = 250_000;
 

@@ -123,6 +123,8 @@ export interface KvListOptions {
   readonly bytesMax?: number;
   /** The caller reads no members of collections, so another node need not send them. */
   readonly omitsMembers?: boolean;
+  /** The same, only for collections of LARGE_COLLECTION_BYTES or more. */
+  readonly omitsLargeCollections?: boolean;
 }
 
 /** Selects a range of keys and its order. `start` and `end` mean the same in both directions. */

@@ -1,6 +1,7 @@
 /** On a primary, holds back every result until a follower has all that it could have seen. So the next primary contradicts no reply. */
 import { ConcordError } from "../errors.ts";
-import type { KvEvent, KvListing, KvReceipt, KvValue } from "../interface/kv.ts";
+import { LARGE_COLLECTION_BYTES } from "../interface/collections.ts";
+import type { KvEvent, KvListing, KvListOptions, KvReceipt, KvValue } from "../interface/kv.ts";
 import type { KeyWatcher, MaybePromise, Primacy, RemoteSnapshot, Source } from "../interface/remote.ts";
 import { OverBudgetError } from "../interface/reply-budget.ts";
 import { keepPage } from "./kept-pages.ts";
@@ -59,14 +60,28 @@ export function confirmedSource(local: Source, primacy: Primacy): Source {
     values: keepValues(snapshot.values),
     siblings: snapshot.siblings?.map((some) => some.map((value) => primacy.keep(value))),
   });
-  const keepListing = (page: KvListing): KvListing =>
-    keepPage({ ...page, entries: page.entries.map(({ key, value }) => ({ key, value: primacy.keep(value) })) });
+  const keepListing = (page: KvListing, { omitsMembers, omitsLargeCollections }: KvListOptions): KvListing => {
+    if (omitsMembers === true) return keepPage(page);
+    const isOmitted = ({ approximateBytes = 0 }: KvValue) => omitsLargeCollections === true && approximateBytes >= LARGE_COLLECTION_BYTES;
+    return keepPage({
+      ...page,
+      entries: page.entries.map(({ key, value }) => ({ key, value: isOmitted(value) ? value : primacy.keep(value) })),
+    });
+  };
   return {
     read: async (keys, options) => read(() => local.read(keys, options), keepSnapshot),
     write: async (operations, options) => confirming<KvReceipt>(primacy, "write", () => local.write(operations, options)),
-    list: (options) => read(() => local.list(options), options.omitsMembers === true ? keepPage : keepListing),
+    list: (options) =>
+      read(
+        () => local.list(options),
+        (page) => keepListing(page, options),
+      ),
     count: (options) => read(() => local.count(options)),
-    conflicts: (options) => read(() => local.conflicts(options), keepListing),
+    conflicts: (options) =>
+      read(
+        () => local.conflicts(options),
+        (page) => keepListing(page, options),
+      ),
     why: async (key) => read(() => local.why(key)),
     holders: async (key) => read(() => local.holders(key)),
   };

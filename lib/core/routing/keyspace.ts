@@ -17,7 +17,17 @@ import {
 } from "../interface/remote.ts";
 import { confirmedEvents, confirmedSource } from "./confirmed.ts";
 import { localSource } from "./local-source.ts";
-import { countAll, createPager, listAll, type BetweenSteps, type Pager, type PagerOptions, type Total } from "./routed-lists.ts";
+import {
+  countAll,
+  createPager,
+  listAll,
+  unlessUnavailable,
+  type BetweenSteps,
+  type OnUnavailable,
+  type Pager,
+  type PagerOptions,
+  type Total,
+} from "./routed-lists.ts";
 import { fetchKeys, type FetchOptions, type KeyReader } from "./routed-reads.ts";
 import { writeEach, writeRouted, type Rejections, type RoutedWriteOptions } from "./routed-writes.ts";
 import { Sources } from "./sources.ts";
@@ -79,8 +89,11 @@ export class Keyspace {
     return writeEach(this.sources, operations);
   }
 
-  list(options: RemoteRangeOptions): MaybePromise<RemoteListing> {
-    return followMoves(() => listAll(this.sources, options, (source) => source.list(options)));
+  list(options: RemoteRangeOptions, onUnavailable?: OnUnavailable): MaybePromise<RemoteListing> {
+    const none: RemoteListing = { entries: [], cursor: undefined };
+    return followMoves(() =>
+      listAll(this.sources, options, (source) => unlessUnavailable(source, source.list(options), none, onUnavailable)),
+    );
   }
 
   /** For reading many pages in ascending order. */
@@ -93,8 +106,8 @@ export class Keyspace {
     return followMoves(() => listAll(this.sources, options, (source) => source.conflicts(options)));
   }
 
-  count(options: KvCountOptions, between: BetweenSteps): Promise<Total> {
-    return followMoves(() => countAll(this.sources, options, between));
+  count(options: KvCountOptions, between: BetweenSteps, onUnavailable?: OnUnavailable): Promise<Total> {
+    return followMoves(() => countAll(this.sources, options, between, onUnavailable));
   }
 
   why(key: string): Promise<KvWhy> {

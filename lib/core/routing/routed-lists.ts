@@ -1,4 +1,5 @@
-/** Lists and counts over all sources. If one source fails, the whole call fails. */
+/** Lists and counts over all sources. If one source fails, the whole call fails, unless the caller can do without agreed keys. */
+import { ConcordError } from "../errors.ts";
 import type { KvCountOptions, KvListing, KvListOptions } from "../interface/kv.ts";
 import {
   andThen,
@@ -24,6 +25,19 @@ export interface Total {
 export type BetweenSteps = () => MaybePromise<boolean>;
 
 type List = (source: Source) => MaybePromise<RemoteListing>;
+
+/** Leaves the agreed keys out while they cannot be reached, and is told why. */
+export type OnUnavailable = (why: string) => void;
+
+/** Gives `empty` in place of a failure that `onUnavailable` accepts. */
+export function unlessUnavailable<T>(source: Source, result: MaybePromise<T>, empty: T, onUnavailable?: OnUnavailable): MaybePromise<T> {
+  if (onUnavailable === undefined || !isLinearizable(source)) return result;
+  return Promise.resolve(result).catch((error: unknown) => {
+    if (!(error instanceof ConcordError && error.code === "unavailable")) throw error;
+    onUnavailable(error.message);
+    return empty;
+  });
+}
 
 /** One page of keys, or of conflicts. */
 export function listAll(sources: Sources, options: RemoteRangeOptions, list: List): MaybePromise<RemoteListing> {
@@ -69,7 +83,12 @@ export function createPager(sources: Sources, { atOneRevision = false, ...option
   };
 }
 
-export async function countAll(sources: Sources, options: KvCountOptions, between: BetweenSteps): Promise<Total> {
+export async function countAll(
+  sources: Sources,
+  options: KvCountOptions,
+  between: BetweenSteps,
+  onUnavailable?: OnUnavailable,
+): Promise<Total> {
   const { prefix = "" } = options;
   const countAt = async (source: Source): Promise<Total> => {
     let { count, next } = await source.count(options);
@@ -80,6 +99,9 @@ export async function countAll(sources: Sources, options: KvCountOptions, betwee
     }
     return { count, isComplete: next === undefined };
   };
-  const totals = await Promise.all(sources.covering(prefix).map(countAt));
+  const none: Total = { count: 0, isComplete: true };
+  const totals = await Promise.all(
+    sources.covering(prefix).map(async (source) => unlessUnavailable(source, countAt(source), none, onUnavailable)),
+  );
   return { count: totals.reduce((sum, { count }) => sum + count, 0), isComplete: totals.every(({ isComplete }) => isComplete) };
 }

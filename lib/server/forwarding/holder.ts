@@ -4,6 +4,7 @@ import type { NodeKv } from "../../cluster/node/kv.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
+import { LARGE_COLLECTION_BYTES } from "../../core/interface/collections.ts";
 import type { KvCount, KvCountOptions, KvValue } from "../../core/interface/kv.ts";
 import { toKeyOperation } from "../../core/interface/operation.ts";
 import type { Primary } from "../../core/interface/primary.ts";
@@ -94,7 +95,7 @@ export class Holder {
         if (this.#deps.primary === undefined) throw new ConcordError("elsewhere", "it runs without a primary");
         return this.#deps.primary.handOver(call.to);
       case "why":
-        return mapWhy(await local.why(call.key), sentValue);
+        return mapWhy(await local.why(call.key), senderFor({ omitsLargeCollections: true }));
       case "holders":
         return local.holders(call.key);
       case "list":
@@ -126,6 +127,12 @@ export class Holder {
   }
 }
 
-function senderFor({ omitsMembers }: { readonly omitsMembers?: boolean | undefined }): (value: KvValue) => SentValue {
-  return (value) => sentValue(value, omitsMembers === true ? -1 : Infinity);
+interface Omissions {
+  readonly omitsMembers?: boolean | undefined;
+  readonly omitsLargeCollections?: boolean | undefined;
+}
+
+function senderFor({ omitsMembers, omitsLargeCollections }: Omissions): (value: KvValue) => SentValue {
+  if (omitsMembers === true) return (value) => sentValue(value, -1);
+  return (value) => sentValue(value, omitsLargeCollections === true ? LARGE_COLLECTION_BYTES - 1 : Infinity);
 }

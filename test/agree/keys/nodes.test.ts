@@ -138,7 +138,8 @@ test.serial("a watch says when its node has lost etcd, and the client moves on; 
   t.notRegex(ordinary.text, /event:/);
 
   await healthy.command("SET plain 1");
-  const isCounted = async () => /^keys +2, of which 1 agreed$/m.test((await runCommand(status, [`--node=${healthy.url}`])).stdout);
+  const isCounted = async () =>
+    /^keys +2 in all databases, of which 1 agreed$/m.test((await runCommand(status, [`--node=${healthy.url}`])).stdout);
   await until("the count", isCounted);
 });
 

@@ -1,7 +1,7 @@
 /** Responses of any size: many pages of keys, and large collections. They are built in chunks, between which the node serves others. */
 import { setImmediate } from "node:timers/promises";
 import { isObjectType, memberJson } from "../../../core/collections/member-json.ts";
-import type { Collection } from "../../../core/interface/collections.ts";
+import { LARGE_COLLECTION_BYTES, type Collection } from "../../../core/interface/collections.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import type { HttpContext } from "./context.ts";
 import type { HeaderValues } from "./errors.ts";
@@ -21,13 +21,10 @@ type NextPage = () => Page | Promise<Page>;
 /** The size of a streamed page of keys. Reading one blocks the thread for a few milliseconds. */
 export const STREAMED_PAGE = { limit: 500, bytesMax: 256 * 1024 } as const;
 
-/** A smaller collection is sent from one consistent read. */
-const STREAMED_BYTES_MIN = 256 * 1024;
-
 const CHUNK_CHARS = 32 * 1024;
 
 export function isLargeCollection({ approximateBytes = 0 }: KvValue): boolean {
-  return approximateBytes >= STREAMED_BYTES_MIN;
+  return approximateBytes >= LARGE_COLLECTION_BYTES;
 }
 
 /** Like valueField, without building a large collection. `name` replaces "value". */

@@ -44,7 +44,7 @@ export function mediaTypeOf({ contentType }: KvValue): string {
 }
 
 /** Seconds until the value expires; undefined if it has no TTL. */
-export function expiresIn({ expiresInMs }: KvValue): number | undefined {
+export function expiresIn({ expiresInMs }: Pick<KvValue, "expiresInMs">): number | undefined {
   return expiresInMs === undefined ? undefined : expiresInMs / 1000;
 }
 

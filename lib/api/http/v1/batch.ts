@@ -14,6 +14,7 @@ import { submitWrite } from "../exchange/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { db, storedKey } from "./types/databases.ts";
 import { base64Bytes, checkKey, checkUtf8, contentTypeOf } from "../exchange/value.ts";
 
 /** A full batch blocks the thread for about 10 ms. */
@@ -78,7 +79,7 @@ export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
       "The batch is atomic on this node, for durability and for reads. Conditions are checked against the state " +
       `before the batch; if one fails, nothing is written. At most ${OPERATIONS_MAX} operations and 10 MiB. ` +
       "Agreed keys cannot share a batch with other keys. On a ring, a batch with conditions needs keys with the same {tag}, and any other batch is split among nodes.",
-    query: { w: v.optional(schemas.w, "1") },
+    query: { db, w: v.optional(schemas.w, "1") },
     headers: {},
     body: { "application/json": batch },
     responses: { 200: { description: "All operations were applied.", content: { "application/json": batchReceipt } } },
@@ -86,7 +87,8 @@ export function createBatch({ keyspace, bodies }: OperationDeps): Operation {
     example: `curl localhost:8001/v1/batch -d '{"operations":[{"op":"put","key":"a","value":1},{"op":"delete","key":"b"}]}'`,
     async handle(c, { query }) {
       const operations = operationsIn(await bodies.text(c));
-      const receipt = await submitWrite(keyspace, c, operations, { copies: query.w }).catch((error: unknown) => {
+      const stored = query.db === 0 ? operations : operations.map((one) => ({ ...one, key: storedKey(query.db, one.key) }));
+      const receipt = await submitWrite(keyspace, c, stored, { copies: query.w }).catch((error: unknown) => {
         throw blameOperation(error, (at) => `operations[${at}]`);
       });
       const { tags, tokens } = receipt;

@@ -5,15 +5,21 @@
  */
 import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
+import { DATABASES, databasePrefix, OTHER_DATABASES } from "../../../core/data/reserved-keys.ts";
+import type { Total } from "../../../core/routing/routed-lists.ts";
 import { json } from "../exchange/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { dbOrAll } from "./types/databases.ts";
 
 /** About half of the timeouts of the client and the listener. Enough for a few million keys. */
 const TIME_MS = 4_000;
 
 const responseSchema = v.object({
   count: v.number(),
+  db: v.pipe(v.union([v.number(), v.literal("all")]), v.description("The database that was counted.")),
+  databases: v.optional(v.pipe(v.record(v.string(), v.number()), v.description("With db=all: the count of each database that has keys."))),
+  unavailable: schemas.unavailable,
   more: v.optional(v.pipe(v.literal(true), v.description(`The count is incomplete: counting stopped after ${TIME_MS / 1_000} seconds.`))),
 });
 
@@ -21,16 +27,32 @@ export function createCount({ keyspace, stopping }: OperationDeps): Operation {
   return createOperation({
     summary: "Counts keys",
     description: "It reads no values, so it takes milliseconds where a list would take seconds.",
-    query: { prefix: v.optional(schemas.prefix, "") },
+    query: { db: dbOrAll, prefix: v.optional(schemas.prefix, ""), partial: v.optional(schemas.partial, "false") },
     headers: {},
     responses: { 200: { description: "How many keys there are.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/count?prefix=user/'",
-    async handle(c, { query: { prefix } }) {
+    async handle(c, { query: { db, prefix, partial } }) {
       const untilMs = performance.now() + TIME_MS;
       const mayGoOn = () => performance.now() < untilMs && !stopping.aborted && !c.env.outgoing.closed && setImmediate(true);
-      const { count, isComplete } = await keyspace.count({ prefix }, mayGoOn);
-      return json(c, { count, more: isComplete ? undefined : true });
+      let unavailable: string | undefined;
+      const onUnavailable = partial ? (why: string) => void (unavailable = why) : undefined;
+      const countUnder: Count = (stored) => keyspace.count({ prefix: stored }, mayGoOn, onUnavailable);
+      const totals = db === "all" ? await countEach(countUnder, prefix) : [await countUnder(databasePrefix(db) + prefix)];
+      const count = totals.reduce((sum, total) => sum + total.count, 0);
+      const counts = totals.flatMap((total, database) => (total.count === 0 ? [] : [[database, total.count] as const]));
+      const more = totals.every(({ isComplete }) => isComplete) ? undefined : true;
+      return json(c, { count, more, db, databases: db === "all" ? Object.fromEntries(counts) : undefined, unavailable });
     },
   });
+}
+
+type Count = (storedPrefix: string) => Promise<Total>;
+
+/** By database. Most clusters use only the first, and one count shows that for all others. */
+async function countEach(countUnder: Count, prefix: string): Promise<Total[]> {
+  const [first, others] = await Promise.all([countUnder(prefix), countUnder(OTHER_DATABASES)]);
+  if (others.count === 0 && others.isComplete) return [first];
+  const rest = Array.from({ length: DATABASES - 1 }, (_, at) => countUnder(databasePrefix(at + 1) + prefix));
+  return [first, ...(await Promise.all(rest))];
 }

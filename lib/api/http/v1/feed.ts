@@ -1,7 +1,9 @@
 /** The change feed for watchers. Recording starts with the first watcher, so it costs nothing on a node without any. */
+import { splitDatabase } from "../../../core/data/reserved-keys.ts";
 import type { KvEvent } from "../../../core/interface/kv.ts";
 import type { Outage } from "../../../core/interface/remote.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
+import type { Values } from "../../commands/values.ts";
 import { createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
 import { etagOf } from "./conditions.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
@@ -38,15 +40,21 @@ export interface Feed {
   greeting(prefix: string, id: string): string;
 }
 
-export function createFeed(keyspace: Pick<Keyspace, "watch">, limits: FeedLimits = FEED_LIMITS): Feed {
+export interface FeedDeps extends Pick<Values, "typeOf"> {
+  readonly keyspace: Pick<Keyspace, "watch">;
+  /** "" for database 0, or OTHER_DATABASES. Readers give their prefixes with that of their database. */
+  readonly scope: string;
+}
+
+export function createFeed({ keyspace, typeOf, scope }: FeedDeps, limits: FeedLimits = FEED_LIMITS): Feed {
   const log = createEventLog<FeedEvent>(limits);
   const add = (concerns: FeedEvent["concerns"], text: (id: string) => string): void =>
     log.add((id, number) => ({ number, concerns, bytes: Buffer.from(text(id), "utf8") }));
   let started: Promise<void> | undefined;
   let outage: Outage | undefined;
-  keyspace.watch("", {
+  keyspace.watch(scope, {
     onStarting: (promise) => void (started = promise),
-    onEvent: (event) => add(isUnder(event.key), (id) => render(event, id, limits.valueBytesMax)),
+    onEvent: (event) => add(isUnder(event.key), (id) => render(event, id, typeOf, limits.valueBytesMax)),
     onGap: () =>
       add(
         () => true,
@@ -73,8 +81,8 @@ function renderOutage(outage: Outage | undefined, id: string): string {
   return outage === undefined ? renderEvent(id, "available", "{}") : renderEvent(id, "unavailable", JSON.stringify({ why: outage.why }));
 }
 
-function render({ kind, key, value, token }: KvEvent, id: string, valueBytesMax: number): string {
-  const about = { key, token, etag: value === undefined ? undefined : etagOf(value.tag) };
+function render({ kind, key, value, token }: KvEvent, id: string, typeOf: Values["typeOf"], valueBytesMax: number): string {
+  const about = { key: splitDatabase(key).key, token, etag: value && etagOf(value.tag), type: value && typeOf(key, value) };
   let data = JSON.stringify(about);
   if (value !== undefined) {
     const siblings = value.siblings > 1 ? value.siblings : undefined;

@@ -7,6 +7,7 @@ import { submitWrite } from "../exchange/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { db, storedKey } from "./types/databases.ts";
 
 const body = v.strictObject({ by: v.optional(schemas.by, 1) });
 
@@ -29,7 +30,7 @@ export function createIncrement({ keyspace, bodies }: OperationDeps): Operation 
     description:
       "Concurrent increments on all nodes add up. The key must be missing or hold a whole number. A retry after a lost " +
       "response may count twice. ttl sets the counter's expiry; without it the expiry is unchanged, and a new counter has none.",
-    query: { ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1") },
+    query: { db, ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1") },
     headers: { "if-match": v.optional(schemas.ifMatch), "if-none-match": v.optional(schemas.ifNoneMatch) },
     body: { "application/json": body },
     isBodyOptional: true,
@@ -39,7 +40,7 @@ export function createIncrement({ keyspace, bodies }: OperationDeps): Operation 
     async handle(c, { key, query, headers }) {
       const by = byIn(Buffer.from(await bodies.bytes(c, BODY_BYTES_MAX)).toString("utf8"));
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      const operation = { kind: "increment", key, by, ttlMs: query.ttl, condition } as const;
+      const operation = { kind: "increment", key: storedKey(query.db, key), by, ttlMs: query.ttl, condition } as const;
       const receipt = await submitWrite(keyspace, c, [operation], { copies: query.w, withValues: true }).catch((error: unknown) => {
         throw httpErrorOf(error)?.details.kind === "invalid" ? httpErrorOf(error, { hint: NOT_A_NUMBER_HINT }) : error;
       });

@@ -3,6 +3,7 @@
  * can be repeated on any node, so a client recovers from an unknown outcome by sending it again.
  */
 import * as v from "valibot";
+import { splitDatabase } from "../../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
@@ -12,6 +13,7 @@ import { json } from "../exchange/response.ts";
 import { isLargeCollection } from "../exchange/parts.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { db, storedKey } from "./types/databases.ts";
 
 const holder = v.pipe(
   v.string(),
@@ -37,19 +39,22 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       summary: "Acquires or renews a lock",
       description:
         "412 if the lock has another holder. On a cluster without --primary the key must be under an agreed prefix. Safe to repeat.",
-      query: { holder, ttl: schemas.ttl, fence: v.optional(fence) },
+      query: { db, holder, ttl: schemas.ttl, fence: v.optional(fence) },
       headers: {},
       responses: {
         200: { description: "Held for at least ttl seconds after the request was sent.", content: { "application/json": acquired } },
       },
       errorStatuses: [400, 412, 503, 504, 507],
       example: "curl -X PUT 'localhost:8001/v1/locks/lock:report?holder=ada&ttl=30'",
-      handle: async (c, { key, query }) => json(c, { key, fence: await retrying(() => acquire(storeOf(deps, key), key, query)) }),
+      async handle(c, { key, query }) {
+        const stored = storedKey(query.db, key);
+        return json(c, { key, fence: await retrying(() => acquire(storeOf(deps, stored), stored, query)) });
+      },
     }),
     unlock: createOperation({
       summary: "Releases a lock",
       description: "Changes nothing unless this holder has the lock. Safe to repeat.",
-      query: { holder },
+      query: { db, holder },
       headers: {},
       responses: {
         200: {
@@ -59,15 +64,19 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       },
       errorStatuses: [400, 503, 504],
       example: "curl -X DELETE 'localhost:8001/v1/locks/lock:report?holder=ada'",
-      handle: async (c, { key, query }) => json(c, { key, released: await retrying(() => release(storeOf(deps, key), key, query.holder)) }),
+      async handle(c, { key, query }) {
+        const stored = storedKey(query.db, key);
+        return json(c, { key, released: await retrying(() => release(storeOf(deps, stored), stored, query.holder)) });
+      },
     }),
   };
 }
 
 /** Throws HttpError if two nodes could both grant this lock. With a primary that takes a network split. */
-function storeOf({ keyspace, members, policies }: OperationDeps, key: string): Source {
-  const source = keyspace.sources.of(key);
+function storeOf({ keyspace, members, policies }: OperationDeps, stored: string): Source {
+  const source = keyspace.sources.of(stored);
   if (isLinearizable(source) || keyspace.primacy !== undefined || members.list().members.length <= 1) return source;
+  const { key } = splitDatabase(stored);
   const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
   const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;
   const remedy = agreed === undefined ? flags : `name it ${JSON.stringify(agreed + key)}, or ${flags}`;
@@ -85,18 +94,22 @@ async function acquire(kv: Source, key: string, claim: Claim): Promise<number> {
   const held = current && lockIn(current);
   const isMine = held !== undefined && held.holder === claim.holder;
   if (claim.fence !== undefined && !(isMine && held.fence === claim.fence))
-    throw new HttpError(412, `the lock ${JSON.stringify(key)} has expired or was removed`);
+    throw new HttpError(412, `${nameOf(key)} has expired or was removed`);
   if (held !== undefined && !isMine) throw new HttpError(412, whyTaken(key, held.holder, current!));
   const condition = current === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [current.tag] } as const);
   const value = Buffer.from(JSON.stringify({ holder: claim.holder, fence: held?.fence }));
   const [written] = (await kv.write([{ kind: "put", key, value, ttlMs: claim.ttl, condition }], { withValues: true })).values!;
   const now = written && lockIn(written);
   if (now?.holder === claim.holder) return now.fence;
-  throw new HttpError(412, `the lock ${JSON.stringify(key)} expired while it was written; use a longer ttl`);
+  throw new HttpError(412, `${nameOf(key)} expired while it was written; use a longer ttl`);
+}
+
+function nameOf(stored: string): string {
+  return `the lock ${JSON.stringify(splitDatabase(stored).key)}`;
 }
 
 function whyTaken(key: string, by: string | undefined, { expiresInMs }: KvValue): string {
-  const taken = `the lock ${JSON.stringify(key)} is held by ${by ?? "another client"}`;
+  const taken = `${nameOf(key)} is held by ${by ?? "another client"}`;
   if (expiresInMs !== undefined) return `${taken}, and expires in ${Math.ceil(expiresInMs / 1000)} s unless it is renewed`;
   return `${taken}, and never expires: if nobody uses the key, remove it with concord del`;
 }

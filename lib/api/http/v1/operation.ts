@@ -8,6 +8,7 @@ import * as v from "valibot";
 import type { PlannedChange, Preview } from "../../../core/interface/preview.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Policies } from "../../../core/policy/names.ts";
+import type { CommandContext } from "../../commands/command.ts";
 import { keyOf, type Handler, type HttpContext } from "../exchange/context.ts";
 import { HttpError } from "../exchange/errors.ts";
 import type { Bodies } from "../exchange/body.ts";
@@ -17,6 +18,8 @@ import type { PrimaryAdmin } from "../operator.ts";
 
 export interface OperationDeps {
   readonly keyspace: Keyspace;
+  /** What Redis commands run on. It also knows the types of keys. */
+  readonly commands: CommandContext;
   readonly bodies: Bodies;
   /** Which keys have which merge policy. */
   readonly policies: Policies;

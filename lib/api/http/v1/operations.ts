@@ -21,6 +21,7 @@ import { createRead } from "./read.ts";
 import { createReadMany } from "./bulk/read-many.ts";
 import { createRemoveMany } from "./bulk/remove-many.ts";
 import { createRingOperations } from "./ring.ts";
+import { createChangeMembers, createReadMembers } from "./types/collections.ts";
 import { createWatch } from "./watch.ts";
 import { createWhy } from "./why.ts";
 import { createWrites } from "./write.ts";
@@ -47,6 +48,8 @@ function createKeyAndClusterOperations(deps: OperationDeps) {
     read: createRead(deps),
     ...createWrites(deps),
     increment: createIncrement(deps),
+    readMembers: createReadMembers(deps),
+    changeMembers: createChangeMembers(deps),
     list: createList(deps),
     count: createCount(deps),
     removeMany: createRemoveMany(deps),

@@ -1,12 +1,14 @@
 /** GET /v1/kv/<key>: the value's bytes as they were written, or all of its siblings, from this node or from several. */
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
+import type { KeyType } from "../../commands/values.ts";
 import { HttpError } from "../exchange/errors.ts";
 import { json, respond } from "../exchange/response.ts";
 import { isLargeCollection, jsonOfParts } from "../exchange/parts.ts";
 import { etagOf, matchesTag } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { db, storedKey } from "./types/databases.ts";
 import { exactField, expiresIn, mediaTypeOf } from "../exchange/value.ts";
 import * as v from "valibot";
 
@@ -17,11 +19,18 @@ import * as v from "valibot";
 const SANDBOX_HEADERS = { "content-security-policy": "sandbox; default-src 'none'", "x-content-type-options": "nosniff" } as const;
 
 const { etag, token, siblings, expiresIn: expiry } = schemas.responseHeaders;
-const valueHeaders = { etag, "concord-token": token, "concord-siblings": siblings, "concord-expires-in": expiry };
+const valueHeaders = {
+  etag,
+  "concord-type": schemas.keyType,
+  "concord-token": token,
+  "concord-siblings": siblings,
+  "concord-expires-in": expiry,
+};
 
 /** One of several values of a key. */
 export const sibling = v.object({
   ...schemas.valueMembers,
+  type: schemas.keyType,
   text: v.optional(v.pipe(v.string(), v.description("The value as text, if it is text. The value field is still base64."))),
   dot: v.pipe(v.string(), v.description("The id of the write that created the value.")),
   node: v.pipe(v.string(), v.description("The node that accepted the write.")),
@@ -35,13 +44,13 @@ const siblingList = v.object({
   siblings: v.array(sibling),
 });
 
-export function createRead({ keyspace }: OperationDeps): Operation {
+export function createRead({ keyspace, commands }: OperationDeps): Operation {
   return createOperation({
     summary: "Reads a value",
     description:
       "Returns the bytes as they were written, with their media type. If the key has concurrent values, its merge policy picks one or merges them; under the siblings policy the status is 300. With a " +
       "Concord-Token from another node, the value is at least as new as that token, or the status is 503.",
-    query: { siblings: v.optional(schemas.siblings, "false"), r: v.optional(schemas.r, "1"), token: v.optional(schemas.token) },
+    query: { db, siblings: v.optional(schemas.siblings, "false"), r: v.optional(schemas.r, "1"), token: v.optional(schemas.token) },
     headers: {
       "if-match": v.optional(schemas.ifMatchRead),
       "if-none-match": v.optional(schemas.ifNoneMatchRead),
@@ -60,11 +69,13 @@ export function createRead({ keyspace }: OperationDeps): Operation {
     example: "curl -i localhost:8001/v1/kv/hello",
     async handle(c, { key, query, headers }) {
       const seen = query.token ?? headers["concord-token"];
-      const reading = keyspace.reader([key], { copies: query.r, tokens: [seen], withSiblings: true });
+      const stored = storedKey(query.db, key);
+      const reading = keyspace.reader([stored], { copies: query.r, tokens: [seen], withSiblings: true });
       const kv = reading instanceof Promise ? await reading : reading;
-      const value = kv.get(key);
+      const value = kv.get(stored);
       if (value === undefined) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
-      const metadata = headersOf(value);
+      const typeOf = (one: KvValue): KeyType => commands.values.typeOf(stored, one);
+      const metadata = headersOf(value, typeOf(value));
       // In this order (RFC 9110, 13.2.2).
       const ifMatch = headers["if-match"];
       if (ifMatch !== undefined && !matchesTag(ifMatch, value.tag)) {
@@ -74,7 +85,7 @@ export function createRead({ keyspace }: OperationDeps): Operation {
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
         return json(
           c,
-          `{"key":${JSON.stringify(key)},"token":"${value.token}","siblings":[${siblingsText(kv.siblings(key))}]}`,
+          `{"key":${JSON.stringify(key)},"token":"${value.token}","siblings":[${siblingsText(kv.siblings(stored), typeOf)}]}`,
           300,
           metadata,
         );
@@ -85,8 +96,13 @@ export function createRead({ keyspace }: OperationDeps): Operation {
   });
 }
 
-function headersOf(value: KvValue): Record<string, string> {
-  const headers: Record<string, string> = { etag: etagOf(value.tag), "concord-token": value.token, "cache-control": "no-cache" };
+function headersOf(value: KvValue, type: KeyType): Record<string, string> {
+  const headers: Record<string, string> = {
+    etag: etagOf(value.tag),
+    "concord-token": value.token,
+    "concord-type": type,
+    "cache-control": "no-cache",
+  };
   if (value.siblings > 1) headers["concord-siblings"] = String(value.siblings);
   const seconds = expiresIn(value);
   if (seconds !== undefined) headers["concord-expires-in"] = String(seconds);
@@ -94,10 +110,10 @@ function headersOf(value: KvValue): Record<string, string> {
 }
 
 /** The siblings as comma-separated JSON objects. */
-export function siblingsText(values: ReturnType<Kv["siblings"]>): string {
+export function siblingsText(values: ReturnType<Kv["siblings"]>, typeOf: (value: KvValue) => KeyType): string {
   const texts = values.map((value) => {
     const { dot, writer: node, writtenMs } = value;
-    const metadata = { dot, node, time: new Date(writtenMs).toISOString(), expiresIn: expiresIn(value) };
+    const metadata = { dot, node, time: new Date(writtenMs).toISOString(), expiresIn: expiresIn(value), type: typeOf(value) };
     // Released clients treat every value with a media type as base64, so text is sent as base64 too.
     const text = value.contentType === "" ? undefined : textOfType(value.contentType, value.value);
     return `{${exactField(value)},${JSON.stringify({ text, ...metadata }).slice(1)}`;

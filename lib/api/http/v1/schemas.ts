@@ -1,5 +1,9 @@
 /** Schemas that several routes share, for queries, headers, bodies and responses. */
 import * as v from "valibot";
+import { parseGlob, type Glob } from "../../commands/glob.ts";
+import { CommandError } from "../../commands/reply.ts";
+import { KEY_TYPES } from "../../commands/values.ts";
+import { HttpError } from "../exchange/errors.ts";
 
 const SECONDS = /^\d{1,10}(?:\.\d{1,9})?$/;
 const COUNT = /^[1-9]\d{0,3}$/;
@@ -43,6 +47,32 @@ export const values = flag("Whether values are listed too.");
 
 export const prefix = v.pipe(v.string(), v.description("Only keys with this prefix. Default: all keys."));
 
+export const partial = flag("While etcd has no majority, leaves the agreed keys out instead of responding with 503.");
+export const unavailable = v.optional(v.pipe(v.string(), v.description("With partial: why the agreed keys are left out.")));
+
+export const typeOption = (description: string) =>
+  v.pipe(v.picklist(KEY_TYPES, `one of ${KEY_TYPES.join(", ")}`), v.description(description));
+
+export const keyType = typeOption("The type. A string is any single value: JSON, text or bytes.");
+
+export const pattern = (description: string) =>
+  v.pipe(
+    v.string(),
+    v.description(`${description} A Redis pattern: * is any text, ? one character, [a-c] one of these, and \\ escapes.`),
+    v.transform((text): Glob & { readonly pattern: string } => {
+      const glob = blamingPattern(() => parseGlob(text));
+      return { pattern: text, prefix: glob.prefix, matches: (key) => blamingPattern(() => glob.matches(key)) };
+    }),
+  );
+
+function blamingPattern<T>(work: () => T): T {
+  try {
+    return work();
+  } catch (error) {
+    throw error instanceof CommandError ? new HttpError(400, error.message.replace(/^ERR /, ""), { field: "match" }) : error;
+  }
+}
+
 export const lastEventId = v.optional(v.pipe(v.string(), v.description("The id of the last event that the client has read.")));
 
 const LIMIT_MAX = 1_000;
@@ -52,7 +82,7 @@ export const limit = v.pipe(
   v.string(),
   v.regex(/^[1-9]\d{0,4}$/, `a number from 1 to ${LIMIT_MAX}`),
   v.check((text) => Number(text) <= LIMIT_MAX, `${LIMIT_MAX} at most`),
-  v.description(`How many keys a page has at most: 1 to ${LIMIT_MAX}. It may have fewer.`),
+  v.description(`How many entries a page has at most: 1 to ${LIMIT_MAX}. It may have fewer.`),
   v.transform(Number),
 );
 

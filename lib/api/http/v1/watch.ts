@@ -1,24 +1,31 @@
 /** GET /v1/watch: changes of keys as server-sent events. Each is sent once it is durable on this node. */
 import * as v from "valibot";
+import { databasePrefix, OTHER_DATABASES } from "../../../core/data/reserved-keys.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { createEventStreams, STREAM_LIMITS, type StreamLimits } from "../exchange/event-stream.ts";
 import { createFeed, RESET_HINT, type Feed } from "./feed.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { db } from "./types/databases.ts";
 
 const eventData = v.object({
   key: v.string(),
   token: v.pipe(v.string(), v.description("Covers the key's values after the change. Send it with a write that replaces them.")),
   etag: v.optional(v.string()),
+  type: v.optional(schemas.keyType),
   siblings: v.optional(v.number()),
   bytes: v.optional(v.pipe(v.number(), v.description("The value's size. Values over 1 MiB are left out."))),
   expiresIn: v.optional(v.number()),
   ...schemas.valueMembers,
 });
 
-export function createWatch({ keyspace, stopping }: OperationDeps, limits: StreamLimits = STREAM_LIMITS): Operation {
-  let feed: Feed | undefined;
-  const feedOf = (): Feed => (feed ??= createFeed(keyspace));
+export function createWatch({ keyspace, commands, stopping }: OperationDeps, limits: StreamLimits = STREAM_LIMITS): Operation {
+  const feeds = new Map<string, Feed>();
+  const feedFor = (database: number): Feed => {
+    const scope = database === 0 ? "" : OTHER_DATABASES;
+    if (!feeds.has(scope)) feeds.set(scope, createFeed({ keyspace, typeOf: commands.values.typeOf, scope }));
+    return feeds.get(scope)!;
+  };
   const streams = createEventStreams(stopping, limits);
   return createOperation({
     summary: "Watches keys",
@@ -27,14 +34,16 @@ export function createWatch({ keyspace, stopping }: OperationDeps, limits: Strea
       "from another node, a reset event comes first: list the keys again. A reset can also come later, if changes of keys on other nodes were missed. After an overrun event the reader was too slow: reconnect with the last id. " +
       "Between unavailable and available, changes of agreed keys are delayed on this node: use another. " +
       "To start from the current state, open the watch first and then list the keys.",
-    query: { prefix: v.optional(schemas.prefix, "") },
+    query: { db, prefix: v.optional(schemas.prefix, "") },
     headers: { "last-event-id": schemas.lastEventId },
     responses: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
     errorStatuses: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
-    handle: (c, { query: { prefix }, headers: { "last-event-id": lastEventId } }) =>
+    handle(c, { query, headers: { "last-event-id": lastEventId } }) {
+      const prefix = databasePrefix(query.db) + query.prefix;
+      const feedOf = (): Feed => feedFor(query.db);
       // The response tells the client that every later change is reported.
-      andThen(c.req.method === "HEAD" ? undefined : feedOf().started, () =>
+      return andThen(c.req.method === "HEAD" ? undefined : feedOf().started, () =>
         streams.open(c, {
           log: () => feedOf().log,
           lastEventId,
@@ -42,6 +51,7 @@ export function createWatch({ keyspace, stopping }: OperationDeps, limits: Strea
           greeting: (id) => `id: ${id}\n\n${feedOf().greeting(prefix, id)}`,
           resetHint: RESET_HINT,
         }),
-      ),
+      );
+    },
   });
 }

@@ -6,6 +6,7 @@ import { isLargeCollection } from "../exchange/parts.ts";
 import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { db, storedKey } from "./types/databases.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
 
 /** Larger values are reported by size only, because a person reads the explanation. */
@@ -15,6 +16,7 @@ const dots = (description: string) => v.pipe(v.array(v.string()), v.description(
 
 const responseSchema = v.object({
   key: v.string(),
+  type: v.optional(schemas.keyType),
   rule: v.optional(v.pipe(v.string(), v.description("The merge policy that produced the visible value; absent if there is none."))),
   because: v.pipe(v.string(), v.description("The explanation as a sentence.")),
   bytes: v.optional(v.number()),
@@ -60,21 +62,22 @@ const responseSchema = v.object({
   ),
 });
 
-export function createWhy({ keyspace }: OperationDeps): Operation {
+export function createWhy({ keyspace, commands }: OperationDeps): Operation {
   return createOperation({
     summary: "Explains a key's value",
     description:
       "Returns the key's writes, what they replaced, the merge policy that produced the value, and which writes each node holds now. " +
       "It queries the peers, and also works for a missing or deleted key.",
-    query: {},
+    query: { db },
     headers: {},
     responses: { 200: { description: "What this node knows.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503],
     example: "curl localhost:8001/v1/why/hello",
-    async handle(c, { key }) {
-      const holders = await keyspace.holders(key);
-      const { shown, because, writes, gone } = await keyspace.why(key);
-      const names = shown === undefined ? {} : { token: shown.token, etag: etagOf(shown.tag) };
+    async handle(c, { key, query }) {
+      const stored = storedKey(query.db, key);
+      const holders = await keyspace.holders(stored);
+      const { shown, because, writes, gone } = await keyspace.why(stored);
+      const names = shown === undefined ? {} : { token: shown.token, etag: etagOf(shown.tag), type: commands.values.typeOf(stored, shown) };
       const head = JSON.stringify({ key, rule: shown?.rule, because, ...names }).slice(0, -1);
       const value = shown === undefined ? "" : `,${valueText(shown)}`;
       const list = writes.map(writeText).join(",\n");

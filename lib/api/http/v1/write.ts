@@ -3,6 +3,7 @@ import * as v from "valibot";
 import type { Condition } from "../../../core/data/condition.ts";
 import { withoutBom } from "../../../core/json/text.ts";
 import type { CollectionWrite } from "../../../core/interface/collections.ts";
+import type { KvReceipt } from "../../../core/interface/kv.ts";
 import type { KeyOperation, Put } from "../../../core/interface/operation.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { HttpContext } from "../exchange/context.ts";
@@ -13,6 +14,8 @@ import { BODY_BYTES_MAX, hasBody } from "../exchange/body.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
+import { db, storedKey } from "./types/databases.ts";
+import { putTyped } from "./types/typed-put.ts";
 import { checkUtf8, contentTypeOf } from "../exchange/value.ts";
 
 const conditions = { "if-match": v.optional(schemas.ifMatch), "if-none-match": v.optional(schemas.ifNoneMatch) };
@@ -33,6 +36,10 @@ const changedParts = v.pipe(
   ),
 );
 
+const putType = schemas.typeOption(
+  "Writes a value of this type, and responds with 409 if the key holds another. Except for a string, the body is the JSON that a read returns.",
+);
+
 const onlyLost = schemas.flag(
   "Deletes only the members of a collection that this node's disk has lost, which makes the others readable again. 404 if there are none.",
 );
@@ -45,13 +52,14 @@ function partsOf(changed: string | undefined, value: Uint8Array): Pick<Put, "par
   return { parts, changedParts: changed === "any" ? undefined : changed === "none" ? [] : changed.split(",").map(Number) };
 }
 
-export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
+export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
+  const { keyspace, bodies } = deps;
   const put = createOperation({
     summary: "Writes a value",
     description:
       "Stores any bytes with any media type. application/json is validated, and is what the base protocol calls a value. With a Concord-Token, " +
       "only the values that the token covers are replaced, and newer ones stay as siblings. Without a token, all values on this node are replaced.",
-    query: { ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
+    query: { db, type: v.optional(putType), ttl: v.optional(schemas.ttl), w: v.optional(schemas.w, "1"), token: v.optional(schemas.token) },
     headers: {
       ...writeHeaders,
       "concord-changed": v.optional(changedParts),
@@ -59,10 +67,11 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     },
     body: { "*/*": undefined },
     responses: { 200: stored },
-    errorStatuses: [400, 412, 413, 503, 504, 507],
+    errorStatuses: [400, 409, 412, 413, 503, 504, 507],
     example: `curl -X PUT localhost:8001/v1/kv/hello -H 'Content-Type: application/json' -d '"world"'`,
     async handle(c, { key, query, headers }) {
-      const contentType = contentTypeOf(headers["content-type"]);
+      const { type } = query;
+      const contentType = type === undefined || type === "string" ? contentTypeOf(headers["content-type"]) : "";
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       // The size limit applies to the content of JSON, without its quotes and escapes (lib/core/json/text.ts).
       const sent = await bodies.bytes(c, contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
@@ -70,13 +79,16 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
       checkUtf8(contentType, value);
       const token = query.token ?? headers["concord-token"];
       const parts = partsOf(headers["concord-changed"], value);
-      return write(keyspace, { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition }, query.w, c);
+      const operation: Put = { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition };
+      if (type === undefined) return write(keyspace, operation, query, c);
+      if (parts !== undefined) throw new HttpError(400, "Concord-Changed implies the type, so type must be omitted", { field: "type" });
+      return respondTo(keyspace, operation, query, c, (inDb) => putTyped(deps, inDb, type, query.w));
     },
   });
 
   const remove = createOperation({
     summary: "Deletes a key",
-    query: { w: v.optional(schemas.w, "1"), token: v.optional(schemas.token), lost: v.optional(onlyLost, "false") },
+    query: { db, w: v.optional(schemas.w, "1"), token: v.optional(schemas.token), lost: v.optional(onlyLost, "false") },
     headers: writeHeaders,
     responses: { 200: deleted },
     errorStatuses: [404, 412, 503, 504, 507],
@@ -84,15 +96,15 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     handle(c, { key, query, headers }) {
       rejectBody(c);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      if (query.lost) return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query.w, c);
-      return write(keyspace, { kind: "delete", key, token: query.token ?? headers["concord-token"], condition }, query.w, c);
+      if (query.lost) return write(keyspace, { kind: "members", key, collection: DROP_LOST }, query, c);
+      return write(keyspace, { kind: "delete", key, token: query.token ?? headers["concord-token"], condition }, query, c);
     },
   });
 
   const touch = createOperation({
     summary: "Sets when a key expires",
     description: "The key's values, including siblings, stay unchanged and expire ttl seconds from now. ttl=none removes the expiry.",
-    query: { ttl: schemas.touchTtl, w: v.optional(schemas.w, "1") },
+    query: { db, ttl: schemas.touchTtl, w: v.optional(schemas.w, "1") },
     headers: conditions,
     responses: { 200: stored },
     errorStatuses: [404, 412, 503, 504, 507],
@@ -100,18 +112,35 @@ export function createWrites({ keyspace, bodies }: OperationDeps): Readonly<Reco
     handle(c, { key, query, headers }) {
       rejectBody(c);
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
-      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl, condition }, query.w, c);
+      return write(keyspace, { kind: "touch", key, ttlMs: query.ttl, condition }, query, c);
     },
   });
   return { write: put, remove, touch };
 }
 
-async function write(keyspace: Keyspace, operation: KeyOperation, copies: number, c: HttpContext): Promise<Response> {
+interface WriteQuery {
+  readonly db: number;
+  readonly w: number;
+}
+
+function write(keyspace: Keyspace, operation: KeyOperation, query: WriteQuery, c: HttpContext): Promise<Response> {
+  return respondTo(keyspace, operation, query, c, (inDb) => submitWrite(keyspace, c, [inDb], { copies: query.w }));
+}
+
+/** `submit` gets the operation with its key in the requested database. */
+async function respondTo<Op extends KeyOperation>(
+  keyspace: Keyspace,
+  operation: Op,
+  query: WriteQuery,
+  c: HttpContext,
+  submit: (inDb: Op) => Promise<KvReceipt>,
+): Promise<Response> {
   const { kind, key, condition } = operation;
-  const receipt = await submitWrite(keyspace, c, [operation], { copies }).catch(async (error: unknown) => {
+  const inDb = query.db === 0 ? operation : { ...operation, key: storedKey(query.db, key) };
+  const receipt = await submit(inDb).catch(async (error: unknown) => {
     // An error that would occur without the condition takes precedence (RFC 9110, 13.2.1).
     const isConditionFailed = httpErrorOf(error)?.status === 412;
-    if (isConditionFailed && kind !== "put" && (await keyspace.get(key)) === undefined) throw missing(key);
+    if (isConditionFailed && kind !== "put" && (await keyspace.get(inDb.key)) === undefined) throw missing(key);
     throw blameOperation(error, () => fieldOf(condition));
   });
   if (receipt.changed[0] !== true) throw kind === "members" ? nothingLost(key) : missing(key);

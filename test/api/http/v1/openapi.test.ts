@@ -22,7 +22,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
   const { json, text } = await send(url, "GET", "/openapi.json");
   const document = json as OpenApi;
   t.is(document.openapi, "3.1.0");
-  t.deepEqual(Object.keys(document.paths).slice(0, 26), [
+  t.deepEqual(Object.keys(document.paths).slice(0, 27), [
     "/v1/kv/{key}",
     "/v1/kv/{key}/touch",
     "/v1/kv",
@@ -32,6 +32,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
     "/v1/export",
     "/v1/import",
     "/v1/kv/{key}/increment",
+    "/v1/collections/{key}",
     "/v1/conflicts",
     "/v1/why/{key}",
     "/v1/locks/{key}",

@@ -12,6 +12,8 @@ import { readEvents, type StreamEvent } from "../../../../lib/client/sdk/watch.t
 import { send } from "../../../support/http.ts";
 import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
 
+const typeOf = () => "string" as const;
+
 const put = (key: string, text: string, more: Partial<KvOperation> = {}): KvOperation => ({ key, value: Buffer.from(text), ...more });
 
 interface Watching {
@@ -122,7 +124,8 @@ function createFixture(limits: Partial<StreamLimits>) {
   } as unknown as LocalKv;
   const stopping = new AbortController();
   const all = { watchersMax: 2, queueBytesMax: 1_000, heartbeatMs: 10_000, ...limits };
-  const route = createWatch({ keyspace: new Keyspace(kv), stopping: stopping.signal } as Parameters<typeof createWatch>[0], all);
+  const deps = { keyspace: new Keyspace(kv), commands: { values: { typeOf } }, stopping: stopping.signal };
+  const route = createWatch(deps as unknown as Parameters<typeof createWatch>[0], all);
   const open = async (): Promise<ReadableStreamDefaultReader<Uint8Array>> => {
     const app = createHono().get("/", parseUrl, route.handle);
     app.onError((error) => Promise.reject(error));
@@ -188,7 +191,7 @@ test("the event log is bounded in count and bytes, and an evicted id gives a res
   ]) {
     let emit: (event: KvEvent) => void = () => undefined;
     const kv = { watch: (_: string, listener: typeof emit) => ((emit = listener), () => undefined) } as unknown as LocalKv;
-    const { log: feed } = createFeed(new Keyspace(kv), { ...limits, valueBytesMax: 100 });
+    const { log: feed } = createFeed({ keyspace: new Keyspace(kv), typeOf, scope: "" }, { ...limits, valueBytesMax: 100 });
     const ids = [feed.lastId];
     for (let i = 1; i <= 1_000; i++) {
       emit({ kind: "delete", key: `k${i}`, value: undefined, token: "t" });

@@ -117,7 +117,12 @@ function writesOf({ key, policy, current, condition }: Target, wanted: WantedVal
   return wanted.merge === "counter" ? setCounter(key, wanted, policy, condition) : [putOf(key, wanted, current, condition)];
 }
 
-function replaceCollection(key: string, type: CollectionType, wanted: WantedValue, condition: Condition | undefined): KeyOperation[] {
+export function replaceCollection(
+  key: string,
+  type: CollectionType,
+  wanted: WantedValue,
+  condition: Condition | undefined,
+): KeyOperation[] {
   return inSlices(additionsIn(type, wanted)).map((changes, at) => {
     const collection = { type, changes, replaces: at === 0 };
     return { kind: "members", key, collection, ...(at === 0 && { ttlMs: wanted.ttlMs, condition }) };
@@ -163,7 +168,7 @@ function fieldTtlsOf({ value, fieldTtlsMs }: WantedValue, current: KvValue | und
  * A put resets a counter, and equal resets on two nodes count once, whereas two increments would add up. Adding 0 then makes the key a
  * counter.
  */
-function setCounter(key: string, wanted: WantedValue, policy: PolicyName, condition: Condition | undefined): KeyOperation[] {
+export function setCounter(key: string, wanted: WantedValue, policy: PolicyName, condition: Condition | undefined): KeyOperation[] {
   const number = decimalOf(textOf(wanted.value))!;
   const put = putOf(key, wanted, undefined, condition);
   if (!isCountable(number)) return [put];

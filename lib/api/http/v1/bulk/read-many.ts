@@ -4,6 +4,7 @@
  * A response has a size limit, like a page of a listing, and then gives the position from which to continue.
  */
 import * as v from "valibot";
+import type { KvValue } from "../../../../core/interface/kv.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { HttpError, httpErrorOf } from "../../exchange/errors.ts";
 import { jsonOfParts, type Part } from "../../exchange/parts.ts";
@@ -12,6 +13,7 @@ import { entry, entryParts, entryText, PAGE_BYTES } from "../list.ts";
 import { createOperation, parse, type Operation, type OperationDeps } from "../operation.ts";
 import { sibling, siblingsText } from "../read.ts";
 import * as schemas from "../schemas.ts";
+import { db, storedKey } from "../types/databases.ts";
 
 /** A full request blocks the thread for about 10 ms. */
 const KEYS_MAX = 1_000;
@@ -48,11 +50,11 @@ const responseSchema = v.object({
   ),
 });
 
-export function createReadMany({ keyspace, bodies }: OperationDeps): Operation {
+export function createReadMany({ keyspace, commands, bodies }: OperationDeps): Operation {
   return createOperation({
     summary: "Reads many keys at once",
     description: `Reads up to ${KEYS_MAX} keys at one moment on each node that stores them. A read-only token is enough.`,
-    query: { r: v.optional(schemas.r, "1") },
+    query: { db, r: v.optional(schemas.r, "1") },
     headers: {},
     body: { "application/json": body },
     responses: { 200: { description: "The keys that exist.", content: { "application/json": responseSchema } } },
@@ -62,29 +64,32 @@ export function createReadMany({ keyspace, bodies }: OperationDeps): Operation {
       const { keys, tokens, siblings } = parseRequest(Buffer.from(await bodies.bytes(c, BODY_BYTES_MAX)).toString("utf8"));
       // Wait for other nodes first, so that all values are read at the same moment.
       const options = { copies: query.r, tokens: tokens.map((token) => token ?? undefined), withSiblings: siblings, bytesMax: PAGE_BYTES };
-      const kv = await keyspace.reader(keys, options);
+      const stored = keys.map((key) => storedKey(query.db, key));
+      const kv = await keyspace.reader(stored, options);
       const parts: Part[] = [];
       let bytes = 0;
       let at = 0;
-      for (; at < keys.length && bytes < PAGE_BYTES && kv.isLeftOut?.(keys[at]!) !== true; at++) {
+      for (; at < keys.length && bytes < PAGE_BYTES && kv.isLeftOut?.(stored[at]!) !== true; at++) {
         const value = valueAt(at);
         if (value === undefined) continue;
         bytes += value.approximateBytes ?? value.value.length;
         if (parts.length > 0) parts.push(",\n");
+        const typeOf = (one: KvValue) => commands.values.typeOf(stored[at]!, one);
+        const listed = { key: keys[at]!, type: typeOf(value), value };
         if (!siblings || value.siblings === 1) {
-          parts.push(...entryParts(keys[at]!, value, true));
+          parts.push(...entryParts(listed, true));
           continue;
         }
-        const values = kv.siblings(keys[at]!);
+        const values = kv.siblings(stored[at]!);
         bytes += values.reduce((sum, each) => sum + each.value.length, 0);
-        parts.push(`${entryText(keys[at]!, value, true).slice(0, -1)},"values":[${siblingsText(values)}]}`);
+        parts.push(`${entryText(listed, true).slice(0, -1)},"values":[${siblingsText(values, typeOf)}]}`);
       }
       const next = at < keys.length ? `,"next":${at}` : "";
       return jsonOfParts(c, ['{"entries":[', ...parts, `]${next}}`]);
 
       function valueAt(position: number): ReturnType<typeof kv.get> {
         try {
-          return kv.get(keys[position]!);
+          return kv.get(stored[position]!);
         } catch (error) {
           throw httpErrorOf(error, { field: `keys[${position}]` }) ?? error;
         }

@@ -13,6 +13,7 @@ import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
 import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "../list.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
+import { db, storedKey } from "../types/databases.ts";
 
 /** The size of the largest batch. */
 const STEP_KEYS = 1_000;
@@ -33,6 +34,7 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
       `Deletes in atomic steps of ${STEP_KEYS} keys. After ${TIME_MS / 1000} seconds it responds with a cursor from which to continue. ` +
       "A retry after a lost response deletes what is left.",
     query: {
+      db,
       prefix: v.pipe(
         v.string(),
         v.minLength(1, "one character or more: an empty prefix would delete all keys"),
@@ -45,13 +47,20 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
     responses: { 200: { description: "Deleted.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503, 504, 507],
     example: "curl -X DELETE 'localhost:8001/v1/kv?prefix=session/'",
-    async handle(c, { query: { prefix, cursor, w } }) {
+    async handle(c, { query: { cursor, w, ...query } }) {
+      const prefix = storedKey(query.db, query.prefix);
       const scope = `delete ${prefix}`;
       const untilMs = performance.now() + TIME_MS;
       let after = cursor === undefined ? undefined : decodeCursor(cursor, scope);
       let deleted = 0;
       let copies = Infinity;
-      const nextPage = keyspace.pager({ prefix, limit: STEP_KEYS, bytesMax: PAGE_BYTES, ...(after === undefined ? {} : { after }) });
+      const nextPage = keyspace.pager({
+        prefix,
+        limit: STEP_KEYS,
+        bytesMax: PAGE_BYTES,
+        omitsMembers: true,
+        ...(after === undefined ? {} : { after }),
+      });
       const options = { copies: w, isLoose: true };
       try {
         do {

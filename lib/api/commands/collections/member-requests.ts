@@ -1,0 +1,195 @@
+/**
+ * The commands behind /v1/collections: a page of members, and a change of some. Like any command they run where the key is stored, so only
+ * the page travels. Redis's own commands cannot serve here: they address a list by index, and keep cursors on one node.
+ *
+ * Only nodes send them. The argument after the key and the reply are JSON.
+ */
+import { END } from "../../../core/collections/ids.ts";
+import { bytesOfText, textOfBytes } from "../../../core/collections/member-json.ts";
+import { sortKey, type Span } from "../../../core/collections/source.ts";
+import { decodeFields, formatStreamId, HEAD_NAME } from "../../../core/collections/stream-records.ts";
+import { idOfRecord, Stream } from "../../../core/collections/stream.ts";
+import { sourceIn } from "../../../core/collections/view.ts";
+import { ConcordError } from "../../../core/errors.ts";
+import type { Collection, CollectionMember, CollectionType, MemberChange } from "../../../core/interface/collections.ts";
+import { ONE_KEY, type Command, type CommandContext } from "../command.ts";
+import { parseGlob } from "../glob.ts";
+import { CommandError } from "../reply.ts";
+import { runAtomically } from "../transactions/atomic.ts";
+import { keyOf, wrongTypeText, type KeyType } from "../values.ts";
+import { bytesOfMember } from "./bounded.ts";
+import { readCollection, writeMembers } from "./members.ts";
+import { STREAM_COMMANDS } from "./streams.ts";
+
+/** Each type uses some of the fields. Bytes are text as in lib/core/collections/member-json.ts. */
+export interface MemberFields {
+  readonly name?: string | undefined;
+  readonly id?: string | undefined;
+  readonly value?: string | undefined;
+  readonly score?: number | "inf" | "-inf" | undefined;
+  readonly fields?: readonly string[] | undefined;
+  /** In seconds. */
+  readonly expiresIn?: number | undefined;
+}
+
+export interface PageRequest {
+  readonly limit: number;
+  readonly reverse: boolean;
+  readonly match: string | undefined;
+  /** The `next` of an earlier page. */
+  readonly after: string | undefined;
+}
+
+interface Members {
+  readonly count: number;
+  readonly members: readonly MemberFields[];
+  /** The type, a space, and the sort key of the last member that was examined. */
+  readonly next?: string;
+}
+
+export interface MemberPage extends Members {
+  readonly type: KeyType;
+  readonly tag: string;
+  readonly token: string;
+  readonly siblings: number;
+  readonly expiresInMs: number | undefined;
+}
+
+export interface ChangeRequest {
+  readonly type: CollectionType;
+  readonly set: readonly MemberFields[];
+  readonly remove: readonly string[];
+  readonly end?: "left" | "right";
+}
+
+export interface ChangeResult {
+  readonly count: number;
+  readonly added: number;
+  readonly removed: number;
+  /** Of a stream's new records. */
+  readonly ids?: readonly string[];
+}
+
+/** A page ends once it has examined this much, even if nothing matched. */
+const EXAMINED_MAX = 10_000;
+const PAGE_BYTES_MAX = 1024 * 1024;
+
+/** Replies with a MemberPage, or null for a missing key. */
+export const READ_MEMBERS = jsonCommand("READMEMBERS", "read", "Returns a page of members", readPage);
+
+export const CHANGE_MEMBERS = jsonCommand("CHANGEMEMBERS", "change", "Removes and sets members", change);
+
+/** An error's first word is its code, which would otherwise be lost between nodes. */
+function jsonCommand<Request>(
+  name: string,
+  effect: Command["effect"],
+  about: string,
+  answer: (store: CommandContext, key: Buffer, request: Request) => string | Promise<string>,
+): Command {
+  const run: Command["run"] = async (store, [key, request]) => {
+    try {
+      return await answer(store, key!, JSON.parse(String(request)) as Request);
+    } catch (error) {
+      throw error instanceof ConcordError && error.code !== "elsewhere" ? new CommandError(`${error.code} ${error.message}`) : error;
+    }
+  };
+  return { name, usage: "key request", count: [2, 2], effect, keys: ONE_KEY, about, run };
+}
+
+function readPage({ values, nowMs }: CommandContext, arg: Buffer, request: PageRequest): string {
+  const key = keyOf(arg);
+  const value = values.kv.get(key);
+  if (value === undefined) return "null";
+  const collection = values.collectionIn(key, value);
+  const { tag, token, siblings, expiresInMs } = value;
+  const members = collection === undefined ? { count: 0, members: [] } : membersOf(collection, request, nowMs());
+  return JSON.stringify({ type: values.typeOf(key, value), tag, token, siblings, expiresInMs, ...members } satisfies MemberPage);
+}
+
+function membersOf(collection: Collection, request: PageRequest, nowMs: number): Members {
+  const { type } = collection;
+  const glob = request.match === undefined ? undefined : parseGlob(request.match);
+  const span = spanOf(type, request);
+  const count = countOf(collection);
+  const members: MemberFields[] = [];
+  let [examined, bytes, last] = [0, 0, ""];
+  for (const member of sourceIn(collection).walk(span)) {
+    if (members.length >= request.limit || examined >= EXAMINED_MAX || bytes >= PAGE_BYTES_MAX)
+      return { count, members, next: `${type} ${last}` };
+    const fields = fieldsOf(type, member, nowMs);
+    if (glob?.matches(fields.name ?? fields.value ?? fields.id!) !== false) members.push(fields);
+    examined++;
+    bytes += bytesOfMember(member);
+    last = sortKey(span.by, member);
+  }
+  return { count, members };
+}
+
+function spanOf(type: CollectionType, { after, reverse }: PageRequest): Span {
+  const all: Span = { by: type === "zset" ? "score" : "name", from: type === "stream" ? `${HEAD_NAME}\0` : "", to: END, reverse };
+  if (after === undefined) return all;
+  if (!after.startsWith(`${type} `)) throw new ConcordError("invalid", "the key's type has changed since the last page; start again");
+  const last = after.slice(type.length + 1);
+  return reverse ? { ...all, to: last } : { ...all, from: `${last}\0` };
+}
+
+/** A stream's head is no record. */
+function countOf(collection: Collection): number {
+  return collection.type === "stream" ? new Stream(collection).length : collection.count;
+}
+
+function fieldsOf(type: CollectionType, member: CollectionMember, nowMs: number): MemberFields {
+  const { name, value, score, expiresAtMs } = member;
+  switch (type) {
+    case "hash": {
+      const expiresIn = expiresAtMs === 0 ? undefined : Math.max(1, expiresAtMs - nowMs) / 1000;
+      return { name: textOfBytes(name), value: textOfBytes(value), expiresIn };
+    }
+    case "set":
+      return { name: textOfBytes(name) };
+    case "zset":
+      return { name: textOfBytes(name), score: Number.isFinite(score) ? score : score > 0 ? "inf" : "-inf" };
+    case "list":
+      return { id: textOfBytes(name), value: textOfBytes(value) };
+    case "stream":
+      return { id: formatStreamId(idOfRecord(member)), fields: decodeFields(value).map(textOfBytes) };
+  }
+}
+
+async function change(store: CommandContext, key: Buffer, request: ChangeRequest): Promise<string> {
+  const body = async (draft: CommandContext): Promise<string> => {
+    const current = draft.values.get(key);
+    const type = current && draft.values.typeOf(keyOf(key), current);
+    if (type !== undefined && type !== request.type) throw new CommandError(`wrong-type ${wrongTypeText(type, request.type)}`);
+    return JSON.stringify(await (request.type === "stream" ? changeRecords : changeMembers)(draft, key, request));
+  };
+  return (await runAtomically(store, body, [key])) as string;
+}
+
+async function changeMembers(draft: CommandContext, key: Buffer, request: ChangeRequest): Promise<ChangeResult> {
+  const removals = request.remove.map((name): MemberChange => ({ kind: "remove", name: bytesOfText(name) }));
+  const additions = request.set.map((member) => additionOf(member, request));
+  const { count, outcomes } = await writeMembers(draft, request.type, key, [...removals, ...additions]);
+  const existed = outcomes.map(({ before }) => before !== undefined);
+  // Writing to the position of a popped element would bring it back.
+  const gone = request.set.find(({ id }, at) => id !== undefined && !existed[removals.length + at]);
+  if (gone !== undefined) throw new ConcordError("condition-failed", `the list no longer has the element with the id ${gone.id}`);
+  const removed = existed.slice(0, removals.length).filter((was) => was).length;
+  return { count, added: existed.slice(removals.length).filter((was) => !was).length, removed };
+}
+
+function additionOf({ name, id, value = "", score = 0, expiresIn }: MemberFields, { end = "right" }: ChangeRequest): MemberChange {
+  const place = name ?? id;
+  if (place === undefined) return { kind: "push", end, value: bytesOfText(value) };
+  const number = typeof score === "number" ? score : Number(score.replace("inf", "Infinity"));
+  return { kind: "set", name: bytesOfText(place), value: bytesOfText(value), score: number, ttlMs: expiresIn && expiresIn * 1000 };
+}
+
+async function changeRecords(draft: CommandContext, key: Buffer, { set, remove }: ChangeRequest): Promise<ChangeResult> {
+  const run = (name: string, args: readonly string[]) =>
+    STREAM_COMMANDS.find((command) => command.name === name)!.run(draft, [key, ...args.map(bytesOfText)]);
+  const removed = remove.length === 0 ? 0 : ((await run("XDEL", remove)) as number);
+  const ids: string[] = [];
+  for (const { id = "*", fields = [] } of set) ids.push((await run("XADD", [id, ...fields])) as string);
+  return { count: countOf(readCollection(draft, "stream", key)), added: ids.length, removed, ids };
+}

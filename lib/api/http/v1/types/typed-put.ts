@@ -1,0 +1,123 @@
+/**
+ * PUT /v1/kv/<key>?type=: writes a whole value of one type, and only if the key is missing or has that type.
+ *
+ * The type is checked on a read. The write is conditional on the version that was read, and starts again if the key has changed.
+ */
+import { checkChangeCount } from "../../../../core/collections/changes.ts";
+import { membersInJson } from "../../../../core/collections/member-json.ts";
+import { wholeTypeOf } from "../../../../core/collections/whole.ts";
+import { isMetBy, unmetText, type Condition } from "../../../../core/data/condition.ts";
+import { ConcordError } from "../../../../core/errors.ts";
+import { canBeWhole, TYPE_NAMES } from "../../../../core/interface/collections.ts";
+import type { KvReceipt, KvValue } from "../../../../core/interface/kv.ts";
+import type { KeyOperation, Put } from "../../../../core/interface/operation.ts";
+import { isLinearizable } from "../../../../core/interface/remote.ts";
+import { validateJson } from "../../../../core/json/json.ts";
+import { decimalOf, isCountable } from "../../../../core/policy/decimal.ts";
+import type { PolicyName } from "../../../../core/policy/names.ts";
+import type { Keyspace } from "../../../../core/routing/keyspace.ts";
+import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
+import { textOf, wrongTypeText, type KeyType } from "../../../commands/values.ts";
+import { HttpError } from "../../exchange/errors.ts";
+import { replaceCollection, setCounter } from "../bulk/import-plan.ts";
+import type { OperationDeps } from "../operation.ts";
+
+/** Each attempt fails only because another write of the key has succeeded. */
+const ATTEMPTS_MAX = 32;
+
+const SHAPES = {
+  counter: "a number of at most 2^53 - 1, such as 5",
+  hash: 'an object, such as {"name":"Ada"}',
+  set: 'an array, such as ["a","b"]',
+  zset: 'an object of scores, such as {"ada":7,"bob":"inf"}',
+  list: 'an array, such as ["a","b"]',
+  stream: 'an array of records, such as [{"id":"1-0","fields":["user","ada"]}]',
+} as const;
+
+/** Rejects with HttpError or ConcordError. */
+export async function putTyped({ keyspace, commands }: OperationDeps, given: Put, type: KeyType, copies: number): Promise<KvReceipt> {
+  const { key, condition } = given;
+  const policy = commands.values.policyOf(key);
+  const put = type === "string" ? checkString(given, policy) : checkShape(given, type);
+  if (type !== "string" && type !== "counter" && !canBeWhole(type) && isLinearizable(keyspace.sources.of(key)))
+    throw new HttpError(400, `an agreed key cannot hold a ${TYPE_NAMES[type]}; use a key outside the agreed prefixes`, { field: "type" });
+  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+    const current = (await keyspace.reader([key], { omitsMembers: true })).get(key);
+    const tag = current?.tag;
+    const unchanged: Condition = tag === undefined ? { kind: "absent" } : { kind: "matching", tags: [tag] };
+    const refusal = refusalOf(put, type, current && commands.values.typeOf(key, current));
+    const guarded: Put = { ...put, condition: condition === undefined ? unchanged : { kind: "all", conditions: [condition, unchanged] } };
+    try {
+      if (refusal === undefined) return await writeInTurn(keyspace, operationsOf(guarded, type, policy, current), copies);
+      // An earlier request of a pipeline may have deleted the key, which a read shows only once that is durable.
+      await keyspace.write([{ kind: "check", key, condition: unchanged }]);
+      throw refusal;
+    } catch (error) {
+      if (!isConditionFailed(error)) throw error;
+      if (refusal === undefined && condition !== undefined && !isMetBy(condition, tag === undefined ? undefined : () => tag))
+        throw new ConcordError("condition-failed", unmetText(condition), { operation: 0 });
+    }
+  }
+  throw new ConcordError("overloaded", "other clients keep changing the key, so its type could not be checked; nothing was written");
+}
+
+/** Only a counter takes several operations. If another write comes between them, it has replaced the number or made it a counter. */
+async function writeInTurn(keyspace: Keyspace, [first, ...others]: readonly KeyOperation[], copies: number): Promise<KvReceipt> {
+  let receipt = await keyspace.write([first!], { copies });
+  for (const operation of others) {
+    try {
+      receipt = await keyspace.write([{ ...operation, condition: { kind: "matching", tags: receipt.tags } }], { copies });
+    } catch (error) {
+      if (isConditionFailed(error)) break;
+      throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], 1) : error;
+    }
+  }
+  return receipt;
+}
+
+function isConditionFailed(error: unknown): boolean {
+  return error instanceof ConcordError && error.code === "condition-failed";
+}
+
+function refusalOf({ token }: Put, wanted: KeyType, found: KeyType | undefined): HttpError | undefined {
+  if (found !== undefined) return found === wanted ? undefined : new HttpError(409, wrongTypeText(found, wanted), { field: "type" });
+  if (token === undefined || wanted === "string" || wanted === "counter") return undefined;
+  // With a token the body is an edit of what was read, and must not bring removed members back.
+  return new HttpError(412, "the key has been deleted since it was read", { field: "token", hint: "To create it anew, omit the token." });
+}
+
+function operationsOf(put: Put, type: KeyType, policy: PolicyName, current: KvValue | undefined): readonly KeyOperation[] {
+  const { key, value, ttlMs, token, condition } = put;
+  const wanted = { value, contentType: "", ttlMs };
+  if (type === "string") return [put];
+  if (type === "counter") return setCounter(key, wanted, policy, condition).map((one, at) => (at === 0 ? { ...one, token } : one));
+  if (canBeWhole(type)) return [{ ...put, parts: type === "hash" ? "fields" : "union" }];
+  return current === undefined ? replaceCollection(key, type, wanted, condition) : [put];
+}
+
+/** A merge policy can turn a value into another type. */
+function checkString(put: Put, policy: PolicyName): Put {
+  const { value, contentType = "" } = put;
+  const start = value.findIndex((byte) => byte > 0x20);
+  const type = policy === "counter" ? policy : wholeTypeOf({ contentType, value: value.subarray(start), rule: "latest" }, policy);
+  if (type === undefined) return put;
+  throw new HttpError(400, `the key has the merge policy ${policy}, which makes this value a ${type}`, { field: "type" });
+}
+
+/** Returns the put with minified JSON. Throws HttpError or `too-large`. */
+function checkShape(put: Put, type: Exclude<KeyType, "string">): Put {
+  const checked = validateJson(textOf(put.value));
+  const details = { field: "body", hint: `Send ${SHAPES[type]}.` };
+  if (!checked.ok) throw new HttpError(400, `the value is not JSON: ${checked.problem}`, details);
+  const minified = { ...put, value: Buffer.from(checked.text, "utf8") };
+  if (type === "counter") {
+    const number = decimalOf(checked.text);
+    if (number !== undefined && isCountable(number)) return minified;
+    throw new HttpError(400, `a counter is ${SHAPES[type]}`, details);
+  }
+  const members = membersInJson(type, checked.text);
+  if (members === undefined) throw new HttpError(400, `a ${TYPE_NAMES[type]} is ${SHAPES[type]}`, details);
+  if (members.length === 0) throw new HttpError(400, `a ${TYPE_NAMES[type]} cannot be empty; delete the key instead`, details);
+  checkChangeCount(members.length);
+  return minified;
+}
