@@ -1,11 +1,14 @@
 /** Members are discovered, remembered and forgotten. */
 import { join } from "node:path";
-import test from "ava";
-import { forget, members } from "../../cmd/commands/members.ts";
+import test, { type ExecutionContext } from "ava";
+import { forget, leave, members } from "../../cmd/commands/members.ts";
 import { readMembersFile } from "../../lib/server/members-file.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { freePorts } from "../support/ports.ts";
+import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 
 interface Listed {
   readonly members: readonly { readonly name: string; readonly state: string; readonly inSync?: boolean }[];
@@ -47,4 +50,59 @@ test("a stopping node saves a member that it discovered since its last tick", as
     readMembersFile(folder)?.members.map(({ name }) => name),
     [second.name],
   );
+});
+
+/** Processes that all have the same --peers, at every start. The last port is not in it. */
+async function withFixedPeers(t: ExecutionContext) {
+  const [home, ports] = await Promise.all([temporaryFolder(t), freePorts(4)]);
+  const peers = ports.slice(0, 3).map((port) => `http://127.0.0.1:${port}`);
+  const start = (name: string, at: number): Promise<NodeProcess> =>
+    new NodeProcess(t, ports[at]!, { name, folder: join(home, name), peers, timeout: 60 }).start();
+  const shows = (node: NodeProcess, expected: string): Promise<unknown> =>
+    waitFor(`${node.name} to show ${expected}`, async () => (await listed(node.url)).join() === expected, { nodes: [node] });
+  /** Resolves with the members that the node has right after its start, whatever their state. */
+  const restart = async (node: NodeProcess): Promise<string[]> => {
+    await node.end("SIGTERM");
+    await node.start();
+    return (await listed(node.url)).map((row) => row.split(" ")[0]!);
+  };
+  return { peers, start, shows, restart };
+}
+
+test("a move is remembered across restarts with unchanged --peers, and so is forgetting the moved node", async (t) => {
+  const { peers, start, shows, restart } = await withFixedPeers(t);
+  const [one, two, three] = await Promise.all([start("one", 0), start("two", 1), start("three", 2)]);
+  const all = "one up,three up,two up";
+  for (const node of [one, two, three]) await shows(node, all);
+  await three.end("SIGTERM");
+  const moved = await start("three", 3);
+  for (const node of [one, two, moved]) await shows(node, all);
+  const isSaved = () => readMembersFile(one.options.folder!)?.configured?.some(({ address, fate }) => address === peers[2] && fate === "moved");
+  await waitFor("the move to be saved", isSaved, { nodes: [one] });
+  for (let restarts = 0; restarts < 2; restarts++) t.deepEqual(await restart(one), ["one", "three", "two"]);
+  await shows(one, all);
+
+  await moved.end("SIGTERM");
+  await shows(one, "one up,three down,two up");
+  t.is((await runCommand(forget, ["three", `--node=${one.url}`])).exitCode, 0);
+  await shows(one, "one up,two up");
+  t.deepEqual(await restart(one), ["one", "two"]);
+
+  await start("four", 2);
+  await shows(one, "four up,one up,two up");
+  t.deepEqual(await restart(one), ["four", "one", "two"], "a new node may take the address");
+});
+
+test("an address in --peers stays away after a restart, if it was forgotten without ever answering or its node has left", async (t) => {
+  const { peers, start, shows, restart } = await withFixedPeers(t);
+  const [one, two] = await Promise.all([start("one", 0), start("two", 1)]);
+  for (const node of [one, two]) {
+    await shows(node, " down,one up,two up");
+    t.is((await runCommand(forget, [peers[2]!, `--node=${node.url}`])).exitCode, 0);
+  }
+  t.deepEqual(await restart(one), ["one", "two"]);
+  for (const node of [one, two]) await shows(node, "one up,two up");
+  t.is((await runCommand(leave, ["two", `--node=${two.url}`])).exitCode, 0);
+  await shows(one, "one up");
+  t.deepEqual(await restart(one), ["one"]);
 });

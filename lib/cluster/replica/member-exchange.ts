@@ -11,6 +11,7 @@ import type { Extras } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
 import type { SavedMember, Remembered, ClusterGossip, GossipMember, MemberGossip } from "../../core/wire/member-gossip.ts";
 import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
+import { ConfiguredAddresses } from "../membership/configured-addresses.ts";
 import { LivenessGossip } from "../membership/liveness-gossip.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership, NodeIds } from "../membership/membership.ts";
@@ -18,9 +19,12 @@ import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
 import type { GossipView, PingerOptions, Self, DiscoveredNode } from "../membership/pinger.ts";
 import { MemberList } from "../membership/member-list.ts";
 import { RefusedNodes, type RefusedNode } from "../membership/refusals.ts";
+import { restoreMembers, restoreSupport } from "../membership/restore.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
 export interface MemberExchangeOptions {
+  /** The addresses in `--peers` and `--join`. */
+  readonly peers: readonly string[];
   /** The cluster name, as configured by the operator. */
   readonly cluster?: string | undefined;
   /** This node was started with `--join`. It stays on the member list even during a long absence. */
@@ -77,6 +81,7 @@ export class MemberExchange implements GossipView {
   readonly #gossipPeers: number | undefined;
   readonly #identity: ClusterIdentity;
   readonly #memberList: MemberList;
+  readonly #configured: ConfiguredAddresses;
   /** The latest report from each peer, by id. */
   readonly #reports = new Map<string, PeerReport>();
   readonly #liveness = new LivenessGossip();
@@ -122,8 +127,9 @@ export class MemberExchange implements GossipView {
       mayBeCopy ? [] : (remembered?.members ?? []),
       now.wallMs,
     );
-    this.#restoreMembers(now);
-    if (remembered !== undefined) this.#restoreSupport(remembered);
+    this.#configured = new ConfiguredAddresses(pings.peers, deps.membership, remembered?.configured ?? []);
+    restoreMembers(deps.membership, this.#memberList.saved, this.#configured, now);
+    if (remembered !== undefined) restoreSupport(deps.membership, remembered);
   }
 
   get cluster(): { readonly name: string; readonly ids: readonly string[] } {
@@ -205,7 +211,9 @@ export class MemberExchange implements GossipView {
       return storesMembers === undefined ? row : { ...row, storesMembers, storesStreams };
     };
     const members = this.#memberList.saved.filter(shouldSave).map(withSupport);
-    return { cluster: this.#identity.saved, members, ...(this.#term !== undefined && { term: this.#term }) };
+    this.#configured.update();
+    const configured = this.#configured.saved;
+    return { cluster: this.#identity.saved, members, ...(configured.length > 0 && { configured }), ...(this.#term !== undefined && { term: this.#term }) };
   }
 
   /** The term of the primary is saved with the member list. */
@@ -247,7 +255,7 @@ export class MemberExchange implements GossipView {
     this.#pruneNonMembers();
     // The other nodes would never learn a cluster id generated after leaving, and would reject this node when it returns.
     if (!this.hasLeft) this.#formCluster();
-    return [...this.#removeGone(now), ...this.#announceIfChanged(), ...this.#reportAlone(now)];
+    return [...this.#removeGone(now), ...this.#removeFormerSelves(), ...this.#announceIfChanged(), ...this.#reportAlone(now)];
   }
 
   /** Whether this node pings the member directly. A peer that is not on the member list yet is always pinged, to identify it. */
@@ -314,7 +322,7 @@ export class MemberExchange implements GossipView {
   forget(id: string, address: string, now: Now): Output[] {
     this.#memberList.forget(id, "forgotten", now.wallMs);
     const unmet = this.#memberList.find(id) === undefined ? this.#deps.membership.find(address) : undefined;
-    if (unmet !== undefined) this.#deps.membership.remove(unmet);
+    if (unmet !== undefined) this.#remove(unmet);
     const gone = unmet === undefined ? [] : [eventOf({ kind: "peer-gone", peer: unmet.address, name: unmet.name, how: "forgotten" })];
     return [...gone, ...this.#removeGone(now), ...this.#announceIfChanged()];
   }
@@ -489,37 +497,6 @@ export class MemberExchange implements GossipView {
     });
   }
 
-  /** Restores the saved members. A forgotten member is not contacted, even if it is a configured peer. */
-  #restoreMembers(now: Now): void {
-    const { membership } = this.#deps;
-    const here = this.#memberList.saved.filter(({ belongs }) => belongs === "here");
-    const used = new Set(here.flatMap(({ addresses }) => addresses));
-    for (const { belongs, addresses } of this.#memberList.saved) {
-      for (const address of belongs === "forgotten" ? addresses : []) {
-        const member = membership.find(address);
-        if (member !== undefined && !used.has(address)) membership.remove(member);
-      }
-    }
-    for (const { id, name, addresses } of here) {
-      const listed = addresses.map((address) => membership.find(address)).find((member) => member !== undefined);
-      const member = listed ?? addresses.map((address) => membership.learn(address, now.wallMs)).find((learned) => learned !== undefined);
-      if (member === undefined) continue;
-      if (member.id === "") Object.assign(member, { id, name });
-      member.lastSeenMs = now.monotonicMs;
-      for (const address of addresses) membership.addRoute(member, address);
-    }
-  }
-
-  /** A list without a cluster name was saved by 0.2.0, so its members count as that old until they say otherwise. */
-  #restoreSupport({ cluster, members }: Remembered): void {
-    for (const { id, storesMembers, storesStreams } of members) {
-      const member = this.#deps.membership.findNode({ id, instance: "" });
-      if (member === undefined) continue;
-      member.storesMembers = cluster.name === undefined ? false : storesMembers;
-      member.storesStreams = storesStreams === true;
-    }
-  }
-
   /** A join target that resolves to this node is ignored: in that case the other nodes are joining this one. */
   get #isJoining(): boolean {
     if (!this.#joins || this.#identity.hasId) return false;
@@ -568,15 +545,27 @@ export class MemberExchange implements GossipView {
       if (row.belongs === "here" || (row.belongs === "replaced" && member.listed)) continue;
       const isThere = member.isUp || now.monotonicMs - member.lastSeenMs < RECENT_CONTACT_MS;
       if (isThere && !(row.belongs === "left" && row.instance === member.instance)) continue;
-      membership.remove(member);
+      this.#remove(member);
       outputs.push(eventOf({ kind: "peer-gone", peer: member.address, name: row.name, how: row.belongs }));
     }
     return outputs;
   }
 
+  #remove(member: ClusterMember): void {
+    this.#configured.onGone(member);
+    this.#deps.membership.remove(member);
+  }
+
+  #removeFormerSelves(): Output[] {
+    const former = this.#configured.formerSelves();
+    for (const member of former) this.#deps.membership.remove(member);
+    return former.map(({ address }) => eventOf({ kind: "peer-merged", peer: address, into: undefined }));
+  }
+
   #announceIfChanged(): Output[] {
-    const { cluster, members } = this.remembered;
+    const { cluster, members, configured } = this.remembered;
     const state = [
+      JSON.stringify(configured),
       ...cluster.ids,
       String(cluster.isAlone),
       ...members.map(

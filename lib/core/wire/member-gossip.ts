@@ -87,10 +87,16 @@ export interface SavedCluster {
   readonly name?: string | undefined;
 }
 
+/** An address in `--peers` or `--join` whose member has left or was forgotten, that leads to the node itself, or whose member answers elsewhere. */
+export type AddressRecord =
+  | { readonly address: string; readonly fate: "gone" | "own" }
+  | { readonly address: string; readonly fate: "moved"; readonly id: string; readonly to: string };
+
 /** The membership state that is saved for the next start. */
 export interface Remembered {
   readonly cluster: SavedCluster;
   readonly members: readonly SavedMember[];
+  readonly configured?: readonly AddressRecord[] | undefined;
   /** The highest term of a primary that this node has accepted, if any. */
   readonly term?: number | undefined;
 }
@@ -177,16 +183,17 @@ export function readCluster(reader: ByteReader): ClusterGossip {
 }
 
 /** A few human-readable lines. */
-export function encodeRemembered({ cluster, members, term }: Remembered): string {
+export function encodeRemembered({ cluster, members, configured, term }: Remembered): string {
   const rows = members.map((row) => JSON.stringify({ ...row, id: formatIncarnation(row.id), instance: formatIncarnation(row.instance) }));
-  const start = term === undefined ? "{" : `{"term":${term},`;
+  const records = configured?.map((record) => (record.fate === "moved" ? { ...record, id: formatIncarnation(record.id) } : record));
+  const start = (term === undefined ? "{" : `{"term":${term},`) + (records === undefined ? "" : `"configured":${JSON.stringify(records)},\n`);
   return `${start}"cluster":${JSON.stringify({ ...cluster, ids: cluster.ids.map(formatIncarnation) })},"members":[${rows.length === 0 ? "" : `\n${rows.join(",\n")}\n`}]}\n`;
 }
 
 /** Undefined for invalid text. The node then rediscovers the members from its configured peers. */
 export function decodeRemembered(text: string): Remembered | undefined {
   try {
-    const { cluster, members, term } = JSON.parse(text) as Remembered;
+    const { cluster, members, configured, term } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams } = row;
       const isValid =
@@ -210,11 +217,18 @@ export function decodeRemembered(text: string): Remembered | undefined {
     return {
       cluster: { ids, isAlone: cluster.isAlone === true, ...named },
       members: rows,
+      ...(configured !== undefined && { configured: configured.map(decodeAddressRecord) }),
       ...(Number.isSafeInteger(term) && term! > 0 && { term }),
     };
   } catch {
     return undefined;
   }
+}
+
+function decodeAddressRecord(record: AddressRecord): AddressRecord {
+  if (record.fate !== "moved") return record;
+  if (typeof record.to !== "string") throw malformed("an invalid address");
+  return { ...record, id: charsOf(record.id) };
 }
 
 /** Throws `malformed` if the id is not 16 lower-case hexadecimal digits. */

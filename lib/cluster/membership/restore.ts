@@ -1,0 +1,53 @@
+/** Adds the members that the previous run has saved to the configured peers. */
+import type { Now } from "../../core/ports.ts";
+import type { Remembered, SavedMember } from "../../core/wire/member-gossip.ts";
+import type { ConfiguredAddresses } from "./configured-addresses.ts";
+import type { ClusterMember } from "./member.ts";
+import type { Membership } from "./membership.ts";
+
+/** A member that has left or was forgotten is not contacted, even if it is a configured peer. */
+export function restoreMembers(membership: Membership, rows: readonly SavedMember[], configured: ConfiguredAddresses, now: Now): void {
+  const here = rows.filter(({ belongs }) => belongs === "here");
+  const used = new Set(here.flatMap(({ addresses }) => addresses));
+  const forgotten = rows.flatMap(({ belongs, addresses }) => (belongs === "forgotten" ? addresses : []));
+  const gone = configured.saved.flatMap(({ fate, address }) => (fate === "gone" ? address : []));
+  for (const address of [...forgotten, ...gone]) {
+    const member = membership.find(address);
+    if (member === undefined || used.has(address)) continue;
+    configured.onGone(member);
+    membership.remove(member);
+  }
+  const moves = configured.saved.filter((record) => record.fate === "moved").filter(({ address }) => !used.has(address));
+  for (const { id, name, addresses } of here) {
+    const ownMoves = moves.filter((move) => move.id === id);
+    const known = [...addresses, ...ownMoves.map(({ address }) => address)];
+    const listed = known.map((address) => membership.find(address)).find((member) => member !== undefined);
+    const member = listed ?? addresses.map((address) => membership.learn(address, now.wallMs)).find((learned) => learned !== undefined);
+    if (member === undefined) continue;
+    if (member.id === "") Object.assign(member, { id, name });
+    member.lastSeenMs = now.monotonicMs;
+    for (const address of addresses) membership.addRoute(member, address);
+    for (const { address, to } of ownMoves) restoreMove(membership, member, address, to);
+  }
+}
+
+/** The old address stays a fallback, as it was before the restart. */
+function restoreMove(membership: Membership, member: ClusterMember, from: string, to: string): void {
+  const duplicate = membership.find(from);
+  if (duplicate !== undefined && duplicate.id === "") membership.remove(duplicate);
+  for (const address of [from, to]) membership.addRoute(member, address);
+  if (!member.routes.includes(to)) return;
+  member.dropRoute(to);
+  member.routes.unshift(to);
+  member.currentAddress = to;
+}
+
+/** A list without a cluster name was saved by 0.2.0, so its members count as that old until they say otherwise. */
+export function restoreSupport(membership: Membership, { cluster, members }: Remembered): void {
+  for (const { id, storesMembers, storesStreams } of members) {
+    const member = membership.findNode({ id, instance: "" });
+    if (member === undefined) continue;
+    member.storesMembers = cluster.name === undefined ? false : storesMembers;
+    member.storesStreams = storesStreams === true;
+  }
+}
