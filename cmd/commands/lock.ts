@@ -2,7 +2,7 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { ClientError } from "../../lib/client/sdk/error.ts";
-import type { Lock } from "../../lib/client/sdk/types.ts";
+import type { Lock, LockOptions } from "../../lib/client/sdk/types.ts";
 import { SEVERAL_NODES, withFailoverClient } from "../cli/client.ts";
 import { createCommand, type Command, type Terminal } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
@@ -12,6 +12,8 @@ import { readTtl } from "../cli/write-flags.ts";
 
 const FORWARDED = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 const KILL_AFTER_MS = 5_000;
+/** The node runs, but cannot decide at present, as on the minority side of a partition. */
+const UNDECIDED = /^(unavailable|unknown-outcome|overloaded|timeout)$/;
 
 /** The words after `--` are the user's command, which the flag parser must not see. */
 export const lock: Command = {
@@ -31,12 +33,13 @@ function withCommand(words: readonly string[]): Command {
         "while the command runs and released when it ends. On a cluster the name must be under an agreed prefix (concord serve " +
         "--agree --merge='lock:=agreed').",
       `If the lock is lost, the command gets SIGTERM, and SIGKILL after ${KILL_AFTER_MS / 1_000} s.`,
-      `The exit code is the command's, ${EXIT.lockBusy} if the lock was not acquired in time, or ${EXIT.lockLost} if it was lost.`,
+      `The exit code is the command's, ${EXIT.lockBusy} if the lock was not acquired in time, ${EXIT.lockLost} if it was lost, ` +
+        `or ${EXIT.refused} if no node can be reached or the request is refused.`,
     ],
     args: {
       name: { type: "positional", required: true, description: "The lock's key." },
       ttl: { type: "string", valueHint: "10", default: "10", description: "Seconds until the lock expires if this process dies." },
-      wait: { type: "string", valueHint: "60", description: "Seconds to wait for a held lock; 0 tries once. Default: no limit." },
+      wait: { type: "string", valueHint: "60", description: "Seconds to wait while the lock is held or no majority can grant it; 0 tries once. Default: no limit." },
       ...SEVERAL_NODES,
     },
     examples: [
@@ -49,9 +52,9 @@ function withCommand(words: readonly string[]): Command {
         throw usageFailure(`--wait must be a number of seconds, such as 60 or 0, not ${JSON.stringify(wait)}`);
       const { ttlMs = 0 } = readTtl(ttl);
       if (ttlMs < 100 || ttlMs > 1e9) throw usageFailure(`--ttl must be from 0.1 to 1000000 seconds, not ${ttl}`);
-      const options = { ttlMs, waitMs: wait === undefined ? undefined : Number(wait) * 1_000, onWait: createWaitReporter(terminal) };
+      const options = { ttlMs, waitMs: wait === undefined ? Infinity : Number(wait) * 1_000, onWait: createWaitReporter(terminal) };
       return withFailoverClient(connection, async ({ store }) => {
-        const held = await untilInterrupted("the command was not run", (signal) => store.lock(name, { ...options, signal })).catch(asBusy);
+        const held = await untilInterrupted("the command was not run", (signal) => acquire((more) => store.lock(name, more), { ...options, signal }));
         const code = await runWith(held, words, { ...terminal.env, CONCORD_LOCK: name, CONCORD_FENCE: String(held.fence) }).finally(() =>
           held.release(),
         );
@@ -70,9 +73,18 @@ function createWaitReporter({ stderr }: Terminal): (why: ClientError) => void {
   };
 }
 
-function asBusy(error: unknown): never {
-  if (!(error instanceof ClientError && error.code === "condition-failed")) throw error;
-  throw new Failure(EXIT.lockBusy, `${error.message.replace(/^\S+ refused: /, "")}; the command was not run`);
+/** The client gives up after ten seconds without a decision, whereas the command waits for all of --wait. */
+async function acquire(attempt: (options: LockOptions) => Promise<Lock>, options: LockOptions & { waitMs: number }): Promise<Lock> {
+  const untilMs = performance.now() + options.waitMs;
+  for (;;) {
+    try {
+      return await attempt({ ...options, waitMs: Math.max(0, untilMs - performance.now()) });
+    } catch (error) {
+      if (!(error instanceof ClientError && (error.code === "condition-failed" || UNDECIDED.test(error.code)))) throw error;
+      if (performance.now() >= untilMs)
+        throw new Failure(EXIT.lockBusy, `${error.message.replace(/^\S+ refused: /, "")}; the command was not run`);
+    }
+  }
 }
 
 function windowsWord(word: string): string {
