@@ -8,7 +8,7 @@ import { randomUUID } from "node:crypto";
 import { createClient, type NodeReport } from "../../lib/client/sdk/client.ts";
 import { findingsIn, type Finding } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
-import { nameOf, type Cluster, type ClusterNode } from "../../lib/web/status.ts";
+import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
 import { listed } from "../../lib/web/format.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
 import { CLIENT_FLAGS, readCa, withClient } from "../cli/client.ts";
@@ -52,7 +52,7 @@ export const doctor = createCommand({
   name: "doctor",
   summary: "checks all nodes and reports what to fix",
   details: [
-    "Gets the status of all nodes through one of them. Checks for nodes that are down or reachable in one direction only, for data " +
+    "Gets the status of all nodes through one of them. Checks for nodes that are down, cut off or reachable in one direction only, for data " +
       "that differs, and for problems with the primary, clocks, versions, merge policies, certificates and disks.",
     "Without --primary, it warns if workers pop from one list or sorted set on several nodes.",
     "It also tests whether each node allows reads and writes from this machine without a token. No data is changed.",
@@ -65,14 +65,17 @@ export const doctor = createCommand({
   ],
   async run({ json, ...connection }, { stdout }) {
     const response = await withClient(connection, (client) => client.request("GET", "/v1/cluster?history=true"));
-    const cluster = JSON.parse(response.text) as Cluster;
+    const reported = JSON.parse(response.text) as Cluster;
     const ca = await readCa(connection);
-    const probed = cluster.nodes.map(async (node, i) => {
+    const probed = reported.nodes.map(async (node, i) => {
       // For the first node, use the URL that the user gave, which is known to work from here.
       const url = i === 0 ? connection.node : node.address;
       return [node.address, await probeAccess(url, ca)] as const;
     });
-    const examination = { cluster, access: new Map(await Promise.all(probed)) };
+    const access = new Map(await Promise.all(probed));
+    const nodes = reported.nodes.map((node) => ({ ...node, isCutOff: isCutOff(node, access.get(node.address)!, connection.node) }));
+    const cluster = { ...reported, nodes };
+    const examination = { cluster, access };
     const findings = findingsOf(examination);
     if (json)
       stdout.write(`${JSON.stringify({ verdict: verdictOf(cluster), nodes: rowsOf(examination), looks: findings }, undefined, 2)}\n`);
@@ -104,11 +107,36 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
   }
 }
 
+/** Whether the node runs, although the node at `queried` reports it as down. */
+function isCutOff({ state, why = "", address }: ClusterNode, { reads }: AccessProbe, queried: string): boolean {
+  const isStranger = /^it belongs to cluster|^it led to this node itself/.test(why);
+  // From here, another machine's localhost leads to some other node.
+  const isElsewhere = isOwnMachine(address) && !isOwnMachine(queried);
+  return state === "down" && reads !== "not reached" && !isStranger && !isElsewhere;
+}
+
 /** Returns all findings, the serious ones first. */
 function findingsOf({ cluster, access }: Examination): Finding[] {
   const nodes = cluster.nodes as readonly Examined[];
   const findings = [...findingsIn(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openAccess(nodes, access)];
-  return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
+  const sorted = [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
+  const cutOff = nodes.filter((node) => node.isCutOff === true);
+  return cutOff.length === 0 ? sorted : [networkPartition(nodes[0]!, cutOff), ...sorted.map(withoutRemediesForLoss)];
+}
+
+function networkPartition(queried: Examined, cutOff: readonly Examined[]): Finding {
+  const name = nameOf(queried);
+  const reasons = cutOff.map((node) => `${nameOf(node)}: ${node.why ?? "no answer"}`).join("; ");
+  const text =
+    `This machine reaches both sides, but ${name} does not (${reasons}). Check the network, the firewall, and the nodes' cluster keys and certificates. ` +
+    `Do not forget, replace or recover any node. To see the other side, run doctor with --node=${cutOff[0]!.address}.`;
+  return { what: `A network partition separates ${name} from ${listed(cutOff.map(nameOf))}`, isBad: true, text };
+}
+
+/** A node cannot tell a partition from a loss. Its remedies for a loss would found a second etcd group, or give up copies that exist. */
+function withoutRemediesForLoss(finding: Finding): Finding {
+  const sentences = finding.text.split(/(?<=\.) /).filter((sentence) => !/--agree-recover|concord forget|^Start the /.test(sentence));
+  return { ...finding, text: sentences.join(" ") };
 }
 
 /** Reports settings that should be the same on all nodes but are not. */
@@ -183,13 +211,20 @@ function rowsOf({ cluster, access }: Examination): Row[] {
     return {
       name: nameOf(node),
       address,
-      state,
+      state: node.isCutOff === true ? "cut off" : state,
       ...probe,
       certificateUntil: until,
       diskFreeBytes: status?.disk?.freeBytes,
       hash: status?.hash,
     };
   });
+}
+
+/** The state of a member whose node is cut off is unknown. */
+function groupOf({ nodes }: Cluster): EtcdGroup | undefined {
+  const group = nodes[0]?.status?.agreement;
+  const cutOff = nodes.filter((node) => node.isCutOff === true).map(nameOf);
+  return group && { ...group, members: group.members.map((one) => (cutOff.includes(one.name) ? { name: one.name, url: one.url, role: one.role } : one)) };
 }
 
 function render(examination: Examination, findings: readonly Finding[], output: Output): string {
@@ -203,7 +238,7 @@ function render(examination: Examination, findings: readonly Finding[], output: 
   const [first = "", ...others] = table([heading, ...rows]);
   const lines = [...wrap(printable(verdictOf(examination.cluster)), width), "", paint("bold", first), ...others];
   lines.push("", ...wrap("Reading and writing were tested without a token, from this machine.", width));
-  lines.push(...agreementLines(examination.cluster.nodes[0]?.status?.agreement, paint), "");
+  lines.push(...agreementLines(groupOf(examination.cluster), paint), "");
   if (findings.length === 0) lines.push(paint("green", "No problems found."));
   for (const { what, text, isBad } of findings) {
     const mark = isBad ? "! " : "- ";

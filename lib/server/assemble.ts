@@ -118,7 +118,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const store = { ...runner.store, ownKeys: options.scan === "slots" ? cluster.ownKeys : undefined };
   const redis = createRedisServer({ ...clients, store, access: access.connecting(log), about });
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
-  const reports = createReports({ ...base, version: VERSION, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
+  const reports = createReports({ ...base, version: VERSION, keyspace, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
   const operator = { maintenance, members, primary, preview: previewChange.bind(undefined, { members, ring, agreement }) };
   const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, ...operator, commands: runner.store, events: observer });

@@ -128,6 +128,8 @@ export interface ClusterNode {
   /** How long its data has differed from that of the queried node. */
   readonly lagMs?: number;
   readonly status?: NodeReport;
+  /** Set by doctor: the node is down for the queried node, but answers the operator. */
+  readonly isCutOff?: boolean;
   readonly why?: string;
 }
 
@@ -135,6 +137,8 @@ export interface Cluster {
   readonly nowMs: number;
   /** The queried node comes first. */
   readonly nodes: readonly ClusterNode[];
+  /** The keys whose concurrent values a client must resolve. */
+  readonly conflicts?: number;
 }
 
 /** Falls back to the address, because a node that has never responded has no known name. */

@@ -1,6 +1,9 @@
 /** The result of concurrent writes depends only on what each writer had seen, with or without a partition. */
 import test from "ava";
+import { doctor } from "../../cmd/commands/doctor.ts";
 import type { ClientError, Connection } from "../../lib/client/sdk/connect.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
+import { runCommand } from "../cmd/terminal.ts";
 import { connect } from "../support/patience.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { allUp, createGatedCluster, sameHash } from "../support/process-clusters.ts";
@@ -96,4 +99,44 @@ test("a conditional create that got too few copies during a partition succeeds w
   cluster.heal();
   await allUp(cluster.nodes);
   t.is((await store.put("other", "mine", options)).copies, 2, "the client recognises its own retry");
+});
+
+test("doctor reports only the concurrent writes that a client must resolve, in any database", async (t) => {
+  const cluster = await createGatedCluster(t, { count: 2, timeout: 60 });
+  const { nodes } = cluster;
+  const extra = ["--merge=max:=max,min:=min,union:=union,fields:=fields"];
+  await Promise.all(nodes.map((node) => node.start({ extra })));
+  await allUp(nodes);
+  const sides = await Promise.all(nodes.map(({ port }) => connectLines(t, port)));
+  const apart = async (write: (side: number) => Promise<unknown>): Promise<string> => {
+    cluster.cut();
+    for (const side of [0, 1]) await write(side);
+    cluster.heal();
+    await allUp(nodes);
+    await sameHash(nodes);
+    // The hash changes before the write is durable, and a later write is durable after it.
+    await nodes[0]!.client.store.put("mark", 1);
+    const { stdout } = await runCommand(doctor, [`--node=${nodes[0]!.url}`]);
+    return /^- (.*several values)$/m.exec(stdout)?.[1] ?? "none";
+  };
+  const send = async (side: number, ...lines: string[]): Promise<void> => {
+    for (const reply of await Promise.all(lines.map((line) => sides[side]!(line)))) t.notRegex(reply, /^-/);
+  };
+
+  const mergeable = async (side: number): Promise<void> => {
+    // More than one page of counters comes before the keys below.
+    const operations = Array.from({ length: 600 }, (_, at) => ({ op: "increment", key: `counter${at}`, by: side + 1 }));
+    t.is((await fetch(`${nodes[side]!.url}/v1/batch`, { method: "POST", body: JSON.stringify({ operations }) })).status, 200);
+    await send(side, `PFADD visitors v${side}`, `HSET hash f${side} 1`, `HINCRBY hash n ${side + 1}`, `SADD set m${side}`);
+    await send(side, `RPUSH list e${side}`, `ZADD zset 1 m${side}`, "SET equal same");
+    const values = { "max:a": side, "min:a": side, "union:a": [side], "fields:a": { [`f${side}`]: 1 } };
+    for (const [key, value] of Object.entries(values)) await nodes[side]!.client.store.put(key, value);
+  };
+  t.is(await apart(mergeable), "none");
+  const { count, keys } = await nodes[0]!.client.status();
+  t.true(count - keys > 600, "the writes were concurrent");
+  t.is(await apart((side) => send(side, `SET seat s${side}`)), "One key holds several values");
+  await send(0, "DEL seat");
+  t.is(await apart((side) => send(side, "SELECT 3", side === 0 ? "SADD typed a" : "HSET typed a 1")), "One key holds several values");
+  t.is(await apart((side) => send(side, `SET seat s${side}`)), "Some keys hold several values");
 });

@@ -10,6 +10,8 @@ export interface Gate {
   pass(): void;
   /** Closes all connections, and resets new ones immediately. */
   refuse(): void;
+  /** Like `refuse`, but only for the requests of other nodes. */
+  refusePeers(): void;
   /** Accepts connections and data, but never responds. */
   hang(): void;
   /** Forwards this many response bytes, then hangs. */
@@ -24,6 +26,7 @@ export async function openGate(t: ExecutionContext, port: number): Promise<Gate>
   const sockets = new Set<Socket>();
   let mode: "pass" | "refuse" | "hang" = "pass";
   let bytesLeft = Infinity;
+  let refusesPeers = false;
   const forgotten = new WeakSet<Socket>();
 
   const keep = (socket: Socket): void => {
@@ -37,7 +40,10 @@ export async function openGate(t: ExecutionContext, port: number): Promise<Gate>
     const node = connect({ port, host: "127.0.0.1" });
     keep(node);
     const isPassed = (): boolean => mode === "pass" && !forgotten.has(caller);
-    caller.on("data", (chunk) => isPassed() && node.write(chunk));
+    caller.on("data", (chunk: Buffer) => {
+      if (refusesPeers && /^\w+ \/(?:peer|ping)\b/.test(chunk.toString("latin1", 0, 16))) caller.resetAndDestroy();
+      else if (isPassed()) node.write(chunk);
+    });
     node.on("data", (chunk: Buffer) => {
       bytesLeft -= chunk.length;
       if (bytesLeft <= 0) mode = "hang";
@@ -56,6 +62,7 @@ export async function openGate(t: ExecutionContext, port: number): Promise<Gate>
 
   const enter = (next: typeof mode, responseBytes = Infinity): void => {
     mode = next;
+    refusesPeers = false;
     bytesLeft = responseBytes;
     // A connection that has lost bytes must not be reused.
     if (next === "refuse" || responseBytes === Infinity) for (const socket of sockets) socket.destroy();
@@ -64,6 +71,10 @@ export async function openGate(t: ExecutionContext, port: number): Promise<Gate>
     url: `http://localhost:${(server.address() as AddressInfo).port}`,
     pass: () => enter("pass"),
     refuse: () => enter("refuse"),
+    refusePeers() {
+      enter("pass");
+      refusesPeers = true;
+    },
     hang: () => enter("hang"),
     hangAfter: (responseBytes) => enter("pass", responseBytes),
     forget() {

@@ -227,7 +227,7 @@ test("the health summary describes availability and sync state", (t) => {
 test("findings include their cause, and serious ones come first", (t) => {
   const disk = { usedBytes: 1e9, freeBytes: 1e9, sizeBytes: 1e11, grownBytes: 1e9 };
   const nodes = [
-    node("a", { asked: true }, { count: 3, uptimeMs: 86_400_000 * 3, disk }),
+    node("a", { asked: true }, { uptimeMs: 86_400_000 * 3, disk }),
     node(
       "b",
       { lagMs: 5_000 },
@@ -235,7 +235,7 @@ test("findings include their cause, and serious ones come first", (t) => {
     ),
     node("c", { state: "down", sinceMs: NOW_MS - 1_000, why: "connection refused" }),
   ];
-  const findings = findingsIn({ nowMs: NOW_MS, nodes });
+  const findings = findingsIn({ nowMs: NOW_MS, nodes, conflicts: 2 });
   t.deepEqual(
     findings.map(({ what, isBad }) => `${isBad ? "bad: " : ""}${what}`),
     [

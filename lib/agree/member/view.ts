@@ -66,8 +66,8 @@ function availabilityProblem({ mode, why, members, voters, needed, group }: Agre
   if (voters - missing.length >= needed)
     return `${problem} Check that the nodes can reach each other's etcd ports: ${members.map(({ url }) => url).join(", ")}.`;
   return (
-    `${problem} Start the missing nodes. If they are lost for good, restart one surviving voter with --agree-recover=${group}, ` +
-    "which may lose the latest writes."
+    `${problem} Start the missing nodes, or repair the network if they are running. Only if they are stopped and lost for good, ` +
+    `restart one surviving voter with --agree-recover=${group}, which may lose the latest writes.`
   );
 }
 

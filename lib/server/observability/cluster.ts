@@ -18,6 +18,8 @@ export interface ClusterDeps {
   readonly links: Pick<Links, "request" | "sideOf">;
   /** This node's own GET /status. */
   readonly status: (withHistory: boolean) => object;
+  /** The number of keys that a client must resolve. */
+  readonly conflicts: () => Promise<number | undefined>;
   /** How long to wait for the peers. Kept short, because a user is waiting for the page. */
   readonly deadlineMs?: number;
 }
@@ -50,7 +52,10 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
     const members = replica.membership.members();
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<StatusResult>((resolve) => (timer = setTimeout(() => resolve({ why: "no answer in time" }), deadlineMs)));
-    const results = await Promise.all(members.map((member) => Promise.race([statusOf(member, withHistory), late])));
+    const [conflicts, ...results] = await Promise.all([
+      Promise.race([deps.conflicts(), late.then(() => undefined)]),
+      ...members.map((member) => Promise.race([statusOf(member, withHistory), late])),
+    ]);
     clearTimeout(timer);
     const now = clock.now();
     const here = { name, address, state: "up", asked: true, status: status(withHistory) };
@@ -59,7 +64,7 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
       const state = STATES[member.status];
       return { name: member.name, address: peer, state, sinceMs, roundTripMs, lagMs: member.lagMs(now.monotonicMs), ...results[at] };
     });
-    return { nowMs: Math.round(now.wallMs), nodes: [here, ...others] };
+    return { nowMs: Math.round(now.wallMs), nodes: [here, ...others], conflicts };
   };
 }
 

@@ -5,6 +5,7 @@ import type { RejectedRequest } from "../../api/http/app.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Log } from "../../core/ports.ts";
+import type { Keyspace } from "../../core/routing/keyspace.ts";
 import { DATA_FILE } from "../../storage/lmdb/probe.ts";
 import type { NodeAccess } from "../access.ts";
 import type { Links } from "../links.ts";
@@ -14,6 +15,7 @@ import type { NodeParts } from "../parts.ts";
 import { createAbout, requestsOf } from "./about.ts";
 import { attentionOf, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
 import { createCluster } from "./cluster.ts";
+import { createConflictCount } from "./conflicts.ts";
 import { EventCounters } from "./counters.ts";
 import { refusedOf } from "./health.ts";
 import { createHistory } from "./history.ts";
@@ -28,6 +30,7 @@ export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "n
   /** Must already have every part that has metrics. The reports add their own parts. */
   readonly parts: NodeParts;
   readonly kv: NodeKv;
+  readonly keyspace: Keyspace;
   readonly runner: CommandRunner;
   readonly links: Links;
   readonly access: Pick<NodeAccess, "certificateUntilMs">;
@@ -82,10 +85,12 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
   // With a primary, pops on several nodes only mean that the role has moved.
   const lastHour = () => ({ ...history.view(replica.membership), popped: primaryName === undefined ? deps.runner.store.pops.list() : [] });
   const about = createAbout({ folder, requests, others, history: lastHour, slowMs: () => history.slowMs });
+  // With a primary the own copy will do, and does not wait for a failover.
+  const conflicts = createConflictCount(primary === undefined ? deps.keyspace : kv);
   return {
     about,
     health: { notReady, attention: () => (attention().length > 0 ? SEE_STATUS : undefined), metrics: () => metrics.text() },
-    cluster: createCluster({ ...deps, replica, status: (withHistory) => ({ ...kv.status(), ...about(withHistory) }) }),
+    cluster: createCluster({ ...deps, replica, conflicts, status: (withHistory) => ({ ...kv.status(), ...about(withHistory) }) }),
     onRejected: (request: RejectedRequest): void => history.onRefused(request),
   };
 }

@@ -41,6 +41,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
 function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   const name = nameOf(node);
   const { state, sinceMs = nowMs, why, status } = node;
+  if (node.isCutOff === true) return [];
   if (state === "down" && why?.startsWith("it belongs to cluster") === true) {
     const text = `${sentence(why)} If they should be one cluster, restart the nodes of both with the same --cluster=NAME.`;
     return [{ what: `Another cluster answers at ${node.address}`, isBad: true, text }];
@@ -138,11 +139,10 @@ function etcdVersions({ nodes }: Cluster): Finding[] {
   return [{ what: "The etcd members have different minor versions", isBad: false, text }];
 }
 
-function severalValues({ nodes: [queried] }: Cluster): Finding[] {
-  const { count: values = 0, keys = 0 } = queried?.status ?? {};
-  if (values <= keys) return [];
+function severalValues({ conflicts = 0 }: Cluster): Finding[] {
+  if (conflicts === 0) return [];
   const text = "They were written concurrently. All values are kept until a client resolves the conflict.";
-  const what = values - keys === 1 ? "One key holds two values" : "Some keys hold several values";
+  const what = conflicts === 1 ? "One key holds several values" : "Some keys hold several values";
   return [{ what, isBad: false, text, button: { does: "several" } }];
 }
 

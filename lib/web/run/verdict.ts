@@ -44,6 +44,8 @@ function describeOutage(nodes: readonly ClusterNode[]): string {
 function describeAvailability({ nodes, nowMs }: Cluster): string {
   const [up, unknown] = [nodes.filter(isUp), nodes.filter(({ state }) => state === "unknown")];
   const down = nodes.filter(({ state }) => state === "down");
+  const cutOff = down.filter(({ isCutOff }) => isCutOff === true).map(nameOf);
+  if (cutOff.length > 0) return `The cluster is split: ${nameOf(nodes[0]!)} cannot reach ${listed(cutOff)}.`;
   if (nodes.length === 1) return `${nameOf(nodes[0]!)} is up, and knows no other node.`;
   if (up.length === nodes.length) return up.length === 2 ? "Both nodes are up." : `All ${inWords(up.length)} nodes are up.`;
   const sinceMs = down.length === 1 ? down[0]!.sinceMs : undefined;

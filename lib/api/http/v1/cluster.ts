@@ -18,6 +18,13 @@ const node = v.object({
   why: v.optional(v.pipe(v.string(), v.description("Why there is no status."))),
 });
 
+const conflicts = v.pipe(
+  v.number(),
+  v.description("The keys in all databases whose concurrent values do not merge, up to 1,000. Absent if they could not be counted in time."),
+);
+
+const view = v.object({ nowMs: v.number(), nodes: v.array(node), conflicts: v.optional(conflicts) });
+
 export function createClusterView({ cluster }: OperationDeps): Operation {
   return createOperation({
     summary: "Every node's status",
@@ -26,7 +33,7 @@ export function createClusterView({ cluster }: OperationDeps): Operation {
     query: { history: v.optional(schemas.flag("Includes the history of the last hour in each status."), "false") },
     headers: {},
     responses: {
-      200: { description: "The nodes.", content: { "application/json": v.object({ nowMs: v.number(), nodes: v.array(node) }) } },
+      200: { description: "The nodes.", content: { "application/json": view } },
     },
     errorStatuses: [400],
     example: "curl localhost:8001/v1/cluster",
