@@ -135,7 +135,7 @@ function networkPartition(queried: Examined, cutOff: readonly Examined[]): Findi
 
 /** A node cannot tell a partition from a loss. Its remedies for a loss would found a second etcd group, or give up copies that exist. */
 function withoutRemediesForLoss(finding: Finding): Finding {
-  const sentences = finding.text.split(/(?<=\.) /).filter((sentence) => !/--agree-recover|concord forget|^Start the /.test(sentence));
+  const sentences = finding.text.split(/(?<=\.) /).filter((sentence) => !/--agree-recover|concord forget|for good|^Start (?:the|one) /.test(sentence));
   return { ...finding, text: sentences.join(" ") };
 }
 

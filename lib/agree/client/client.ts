@@ -1,4 +1,5 @@
 /** A client for the parts of etcd's v3 API that Concord uses. Every method rejects with an EtcdError. */
+import { CallGate } from "./call-gate.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { classify, EtcdError, isEtcdError } from "./error.ts";
 import { Gateway, type CallOptions, type EtcdOptions } from "./gateway.ts";
@@ -80,6 +81,8 @@ const PROBE_MS = 2_000;
 const DEFRAGMENT_TIMEOUT_MS = 60_000;
 
 export class EtcdClient {
+  /** Requests for keys pass it. The calls that look after the member do not. */
+  readonly gate = new CallGate();
   readonly #gateway: Gateway;
 
   constructor(options: EtcdOptions) {
@@ -244,6 +247,7 @@ export class EtcdClient {
 
   /** Fails the calls in progress. */
   close(): Promise<void> {
+    this.gate.open();
     return this.#gateway.close();
   }
 }

@@ -79,7 +79,11 @@ export class Link {
   }
 
   /** Makes the call once. Rejects with EtcdError. */
-  async send<T extends object | boolean | undefined>(call: Call<T>): Promise<T> {
+  send<T extends object | boolean | undefined>(call: Call<T>): Promise<T> {
+    return this.client.gate.pass(() => this.#send(call));
+  }
+
+  async #send<T extends object | boolean | undefined>(call: Call<T>): Promise<T> {
     if (this.#silence !== undefined) {
       void this.#check();
       throw this.#silence;

@@ -23,8 +23,8 @@ export interface ChildEnd {
 export interface Child {
   readonly pid: number | undefined;
   readonly ended: Promise<ChildEnd>;
-  /** Lets a leader hand over first, and kills the process if that takes long. */
-  stop(): Promise<void>;
+  /** Lets a leader hand over first, and kills the process if that takes longer than `waitMs`. */
+  stop(waitMs?: number): Promise<void>;
 }
 
 /**
@@ -58,9 +58,9 @@ export function startChild({ program, args, cwd, temporary = "", onLine }: Child
   return {
     pid: child.pid,
     ended,
-    async stop() {
+    async stop(waitMs = STOP_MS) {
       child.kill("SIGTERM");
-      const timer = setTimeout(() => child.kill("SIGKILL"), STOP_MS);
+      const timer = setTimeout(() => child.kill("SIGKILL"), waitMs);
       await ended;
       clearTimeout(timer);
     },

@@ -11,6 +11,7 @@ import type { MemberFolder } from "./folder.ts";
 import { VOTERS_MAX } from "./group-change.ts";
 import { Leader } from "./leader.ts";
 import { nextOwnStep, rivalsOf, rosterOf, type OwnStep } from "./own-step.ts";
+import { PlannedRestart } from "./planned-restart.ts";
 import { nodeIdOf, type GroupMember, type MemberReport } from "./report.ts";
 import { Runner, type RunnerSettings } from "./runner.ts";
 import { hasSpaceAlarm, Upkeep } from "./upkeep.ts";
@@ -36,6 +37,7 @@ export class EtcdMember implements Backend {
   readonly #runner: Runner;
   readonly #leader: Leader;
   readonly #upkeep: Upkeep;
+  readonly #restart: PlannedRestart;
   /** Undefined if etcd did not answer in the last round. */
   #status: EtcdStatus | undefined;
   #step: OwnStep = { kind: "wait", why: "its etcd member is starting" };
@@ -53,6 +55,7 @@ export class EtcdMember implements Backend {
     this.client = new EtcdClient({ endpoints: [`unix:${settings.folder.socket}`] });
     this.#runner = new Runner(settings);
     this.#leader = new Leader(this.client, settings.log);
+    this.#restart = new PlannedRestart(this.client, this.#runner, settings.log);
     this.#upkeep = new Upkeep(this.client, settings.quotaBytes, settings.log);
   }
 
@@ -92,6 +95,7 @@ export class EtcdMember implements Backend {
     if (this.#folder.state.name === undefined) await this.#folder.save({ name: newName(nodes) });
     await this.#runner.refreshTls();
     await this.#observe(nodes);
+    if (await this.#restart.step(this.#status, this.#successor(nodes))) [this.#status, this.#servedMs] = [undefined, performance.now()];
     const { pending, peerUrl, group } = this.#folder.state;
     const hasMoved = peerUrl !== this.#settings.peerUrl;
     if ((group === undefined || hasMoved) && !this.#runner.isRunning && !nodes.hasTriedAll()) {
@@ -271,6 +275,11 @@ export class EtcdMember implements Backend {
   #fellows(nodes: Nodes): MemberReport[] {
     const id = this.#folder.state.group?.id;
     return nodes.peers().flatMap(({ isUp, report: { member } }) => (isUp && id !== undefined && member?.group?.id === id ? member : []));
+  }
+
+  #successor(nodes: Nodes): string | undefined {
+    const { name, members } = this.#folder.state;
+    return members.find((member) => member.name !== name && !member.isLearner && this.#isUp(member, nodes))?.id;
   }
 
   #isUp(member: GroupMember, nodes: Nodes): boolean {

@@ -35,6 +35,8 @@ export class Runner {
   readonly #settings: RunnerSettings;
   #tls: { readonly keys: readonly KeyObject[] | undefined; readonly files: MemberTls } | undefined;
   #child: Child | undefined;
+  /** The cluster keys with which the child was started. */
+  #trusted: readonly KeyObject[] = [];
   #entry: (Relay & { readonly url: string }) | undefined;
   #exit: (Relay & { readonly port: number }) | undefined;
   /** The exits since the member last served. */
@@ -79,19 +81,22 @@ export class Runner {
     [this.#failures, this.#lastEnd, this.#startAtMs] = [0, undefined, 0];
   }
 
-  /** Follows the cluster key. etcd rereads its own certificate, but must restart to trust other CAs. */
+  /** etcd rereads its own certificate, but must restart to trust other CAs. */
+  get trustsOldKeys(): boolean {
+    const keys = this.#tls?.keys ?? [];
+    const isTrusted = (key: KeyObject): boolean => this.#trusted.some((old) => old.equals(key));
+    return this.isRunning && !(keys.length === this.#trusted.length && keys.every(isTrusted));
+  }
+
+  /** Follows the cluster key. */
   async refreshTls(): Promise<void> {
-    const { folder, peerUrl, log } = this.#settings;
+    const { folder, peerUrl } = this.#settings;
     const [before, keys] = [this.#tls, this.#settings.keys?.()];
     if (before !== undefined && before.keys === keys) return;
     const files = await createMemberTls(keys ?? [], addressIn(peerUrl).host);
     folder.writeTls(files);
     this.#tls = { keys, files };
     this.#closeRelays();
-    const isTrusted = (key: KeyObject): boolean => before?.keys?.some((old) => old.equals(key)) === true;
-    if (!this.isRunning || (keys?.length === before?.keys?.length && keys?.every(isTrusted) === true)) return;
-    log.write("info", "restarts its etcd member, because the cluster keys have changed");
-    await this.stop();
   }
 
   isCalled(): Promise<boolean> {
@@ -109,6 +114,7 @@ export class Runner {
     const onLine = (line: string): void => log.write("debug", `etcd: ${line}`);
     const child = startChild({ program, args: this.#args(joined), cwd: dirname(folder.socket), temporary: folder.temporary, onLine });
     this.#child = child;
+    this.#trusted = this.#tls?.keys ?? [];
     void child.ended.then((end) => this.#child === child && this.#onEnd(end));
   }
 
@@ -127,11 +133,11 @@ export class Runner {
     this.#exit ??= await openRelayExit(folder.socket, this.#tls!.files, listenHost, addressIn(peerUrl).port + PORT_OFFSET);
   }
 
-  async stop(): Promise<void> {
+  async stop(waitMs?: number): Promise<void> {
     const child = this.#child;
     this.#child = undefined;
     this.#closeRelays();
-    await child?.stop();
+    await child?.stop(waitMs);
   }
 
   #closeRelays(): void {

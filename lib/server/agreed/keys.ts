@@ -165,10 +165,12 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   };
 }
 
-/** A request can meet the loss of the leader before the agreement's next check does. */
+/** A request can meet an outage before the agreement's next check does. Only an external etcd's own messages mean something to the operator. */
 function explainOutage(agreement: Agreement, message: string): string | undefined {
-  const { mode, members } = agreement.view();
-  return agreement.whyUnavailable() ?? (mode !== "external" && message.includes("no leader") ? whyNoMajority(members) : undefined);
+  const { mode, members, why } = agreement.view();
+  if (why !== undefined || mode === "external") return why;
+  if (message.includes("no leader")) return whyNoMajority(members);
+  return /leader|proposal dropped/.test(message) ? "etcd's leader has changed" : "its etcd member is restarting or does not answer in time";
 }
 
 /**

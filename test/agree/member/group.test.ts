@@ -1,20 +1,26 @@
 /** One cluster of real nodes and real etcd members walks through its life. The slower situations are in test/torture/agree-members.ts. */
 import { createSecretKey } from "node:crypto";
 import { execFile, execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { statSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { request } from "node:https";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
+import { doctor } from "../../../cmd/commands/doctor.ts";
 import { createMemberTls } from "../../../lib/agree/member/certificates.ts";
 import { createClusterKey, readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { findingsIn } from "../../../lib/web/run/findings.ts";
 import { memberState } from "../../../lib/web/run/verdict.ts";
 import { plainEnvironment } from "../../support/processes.ts";
-import { AgreeGroup, type AgreeNode } from "../../support/agree-group.ts";
+import { runCommand } from "../../cmd/terminal.ts";
+import { AgreeGroup, AgreeNode } from "../../support/agree-group.ts";
 import { MAIN } from "../../support/launch.ts";
 import { freePort } from "../../support/ports.ts";
-import { clusterKeyFile } from "../../support/secrets.ts";
+import { createGatedCluster } from "../../support/process-clusters.ts";
+import { clusterKeyFile, secretFile } from "../../support/secrets.ts";
 import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
 
@@ -85,7 +91,82 @@ test("a group forms, keeps strangers out, and heals", async (t) => {
   t.regex(await staying[0]!.attention(), new RegExp(`--agree-recover=${id}`));
 });
 
-async function checkClosed(t: ExecutionContext, node: AgreeNode, keyFile: string): Promise<void> {
+test("on a node that is cut off, doctor reports a partition instead of a recovery, and concord lock waits", async (t) => {
+  const cluster = await createGatedCluster(t, { count: 3, timeout: 15, Node: AgreeNode });
+  const nodes = cluster.nodes as [AgreeNode, AgreeNode, AgreeNode];
+  const [first, ...others] = nodes;
+  for (const node of nodes) node.etcdPort = await freePort();
+  t.teardown(() => Promise.all(nodes.map((node) => node.kill())).then(() => undefined));
+  await Promise.all(nodes.map((node) => node.start()));
+  const isWhole = async () => (await first.view())?.members.filter(({ role, isUp }) => role !== "learner" && isUp).length === 3;
+  await waitFor("the group", async () => (await isWhole()) && (await first.send("PUT", "/v1/kv/lock:first", 1)).status < 300, { nodes });
+  const examine = async () => (await runCommand(doctor, [`--node=${first.url}`])).stdout.replaceAll(/\s+/g, " ");
+
+  // The members talk to each other directly, so a pause stands for the cut of their links.
+  const etcd = (await first.view())!.pid!;
+  process.kill(etcd, "SIGSTOP");
+  for (const gate of cluster.gates) gate.refusePeers();
+  await waitFor("the node to miss its peers", async () => (await first.attention()).includes("--agree-recover"), { nodes });
+  await waitFor("the majority to serve", async () => (await others[0].send("PUT", "/v1/kv/lock:second", 1)).status < 300, { nodes });
+  const report = await examine();
+  t.regex(report, /^The cluster is split: node1 cannot reach node2 and node3\. .* node2 \S+ cut off .*! A network partition separates node1/);
+  t.notRegex(report, /agree-recover|concord forget|Only node1|Start (?:it|the)|been down/);
+
+  const lock = (...flags: string[]) => {
+    const argv = [...MAIN, "lock", "lock:a", `--node=${first.url}`, "--ttl=60", ...flags, "--", "echo", "ran"];
+    const run = promisify(execFile)(process.execPath, argv, { env: plainEnvironment() });
+    t.teardown(() => void run.child.kill("SIGKILL"));
+    return { stderr: run.child.stderr!, ended: run.catch((error: unknown) => error) };
+  };
+  const patient = lock();
+  await once(patient.stderr, "data");
+  // Longer than the client library waits for a decision.
+  t.like(await lock("--wait=12").ended, { code: 75, stdout: "" });
+  process.kill(etcd, "SIGCONT");
+  cluster.heal();
+  t.like(await patient.ended, { code: undefined, stdout: "ran\n" });
+
+  await Promise.all(others.map((node) => node.kill()));
+  await waitFor("the loss of the majority", async () => (await first.attention()).includes("--agree-recover"), { nodes });
+  t.regex(await examine(), /^node2 and node3 are down\. .*--agree-recover=/);
+});
+
+test("the members restart in turn when the cluster key is rotated, and requests wait", async (t) => {
+  const [old, next] = [createClusterKey(), createClusterKey()];
+  const file = await secretFile(t, `${old}\n`);
+  const [group, ...nodes] = await AgreeGroup.start(t, 3, [`--cluster-key-file=${file}`, "--agree-election=3000"]);
+  await group.check(nodes);
+  const failures: string[] = [];
+  const done = new AbortController();
+  t.teardown(() => done.abort());
+  const clients = nodes.map(async (node) => {
+    while (await pause(100, true, { signal: done.signal }).catch(() => false)) {
+      const { status, text } = await node.send("PUT", `/v1/kv/lock:${node.name}`, 1);
+      if (status >= 300) failures.push(text);
+    }
+  });
+  const rotate = async (keys: readonly string[], awaited: string): Promise<void> => {
+    for (const { lines } of nodes) lines.length = 0;
+    await writeFile(file, `${keys.join("\n")}\n`);
+    await waitFor(awaited, () => nodes.every(({ lines }) => lines.some((line) => line.includes(awaited))), { nodes });
+  };
+  await rotate([old, next], "has restarted with the new cluster keys");
+  await rotate([next, old], "was reloaded");
+  await rotate([next], "has restarted with the new cluster keys");
+  done.abort();
+  await Promise.all(clients);
+  t.log(failures);
+  // etcd drops the writes that reach a leader while it hands over.
+  t.deepEqual(
+    failures.filter((text) => !/may or may not take effect|etcd's leader has changed/.test(text) || /ENOENT|client:0|etcdserver/.test(text)),
+    [],
+  );
+  await group.settled(nodes);
+  await group.check(nodes);
+  await checkClosed(t, nodes[0]!, file, readClusterKeys(await secretFile(t, `${old}\n`))[0]);
+});
+
+async function checkClosed(t: ExecutionContext, node: AgreeNode, keyFile: string, other = createSecretKey(Buffer.from(createClusterKey()))): Promise<void> {
   t.is(statSync(join(node.folder, "agree")).mode & 0o777, 0o700);
   const own = await createMemberTls(readClusterKeys(keyFile), "127.0.0.1");
   const get = ({ cert, key }: { cert?: string; key?: string }): Promise<string> =>
@@ -95,7 +176,6 @@ async function checkClosed(t: ExecutionContext, node: AgreeNode, keyFile: string
         .on("error", () => resolve("refused"))
         .end();
     });
-  const other = createSecretKey(Buffer.from(createClusterKey()));
   const rotating = await createMemberTls([...readClusterKeys(keyFile), other], "127.0.0.1");
   const strangers = [{}, await createMemberTls([other], "127.0.0.1"), await createMemberTls([], "127.0.0.1")];
   t.deepEqual(await Promise.all([own, rotating, ...strangers].map(get)), ["200", "200", "refused", "refused", "refused"]);
@@ -110,8 +190,7 @@ async function checkReports(t: ExecutionContext, node: AgreeNode): Promise<void>
   const { text } = await node.send("GET", "/metrics");
   t.regex(text, /^concord_agree_member_up\{member="n3"\} 0$/m);
   t.regex(text, /^concord_agree_voters_needed 2$/m);
-  const doctor = promisify(execFile)(process.execPath, [...MAIN, "doctor", `--node=${node.url}`], { env: plainEnvironment() });
-  const { stdout } = await doctor.catch((error: unknown) => error as { stdout: string });
+  const { stdout } = await runCommand(doctor, [`--node=${node.url}`]);
   t.regex(stdout, /^ETCD MEMBER +ADDRESS +ROLE +STATE$/m);
   t.regex(stdout, /^n3 +https:\/\/127\.0\.0\.1:\d+ +(?:voter|leader) +down$/m);
 }
