@@ -38,6 +38,25 @@ test("a reading of the free space is reused briefly, minus the admitted values",
   t.is(asked, 5, "it polls as soon as the admitted values may have filled the disk");
 });
 
+test("a reading admits little, because another program may have filled the disk since", async (t) => {
+  const file = join(await temporaryFolder(t), "data.mdb");
+  await writeFile(file, new Uint8Array(65_536));
+  for (const valueBytes of [100, 10_000, 1_000_000]) {
+    let free = 1e9;
+    const hasSpace = createAdmission(
+      file,
+      200,
+      () => free,
+      () => 0,
+    );
+    t.true(hasSpace(1, 0));
+    free = 0;
+    let admitted = 0;
+    while (hasSpace(valueBytes, 0)) admitted += valueBytes;
+    t.true(admitted <= 64 * 1024, `${admitted} bytes in values of ${valueBytes}`);
+  }
+});
+
 test("blocks are counted in frsize where Node.js reports it", (t) => {
   const counts = { bavail: 10, blocks: 100, bsize: 1_048_576 };
   t.deepEqual(spaceOf({ ...counts, frsize: 4_096 }), { freeBytes: 40_960, totalBytes: 409_600 });

@@ -21,6 +21,8 @@ const FLOOR_PAGES = 64;
 
 /** How long a reading of the free space stays valid. */
 const POLL_EVERY_MS = 50;
+/** The most that is admitted on one reading. If another program has filled the disk since, the ballast must hold it. */
+const UNPOLLED_BYTES_MAX = 64 * 1024;
 
 interface BatchSize {
   readonly changes: number;
@@ -62,7 +64,7 @@ export function hasFreeSpace(file: string, changes: number, valueBytes: number):
  * Admission control. The returned function says whether a new value fits beside `waitingBytes` that are not in the data file yet, and still leaves
  * `reserveBytes` for deletions.
  *
- * Polling the disk costs as much as a small write, so a reading is reused briefly, minus what was admitted since.
+ * Polling the disk costs as much as a small write, so a reading is reused briefly for small values, minus what was admitted since.
  */
 export function createAdmission(file: string, reserveBytes: number, pollFree = freeBytes, nowMs = () => performance.now()) {
   const changes = Math.ceil(reserveBytes / pageBytesOf(file));
@@ -72,7 +74,8 @@ export function createAdmission(file: string, reserveBytes: number, pollFree = f
     const fits = (): boolean => free - 2 * admitted >= reserveBytes + 2 * valueBytes;
     const now = nowMs();
     try {
-      if (now - polledMs >= POLL_EVERY_MS || !fits()) [free, admitted, polledMs] = [pollFree(file), 0, now];
+      const isStale = now - polledMs >= POLL_EVERY_MS || admitted + newBytes > UNPOLLED_BYTES_MAX;
+      if (isStale || !fits()) [free, admitted, polledMs] = [pollFree(file), 0, now];
       if (!fits() && !fitsWithFreePages(file, free, { changes, valueBytes, large: [newBytes] }, true)) return false;
     } catch {
       // The write itself reports a missing disk.

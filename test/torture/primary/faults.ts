@@ -138,14 +138,7 @@ export const FULL_DISK: Fault = {
       return written >= 20 && (await victim.view())?.role !== "primary";
     };
     await waitFor(`${victim.name} to give up the role`, isFull, { nodes: [victim] });
-    return async () => {
-      await rm(filler);
-      // A node that cannot store what it has already accepted exits with code 4. That is a single failure too.
-      if ((await victim.status()) !== undefined) return;
-      const { code } = await victim.exited;
-      if (code !== 4) throw new Error(`${victim.name} ended with exit code ${code}`);
-      await victim.start();
-    };
+    return () => rm(filler);
   },
 };
 
