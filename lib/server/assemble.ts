@@ -99,7 +99,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
-  const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.copy });
+  const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.copy, primacy: keyspace.primacy });
   const { runner, broadcast } = createCommands({ ...base, keyspace, valueBytesMax, transport: links.transport, later });
   const sentinel = primary && (await createSentinel({ node, part: primary, channels: runner.store.channels }));
   const members = createMembers({ ...base, group: agreement });

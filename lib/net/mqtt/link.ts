@@ -24,7 +24,7 @@ import { openConnection, type Connection } from "./connection.ts";
 import { startBroker, type EmbeddedBroker } from "./embedded-broker.ts";
 import { LocalValues } from "./bridge/local-values.ts";
 import { openReceivedVersions } from "./bridge/received-file.ts";
-import { Bridge } from "./bridge/bridge.ts";
+import { Bridge, type BridgeDeps } from "./bridge/bridge.ts";
 import { PendingKeys } from "./bridge/pending-keys.ts";
 import { loadClient, type ConnectMqtt } from "./packages.ts";
 import { createBrokerPeers, type ServedNode } from "./peers.ts";
@@ -53,6 +53,7 @@ export interface BrokerLinkDeps {
   readonly self: { readonly id: string; readonly instance: string; readonly name: string };
   readonly node: ServedNode;
   readonly kv: Pick<Kv, "watch" | "write" | "list" | "siblings">;
+  readonly confirmed: BridgeDeps["confirmed"];
   /** Larger collections are not published. */
   readonly collectionBytesMax: number;
   readonly storage: Pick<StorageReader, "get">;
@@ -213,7 +214,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       timer = setInterval(tick, TICK_MS).unref();
       if (!deps.hasBridge) return;
       bridge = new Bridge({
-        ...{ kv: deps.kv, held: new LocalValues(deps), waiting, isActiveBridge, nowMs },
+        ...{ kv: deps.kv, confirmed: deps.confirmed, held: new LocalValues(deps), waiting, isActiveBridge, nowMs },
         received: openReceivedVersions(deps.folder, (problem) =>
           log.write("warn", `cannot save the versions received on ${topic}: ${problem}`),
         ),

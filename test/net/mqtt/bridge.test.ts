@@ -1,5 +1,10 @@
 /** The bridge on `kvstore/replication`: local writes are published, and external writes are merged by their vector clocks. */
 import test from "ava";
+import { primary } from "../../../cmd/commands/primary.ts";
+import { runCommand } from "../../cmd/terminal.ts";
+import { primaryFirst, startBehindProxies } from "../../server/primary/support.ts";
+import { openGate } from "../../support/gate.ts";
+import { until } from "../../support/nodes.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { allHold, entry, externalStore, openBroker, put, remove, startAt, type LoggedNode } from "./support.ts";
@@ -7,7 +12,7 @@ import { allHold, entry, externalStore, openBroker, put, remove, startAt, type L
 const viewOf = ({ kv }: LoggedNode) => kv.status();
 
 /** The bridge counters from the node's status. */
-async function countsOf({ url }: LoggedNode): Promise<Record<string, number>> {
+async function countsOf({ url }: Pick<LoggedNode, "url">): Promise<Record<string, number>> {
   const { mqtt } = (await (await fetch(`${url}/status`)).json()) as { mqtt: Record<string, number> };
   return mqtt;
 }
@@ -241,4 +246,30 @@ test("a collection that is too large to publish is reported, and not taken for a
     ["after"],
   );
   t.regex(node.lines.join("\n"), /"q" is not published/);
+});
+
+test("a primary publishes a write only when a follower has confirmed it", async (t) => {
+  const { url } = await openBroker(t);
+  const other = await externalStore(t, url);
+  const nodes = await startBehindProxies(
+    t,
+    2,
+    (port) => openGate(t, port),
+    (at) => (at === 0 ? { mqtt: url } : {}),
+  );
+  if (nodes[0].name !== "node1") t.is((await runCommand(primary, ["node1", `--node=${nodes[0].url}`])).exitCode, 0);
+  const [first, follower] = await primaryFirst(nodes);
+  await first.command("SET job confirmed");
+  await other.receives("job", "confirmed");
+
+  for (const { proxy } of [first, follower]) proxy.hang();
+  const reply = first.command("SET job pending");
+  await until("the write to be stored", () => Buffer.from(first.kv.get("job")!.value).includes("pending"));
+  // A round trip through the broker gives a message that was published too early the time to arrive.
+  await other.publish("not an entry");
+  await waitFor("the refusal", async () => (await countsOf(first))["refused"] === 1);
+  t.notRegex(JSON.stringify(other.received), /pending/);
+  for (const { proxy } of [first, follower]) proxy.pass();
+  t.is(await reply, "OK");
+  await other.receives("job", "pending");
 });

@@ -40,12 +40,13 @@ export async function startBehindProxies<Proxy extends { readonly url: string }>
   t: ExecutionContext,
   count: number,
   open: (port: number) => Promise<Proxy>,
+  optionsOf: OptionsOf = () => ({}),
 ) {
   const ports = await freePorts(count);
   const proxies = await Promise.all(ports.map(open));
   const peers = proxies.map(({ url }) => url);
   const start = async (port: number, at: number) => ({
-    ...(await startTestNode(t, { ...PRIMARY, name: `node${at + 1}`, port, address: peers[at]!, peers })),
+    ...(await startTestNode(t, { ...PRIMARY, name: `node${at + 1}`, port, address: peers[at]!, peers, ...optionsOf(at) })),
     proxy: proxies[at]!,
   });
   return primaryFirst(await Promise.all(ports.map(start)));

@@ -29,6 +29,8 @@ export interface BridgeDeps {
   readonly waiting: PendingKeys;
   /** Whether the connections are up. The broker may deliver queued messages before they are. */
   readonly canPublish: () => boolean;
+  /** On a primary, resolves when a follower has all that can be read here now. Rejects if the node is deposed first. */
+  readonly confirmed?: (() => Promise<void> | undefined) | undefined;
   /** Resolves when the broker acknowledges the message. Rejects if the connection breaks first. */
   publish(text: string): Promise<void>;
   /** Whether this node is the active bridge; undefined during discovery and while the broker is down. */
@@ -244,7 +246,7 @@ export class Bridge {
       if (this.#deps.waiting.needsAll) await this.#publishAll();
       for (let keys = this.#nextKeys(); keys.length > 0; keys = this.#nextKeys()) await this.#publishBatch(keys);
     } catch {
-      // The connection broke. Unacknowledged keys are pending again, and are published after the reconnect.
+      // The connection broke, or the primary was deposed. Unacknowledged keys are pending again, and are published later.
     } finally {
       this.#isPublishing = false;
     }
@@ -291,6 +293,9 @@ export class Bridge {
     const bytes = Buffer.byteLength(message);
     if (!this.#limit.allows(bytes)) return;
     if (writtenNs > this.#latestNs) this.#latestNs = writtenNs;
+    // External stores must not see a write that the next primary may lack.
+    const confirmed = this.#deps.confirmed?.();
+    if (confirmed !== undefined) await confirmed;
     sizes.set(key, bytes);
     await this.#deps.publish(message);
     sizes.delete(key);
