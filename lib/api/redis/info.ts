@@ -4,7 +4,7 @@ import { MANY, NO_KEYS, optionName, parseInteger } from "../commands/command.ts"
 import { parseGlob } from "../commands/glob.ts";
 import { CommandError, OK, type Reply } from "../commands/reply.ts";
 import { replicationInfo, sentinelInfo } from "./sentinel/commands.ts";
-import type { Asker, Session, SessionCommand } from "./session-types.ts";
+import type { ConnectionContext, Session, SessionCommand } from "./session-types.ts";
 import { SLOW_COMMANDS_MAX, type CommandStatistics } from "./statistics.ts";
 
 /** Clients use the version to decide which commands they can send. */
@@ -52,7 +52,7 @@ export const INFO_COMMANDS: readonly SessionCommand[] = [
 
 type Fields = Readonly<Record<string, string | number>>;
 
-const SECTIONS: Readonly<Record<string, (session: Asker) => Fields | Promise<Fields> | undefined>> = {
+const SECTIONS: Readonly<Record<string, (session: ConnectionContext) => Fields | Promise<Fields> | undefined>> = {
   Server: ({ about }) => ({
     redis_version: REDIS_VERSION,
     concord_version: about.version,
@@ -107,7 +107,7 @@ const SECTIONS: Readonly<Record<string, (session: Asker) => Fields | Promise<Fie
   },
 };
 
-async function info(session: Asker, args: readonly Buffer[]): Promise<Reply> {
+async function info(session: ConnectionContext, args: readonly Buffer[]): Promise<Reply> {
   const wanted = args.length === 0 ? ["DEFAULT"] : args.map(optionName);
   const isWanted = (name: string): boolean =>
     wanted.some((word) => [name.toUpperCase(), "ALL", "EVERYTHING"].includes(word) || (word === "DEFAULT" && name !== "Commandstats"));

@@ -43,7 +43,7 @@ export interface Session {
 }
 
 /** What INFO needs of a connection. A script has this much too. */
-export type Asker = Pick<Session, "about" | "store" | "localAddress">;
+export type ConnectionContext = Pick<Session, "about" | "store" | "localAddress">;
 
 /** For CLIENT LIST. The times are those of `performance.now()`. */
 export interface Activity {

@@ -5,7 +5,7 @@
  */
 import { MANY, NO_KEYS, optionName } from "../../commands/command.ts";
 import { CommandError, NULL_ARRAY, OK, Status, type Reply } from "../../commands/reply.ts";
-import type { Asker, Session, SessionCommand } from "../session-types.ts";
+import type { ConnectionContext, Session, SessionCommand } from "../session-types.ts";
 import type { Sentinel } from "./sentinel.ts";
 import { addressOf, otherSentinels, type Instance, type Topology } from "./topology.ts";
 
@@ -158,12 +158,12 @@ function isPrimary({ self, master: { id }, isChanging }: Topology): boolean {
   return !isChanging && id === self.id;
 }
 
-function followersOf({ about: { sentinel } }: Asker): readonly Instance[] {
+function followersOf({ about: { sentinel } }: ConnectionContext): readonly Instance[] {
   return sentinel !== undefined && isPrimary(sentinel.topology) ? sentinel.topology.replicas.filter(({ isUp }) => isUp) : [];
 }
 
 /** There are no replication offsets, so they are all 0. */
-export function replicationInfo(session: Asker): Fields {
+export function replicationInfo(session: ConnectionContext): Fields {
   const { about, localAddress } = session;
   if (about.sentinel === undefined) return { role: "master", connected_slaves: about.peersUp() };
   const followers = followersOf(session).map((follower, at) => {
@@ -180,7 +180,7 @@ export function replicationInfo(session: Asker): Fields {
 }
 
 /** Undefined without a primary. */
-export function sentinelInfo({ about: { sentinel }, localAddress }: Asker): Fields | undefined {
+export function sentinelInfo({ about: { sentinel }, localAddress }: ConnectionContext): Fields | undefined {
   if (sentinel === undefined) return undefined;
   const { name, topology } = sentinel;
   const state = `status=${topology.master.isUp ? "ok" : "odown"},address=${addressOf(topology.master, localAddress).join(":")}`;
