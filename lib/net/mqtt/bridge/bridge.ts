@@ -83,8 +83,8 @@ export class Bridge {
   readonly #deps: BridgeDeps;
   /** Versions that the active node should store. They are kept until they replicate here, in case that node fails. */
   #standby: Arrival[] = [];
-  /** Keys for which an external version is being stored. */
-  readonly #storing = new Set<string>();
+  /** The external versions that are being stored, by key. `hasAppeared`: the local copy has held the value meanwhile. */
+  readonly #storing = new Map<string, { readonly text: string; hasAppeared: boolean }>();
   readonly #limit = new SizeLimit();
   #isPublishing = false;
   #isClosed = false;
@@ -97,6 +97,8 @@ export class Bridge {
   constructor(deps: BridgeDeps) {
     this.#deps = deps;
     this.#unwatch = deps.kv.watch("", ({ key }) => {
+      const storing = this.#storing.get(key);
+      if (storing !== undefined) storing.hasAppeared ||= this.#localKey(key)?.held.some(({ text }) => text === storing.text) === true;
       this.#noteChange(key);
       if (!this.#isPublishing && this.#mayPublish) void this.#publishChanges();
     });
@@ -206,7 +208,7 @@ export class Bridge {
   /** The version is recorded as received only after it is stored. If the node crashes first, the broker sends it again. */
   async #store(arrival: Arrival): Promise<void> {
     const { key, received } = arrival;
-    this.#storing.add(key);
+    this.#storing.set(key, { text: arrival.text, hasAppeared: false });
     try {
       await this.#write(arrival);
       this.#deps.received.record(key, received);
@@ -237,6 +239,8 @@ export class Bridge {
         if (this.#isClosed || !(error instanceof ConcordError && TRANSIENT.has(error.code))) throw error;
       }
       await pause(RETRY_MS);
+      // A write with an unknown outcome has taken effect. Repeating it would undo a client's later deletion.
+      if (this.#storing.get(key)?.hasAppeared === true) return;
     }
   }
 

@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { DEFAULT_DIGEST_KEY } from "../../../../lib/core/data/digest.ts";
+import { ConcordError } from "../../../../lib/core/errors.ts";
 import { Policies } from "../../../../lib/core/policy/names.ts";
 import { unquoteJson, readEntry, writeEntry, type ExternalVersion } from "../../../../lib/net/mqtt/bridge/entry-text.ts";
 import { ReceivedVersions } from "../../../../lib/net/mqtt/bridge/received-versions.ts";
@@ -85,14 +86,15 @@ class ModelStore {
 }
 
 /** `aheadMs`: how far the clock of the active bridge is ahead of the writing node's. */
-async function createWorld(aheadMs: number) {
+async function createWorld(aheadMs: number, afterWrite?: () => Promise<void>) {
   const topic = new Topic();
   const storage = createMemoryStorage();
   const node = await createNode({ storage, log: { silent: true }, createTicker: () => ({ stop: () => undefined }) });
   await node.ready;
   const nowMs = (): number => Date.now() + aheadMs;
   const bridge = new Bridge({
-    ...{ kv: node.kv, received: new ReceivedVersions([], () => undefined), waiting: new PendingKeys(undefined, 0), nowMs },
+    kv: { ...node.kv, write: (...args) => node.kv.write(...args).finally(afterWrite) },
+    ...{ received: new ReceivedVersions([], () => undefined), waiting: new PendingKeys(undefined, 0), nowMs },
     held: new LocalValues({
       kv: node.kv,
       collectionBytesMax: Infinity,
@@ -153,4 +155,17 @@ test("a cluster and other stores end up with the same values", async (t) => {
     }
   });
   await holdsAsync(t, law, { numRuns: 150 });
+});
+
+test("an external write with an unknown outcome is not repeated over a later deletion", async (t) => {
+  let writes = 0;
+  const world = await createWorld(0, async () => {
+    if (writes++ > 0) return;
+    await world.node.kv.write([{ key: "job", value: undefined }]);
+    throw new ConcordError("unknown-outcome", "the primary has failed");
+  });
+  world.stores[0]!.put("job", "1");
+  await world.settle();
+  t.deepEqual([writes, world.node.kv.get("job")], [1, undefined]);
+  await world.close();
 });
