@@ -135,7 +135,9 @@ function networkPartition(queried: Examined, cutOff: readonly Examined[]): Findi
 
 /** A node cannot tell a partition from a loss. Its remedies for a loss would found a second etcd group, or give up copies that exist. */
 function withoutRemediesForLoss(finding: Finding): Finding {
-  const sentences = finding.text.split(/(?<=\.) /).filter((sentence) => !/--agree-recover|concord forget|for good|^Start (?:the|one) /.test(sentence));
+  const sentences = finding.text
+    .split(/(?<=\.) /)
+    .filter((sentence) => !/--agree-recover|concord forget|for good|^Start (?:the|one) /.test(sentence));
   return { ...finding, text: sentences.join(" ") };
 }
 
@@ -224,7 +226,12 @@ function rowsOf({ cluster, access }: Examination): Row[] {
 function groupOf({ nodes }: Cluster): EtcdGroup | undefined {
   const group = nodes[0]?.status?.agreement;
   const cutOff = nodes.filter((node) => node.isCutOff === true).map(nameOf);
-  return group && { ...group, members: group.members.map((one) => (cutOff.includes(one.name) ? { name: one.name, url: one.url, role: one.role } : one)) };
+  return (
+    group && {
+      ...group,
+      members: group.members.map((one) => (cutOff.includes(one.name) ? { name: one.name, url: one.url, role: one.role } : one)),
+    }
+  );
 }
 
 function render(examination: Examination, findings: readonly Finding[], output: Output): string {

@@ -39,7 +39,11 @@ function withCommand(words: readonly string[]): Command {
     args: {
       name: { type: "positional", required: true, description: "The lock's key." },
       ttl: { type: "string", valueHint: "10", default: "10", description: "Seconds until the lock expires if this process dies." },
-      wait: { type: "string", valueHint: "60", description: "Seconds to wait while the lock is held or no majority can grant it; 0 tries once. Default: no limit." },
+      wait: {
+        type: "string",
+        valueHint: "60",
+        description: "Seconds to wait while the lock is held or no majority can grant it; 0 tries once. Default: no limit.",
+      },
       ...SEVERAL_NODES,
     },
     examples: [
@@ -54,7 +58,9 @@ function withCommand(words: readonly string[]): Command {
       if (ttlMs < 100 || ttlMs > 1e9) throw usageFailure(`--ttl must be from 0.1 to 1000000 seconds, not ${ttl}`);
       const options = { ttlMs, waitMs: wait === undefined ? Infinity : Number(wait) * 1_000, onWait: createWaitReporter(terminal) };
       return withFailoverClient(connection, async ({ store }) => {
-        const held = await untilInterrupted("the command was not run", (signal) => acquire((more) => store.lock(name, more), { ...options, signal }));
+        const held = await untilInterrupted("the command was not run", (signal) =>
+          acquire((more) => store.lock(name, more), { ...options, signal }),
+        );
         const code = await runWith(held, words, { ...terminal.env, CONCORD_LOCK: name, CONCORD_FENCE: String(held.fence) }).finally(() =>
           held.release(),
         );

@@ -107,24 +107,27 @@ for (const fill of ["until 507", "a little"] as const)
     t.is((await node.end("SIGTERM")).code, 0);
   });
 
-testWithSmallDisk("large values that arrive just after another program has filled the disk are refused, and the node goes on", async (t) => {
-  const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
-  const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data") }).start({ wrap });
-  const put = async (key: string, bytes: number): Promise<number> =>
-    (await fetch(`${node.url}/v1/kv/${key}`, { method: "PUT", body: Buffer.alloc(bytes, key) })).status;
-  for (let round = 0; round < 5; round++) {
-    await writeFile(otherFile, "");
-    t.true((await put("small", 10)) < 300);
-    // Much faster than writing, so the node's last reading of the free space is still recent.
-    const { bavail, bsize } = statfsSync(dirname(otherFile));
-    t.is(spawnSync("fallocate", [`--length=${bavail * bsize}`, otherFile]).status, 0);
-    const statuses = await Promise.all(Array.from({ length: 6 }, (_, at) => put(`large${at}`, 900_000)));
-    t.deepEqual([...new Set(statuses)], [507]);
-  }
-  await takeFreeSpace();
-  await node.client.store.delete("small");
-  t.is((await node.end("SIGTERM")).code, 0);
-});
+testWithSmallDisk(
+  "large values that arrive just after another program has filled the disk are refused, and the node goes on",
+  async (t) => {
+    const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
+    const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data") }).start({ wrap });
+    const put = async (key: string, bytes: number): Promise<number> =>
+      (await fetch(`${node.url}/v1/kv/${key}`, { method: "PUT", body: Buffer.alloc(bytes, key) })).status;
+    for (let round = 0; round < 5; round++) {
+      await writeFile(otherFile, "");
+      t.true((await put("small", 10)) < 300);
+      // Much faster than writing, so the node's last reading of the free space is still recent.
+      const { bavail, bsize } = statfsSync(dirname(otherFile));
+      t.is(spawnSync("fallocate", [`--length=${bavail * bsize}`, otherFile]).status, 0);
+      const statuses = await Promise.all(Array.from({ length: 6 }, (_, at) => put(`large${at}`, 900_000)));
+      t.deepEqual([...new Set(statuses)], [507]);
+    }
+    await takeFreeSpace();
+    await node.client.store.delete("small");
+    t.is((await node.end("SIGTERM")).code, 0);
+  },
+);
 
 testWithSmallDisk(
   "a folder of 0.3.0 works on a full disk, survives one during its conversion, and converts when there is space",

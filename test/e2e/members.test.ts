@@ -77,7 +77,8 @@ test("a move is remembered across restarts with unchanged --peers, and so is for
   await three.end("SIGTERM");
   const moved = await start("three", 3);
   for (const node of [one, two, moved]) await shows(node, all);
-  const isSaved = () => readMembersFile(one.options.folder!)?.configured?.some(({ address, fate }) => address === peers[2] && fate === "moved");
+  const isSaved = () =>
+    readMembersFile(one.options.folder!)?.configured?.some(({ address, fate }) => address === peers[2] && fate === "moved");
   await waitFor("the move to be saved", isSaved, { nodes: [one] });
   for (let restarts = 0; restarts < 2; restarts++) t.deepEqual(await restart(one), ["one", "three", "two"]);
   await shows(one, all);

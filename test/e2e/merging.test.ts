@@ -115,7 +115,7 @@ test("doctor reports only the concurrent writes that a client must resolve, in a
     await allUp(nodes);
     await sameHash(nodes);
     // The hash changes before the write is durable, and a later write is durable after it.
-    await nodes[0]!.client.store.put("mark", 1);
+    await nodes[0]!.client.store.put("mark", "1");
     const { stdout } = await runCommand(doctor, [`--node=${nodes[0]!.url}`]);
     return /^- (.*several values)$/m.exec(stdout)?.[1] ?? "none";
   };
@@ -130,7 +130,7 @@ test("doctor reports only the concurrent writes that a client must resolve, in a
     await send(side, `PFADD visitors v${side}`, `HSET hash f${side} 1`, `HINCRBY hash n ${side + 1}`, `SADD set m${side}`);
     await send(side, `RPUSH list e${side}`, `ZADD zset 1 m${side}`, "SET equal same");
     const values = { "max:a": side, "min:a": side, "union:a": [side], "fields:a": { [`f${side}`]: 1 } };
-    for (const [key, value] of Object.entries(values)) await nodes[side]!.client.store.put(key, value);
+    for (const [key, value] of Object.entries(values)) await nodes[side]!.client.store.put(key, JSON.stringify(value));
   };
   t.is(await apart(mergeable), "none");
   const { count, keys } = await nodes[0]!.client.status();

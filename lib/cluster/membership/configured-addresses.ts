@@ -44,7 +44,9 @@ export class ConfiguredAddresses {
    */
   formerSelves(): ClusterMember[] {
     const members = this.#membership.members();
-    const silent = members.filter(({ id, status, address }) => id === "" && status === "dead" && this.#records.get(address)?.fate === "own");
+    const silent = members.filter(
+      ({ id, status, address }) => id === "" && status === "dead" && this.#records.get(address)?.fate === "own",
+    );
     return silent.length > 0 && members.some(({ isUp }) => isUp) ? silent : [];
   }
 }

@@ -213,7 +213,12 @@ export class MemberExchange implements GossipView {
     const members = this.#memberList.saved.filter(shouldSave).map(withSupport);
     this.#configured.update();
     const configured = this.#configured.saved;
-    return { cluster: this.#identity.saved, members, ...(configured.length > 0 && { configured }), ...(this.#term !== undefined && { term: this.#term }) };
+    return {
+      cluster: this.#identity.saved,
+      members,
+      ...(configured.length > 0 && { configured }),
+      ...(this.#term !== undefined && { term: this.#term }),
+    };
   }
 
   /** The term of the primary is saved with the member list. */

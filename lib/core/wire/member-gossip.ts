@@ -186,7 +186,8 @@ export function readCluster(reader: ByteReader): ClusterGossip {
 export function encodeRemembered({ cluster, members, configured, term }: Remembered): string {
   const rows = members.map((row) => JSON.stringify({ ...row, id: formatIncarnation(row.id), instance: formatIncarnation(row.instance) }));
   const records = configured?.map((record) => (record.fate === "moved" ? { ...record, id: formatIncarnation(record.id) } : record));
-  const start = (term === undefined ? "{" : `{"term":${term},`) + (records === undefined ? "" : `"configured":${JSON.stringify(records)},\n`);
+  const start =
+    (term === undefined ? "{" : `{"term":${term},`) + (records === undefined ? "" : `"configured":${JSON.stringify(records)},\n`);
   return `${start}"cluster":${JSON.stringify({ ...cluster, ids: cluster.ids.map(formatIncarnation) })},"members":[${rows.length === 0 ? "" : `\n${rows.join(",\n")}\n`}]}\n`;
 }
 

@@ -109,7 +109,10 @@ test("on a node that is cut off, doctor reports a partition instead of a recover
   await waitFor("the node to miss its peers", async () => (await first.attention()).includes("--agree-recover"), { nodes });
   await waitFor("the majority to serve", async () => (await others[0].send("PUT", "/v1/kv/lock:second", 1)).status < 300, { nodes });
   const report = await examine();
-  t.regex(report, /^The cluster is split: node1 cannot reach node2 and node3\. .* node2 \S+ cut off .*! A network partition separates node1/);
+  t.regex(
+    report,
+    /^The cluster is split: node1 cannot reach node2 and node3\. .* node2 \S+ cut off .*! A network partition separates node1/,
+  );
   t.notRegex(report, /agree-recover|concord forget|Only node1|Start (?:it|the)|been down/);
 
   const lock = (...flags: string[]) => {
@@ -158,7 +161,9 @@ test("the members restart in turn when the cluster key is rotated, and requests 
   t.log(failures);
   // etcd drops the writes that reach a leader while it hands over.
   t.deepEqual(
-    failures.filter((text) => !/may or may not take effect|etcd's leader has changed/.test(text) || /ENOENT|client:0|etcdserver/.test(text)),
+    failures.filter(
+      (text) => !/may or may not take effect|etcd's leader has changed/.test(text) || /ENOENT|client:0|etcdserver/.test(text),
+    ),
     [],
   );
   await group.settled(nodes);
@@ -166,7 +171,12 @@ test("the members restart in turn when the cluster key is rotated, and requests 
   await checkClosed(t, nodes[0]!, file, readClusterKeys(await secretFile(t, `${old}\n`))[0]);
 });
 
-async function checkClosed(t: ExecutionContext, node: AgreeNode, keyFile: string, other = createSecretKey(Buffer.from(createClusterKey()))): Promise<void> {
+async function checkClosed(
+  t: ExecutionContext,
+  node: AgreeNode,
+  keyFile: string,
+  other = createSecretKey(Buffer.from(createClusterKey())),
+): Promise<void> {
   t.is(statSync(join(node.folder, "agree")).mode & 0o777, 0o700);
   const own = await createMemberTls(readClusterKeys(keyFile), "127.0.0.1");
   const get = ({ cert, key }: { cert?: string; key?: string }): Promise<string> =>

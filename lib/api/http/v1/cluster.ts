@@ -20,7 +20,9 @@ const node = v.object({
 
 const conflicts = v.pipe(
   v.number(),
-  v.description("The keys in all databases whose concurrent values do not merge, up to 1,000. Absent if they could not be counted in time."),
+  v.description(
+    "The keys in all databases whose concurrent values do not merge, up to 1,000. Absent if they could not be counted in time.",
+  ),
 );
 
 const view = v.object({ nowMs: v.number(), nodes: v.array(node), conflicts: v.optional(conflicts) });
