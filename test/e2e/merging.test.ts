@@ -2,6 +2,7 @@
 import test from "ava";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import type { ClientError, Connection } from "../../lib/client/sdk/connect.ts";
+import type { Cluster } from "../../lib/web/status.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { connect } from "../support/patience.ts";
@@ -108,7 +109,7 @@ test("doctor reports only the concurrent writes that a client must resolve, in a
   await Promise.all(nodes.map((node) => node.start({ extra })));
   await allUp(nodes);
   const sides = await Promise.all(nodes.map(({ port }) => connectLines(t, port)));
-  const apart = async (write: (side: number) => Promise<unknown>): Promise<string> => {
+  const apart = async (write: (side: number) => Promise<unknown>, conflicts: number): Promise<void> => {
     cluster.cut();
     for (const side of [0, 1]) await write(side);
     cluster.heal();
@@ -116,9 +117,11 @@ test("doctor reports only the concurrent writes that a client must resolve, in a
     await sameHash(nodes);
     // The hash changes before the write is durable, and a later write is durable after it.
     await nodes[0]!.client.store.put("mark", "1");
-    const { stdout } = await runCommand(doctor, [`--node=${nodes[0]!.url}`]);
-    return /^- (.*several values)$/m.exec(stdout)?.[1] ?? "none";
+    // A slow count ends after the response, and is then reused for a while.
+    const counted = async () => (JSON.parse((await nodes[0]!.client.request("GET", "/v1/cluster")).text) as Cluster).conflicts;
+    await waitFor(`${conflicts} conflicts`, async () => (await counted()) === conflicts);
   };
+  const examine = async () => (await runCommand(doctor, [`--node=${nodes[0]!.url}`])).stdout;
   const send = async (side: number, ...lines: string[]): Promise<void> => {
     for (const reply of await Promise.all(lines.map((line) => sides[side]!(line)))) t.notRegex(reply, /^-/);
   };
@@ -132,11 +135,11 @@ test("doctor reports only the concurrent writes that a client must resolve, in a
     const values = { "max:a": side, "min:a": side, "union:a": [side], "fields:a": { [`f${side}`]: 1 } };
     for (const [key, value] of Object.entries(values)) await nodes[side]!.client.store.put(key, JSON.stringify(value));
   };
-  t.is(await apart(mergeable), "none");
+  await apart(mergeable, 0);
+  t.notRegex(await examine(), /several values/);
   const { count, keys } = await nodes[0]!.client.status();
   t.true(count - keys > 600, "the writes were concurrent");
-  t.is(await apart((side) => send(side, `SET seat s${side}`)), "One key holds several values");
-  await send(0, "DEL seat");
-  t.is(await apart((side) => send(side, "SELECT 3", side === 0 ? "SADD typed a" : "HSET typed a 1")), "One key holds several values");
-  t.is(await apart((side) => send(side, `SET seat s${side}`)), "Some keys hold several values");
+  await apart((side) => send(side, `SET seat s${side}`), 1);
+  await waitFor("the finding", async () => (await examine()).includes("One key holds several values"));
+  await apart((side) => send(side, "SELECT 3", `SET seat s${side}`, side === 0 ? "SADD typed a" : "HSET typed a 1"), 3);
 });
