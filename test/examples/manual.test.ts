@@ -2,12 +2,13 @@
 import { chmodSync, readFileSync } from "node:fs";
 import test from "ava";
 import type { RingReport } from "../../lib/core/interface/ring-status.ts";
+import { fillCertificateFolder } from "../../lib/net/auth/certificate-folder.ts";
 import { startRedisServer } from "../api/redis/compare.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { primaryStatus } from "../server/primary/support.ts";
 import { startEtcd } from "../support/etcd.ts";
 import { freePorts } from "../support/ports.ts";
-import { certificatesFor, secretFile } from "../support/secrets.ts";
+import { certificatesFor, clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 import { DONE, EXAMPLES, examplesIn, Scene } from "./manual.ts";
@@ -28,6 +29,7 @@ const MEMBERSHIP = "lib/cluster/membership/README.md";
 const MQTT = "lib/net/mqtt/README.md";
 const PRIMARY = "lib/server/primary/README.md";
 const REDIS = "lib/api/redis/README.md";
+const REQUESTS = "lib/cluster/ring/REQUESTS.md";
 const RING = "lib/cluster/ring/README.md";
 
 /** Repeats an action until the command that runs in the background has noticed it. */
@@ -167,7 +169,7 @@ test.serial("the ring page", async (t) => {
   t.regex((await scene.page(RING, { before: "concord forget" })).join("\n"), /3 copies of each/);
   const imports = 'import { Cluster } from "ioredis"; import { createCluster } from "redis";';
   const use = 'console.log(await ioredis.ping(), await nodeRedis.sendCommand(undefined, true, ["PING"])); process.exit();';
-  t.deepEqual(await scene.page("lib/cluster/ring/REQUESTS.md", { around: [imports, use] }), ["PONG PONG"]);
+  t.deepEqual(await scene.page(REQUESTS, { before: "dnsLookup", around: [imports, use] }), ["PONG PONG"]);
   await scene.stop();
 
   // With one copy of each key, the loss of one node loses partitions.
@@ -190,6 +192,28 @@ test.serial("the ring page", async (t) => {
   scene.replace({ "7,12": held.join() });
   await scene.page(RING, { from: "concord forget" });
   t.is((await getJson<unknown[]>(scene, "/store")).length, keys.length);
+});
+
+test.serial("the cluster client with TLS and a token", async (t) => {
+  const scene = await Scene.open(t);
+  // The certificate names no IP address.
+  await fillCertificateFolder(scene.path("certs"), [["localhost"]], 1, Date.now());
+  scene.replace({ "n1.example.org": "localhost", "process.env.TOKEN": JSON.stringify(WRITE_TOKEN) });
+  const tls = "--tls-cert=certs/localhost.crt --tls-key=certs/localhost.key --tls-ca=certs/ca.crt";
+  const secrets = `--cluster-key-file=${await clusterKeyFile(t)} --token-file=${await tokenFile(t)} ${tls}`;
+  const ring = "--memory --copies=1 --partitions=8 --timeout=60 --peers=https://localhost:8001,https://localhost:8002";
+  for (const port of [8001, 8002]) await scene.prepare(`concord serve --port=${port} --address=https://localhost:${port} ${ring} ${secrets}`);
+  const imports = 'import { readFileSync } from "node:fs"; import { Cluster } from "ioredis";';
+  const use = `await cluster.set("town", "Bern");
+    const hosts = await Promise.all(cluster.nodes("master").map((node) => node.ping().then(() => node.options.host)));
+    console.log(hosts.join(), await cluster.get("town"));
+    process.exit();`;
+  const status = `curl --cacert certs/ca.crt --oauth2-bearer ${WRITE_TOKEN} https://localhost:8001/v1/ring`;
+  await waitFor("both nodes to hold their share", async () => {
+    const { nodes = [], moves = [] } = JSON.parse((await scene.prepare(`${status} || echo {}`)).at(-1)!) as Partial<RingReport>;
+    return moves.length === 0 && nodes.filter(({ partitions }) => partitions.length === 4).length === 2;
+  });
+  t.deepEqual(await scene.page(REQUESTS, { from: "dnsLookup", around: [imports, use] }), ["localhost,localhost Bern"]);
 });
 
 test.serial("the page that replaces Redis and Sentinel", async (t) => {
