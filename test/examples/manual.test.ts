@@ -202,7 +202,8 @@ test.serial("the cluster client with TLS and a token", async (t) => {
   const tls = "--tls-cert=certs/localhost.crt --tls-key=certs/localhost.key --tls-ca=certs/ca.crt";
   const secrets = `--cluster-key-file=${await clusterKeyFile(t)} --token-file=${await tokenFile(t)} ${tls}`;
   const ring = "--memory --copies=1 --partitions=8 --timeout=60 --peers=https://localhost:8001,https://localhost:8002";
-  for (const port of [8001, 8002]) await scene.prepare(`concord serve --port=${port} --address=https://localhost:${port} ${ring} ${secrets}`);
+  for (const port of [8001, 8002])
+    await scene.prepare(`concord serve --port=${port} --address=https://localhost:${port} ${ring} ${secrets}`);
   const imports = 'import { readFileSync } from "node:fs"; import { Cluster } from "ioredis";';
   const use = `await cluster.set("town", "Bern");
     const hosts = await Promise.all(cluster.nodes("master").map((node) => node.ping().then(() => node.options.host)));
