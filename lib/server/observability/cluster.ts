@@ -64,7 +64,7 @@ export function createCluster(deps: ClusterDeps): (withHistory: boolean) => Prom
       const state = STATES[member.status];
       return { name: member.name, address: peer, state, sinceMs, roundTripMs, lagMs: member.lagMs(now.monotonicMs), ...results[at] };
     });
-    return { nowMs: Math.round(now.wallMs), nodes: [here, ...others], conflicts };
+    return { nowMs: Math.round(now.wallMs), nodes: [here, ...others], ...(conflicts !== undefined && { conflicts }) };
   };
 }
 
