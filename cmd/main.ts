@@ -33,6 +33,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   watch: ["prints changes as they happen", async () => (await import("./commands/watch.ts")).watch],
   status: ["shows a node, its peers, and whether they agree", async () => (await import("./commands/status.ts")).status],
   members: ["lists the members of the cluster", async () => (await import("./commands/members.ts")).members],
+  "may-stop": ["tells whether a node may be stopped", async () => (await import("./commands/may-stop.ts")).mayStop],
   leave: ["removes a running member safely", async () => (await import("./commands/members.ts")).leave],
   forget: ["removes a member that will not come back", async () => (await import("./commands/members.ts")).forget],
   primary: ["shows the primary, or hands the role to another node", async () => (await import("./commands/primary.ts")).primary],
@@ -152,7 +153,7 @@ async function warnOfUnknownVariables({ flags }: Command, isServer: boolean): Pr
 
 function rootHelp(output: Terminal["stdout"]): Promise<string> {
   const exitCodes =
-    "Exit codes: 0 success; 1 key not found (simulate: guarantee violated; lesson: goal not reached; scrub: values lost; doctor: something to fix; import: records rejected); 2 usage error; 3 node unreachable or request rejected; 4 storage failure.";
+    "Exit codes: 0 success; 1 key not found (simulate: guarantee violated; lesson: goal not reached; scrub: values lost; doctor: something to fix; may-stop: no; import: records rejected); 2 usage error; 3 node unreachable or request rejected; 4 storage failure.";
   const examples = [
     ["concord up", "start three nodes on this machine (in a clone of the repository: npm start)"],
     ["concord --port=8001 --peers=URL,URL", "start one node (short for concord serve)"],

@@ -11,7 +11,7 @@ export const EXIT = {
   keyMissing: 1,
   /** `doctor` found a problem that needs an operator. */
   needsFix: 1,
-  /** `simulate` found a violated guarantee or a faulty merge rule, or `lesson --check` found a goal that is not reached. */
+  /** `simulate` found a violated guarantee or a faulty merge rule, `lesson --check` found a goal that is not reached, or `may-stop` says no. */
   checkFailed: 1,
   /** An invalid flag or value, or a port that is in use. */
   usage: 2,

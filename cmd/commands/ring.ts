@@ -130,9 +130,11 @@ function shortages({ partitions, nodes, copies }: RingReport): (readonly [isBad:
   const holders = nodes.filter((node) => node.partitions.length > 0).length;
   const numbers = (isWanted: (complete: number) => boolean) => partitions.flatMap((one) => (isWanted(one.complete) ? [one.partition] : []));
   const [none, few] = [numbers((complete) => complete === 0), numbers((complete) => complete > 0 && complete < Math.min(copies, holders))];
+  const lagging = new Set(partitions.flatMap((one) => one.copies.flatMap(({ node, isLagging }) => (isLagging ? printable(node) : []))));
   return [
     ...(none.length > 0 ? [[true, `unavailable, because no complete copy is in reach: ${rangesText(none)}`] as const] : []),
     ...(few.length > 0 ? [[false, `short of copies: ${rangesText(few)}`] as const] : []),
+    ...Array.from(lagging, (node) => [false, `short of copies: the partitions of ${node}, whose disk is or was full`] as const),
     ...(holders > 0 && holders < copies ? [[false, `${copies} copies need ${copies} nodes, and the cluster has ${holders}`] as const] : []),
   ];
 }

@@ -14,7 +14,7 @@ x-node: &node # n1 builds the image, and the others use it.
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   secrets: [cluster.key, tokens]
-  # /readyz returns 503 until the node has reached its peers, or has timed out waiting for them.
+  # /readyz returns 503 until the node has reached its peers or timed out waiting for them, and a new node holds its share.
   healthcheck:
     test: [CMD, node, -e, "fetch('http://127.0.0.1:8001/readyz').then((answer) => process.exit(answer.ok ? 0 : 1), () => process.exit(1))"]
     interval: 10s

@@ -35,11 +35,15 @@ import { createAgreement, REFUSING_INBOX } from "./agreed/agreement.ts";
 import { followAgreed } from "./agreed/events.ts";
 import { createAgreedKeys, type AgreedPlan } from "./agreed/keys.ts";
 import { linkToBroker } from "./broker.ts";
+import { createBulletin } from "./bulletin.ts";
 import { createCommands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
 import { ringForwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
+import { lagOf } from "./forwarding/lag.ts";
 import { createLinks } from "./links.ts";
+import { createFilling } from "./maintenance/filling.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
+import { createMayStop } from "./maintenance/may-stop.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { readMembersFile, writeMembersFile } from "./members-file.ts";
 import { createMembers } from "./members.ts";
@@ -89,14 +93,15 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const { replica } = node;
   const { gate } = round;
   const stopping = shutdown.signal;
-  const base = { ...resources, ...core, replica, gate, stopping };
+  const base = { ...resources, ...core, replica, gate, stopping, publish: createBulletin(node) };
 
   const primary = primaryPartOf(base, options);
-  const forwarding = primary ?? ringForwardingOf(base, options);
-  const ring = ringOperationsOf({ ...base, folder: options.folder });
+  const lag = lagOf(base);
+  const forwarding = primary ?? ringForwardingOf(base, lag, options);
+  const ring = ringOperationsOf({ ...base, folder: options.folder }, lag);
   const agreement = options.agree && createAgreement({ ...base, allAreKnown: () => !links.isStarting, onRound: () => round.check() });
   const agreed = createAgreedKeys({ ...base, agreement, stored: forwarding?.stored ?? new Keyspace(kv) }, options);
-  parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring);
+  parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring, lag);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
   const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.copy, primacy: keyspace.primacy });
@@ -120,7 +125,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
   const reports = createReports({ ...base, version: VERSION, keyspace, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
-  const operator = { maintenance, members, primary, preview: previewChange.bind(undefined, { members, ring, agreement }) };
+  const preview = previewChange.bind(undefined, { members, ring, agreement });
+  const operator = { maintenance, members, primary, preview, mayStop: createMayStop(base) };
   const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, ...operator, commands: runner.store, events: observer });
 
   node.listen({
@@ -209,6 +215,7 @@ function createCore(resources: Resources, options: NodeOptions) {
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting);
   const pace = createScrubPace(node);
   parts.add(kv, links, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
+  parts.add(createFilling(replica, folder, log));
 
   let resolveFailed: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (resolveFailed = resolve));

@@ -26,6 +26,8 @@ export interface NodePart {
   attention?(): readonly string[];
   /** Why `/readyz` must fail; undefined if it need not. */
   notReady?(): string | undefined;
+  /** Why the cluster cannot do without this node now, each a clause (maintenance/may-stop.ts). */
+  whyNeeded?(): readonly string[];
   /** True while clients should still wait after a start (first-round.ts). */
   readonly isStarting?: boolean;
 
@@ -76,6 +78,10 @@ export class NodeParts {
 
   notReady(): string | undefined {
     return this.#parts.flatMap((part) => part.notReady?.() ?? [])[0];
+  }
+
+  whyNeeded(): string[] {
+    return this.#parts.flatMap((part) => part.whyNeeded?.() ?? []);
   }
 
   get isStarting(): boolean {

@@ -10,10 +10,12 @@ import { compact } from "../../cmd/commands/compact.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { releasedProgram } from "../released/releases.ts";
 import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
+import { send } from "../support/http.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
-import { freePort } from "../support/ports.ts";
+import { freePort, freePorts } from "../support/ports.ts";
 import { pairs, putAll } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
+import { isRingSettled, ringReport } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -163,6 +165,55 @@ testWithSmallDisk(
     t.is(await node.client.get("9/999"), 999);
   },
 );
+
+testWithSmallDisk("on a ring, a holder with a full disk is used last and counts as short, until it has caught up", async (t) => {
+  const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
+  const ports = await freePorts(4);
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const folders = [join(folder, "data")];
+  const nodes = ports.map((port, at) => new NodeProcess(t, port, { name: `n${at + 1}`, peers, folder: folders[at], timeout: 60 }));
+  const [full, other] = [nodes[0]!, nodes[1]!];
+  await Promise.all(nodes.map((node) => node.start({ extra: ["--copies=3", "--partitions=8"], wrap: node === full ? wrap : [] })));
+  const statuses = () => Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
+  await waitFor("the ring", async () => isRingSettled(await statuses()), { nodes });
+  const { here } = (await full.client.status()).partitions!;
+
+  await takeFreeSpace();
+  await waitFor("short partitions", async () => (await statuses()).every(({ partitions }) => String(partitions.short) === String(here)));
+  t.regex(String((await full.client.status()).attention), /disk is full/);
+  const keys = Array.from({ length: 40 }, (_, at) => `key${at}`);
+  const put = (node: NodeProcess, key: string) => send(node.url, "PUT", `/v1/kv/${key}`, { body: "1" });
+  for (const [at, key] of keys.entries()) t.is((await put(nodes[at % 4]!, key)).status, 200, key);
+  for (const { url, name } of nodes) {
+    for (const key of keys) await waitFor(`${key} on ${name}`, async () => (await send(url, "GET", `/v1/kv/${key}`)).status === 200);
+    await waitFor(`the count on ${name}`, async () => (await send(url, "GET", "/v1/count")).json.count === keys.length);
+  }
+  t.is((await full.client.status()).keysHere, 0);
+  await waitFor("one hash", async () => (await full.client.hash()) === (await other.client.hash()));
+  const lagging = (await ringReport(other)).partitions.flatMap(({ copies }) => copies.filter(({ isLagging }) => isLagging));
+  t.deepEqual(lagging, here.map(() => ({ node: "n1", state: "ready", isHolder: true, isLagging: true })));
+
+  await rm(otherFile);
+  await waitFor("no short partition", async () => isRingSettled(await statuses()), { nodes });
+  const { partitions } = await ringReport(other);
+  t.is((await full.client.status()).keysHere, here.reduce((sum, at) => sum + partitions[at]!.keys!, 0));
+});
+
+testWithSmallDisk("a write that only a full node can store fails with that node's name", async (t) => {
+  const { folder, wrap, takeFreeSpace } = await mountLastingDisk(t);
+  const [first, second] = await freePorts(2);
+  const extra = ["--copies=1", "--partitions=2"];
+  const full = new NodeProcess(t, first!, { name: "n1", folder: join(folder, "data"), peers: [`http://localhost:${second}`], timeout: 60 });
+  const other = new NodeProcess(t, second!, { name: "n2", peers: [`http://localhost:${first}`], timeout: 60 });
+  await Promise.all([full.start({ extra, wrap }), other.start({ extra })]);
+  const statuses = () => Promise.all([full, other].map(async ({ url }) => (await send(url, "GET", "/status")).json));
+  await waitFor("the ring", async () => isRingSettled(await statuses()));
+  await takeFreeSpace();
+  await waitFor("a short partition", async () => (await other.client.status()).partitions!.short.length === 1);
+  const answers = await Promise.all(["a", "b", "c", "d"].map((key) => send(other.url, "PUT", `/v1/kv/${key}`, { body: "1" })));
+  t.deepEqual(new Set(answers.map(({ status }) => status)), new Set([200, 507]), answers.map(({ text }) => text).join("\n"));
+  t.regex(answers.find(({ status }) => status === 507)!.json.detail, /^the disk of n1 has no space/);
+});
 
 testWithSmallDisk("restore reports a full temporary folder, and explains how to choose another", async (t) => {
   const folder = await temporaryFolder(t);

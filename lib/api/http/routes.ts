@@ -126,6 +126,7 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/v1/events",             who: "reader", endless: true, operation: "events" },
   { method: "GET",    path: "/v1/cluster",            who: "reader", urgent: true, exposesNoData: true, operation: "cluster" },
   { method: "GET",    path: "/v1/members",            who: "reader", urgent: true, exposesNoData: true, operation: "members" },
+  { method: "GET",    path: "/v1/may-stop",           who: "reader", statusIsResult: true, exposesNoData: true, operation: "mayStop" },
   { method: "POST",   path: "/v1/members/leave",      who: "peer or writer", operation: "leave" },
   { method: "POST",   path: "/v1/members/forget",     who: "writer", operation: "forget" },
   { method: "GET",    path: "/v1/preview",            who: "reader", operation: "preview" },

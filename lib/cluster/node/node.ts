@@ -89,7 +89,7 @@ export class Node {
     this.#listeners = listeners;
     this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later });
     this.replication = new NodeReplication(deps.replica, deps.clock, () => this.tick("wake"));
-    this.#space = new SpaceCheck(deps.replica.placement.reader, deps.storage, (queued) => this.#enqueue(queued));
+    this.#space = new SpaceCheck(deps.replica, deps.storage, (queued) => this.#enqueue(queued));
     const mode = deps.replica.primary;
     const handOver = (to: string | undefined, retires: boolean) => this.#request((ticket) => ({ type: "hand-over", ticket, to, retires }));
     this.#primary = mode && new NodePrimary({ mode, clock: deps.clock, handOver });

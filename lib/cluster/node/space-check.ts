@@ -6,7 +6,7 @@
 import { bytesOfChange } from "../../core/collections/changes.ts";
 import type { Storage, StorageReader } from "../../core/ports.ts";
 import { diskFull, hasDiskSpace } from "../../core/rows/disk-space.ts";
-import type { Operation } from "../replica/replica.ts";
+import type { Operation, Replica } from "../replica/replica.ts";
 import type { DurableOutput, Queued } from "./write-batch.ts";
 
 /** Estimated overhead of one value: three copies of its key, and its metadata. */
@@ -15,13 +15,15 @@ const OVERHEAD_BYTES = 512;
 export class SpaceCheck {
   /** The number of writes that wait for a second check. */
   waiting = 0;
+  readonly #name: string;
+  /** Includes the changes that are not durable yet. */
   readonly #reader: StorageReader;
   readonly #storage: Storage;
   readonly #retry: (queued: Queued) => void;
 
-  /** `reader` includes the changes that are not durable yet. */
-  constructor(reader: StorageReader, storage: Storage, retry: (queued: Queued) => void) {
-    this.#reader = reader;
+  constructor({ self, placement }: Replica, storage: Storage, retry: (queued: Queued) => void) {
+    this.#name = self.name;
+    this.#reader = placement.reader;
     this.#storage = storage;
     this.#retry = retry;
   }
@@ -33,7 +35,7 @@ export class SpaceCheck {
     const bytes = addedBytes(input.operations);
     if (bytes === 0 || hasDiskSpace(this.#reader, bytes)) return undefined;
     if (queued.hasWaited === true)
-      return [{ type: "answer-client", ticket: input.ticket, result: { ok: false, error: diskFull(), copies: 0 } }];
+      return [{ type: "answer-client", ticket: input.ticket, result: { ok: false, error: diskFull(this.#name), copies: 0 } }];
     this.waiting++;
     const retry = (): void => {
       this.waiting--;

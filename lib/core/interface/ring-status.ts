@@ -61,6 +61,8 @@ export interface RingCopy {
   readonly state: "ready" | "filling" | "closed" | "dropping" | "waiting" | "away";
   /** False for a copy that its node is giving up. */
   readonly isHolder: boolean;
+  /** Its node's disk is or was full, so it lacks writes. It is used last, and its partition is short of copies. */
+  readonly isLagging?: true;
 }
 
 /** A partition on its way to a new holder, or off an old one. */

@@ -22,9 +22,10 @@ export function checkDiskSpace(storage: StorageReader, { record }: WireEntry): v
   throw new ConcordError("overloaded", "this node's disk is full: it accepts only deletions until space is freed");
 }
 
-export function diskFull(): ConcordError {
+/** Names the node, because the client may have asked another one. */
+export function diskFull(node: string): ConcordError {
   return new ConcordError(
     "disk-full",
-    "this node's disk has no space for the value; nothing was changed. Delete some keys, or free disk space",
+    `the disk of ${node} has no space for the value; nothing was changed. Delete some keys, or free disk space`,
   );
 }

@@ -11,7 +11,6 @@ import { checkProgram, findProgram, HOW_TO_GET_ETCD } from "../../agree/member/p
 import { parseReport, type Report } from "../../agree/member/report.ts";
 import { problemsOf } from "../../agree/member/view.ts";
 import type { PeerInbox } from "../../api/http/peer/peer.ts";
-import type { Node } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -19,6 +18,7 @@ import type { AgreementView } from "../../core/interface/status.ts";
 import type { Log } from "../../core/ports.ts";
 import { REPORT_BYTES_MAX } from "../../core/wire/extras.ts";
 import { DEFAULT_HOSTNAME } from "../../net/listener/server.ts";
+import type { Publish } from "../bulletin.ts";
 import { readMembersFile } from "../members-file.ts";
 import type { Group } from "../members.ts";
 import type { NodePart } from "../parts.ts";
@@ -78,7 +78,7 @@ export interface AgreementDeps {
   readonly backend: Backend | undefined;
   readonly name: string;
   readonly replica: Replica;
-  readonly node: Pick<Node, "operate">;
+  readonly publish: Publish;
   readonly log: Log;
   /** False while a broker may still reveal more nodes. */
   readonly allAreKnown: () => boolean;
@@ -95,19 +95,20 @@ const RESIGN_MS = 15_000;
 const RESIGN_POLL_MS = 50;
 
 export function createAgreement(deps: AgreementDeps): Agreement {
-  const { backend, node, log } = deps;
-  let own: Report = {};
-  const send = (change: Report): void => node.operate({ type: "report", text: JSON.stringify((own = { ...own, ...change })) });
+  const { backend, log } = deps;
+  const send: (change: Report) => void = deps.publish;
+  const member = backend instanceof EtcdMember ? backend : undefined;
+  let isNew = member?.isInGroup === false;
   const nodes: Nodes = { ...nodesOf(deps), publish: send };
   const view = (): AgreementView => backend?.view(nodes) ?? ALONE;
   const outage = createOutageLog(log);
   const stopping = new AbortController();
   const afterRound = (): void => {
     outage.update(view());
+    isNew &&= !view().hasMajority;
     deps.onRound();
   };
   const rounds = backend && runRounds(() => backend.step(nodes).finally(afterRound), log, stopping.signal);
-  const member = backend instanceof EtcdMember ? backend : undefined;
   return {
     client: backend?.client,
     whyUnavailable: () => view().why,
@@ -127,6 +128,11 @@ export function createAgreement(deps: AgreementDeps): Agreement {
       const isPassing = !current.hasMajority && !outage.isLong && nodes.peers().every(({ isUp }) => isUp);
       return backend === undefined || isPassing ? [] : problemsOf(current, backend.rivals(nodes));
     },
+    notReady() {
+      const hasGroup = nodes.peers().some(({ isUp, report }) => isUp && (report.member?.state ?? "empty") !== "empty");
+      return isNew && hasGroup ? "this node has not joined the etcd group yet; see concord status" : undefined;
+    },
+    whyNeeded: () => (member === undefined ? [] : whyNeededBy(view())),
     // The group forms in a second or two if all nodes are up.
     get isStarting() {
       return member !== undefined && !view().hasMajority && nodes.peers().every(({ isUp, report }) => isUp && report.member !== undefined);
@@ -151,6 +157,17 @@ export function createAgreement(deps: AgreementDeps): Agreement {
       await backend?.close();
     },
   };
+}
+
+function whyNeededBy({ members, voters, needed }: AgreementView): string[] {
+  const others = members.filter(({ isSelf }) => isSelf !== true);
+  const learners = others.filter(({ role }) => role === "learner");
+  const left = others.filter(({ role, isUp }) => role !== "learner" && isUp === true).length;
+  const isVoter = members.some(({ isSelf, role }) => isSelf === true && role !== "learner");
+  return [
+    ...(isVoter && left < needed ? [`etcd needs ${needed} of its ${voters} members, and would have ${left} without this node`] : []),
+    ...learners.filter(({ isUp }) => isUp).map(({ name }) => `${name} is still joining the etcd group`),
+  ];
 }
 
 function hostOf(url: string | undefined): string | undefined {

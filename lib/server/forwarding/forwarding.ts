@@ -12,6 +12,7 @@ import { MESSAGE_BYTES_MAX, type ForwardedWriteOptions } from "./calls.ts";
 import { clientAddressOf, printableId, routesOf } from "./directory.ts";
 import { Holder, type HolderDeps } from "./holder.ts";
 import { Inbox, type InboxDeps } from "./inbox.ts";
+import type { Lag } from "./lag.ts";
 import { RingServers } from "./ring-servers.ts";
 import { RingRouter } from "./router.ts";
 import type { Servers } from "./servers.ts";
@@ -29,13 +30,13 @@ export interface Forwarding extends RingForwarding, NodePart {
 }
 
 /** Undefined if the node is not partitioned. */
-export function ringForwardingOf(deps: ForwardingDeps, options: Partial<ServeOptions>): Forwarding | undefined {
+export function ringForwardingOf(deps: ForwardingDeps, lag: Lag | undefined, options: Partial<ServeOptions>): Forwarding | undefined {
   const { replica } = deps.node;
   const ring = ringOf(replica);
-  if (ring === undefined) return undefined;
+  if (ring === undefined || lag === undefined) return undefined;
   const hasPrimaries = primarySettingsOf(options) !== undefined;
   const { forwarding, holder, inbox, servers, router } = createForwarding(deps, options, ring.stores, (own, client) => {
-    const finder = new RingServers(ring, own, client, () => replica.self.id, hasPrimaries);
+    const finder = new RingServers(ring, own, client, () => replica.self.id, hasPrimaries, lag);
     return { servers: finder, router: new RingRouter(ring.stores, finder) };
   });
   return {

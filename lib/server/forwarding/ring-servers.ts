@@ -8,6 +8,7 @@ import { isElsewhere } from "../../core/routing/spread.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";
+import type { Lag } from "./lag.ts";
 import { Peer } from "./peer.ts";
 import { preferredHolders } from "./preference.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "./servers.ts";
@@ -28,11 +29,15 @@ const RETRY_MS = 100;
 /** A partition returns to its first holder only after this long without a write, so that the last write has arrived there. */
 const STICKY_MS = 30_000;
 
+/** Above the sum of all other ranks. */
+const LAGGING_RANK = 16 * COPIES_MAX;
+
 export class RingServers implements Servers {
   /** All nodes use the preferred holder of a partition, so that it decides alone. */
   readonly hasPrimaries: boolean;
   readonly #ring: Ring;
   readonly #holder: Holder;
+  readonly #lag: Lag;
   readonly #client: OnceClient;
   readonly #selfId: () => string;
   readonly #peers = new WeakMap<ClusterMember, Peer>();
@@ -41,7 +46,8 @@ export class RingServers implements Servers {
   readonly #wakeups = new Wakeups();
   #isClosed = false;
 
-  constructor(ring: Ring, holder: Holder, client: OnceClient, selfId: () => string, hasPrimaries: boolean) {
+  constructor(ring: Ring, holder: Holder, client: OnceClient, selfId: () => string, hasPrimaries: boolean, lag: Lag) {
+    this.#lag = lag;
     this.hasPrimaries = hasPrimaries;
     this.#selfId = selfId;
     this.#ring = ring;
@@ -49,11 +55,16 @@ export class RingServers implements Servers {
     this.#client = client;
   }
 
+  /** Whether this node may pass on requests for partitions that it serves. */
+  get forwardsOwn(): boolean {
+    return this.hasPrimaries || this.#lag.isLagging();
+  }
+
   /** The other nodes that serve the partition, best first. */
   peersOf(partition: Partition): Peer[] {
     const written = this.#written.get(partition);
     const last = written !== undefined && performance.now() - written.atMs < STICKY_MS ? written.server : undefined;
-    const rankOf = (peer: Peer): number => (peer === last && !peer.isAvoided ? -Infinity : this.#rankNearby(peer, partition));
+    const rankOf = (peer: Peer): number => (peer === last && this.#isSound(peer) ? -Infinity : this.#rankNearby(peer, partition));
     return this.#peersOf(partition).sort((a, b) => rankOf(a) - rankOf(b));
   }
 
@@ -65,7 +76,8 @@ export class RingServers implements Servers {
   /** Whether this node answers its own clients for the partition. */
   isLocal(partition: Partition): boolean {
     if (!this.#ring.stores.isServing(partition)) return false;
-    return !this.hasPrimaries || this.#rankOf(this.#holder, partition) === 0 || this.allOf(partition)[0] === this.#holder;
+    if (!this.hasPrimaries) return !this.#lag.isLagging() || !this.#peersOf(partition).some((peer) => this.#isSound(peer));
+    return this.#rankOf(this.#holder, partition) === 0 || this.allOf(partition)[0] === this.#holder;
   }
 
   hasLeftWrites(partition: Partition, withinMs: number): boolean {
@@ -145,21 +157,28 @@ export class RingServers implements Servers {
 
   #candidatesFor(partition: Partition): Server[] {
     if (this.hasPrimaries) return this.allOf(partition);
-    return this.#ring.stores.isServing(partition) ? [this.#holder] : this.peersOf(partition);
+    if (this.isLocal(partition)) return [this.#holder];
+    // A lagging node answers after all if its peers fail.
+    return [...this.peersOf(partition), ...(this.#ring.stores.isServing(partition) ? [this.#holder] : [])];
   }
 
   #peersOf(partition: Partition): Peer[] {
     return this.#ring.serversOf(partition).map((member) => this.peerOf(member));
   }
 
-  /** Responsive before slow, holders before nodes that are giving up their copy, and then the order of preference. */
+  #isSound(peer: Peer): boolean {
+    return !peer.isAvoided && !this.#lag.isLagging(peer.member);
+  }
+
+  /** Current before lagging, responsive before slow, holders before nodes that are giving up their copy, and then the order of preference. */
   #rankOf(server: Server, partition: Partition): number {
     const { table } = this.#ring;
     const peer = server instanceof Peer ? server : undefined;
     const at = table === undefined ? -1 : preferredHolders(table)[partition]!.indexOf(peer?.member.id ?? this.#selfId());
     // Each node has its own opinion of who is slow.
     const isSlow = !this.hasPrimaries && peer !== undefined && (peer.isAvoided || peer.member.status !== "alive");
-    return (isSlow ? 2 * COPIES_MAX : 0) + (at < 0 ? COPIES_MAX : at);
+    const isLagging = this.#lag.isLagging(peer?.member);
+    return (isLagging ? LAGGING_RANK : 0) + (isSlow ? 2 * COPIES_MAX : 0) + (at < 0 ? COPIES_MAX : at);
   }
 
   /** Puts a responsive holder in this node's zone before the others. Writes go there too, or the next reads would follow them away. */

@@ -51,7 +51,7 @@ export class RingRouter implements KeyRouter {
 
   /** The local store lists all partitions that it serves, also those for which another holder is preferred. */
   covers(): boolean {
-    return this.#servers.hasPrimaries;
+    return this.#servers.forwardsOwn;
   }
 
   slotOf(key: string): number {

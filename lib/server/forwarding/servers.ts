@@ -1,7 +1,7 @@
 /** How a call finds the node that answers it: on a ring (ring-servers.ts), or with a primary (../primary/servers.ts). */
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
-import { ConcordError } from "../../core/errors.ts";
+import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { DeliveryError } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";
@@ -27,11 +27,19 @@ export async function runOnce<C extends KeyCall>(server: Server, call: C, signal
   try {
     return await server.run(call, signal);
   } catch (error) {
+    if (error instanceof ConcordError && "member" in server) nameNode(error, server.member);
     if (!(error instanceof DeliveryError && error.mayHaveActed && isWrite(call))) throw error;
     const { name, currentAddress } = (server as Peer).member;
     const message = `the write was sent to ${name === "" ? currentAddress : name}, which did not confirm it (${error.message})`;
     throw new ConcordError("unknown-outcome", `${message}; it may or may not be stored`, { cause: error });
   }
+}
+
+/** These errors describe the node that raised them, which is not the one that the client has asked. */
+const ABOUT_NODE: ReadonlySet<ErrorCode> = new Set(["overloaded", "stopping", "storage-failed", "damaged"]);
+
+function nameNode(error: ConcordError, { name, currentAddress }: ClusterMember): void {
+  if (ABOUT_NODE.has(error.code)) error.message = `${name === "" ? currentAddress : name} answered: ${error.message}`;
 }
 
 /** The pauses of calls between their attempts, which end early when the routes change. */

@@ -4,6 +4,7 @@ import type { Ring } from "../../cluster/ring/ring.ts";
 import { Digest } from "../../core/data/digest.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import type { Lag } from "../forwarding/lag.ts";
 import type { Links } from "../links.ts";
 import type { CopyTotals, NodeCopies } from "./report.ts";
 
@@ -14,6 +15,7 @@ export interface CensusDeps {
   readonly ring: Pick<Ring, "pace">;
   readonly replica: Pick<Replica, "membership" | "self">;
   readonly links: Pick<Links, "request">;
+  readonly lag: Pick<Lag, "isLagging">;
 }
 
 /** The body of GET /peer/ring/copies. */
@@ -22,6 +24,7 @@ export interface CopiesBody {
   readonly partitions: number;
   readonly copies: readonly CopyTotals[];
   readonly lacksSpace?: boolean | undefined;
+  readonly isLagging?: boolean;
 }
 
 /** Kept short, because a user is waiting. */
@@ -41,14 +44,14 @@ export class Census {
 
   /** This node's copies, with their durable totals. */
   own(): NodeCopies & CopiesBody {
-    const { name, address, stores, replica, ring } = this.#deps;
+    const { name, address, stores, replica, ring, lag } = this.#deps;
     const copies = stores.held().map((partition): CopyTotals => {
       const { root, count = 0, keyCount: keys = 0, siblingCount = 0 } = stores.get(partition)?.durable ?? {};
       const state = stores.stateOf(partition)!;
       const isPending = state === "ready" && !stores.isServing(partition);
       return { partition, state: isPending ? "filling" : state, root: root?.toHash() ?? NO_ROOT, count, keys, siblingCount };
     });
-    return { id: replica.self.id, name, address, partitions: stores.partitions, copies, lacksSpace: ring.pace.lacksSpace };
+    return { id: replica.self.id, name, address, partitions: stores.partitions, copies, lacksSpace: ring.pace.lacksSpace, isLagging: lag.isLagging() };
   }
 
   /** This node, then all members. Resolves once all have answered, `isEnough` holds, or the deadline has passed. */
@@ -95,7 +98,7 @@ export class Census {
 }
 
 function nodeOf({ id, name, currentAddress: address }: ClusterMember, body: CopiesBody | undefined): NodeCopies {
-  return { id, name: name === "" ? address : name, address, copies: body?.copies, lacksSpace: body?.lacksSpace };
+  return { id, name: name === "" ? address : name, address, copies: body?.copies, lacksSpace: body?.lacksSpace, isLagging: body?.isLagging === true };
 }
 
 /** Sends a request to a member. Rejects with the member's own explanation. */

@@ -11,7 +11,7 @@ import { copyAt, encodeCopy, encodeMode, MODE, type RingMode } from "../../core/
 import { allPartitions } from "../../core/partitions/slots.ts";
 import type { StorageChange } from "../../core/ports.ts";
 import { decodePart, type PartRequest } from "./partition-copies.ts";
-import { clusterTotals, isComplete, type NodeCopies } from "./report.ts";
+import { clusterTotals, isComplete, laggingLast, type NodeCopies } from "./report.ts";
 
 export interface ClusterBackupDeps {
   readonly mode: RingMode;
@@ -46,7 +46,7 @@ export async function* clusterRows(deps: ClusterBackupDeps): AsyncGenerator<Rows
 /** Reads the first part from the first node that answers. Later parts cannot come from another one. */
 async function begin({ readPart, unavailable }: ClusterBackupDeps, nodes: readonly NodeCopies[], partition: Partition) {
   const copyOf = ({ copies }: NodeCopies) => copies?.find((copy) => copy.partition === partition && isComplete(copy));
-  const holders = nodes.filter((node) => copyOf(node) !== undefined);
+  const holders = laggingLast(nodes).filter((node) => copyOf(node) !== undefined);
   let failure: unknown = unavailable([partition], nodes);
   // A closed copy no longer receives writes.
   for (const node of holders.sort((one, other) => Number(copyOf(one)!.state === "closed") - Number(copyOf(other)!.state === "closed"))) {

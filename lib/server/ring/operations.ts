@@ -4,7 +4,7 @@ import type { RingAdmin } from "../../api/http/peer/ring.ts";
 import type { Node } from "../../cluster/node/node.ts";
 import { ringOf, type Ring } from "../../cluster/ring/ring.ts";
 import { COPIES_MAX, withCopies, withoutNode, type Table } from "../../cluster/ring/table.ts";
-import type { RingView } from "../../cluster/ring/view.ts";
+import type { CopyView, RingView } from "../../cluster/ring/view.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -14,6 +14,7 @@ import type { RingMode } from "../../core/partitions/partition-rows.ts";
 import type { Clock, StorageChange } from "../../core/ports.ts";
 import type { Family } from "../../runtime/metrics.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
+import type { Lag } from "../forwarding/lag.ts";
 import type { Links } from "../links.ts";
 import { healDamage } from "../maintenance/maintenance.ts";
 import { LEAVE_FAILURE_MESSAGES, type MemberRow } from "../members.ts";
@@ -46,10 +47,10 @@ export interface RingNodeParts extends SpaceDeps {
 type RingOperationsDeps = RingNodeParts & CensusDeps & { readonly ring: Ring };
 
 /** Undefined if the node is not partitioned. */
-export function ringOperationsOf(parts: RingNodeParts): RingOperations | undefined {
+export function ringOperationsOf(parts: RingNodeParts, lag: Lag | undefined): RingOperations | undefined {
   const { replica } = parts.node;
   const ring = ringOf(replica);
-  return ring && new RingOperations({ ...parts, replica, ring, stores: ring.stores });
+  return ring && lag && new RingOperations({ ...parts, replica, ring, lag, stores: ring.stores });
 }
 
 /** How long an operator's change may take to become durable. */
@@ -87,7 +88,8 @@ export class RingOperations implements RingAdmin, NodePart {
   /** The hash of all data in the cluster. */
   async hash(): Promise<string> {
     const totalsOf = (nodes: readonly NodeCopies[]) => clusterTotals(nodes, this.#deps.stores.partitions);
-    const nodes = await this.#census.take((answered) => totalsOf(answered).missing.length === 0);
+    const isEnough = (answered: readonly NodeCopies[]) => totalsOf(answered.filter(({ isLagging }) => isLagging !== true)).missing.length === 0;
+    const nodes = await this.#census.take(isEnough);
     const { hash, missing } = totalsOf(nodes);
     if (missing.length > 0) throw this.#unavailable(missing, nodes);
     return hash;
@@ -174,6 +176,19 @@ export class RingOperations implements RingAdmin, NodePart {
 
   notReady(): string | undefined {
     return this.#deps.ring.table === undefined ? "the ring has no layout table yet; it needs an answer from every listed peer" : undefined;
+  }
+
+  whyNeeded(): string[] {
+    const { all } = this.#view();
+    const isHeldHere = (copies: readonly CopyView[]) => copies.some(({ isSelf, state }) => isSelf && state !== undefined && state !== "dropping");
+    const isServedElsewhere = (copies: readonly CopyView[]) => copies.some(({ isSelf, isUp, state }) => !isSelf && isUp && state === "ready");
+    const sole = all.filter(({ copies }) => isHeldHere(copies) && !isServedElsewhere(copies));
+    const holders = all.flatMap(({ copies }) => copies).filter(({ isSelf, isUp, isAssigned }) => !isSelf && isUp && isAssigned);
+    const filling = new Set(holders.filter(({ state }) => state !== "ready").map(({ name }) => name));
+    return [
+      ...(sole.length > 0 ? [`no other node that is up has a complete copy of ${sole.length} of its partitions`] : []),
+      ...Array.from(filling, (name) => `${name} is still filling`),
+    ];
   }
 
   attention(): string[] {
@@ -269,7 +284,9 @@ export class RingOperations implements RingAdmin, NodePart {
           others.get(id)!.copies?.push({ partition, state, root: root ?? NO_ROOT, count, keys: keyCount, siblingCount });
       }
     }
-    return [this.#census.own(), ...others.values()];
+    const { replica, lag } = this.#deps;
+    const lagging = replica.membership.members().flatMap((member) => (lag.isLagging(member) ? member.id : []));
+    return [this.#census.own(), ...Array.from(others.values(), (node) => ({ ...node, isLagging: lagging.includes(node.id) }))];
   }
 
   #unavailable(partitions: readonly Partition[], nodes: readonly NodeCopies[]): ConcordError {

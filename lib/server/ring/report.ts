@@ -27,6 +27,8 @@ export interface NodeCopies {
   readonly copies: readonly CopyTotals[] | undefined;
   /** Its disk has no space for the copies that it is filling. */
   readonly lacksSpace?: boolean | undefined;
+  /** Its disk is or was full, so its copies lack writes (../forwarding/lag.ts). */
+  readonly isLagging?: boolean;
 }
 
 /** `nodes`: the members, starting with this node. `mode` applies until there is a table. */
@@ -50,7 +52,7 @@ export function describeRing(table: Table | undefined, mode: RingMode, nodes: re
       if (!isHolder) moves.push({ ...move, way: "out" });
       else if (state !== "ready" && state !== "away")
         moves.push({ ...move, way: "in", values: copy?.count ?? 0, valuesExpected: complete[0]?.count });
-      return { node: node.name, state, isHolder };
+      return { node: node.name, state, isHolder, ...(state === "ready" && node.isLagging === true && { isLagging: true }) };
     });
     const { first, last } = slotsOf(partition, mode.partitions);
     return { partition, slots: [first, last], keys: complete[0]?.keys, complete: complete.length, copies };
@@ -90,7 +92,7 @@ export interface ClusterTotals {
 
 /** Adds up one complete copy of each partition: that of the first node which has one. */
 export function clusterTotals(nodes: readonly NodeCopies[], partitions: number): ClusterTotals {
-  const chosen = byPartition(nodes, partitions).map((found) => [...found.values()].find(isComplete));
+  const chosen = byPartition(laggingLast(nodes), partitions).map((found) => [...found.values()].find(isComplete));
   const copies = chosen.filter((copy) => copy !== undefined);
   const root = new Digest();
   for (const copy of copies) root.add(copy.root);
@@ -99,14 +101,21 @@ export function clusterTotals(nodes: readonly NodeCopies[], partitions: number):
   return { keys: total("keys"), count: total("keys") + total("siblingCount"), hash: storeHash(root, total("count")), missing };
 }
 
+export function laggingLast(nodes: readonly NodeCopies[]): NodeCopies[] {
+  return nodes.toSorted((one, other) => Number(one.isLagging === true) - Number(other.isLagging === true));
+}
+
 /** A closed copy serves no clients, but still has all its data. */
 export function isComplete({ state }: Pick<CopyTotals, "state">): boolean {
   return state === "ready" || state === "closed";
 }
 
-/** The partitions with fewer complete copies in reach than they have holders. */
+/** The partitions with fewer complete copies in reach than they have holders. A copy that lags does not count. */
 export function shortOfCopies({ partitions }: RingReport): RingPartition[] {
-  return partitions.filter(({ complete, copies }) => complete < Math.max(1, copies.filter(({ isHolder }) => isHolder).length));
+  return partitions.filter(({ complete, copies }) => {
+    const current = complete - copies.filter(({ isLagging }) => isLagging).length;
+    return current < Math.max(1, copies.filter(({ isHolder }) => isHolder).length);
+  });
 }
 
 /** Names the holders of these partitions, such as "node2, node3". */

@@ -18,7 +18,7 @@ export function ringFindings(partitions: PartitionsReport | undefined): { what: 
   }
   if (short.length > 0) {
     const advice =
-      "Start the holders that are down, or remove them with concord forget. concord ring shows the copies that are being filled.";
+      "Start the holders that are down, or remove them with concord forget. concord ring shows the copies that are being filled, and full disks.";
     findings.push({ what: `${some(short)} short of copies`, isBad: true, text: `Partitions ${rangesText(short)}. ${advice}` });
   }
   if (nodes < copies) {

@@ -36,6 +36,8 @@ test.serial("a node is ready once it has reached its peers or timed out waiting 
   mock.timers.tick(2_000);
   mock.timers.reset();
   await node.ready;
+  t.regex((await send(node.url, "GET", "/readyz")).json.error, /this node is new, and a peer has neither answered nor timed out/);
+  await until("the peer to time out", () => node.kv.status().peers[0]?.status === "dead", [node]);
   const late = await send(node.url, "GET", "/readyz");
   t.deepEqual([late.status, late.text], [200, '{"ready":true}']);
   t.deepEqual((await send(node.url, "GET", "/status")).json.refused.requests, {}, "503 from /readyz is not counted as a rejection");

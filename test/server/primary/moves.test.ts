@@ -31,6 +31,22 @@ function storageAfter(stall: () => Promise<void> | undefined): Storage {
   return storage;
 }
 
+test.serial("a node is not ready while it has no primary for long", async (t) => {
+  const stalls: Promise<void>[] = [];
+  const node = await startTestNode(t, { primary: true, failoverMs: 500, storage: storageAfter(() => stalls[0]) });
+  const readiness = async () => (await send(node.url, "GET", "/readyz")).text;
+  t.is(await node.command("INCR n"), "(integer) 1");
+  // A primary whose disk stalls stops serving, and no other node can take over.
+  let release!: () => void;
+  stalls.push(new Promise((resolve) => (release = resolve)));
+  t.teardown(() => release());
+  const stalled = node.command("INCR n");
+  await until("the reason", async () => (await readiness()).includes("not ready: this node reaches no primary"), [node]);
+  release();
+  await stalled;
+  await until("the node to be ready", async () => (await readiness()) === '{"ready":true}', [node]);
+});
+
 test.serial("no reply or event shows a write before a follower has it", async (t) => {
   const stalls = new Map<string, Promise<void>>();
   // The primary must not give up on the stalled follower, however slow the machine is.

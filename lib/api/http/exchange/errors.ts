@@ -31,6 +31,7 @@ export const PROBLEM_KINDS = {
   "wrong-method": { status: 405, title: "Method not allowed", hint: "The Allow header lists the methods for this path." },
   timeout: { status: 408, title: "The request arrived too slowly", hint: "Send it again without pauses." },
   "wrong-type": { status: 409, title: "The key holds another type", hint: "Nothing was written. Use the key's type, or another key." },
+  "still-needed": { status: 409, title: "The node must not be stopped now", hint: "Keep it running, and ask again." },
   "condition-failed": { status: 412, title: "Precondition failed", hint: "Read the key again, and retry with its current ETag." },
   "too-large": {
     status: 413,

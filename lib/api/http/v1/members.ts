@@ -39,6 +39,24 @@ export function createMemberList({ members }: OperationDeps): Operation {
   });
 }
 
+export function createMayStop({ mayStop }: OperationDeps): Operation {
+  return createOperation({
+    summary: "Whether this node may be stopped, or its disk replaced",
+    description:
+      "Asks the other nodes to confirm that they hold this node's data, and waits up to 3 s for them. If the answer is no, the status is 409 and the detail has the reasons.",
+    query: {},
+    headers: {},
+    responses: { 200: { description: "It may be stopped.", content: { "application/json": v.object({ mayStop: v.literal(true) }) } } },
+    errorStatuses: [409],
+    example: "curl localhost:8001/v1/may-stop",
+    async handle(c) {
+      const reasons = await mayStop();
+      if (reasons.length > 0) throw new HttpError(409, reasons.join("; "), { kind: "still-needed" });
+      return json(c, { mayStop: true });
+    },
+  });
+}
+
 export function createLeave({ members }: OperationDeps): Operation {
   return createOperation({
     summary: "A member leaves the cluster",

@@ -28,6 +28,8 @@ export interface OperationDeps {
   readonly cluster: (withHistory: boolean) => Promise<object>;
   readonly members: MemberAdmin;
   readonly preview: (change: PlannedChange) => Promise<Preview>;
+  /** Resolves with the reasons why this node must not be stopped now. */
+  readonly mayStop: () => Promise<readonly string[]>;
   readonly ring: RingApi;
   /** Undefined unless the cluster has a primary. */
   readonly primary?: PrimaryAdmin | undefined;

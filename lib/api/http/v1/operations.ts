@@ -3,7 +3,7 @@ import type { Handler } from "../exchange/context.ts";
 import { json, respond } from "../exchange/response.ts";
 import { createBatch } from "./batch.ts";
 import { createClusterView } from "./cluster.ts";
-import { createForget, createLeave, createMemberList, createPreview } from "./members.ts";
+import { createForget, createLeave, createMayStop, createMemberList, createPreview } from "./members.ts";
 import { createConflicts } from "./conflicts.ts";
 import { createCount } from "./count.ts";
 import { DOCS_HEADERS, renderDocs } from "./openapi/docs.ts";
@@ -64,6 +64,7 @@ function createKeyAndClusterOperations(deps: OperationDeps) {
     events: createEvents(deps),
     cluster: createClusterView(deps),
     members: createMemberList(deps),
+    mayStop: createMayStop(deps),
     leave: createLeave(deps),
     forget: createForget(deps),
     preview: createPreview(deps),

@@ -40,7 +40,14 @@ const report = v.object({
       slots: described(v.array(v.number()), "The first and the last Redis Cluster slot."),
       keys: v.optional(described(v.number(), "Missing if no complete copy is in reach.")),
       complete: described(v.number(), "The number of complete copies on nodes that are up."),
-      copies: v.array(v.object({ node: v.string(), state, isHolder: described(v.boolean(), "False if the node is giving the copy up.") })),
+      copies: v.array(
+        v.object({
+          node: v.string(),
+          state,
+          isHolder: described(v.boolean(), "False if the node is giving the copy up."),
+          isLagging: v.optional(described(v.literal(true), "The node's disk is or was full, so the copy lacks writes.")),
+        }),
+      ),
     }),
   ),
   moves: v.array(

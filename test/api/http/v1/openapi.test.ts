@@ -22,7 +22,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
   const { json, text } = await send(url, "GET", "/openapi.json");
   const document = json as OpenApi;
   t.is(document.openapi, "3.1.0");
-  t.deepEqual(Object.keys(document.paths).slice(0, 27), [
+  t.deepEqual(Object.keys(document.paths).slice(0, 28), [
     "/v1/kv/{key}",
     "/v1/kv/{key}/touch",
     "/v1/kv",
@@ -40,6 +40,7 @@ test("the document is OpenAPI 3.1, every reference resolves, and every parameter
     "/v1/events",
     "/v1/cluster",
     "/v1/members",
+    "/v1/may-stop",
     "/v1/members/leave",
     "/v1/members/forget",
     "/v1/preview",
@@ -110,7 +111,7 @@ test("the examples work as written", async (t) => {
   const examples = Object.values(document.paths).flatMap((methods) => Object.values(methods).map((route) => route["x-example"]));
   await send(url, "PUT", "/v1/kv/hello", { body: "1" });
   // Skip the examples that need the built client, a peer, a primary or partitions.
-  for (const example of examples.filter((line) => !/\/client\.|\/repair|name=node3|\/join|\/primary|\/v1\/ring/.test(line))) {
+  for (const example of examples.filter((line) => !/\/client\.|\/repair|name=node3|\/join|\/may-stop|\/primary|\/v1\/ring/.test(line))) {
     const seconds = example.includes("curl -N") ? 1 : 60;
     const quiet = `curl -s -m ${seconds} -o /dev/null -w '%{http_code}' `;
     const line = example.replaceAll("localhost:8001", `localhost:${port}`).replace("curl ", quiet);

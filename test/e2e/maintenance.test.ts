@@ -1,0 +1,114 @@
+/** What an operator waits for during maintenance: `/readyz` of a node that fills, and `concord may-stop`. */
+import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import test from "ava";
+import { mayStop } from "../../cmd/commands/may-stop.ts";
+import { FILLING_FILE } from "../../lib/server/maintenance/filling.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { send } from "../support/http.ts";
+import { InProcessNode } from "../support/in-process-node.ts";
+import { PATIENCE_MS } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
+import { allUp, createGatedCluster, pairs, putAll, sameData } from "../support/process-clusters.ts";
+import type { NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
+
+const MODES = { unpartitioned: [], "--primary": ["--primary"], ring: ["--copies=2", "--partitions=8"] };
+
+const ask = (node: NodeProcess, ...flags: string[]) => runCommand(mayStop, [`--node=${node.url}`, ...flags]);
+const WAIT = `--wait=${PATIENCE_MS / 1_000}`;
+
+function readinessOf(node: NodeProcess): Promise<string> {
+  return send(node.url, "GET", "/readyz").then(({ status, json }) => (status === 200 ? "ready" : (json.error as string)));
+}
+
+function untilReady(...nodes: NodeProcess[]): Promise<true> {
+  return waitFor("readiness", async () => (await Promise.all(nodes.map(readinessOf))).every((text) => text === "ready"), { nodes });
+}
+
+for (const [mode, extra] of Object.entries(MODES))
+  test.serial(`${mode}: an emptied node is not ready and its source must stay until it holds its share`, async (t) => {
+    const { nodes, gates } = await createGatedCluster(t, { count: 2, timeout: 60 });
+    const [source, emptied, gate] = [nodes[0]!, nodes[1]!, gates[0]!];
+    await Promise.all(nodes.map((node) => node.start({ extra })));
+    await untilReady(...nodes);
+    const value = () => randomBytes(15_000).toString("base64");
+    for (let part = 0; part < 10; part++) await putAll(source, pairs(`${part}/`, 30, value));
+    t.like(await ask(emptied, WAIT), { exitCode: 0 });
+    await emptied.end("SIGKILL");
+    await rm(emptied.options.folder!, { recursive: true });
+
+    // The second start finds a part of the data in the folder.
+    for (const bytes of [2_500_000, 100_000]) {
+      gate.hangAfter(bytes);
+      await emptied.start({ extra });
+      await waitFor("the fill to hang", async () => gate.isHanging && (await readinessOf(emptied)).includes("still copying"), { nodes });
+      t.true((await emptied.client.status()).keysHere! < 300);
+      t.is(await readinessOf(source), "ready");
+      t.like(await ask(source), { exitCode: 1 });
+      await emptied.end("SIGKILL");
+    }
+    gate.pass();
+    await emptied.start({ extra });
+    await untilReady(emptied);
+    await waitFor("the last page to be durable", async () => (await emptied.client.status()).keysHere === 300, { nodes });
+    t.false(existsSync(join(emptied.options.folder!, FILLING_FILE)));
+    t.like(await ask(source, WAIT), { exitCode: 0 });
+  });
+
+for (const [mode, flags] of Object.entries(MODES))
+  test.serial(`${mode}: nodes that start in order are each ready before the next one exists, also after a stop of all`, async (t) => {
+    const [home, ports] = [await temporaryFolder(t), await freePorts(2)];
+    const urls = ports.map((port) => `http://localhost:${port}`);
+    // A ring is founded only when all listed peers have answered.
+    const peersOf = (at: number) => (mode === "ring" ? urls.slice(0, at) : urls);
+    const nodes = ports.map((port, at) => new InProcessNode(t, port, { folder: join(home, `${at}`), peers: peersOf(at), timeout: 60 }));
+    for (const round of [1, 2]) {
+      for (const node of nodes) {
+        await untilReady(await node.start({ extra: flags }));
+        await putAll(node, pairs(`${round}/${node.port}/`, 20));
+      }
+      t.is(Object.keys(await sameData(nodes, 40 * round)).length, 40 * round);
+      await untilReady(...nodes);
+      for (const node of nodes) await node.end();
+    }
+  });
+
+test.serial("may-stop says no while changes are on one node only, although a peer has as many keys", async (t) => {
+  const { nodes, gates } = await createGatedCluster(t, { count: 2, timeout: 600, Node: InProcessNode });
+  const node = nodes[0]!;
+  await node.start();
+  t.like(await ask(node), { exitCode: 1, stdout: "no: no other node that is up has a copy of its data\n" });
+  await nodes[1]!.start();
+  await allUp(nodes);
+  await putAll(node, pairs("key", 3));
+  t.regex((await ask(node, WAIT)).stdout, /^yes\n$/m);
+
+  for (const gate of gates) gate.hang();
+  await node.client.store.delete("key0");
+  await putAll(node, pairs("other", 1));
+  const { exitCode, stdout } = await ask(node, "--wait=0");
+  t.is(exitCode, 1);
+  t.regex(stdout, /^no: (node2 has not confirmed yet that it holds all of this node's data|no other node that is up has .*)\n$/);
+  t.like(await send(node.url, "GET", "/v1/may-stop"), { status: 409, json: { title: "The node must not be stopped now" } });
+  for (const gate of gates) gate.pass();
+  t.is((await ask(node, "--wait")).exitCode, 0);
+  t.deepEqual([await nodes[1]!.client.get("key0"), await nodes[1]!.client.get("other0")], [undefined, 0]);
+
+  t.like(await ask(node, "--wait=soon"), { exitCode: 2, failure: '--wait must be a number of seconds, such as 60, not "soon"' });
+  await node.end("SIGTERM");
+  t.is((await ask(node)).exitCode, 3);
+});
+
+test.serial("may-stop says no while a partition has no other complete copy", async (t) => {
+  const { nodes } = await createGatedCluster(t, { count: 3, timeout: 60, memory: true, Node: InProcessNode });
+  await Promise.all(nodes.map((node) => node.start({ extra: MODES.ring })));
+  await untilReady(...nodes);
+  t.is((await ask(nodes[0]!, WAIT)).exitCode, 0);
+  await nodes[0]!.end("SIGTERM");
+  const refusal = /^no: no other node that is up has a complete copy of \d of its partitions\n$/;
+  await waitFor("the refusal", async () => refusal.test((await ask(nodes[1]!)).stdout), { nodes });
+});
