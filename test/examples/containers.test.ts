@@ -11,7 +11,7 @@ import { createClient } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { readText } from "./test-lesson.ts";
+import { readText, unlessStalled } from "./test-lesson.ts";
 
 const [COMPOSE, IMAGE, PAGE] = ["compose.yaml", "Containerfile", "README.md"].map((name) => readText(`examples/containers/${name}`)) as [
   string,
@@ -65,7 +65,7 @@ test("the page's commands start a ring of three, and a fourth node takes its sha
 
   for (const command of COMMANDS.slice(0, COMMANDS.indexOf(commandWith("docker compose up")))) await shell(command);
   await Promise.all([...SERVICES].flatMap(([name, block]) => (block.includes("profiles:") ? [] : up(name))));
-  t.regex(await shell(commandWith(" status ")), /n2[^]*n3|n3[^]*n2/);
+  t.regex(await waitFor("the status", () => shell(commandWith(" status ")).catch(unlessStalled)), /n2[^]*n3|n3[^]*n2/);
 
   const token = /\S{20,}/.exec(await shell("grep -v '^#' examples/containers/secrets/tokens"))![0];
   const [first, fourth] = [ports[0], ports[3]].map((port) => createClient({ node: `http://127.0.0.1:${port}`, token }));
@@ -81,8 +81,8 @@ test("the page's commands start a ring of three, and a fourth node takes its sha
   t.true(status.keysHere! < 400);
   const [, service = "", command = ""] = /exec (\S+) (.*)/.exec(commandWith(" exec "))!;
   const ring = await waitFor("the drops", async () => {
-    const text = await shell(command, environmentOf(service, ports, home));
-    return text.includes("nothing is moving") && text;
+    const text = await shell(command, environmentOf(service, ports, home)).catch(unlessStalled);
+    return text?.includes("nothing is moving") === true && text;
   });
   t.regex(ring, /^400 keys in 64 partitions, 3 copies of each/);
   t.is(ring.match(/ 48: /g)?.length, 4);

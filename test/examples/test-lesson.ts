@@ -100,3 +100,9 @@ export async function cloneFor(t: ExecutionContext, { compiles }: { readonly com
 export function readText(path: string): string {
   return readFileSync(fileURLToPath(new URL(path, root)), "utf8");
 }
+
+/** For polling a command that only reads. It gives up on a node after 10 s, and a busy machine can stall one for longer. */
+export function unlessStalled(error: unknown): undefined {
+  if (!/no response within/.test((error as { readonly stderr?: string }).stderr ?? "")) throw error;
+  return undefined;
+}

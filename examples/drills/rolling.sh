@@ -1,0 +1,16 @@
+#!/bin/sh
+# Restarts the nodes of a cluster one at a time, or replaces their disks.
+#
+#   sh rolling.sh COMMAND URL...
+#
+# COMMAND gets a node's URL as $1. It stops that node with SIGTERM, waits until the process has ended, and starts it again.
+# Set CONCORD_TOKEN_FILE, CONCORD_TLS_CA and CURL_CA_BUNDLE if the cluster has secrets.
+set -e
+command=$1
+shift
+for node in "$@"; do
+  ${CONCORD:-concord} may-stop --wait --node="$node" > /dev/null
+  sh -c "$command" sh "$node"
+  until curl --fail --silent --output /dev/null "$node/readyz"; do sleep 1; done
+  echo "$node is ready"
+done

@@ -1,0 +1,115 @@
+/** Runs examples/drills/rolling.sh in every mode while a client writes: first a restart of each node, then a replacement of each disk. */
+import { execFile } from "node:child_process";
+import { rm } from "node:fs/promises";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
+import test, { type ExecutionContext } from "ava";
+import { mayStop } from "../../cmd/commands/may-stop.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { MAIN, ROOT } from "../support/launch.ts";
+import { PATIENCE_MS } from "../support/patience.ts";
+import { freePorts, serveDuring } from "../support/ports.ts";
+import { contentOf, pairs, putAll } from "../support/process-clusters.ts";
+import { NodeProcess, plainEnvironment } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
+import { needTool } from "../torture/tools.ts";
+
+needTool("curl");
+needTool("etcd");
+
+interface Mode {
+  /** As few as the mode allows, so that one step too early loses data. */
+  readonly nodes: number;
+  readonly flags: (at: number, sparePort: number) => string[];
+}
+
+const MODES: Readonly<Record<string, Mode>> = {
+  unpartitioned: { nodes: 2, flags: () => [] },
+  "--primary": { nodes: 2, flags: () => ["--primary"] },
+  "a ring with zones": { nodes: 4, flags: (at) => ["--copies=2", "--partitions=8", `--zone=${"ab"[at % 2]}`] },
+  "--agree": { nodes: 3, flags: (_, port) => ["--agree", `--agree-listen=${port}`, "--merge=lock:=agreed"] },
+};
+
+const WRITE_EVERY_MS = 25;
+
+/** Writes through all nodes in turn, and deletes some keys again. `expected` gets each acknowledged change: a value, or undefined. */
+function startWriter(t: ExecutionContext, nodes: readonly NodeProcess[], expected: Map<string, unknown>): () => Promise<void> {
+  let isStopped = false;
+  const isAcknowledged = async (node: NodeProcess, method: string, key: string, body?: string): Promise<boolean> => {
+    const request = { method, headers: { "content-type": "application/json" }, ...(body !== undefined && { body }) };
+    const response = await fetch(`${node.url}/v1/kv/${key}`, request).catch(() => undefined);
+    await response?.arrayBuffer().catch(() => undefined);
+    return response?.ok === true;
+  };
+  const run = async (node: NodeProcess): Promise<void> => {
+    for (let count = 0; !isStopped; count++) {
+      const key = `${count % 2 === 0 ? "key" : "lock"}:${node.name}:${count}`;
+      if (await isAcknowledged(node, "PUT", key, String(count))) expected.set(key, count);
+      if (count % 5 === 0 && expected.delete(key) && (await isAcknowledged(node, "DELETE", key))) expected.set(key, undefined);
+      await sleep(WRITE_EVERY_MS * nodes.length);
+    }
+  };
+  const running = Promise.all(nodes.map(run));
+  t.teardown(() => void (isStopped = true));
+  return async () => {
+    isStopped = true;
+    await running;
+  };
+}
+
+for (const [name, mode] of Object.entries(MODES))
+  test.serial(`${name}: a rolling restart and a rolling replacement of all disks lose nothing`, async (t) => {
+    const [home, ports, spare] = [await temporaryFolder(t), await freePorts(mode.nodes), await freePorts(mode.nodes)];
+    const peers = ports.map((port) => `http://localhost:${port}`);
+    const nodes = ports.map((port, at) => new NodeProcess(t, port, { name: `n${at}`, folder: join(home, `n${at}`), peers, timeout: 60 }));
+    // etcd must have ended before its folder is removed.
+    t.teardown(async () => void (await Promise.all(nodes.map((node) => node.end("SIGTERM")))));
+    const launch = (node: NodeProcess) => node.launch({ extra: mode.flags(nodes.indexOf(node), spare[nodes.indexOf(node)]!) });
+    await Promise.all(nodes.map(launch));
+    const isServing = async (node: NodeProcess) => {
+      const status = await node.client.status().catch(() => undefined);
+      return status?.ready === true && status.agreement?.hasMajority !== false;
+    };
+    for (const node of nodes) await waitFor(`${node.name} to serve`, () => isServing(node), { nodes });
+
+    const earlier = pairs("earlier", 1_500);
+    await putAll(nodes[0]!, earlier);
+    const expected = new Map(earlier.map(({ key, value }) => [key, value]));
+    const stopWriter = startWriter(t, nodes, expected);
+    // Stands for the service manager.
+    const restart = async (path: string): Promise<void> => {
+      const [, drill, port] = /^\/(\w+)\?.*:(\d+)$/.exec(path)!;
+      const node = nodes[ports.indexOf(Number(port))]!;
+      await node.end("SIGTERM");
+      if (drill === "replace") await rm(node.options.folder!, { recursive: true });
+      await launch(node);
+    };
+    const manager = createServer((request, response) => void restart(request.url!).then(() => response.end()));
+    const managerUrl = `http://127.0.0.1:${await serveDuring(t, manager)}`;
+    const env = { ...plainEnvironment(), CONCORD: [process.execPath, ...MAIN].join(" "), no_proxy: "127.0.0.1" };
+    for (const drill of ["restart", "replace"]) {
+      const before = expected.size;
+      const words = ["examples/drills/rolling.sh", `curl -fsS "${managerUrl}/${drill}?$1"`, ...nodes.map(({ url }) => url)];
+      const { stdout } = await promisify(execFile)("sh", words, { cwd: ROOT, env, timeout: 2 * PATIENCE_MS });
+      t.is(stdout, nodes.map(({ url }) => `${url} is ready\n`).join(""));
+      await waitFor("acknowledged writes", () => expected.size > before, { nodes });
+    }
+    await stopWriter();
+
+    for (const node of nodes) {
+      const wrongKeys = async (): Promise<string[]> => {
+        const content = await contentOf(node);
+        return [...expected].flatMap(([key, value]) => (content[key] === value ? [] : key));
+      };
+      const isWhole = () => wrongKeys().then(({ length }) => length === 0, () => false);
+      await waitFor("every write", isWhole).catch(() => undefined);
+      t.deepEqual(await wrongKeys(), [], node.name);
+    }
+    if (name !== "--agree") return;
+    await nodes[0]!.end("SIGTERM");
+    const refusal = "no: etcd needs 2 of its 3 members, and would have 1 without this node\n";
+    await waitFor("the refusal", async () => (await runCommand(mayStop, [`--node=${nodes[1]!.url}`])).stdout === refusal, { nodes });
+  });
