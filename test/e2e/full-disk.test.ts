@@ -191,12 +191,18 @@ testWithSmallDisk("on a ring, a holder with a full disk is used last and counts 
   t.is((await full.client.status()).keysHere, 0);
   await waitFor("one hash", async () => (await full.client.hash()) === (await other.client.hash()));
   const lagging = (await ringReport(other)).partitions.flatMap(({ copies }) => copies.filter(({ isLagging }) => isLagging));
-  t.deepEqual(lagging, here.map(() => ({ node: "n1", state: "ready", isHolder: true, isLagging: true })));
+  t.deepEqual(
+    lagging,
+    here.map(() => ({ node: "n1", state: "ready", isHolder: true, isLagging: true })),
+  );
 
   await rm(otherFile);
   await waitFor("no short partition", async () => isRingSettled(await statuses()), { nodes });
   const { partitions } = await ringReport(other);
-  t.is((await full.client.status()).keysHere, here.reduce((sum, at) => sum + partitions[at]!.keys!, 0));
+  t.is(
+    (await full.client.status()).keysHere,
+    here.reduce((sum, at) => sum + partitions[at]!.keys!, 0),
+  );
 });
 
 testWithSmallDisk("a write that only a full node can store fails with that node's name", async (t) => {

@@ -104,7 +104,11 @@ for (const [name, mode] of Object.entries(MODES))
         const content = await contentOf(node);
         return [...expected].flatMap(([key, value]) => (content[key] === value ? [] : key));
       };
-      const isWhole = () => wrongKeys().then(({ length }) => length === 0, () => false);
+      const isWhole = () =>
+        wrongKeys().then(
+          ({ length }) => length === 0,
+          () => false,
+        );
       await waitFor("every write", isWhole).catch(() => undefined);
       t.deepEqual(await wrongKeys(), [], node.name);
     }

@@ -19,7 +19,9 @@ export interface LagDeps {
 }
 
 /** `asked`: the holders from which a repair has been requested, and `done` those from which it has ended. */
-type State = { readonly kind: "current" | "full" } | { readonly kind: "repairing"; readonly asked: Set<string>; readonly done: Set<string> };
+type State =
+  | { readonly kind: "current" | "full" }
+  | { readonly kind: "repairing"; readonly asked: Set<string>; readonly done: Set<string> };
 
 const FULL =
   "This node's disk is full, so it misses writes, and clients are served by the other holders of its partitions. " +

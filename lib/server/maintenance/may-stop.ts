@@ -60,7 +60,10 @@ export function createMayStop({ node, clock, parts }: MayStopDeps): () => Promis
     const untilMs = performance.now() + RESPONSE_WAIT_MS;
     while (missing().length > 0 && performance.now() < untilMs) await pause(POLL_MS);
     if (missing().length === 0) unfinishedMs = -Infinity;
-    return [...obstacles(), ...missing().map(({ name, address }) => `${name || address} has not confirmed yet that it holds all of this node's data`)];
+    return [
+      ...obstacles(),
+      ...missing().map(({ name, address }) => `${name || address} has not confirmed yet that it holds all of this node's data`),
+    ];
   };
 }
 

@@ -51,7 +51,15 @@ export class Census {
       const isPending = state === "ready" && !stores.isServing(partition);
       return { partition, state: isPending ? "filling" : state, root: root?.toHash() ?? NO_ROOT, count, keys, siblingCount };
     });
-    return { id: replica.self.id, name, address, partitions: stores.partitions, copies, lacksSpace: ring.pace.lacksSpace, isLagging: lag.isLagging() };
+    return {
+      id: replica.self.id,
+      name,
+      address,
+      partitions: stores.partitions,
+      copies,
+      lacksSpace: ring.pace.lacksSpace,
+      isLagging: lag.isLagging(),
+    };
   }
 
   /** This node, then all members. Resolves once all have answered, `isEnough` holds, or the deadline has passed. */
@@ -98,7 +106,14 @@ export class Census {
 }
 
 function nodeOf({ id, name, currentAddress: address }: ClusterMember, body: CopiesBody | undefined): NodeCopies {
-  return { id, name: name === "" ? address : name, address, copies: body?.copies, lacksSpace: body?.lacksSpace, isLagging: body?.isLagging === true };
+  return {
+    id,
+    name: name === "" ? address : name,
+    address,
+    copies: body?.copies,
+    lacksSpace: body?.lacksSpace,
+    isLagging: body?.isLagging === true,
+  };
 }
 
 /** Sends a request to a member. Rejects with the member's own explanation. */

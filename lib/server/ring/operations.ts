@@ -88,7 +88,8 @@ export class RingOperations implements RingAdmin, NodePart {
   /** The hash of all data in the cluster. */
   async hash(): Promise<string> {
     const totalsOf = (nodes: readonly NodeCopies[]) => clusterTotals(nodes, this.#deps.stores.partitions);
-    const isEnough = (answered: readonly NodeCopies[]) => totalsOf(answered.filter(({ isLagging }) => isLagging !== true)).missing.length === 0;
+    const isEnough = (answered: readonly NodeCopies[]) =>
+      totalsOf(answered.filter(({ isLagging }) => isLagging !== true)).missing.length === 0;
     const nodes = await this.#census.take(isEnough);
     const { hash, missing } = totalsOf(nodes);
     if (missing.length > 0) throw this.#unavailable(missing, nodes);
@@ -180,8 +181,10 @@ export class RingOperations implements RingAdmin, NodePart {
 
   whyNeeded(): string[] {
     const { all } = this.#view();
-    const isHeldHere = (copies: readonly CopyView[]) => copies.some(({ isSelf, state }) => isSelf && state !== undefined && state !== "dropping");
-    const isServedElsewhere = (copies: readonly CopyView[]) => copies.some(({ isSelf, isUp, state }) => !isSelf && isUp && state === "ready");
+    const isHeldHere = (copies: readonly CopyView[]) =>
+      copies.some(({ isSelf, state }) => isSelf && state !== undefined && state !== "dropping");
+    const isServedElsewhere = (copies: readonly CopyView[]) =>
+      copies.some(({ isSelf, isUp, state }) => !isSelf && isUp && state === "ready");
     const sole = all.filter(({ copies }) => isHeldHere(copies) && !isServedElsewhere(copies));
     const holders = all.flatMap(({ copies }) => copies).filter(({ isSelf, isUp, isAssigned }) => !isSelf && isUp && isAssigned);
     const filling = new Set(holders.filter(({ state }) => state !== "ready").map(({ name }) => name));

@@ -1,0 +1,122 @@
+/** Checks examples/kubernetes against the Kubernetes schema, and runs its pods, probes, hook and commands as processes. */
+import { execFile, spawn, type ChildProcess } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync, mkdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import test from "ava";
+import { StatefulSet, type IStatefulSet } from "kubernetes-models/apps/v1/StatefulSet";
+import { PodDisruptionBudget } from "kubernetes-models/policy/v1/PodDisruptionBudget";
+import type { IProbe } from "kubernetes-models/v1/Probe";
+import { Service } from "kubernetes-models/v1/Service";
+import { parseAllDocuments } from "yaml";
+import { readClientToken } from "../../lib/net/auth/tokens.ts";
+import { MAIN, ROOT } from "../support/launch.ts";
+import { createClient } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
+import { pairs } from "../support/process-clusters.ts";
+import { plainEnvironment } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
+import { readText, unlessStalled } from "./test-lesson.ts";
+
+const MODELS = { Service, PodDisruptionBudget, StatefulSet };
+const OBJECTS = parseAllDocuments(readText("examples/kubernetes/concord.yaml")).map((one) => one.toJS() as { kind: keyof typeof MODELS });
+const SET = (OBJECTS.find(({ kind }) => kind === "StatefulSet") as IStatefulSet).spec!;
+const CONTAINER = SET.template.spec!.containers[0]!;
+const PODS = Array.from({ length: SET.replicas! }, (_, at) => `concord-${at}`);
+const COMMANDS = readText("examples/kubernetes/README.md").match(/^(concord|kubectl) .*/gm)!;
+
+test("the objects match the Kubernetes schema", (t) => {
+  t.is(OBJECTS.length, 4);
+  for (const object of OBJECTS) t.notThrows(() => new MODELS[object.kind](object as never).validate(), object.kind);
+  t.throws(() => new StatefulSet({ spec: { ...SET, replicas: "3" as never } }).validate(), { message: /replicas/ });
+});
+
+/** The variables of the image and the container, with loopback ports and folders in place of the pod's network and mounts. */
+function environmentOf(pod: string, ports: readonly number[], home: string): NodeJS.ProcessEnv {
+  const portOf = (name: string): string => String(ports[PODS.indexOf(name)]);
+  const ofImage = [...readText("examples/containers/Containerfile").matchAll(/(CONCORD_\w+)=(\S+)/g)].map(([, name, value]) => [
+    name!,
+    value!,
+  ]);
+  const ofPod = CONTAINER.env!.map(({ name, value = pod }) => [name, value.replace("$(CONCORD_ID)", pod)]);
+  const local = (value: string): string =>
+    value
+      .replace(new RegExp(`^${CONTAINER.ports![0]!.containerPort}$`), portOf(pod))
+      .replace("0.0.0.0", "127.0.0.1")
+      .replace(new RegExp(`//([\\w-]+)\\.${SET.serviceName}:8001`, "g"), (_, name: string) => `//127.0.0.1:${portOf(name)}`)
+      .replace(/^\/data$/, join(home, `data-${pod}`))
+      .replace(/^\/secrets\//, join(home, "secrets/"));
+  const variables = Object.fromEntries([...ofImage, ...ofPod].map(([name, value]) => [name!, local(value!)]));
+  return { ...plainEnvironment(), ...variables, CONCORD_NODE: `http://127.0.0.1:${portOf(pod)}` };
+}
+
+test("the page's commands start the ring, restart it and replace a disk, and no key is lost", async (t) => {
+  const [home, ports] = [await temporaryFolder(t), await freePorts(PODS.length)];
+  const running = new Map<string, { readonly child: ChildProcess; readonly ended: Promise<unknown> }>();
+  t.teardown(async () => void (await Promise.all(Array.from(running.values(), ({ child, ended }) => (child.kill("SIGKILL"), ended)))));
+  const run = async ([program, ...words]: readonly string[], env: NodeJS.ProcessEnv): Promise<string> => {
+    t.is(program, "concord");
+    const inHome = words.map((word) => (/^(cluster\.key|tokens)$/.test(word) ? join(home, word) : word));
+    return (await promisify(execFile)(process.execPath, [...MAIN, ...inHome], { cwd: ROOT, env })).stdout;
+  };
+  const start = (pod: string): void => {
+    const env = environmentOf(pod, ports, home);
+    const child = spawn(process.execPath, [...MAIN, ...CONTAINER.args!], { cwd: ROOT, env, stdio: "ignore" });
+    running.set(pod, { child, ended: once(child, "close") });
+  };
+  const stop = async (pod: string): Promise<void> => {
+    t.is(await run(CONTAINER.lifecycle!.preStop!.exec!.command!, environmentOf(pod, ports, home)), "yes\n");
+    running.get(pod)!.child.kill("SIGTERM");
+    await running.get(pod)!.ended;
+  };
+  const passes = async (pod: string, { httpGet }: IProbe): Promise<boolean> =>
+    (await fetch(`http://127.0.0.1:${ports[PODS.indexOf(pod)]}${httpGet!.path}`).catch(() => undefined))?.ok === true;
+  const untilReady = async (): Promise<void> => {
+    for (const pod of PODS) {
+      await waitFor(`${pod} to be ready`, () => passes(pod, CONTAINER.readinessProbe!));
+      t.true(await passes(pod, CONTAINER.livenessProbe!));
+    }
+  };
+  const clientOf = (at: number) => {
+    const client = createClient({ node: `http://127.0.0.1:${ports[at]}`, token: readClientToken(join(home, "tokens")) });
+    t.teardown(() => client.close());
+    return client;
+  };
+  const kubectl: Readonly<Record<string, (words: string[]) => Promise<void>>> = {
+    async create(words) {
+      mkdirSync(join(home, "secrets"));
+      const files = words.flatMap((word) => /^--from-file=(.*)/.exec(word)?.[1] ?? []);
+      for (const file of files) copyFileSync(join(home, file), join(home, "secrets", file));
+    },
+    async apply() {
+      PODS.forEach(start);
+      await untilReady();
+      await clientOf(0).request("POST", "/store", JSON.stringify(pairs("key", 200)));
+    },
+    async rollout([action]) {
+      for (const pod of action === "restart" ? PODS.toReversed() : []) {
+        await stop(pod);
+        start(pod);
+        await untilReady();
+      }
+      await untilReady();
+    },
+    async exec([pod, , ...words]) {
+      await waitFor(words.join(" "), () => run(words, environmentOf(pod!, ports, home)).catch(unlessStalled));
+    },
+    async delete([claim, name]) {
+      const pod = name!.replace("pod/", "");
+      await stop(pod);
+      rmSync(join(home, claim!.replace("persistentvolumeclaim/", "")), { recursive: true });
+      start(pod);
+    },
+  };
+
+  for (const command of COMMANDS) {
+    const [program, verb, ...words] = command.split(" ");
+    await (program === "kubectl" ? kubectl[verb!]!(words) : run(command.split(" "), plainEnvironment()));
+  }
+  for (const at of PODS.keys()) t.like(await clientOf(at).status(), { keysHere: 200, partitions: { nodes: 3 } });
+});
