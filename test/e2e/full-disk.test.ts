@@ -217,7 +217,10 @@ testWithSmallDisk("a write that only a full node can store fails with that node'
   await takeFreeSpace();
   await waitFor("a short partition", async () => (await other.client.status()).partitions!.short.length === 1);
   const answers = await Promise.all(["a", "b", "c", "d"].map((key) => send(other.url, "PUT", `/v1/kv/${key}`, { body: "1" })));
-  t.deepEqual(new Set(answers.map(({ status }) => status)), new Set([200, 507]), answers.map(({ text }) => text).join("\n"));
+  t.deepEqual(
+    answers.map(({ status }) => status).sort((a, b) => a - b),
+    [200, 200, 507, 507],
+  );
   t.regex(answers.find(({ status }) => status === 507)!.json.detail, /^the disk of n1 has no space/);
 });
 

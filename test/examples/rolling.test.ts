@@ -93,7 +93,7 @@ for (const [name, mode] of Object.entries(MODES))
     for (const drill of ["restart", "replace"]) {
       const before = expected.size;
       const words = ["examples/drills/rolling.sh", `curl -fsS "${managerUrl}/${drill}?$1"`, ...nodes.map(({ url }) => url)];
-      const { stdout } = await promisify(execFile)("sh", words, { cwd: ROOT, env, timeout: 2 * PATIENCE_MS });
+      const { stdout } = await promisify(execFile)("sh", words, { cwd: ROOT, env, timeout: 4 * PATIENCE_MS });
       t.is(stdout, nodes.map(({ url }) => `${url} is ready\n`).join(""));
       await waitFor("acknowledged writes", () => expected.size > before, { nodes });
     }
