@@ -17,7 +17,7 @@ const TIME_MS = 4_000;
 
 const responseSchema = v.object({
   count: v.number(),
-  db: v.pipe(v.union([v.number(), v.literal("all")]), v.description("The database that was counted.")),
+  db: v.optional(v.pipe(v.union([v.number(), v.literal("all")]), v.description("The database, if the request names one. Otherwise it is 0."))),
   databases: v.optional(v.pipe(v.record(v.string(), v.number()), v.description("With db=all: the count of each database that has keys."))),
   unavailable: schemas.unavailable,
   more: v.optional(v.pipe(v.literal(true), v.description(`The count is incomplete: counting stopped after ${TIME_MS / 1_000} seconds.`))),
@@ -42,7 +42,9 @@ export function createCount({ keyspace, stopping }: OperationDeps): Operation {
       const count = totals.reduce((sum, total) => sum + total.count, 0);
       const counts = totals.flatMap((total, database) => (total.count === 0 ? [] : [[database, total.count] as const]));
       const more = totals.every(({ isComplete }) => isComplete) ? undefined : true;
-      return json(c, { count, more, db, databases: db === "all" ? Object.fromEntries(counts) : undefined, unavailable });
+      // Scripts pick the digits out of a response to a request without `db`, so that has no second number.
+      const counted = c.get("query").has("db") ? db : undefined;
+      return json(c, { count, more, db: counted, databases: db === "all" ? Object.fromEntries(counts) : undefined, unavailable });
     },
   });
 }

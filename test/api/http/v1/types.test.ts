@@ -201,6 +201,7 @@ test.serial("each database has its own keys, folders, locks, counts and conflict
   });
   t.is((await send(url, "GET", `/v1/kv?db=4&match=[ac]*&cursor=${first.cursor}`)).status, 400);
   t.deepEqual((await send(url, "GET", "/v1/count?db=all&prefix=b")).json, { count: 2, db: "all", databases: { 0: 1, 3: 1 } });
+  t.is((await send(url, "GET", "/v1/count")).text.trim(), '{"count":1}');
   const locks = [await three.lock("job", { waitMs: 0 }), await zero.lock("job", { waitMs: 0 })];
   await t.throwsAsync(three.lock("job", { waitMs: 0 }), { message: /the lock "job" is held/ });
   for (const lock of locks) t.true(await lock.release());
