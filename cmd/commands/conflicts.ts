@@ -103,9 +103,9 @@ interface Choice {
 /** Sorted newest first. */
 type Siblings = readonly Sibling<TextOrBytes>[];
 
-async function choose(siblings: Siblings, { value, take, latest }: Choice, terminal: Terminal): Promise<TextOrBytes> {
+async function choose(siblings: Siblings, { value, take, latest }: Choice, terminal: Terminal): Promise<TextOrBytes | Siblings[number]> {
   if (value !== undefined) return isJson(value) ? value : JSON.stringify(value);
-  if (latest) return siblings[0]!.value;
+  if (latest) return siblings[0]!;
   if (take !== undefined) return findByDot(siblings, take);
   if (terminal.stdin.isTTY !== true || terminal.stdout.isTTY !== true) {
     throw usageFailure("choose the value to keep with --latest, --take=DOT or --value=VALUE");
@@ -116,16 +116,16 @@ async function choose(siblings: Siblings, { value, take, latest }: Choice, termi
     const answer = await prompt.question(`Which value do you want to keep (1 to ${siblings.length})? `);
     const chosen = siblings[Number(answer.trim()) - 1];
     if (chosen === undefined) throw usageFailure(`${JSON.stringify(answer)} is not one of the choices; nothing was written`);
-    return chosen.value;
+    return chosen;
   } finally {
     prompt.close();
   }
 }
 
-function findByDot(siblings: Siblings, take: string): TextOrBytes {
+function findByDot(siblings: Siblings, take: string): Siblings[number] {
   const found = siblings.filter(({ dot }) => dot.startsWith(take));
   const [only] = found;
-  if (only !== undefined && found.length === 1) return only.value;
+  if (only !== undefined && found.length === 1) return only;
   const dots = siblings.map(({ dot, writtenAt }) => `${dot} from ${writtenAt}`).join(", ");
   throw usageFailure(`--take=${take} matches ${found.length === 0 ? "none" : "several"} of the values; the dots are ${dots}`);
 }

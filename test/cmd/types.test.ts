@@ -6,14 +6,18 @@ import { increment } from "../../cmd/commands/increment.ts";
 import { del, get, ls, put } from "../../cmd/commands/keys/kv.ts";
 import { why } from "../../cmd/commands/why.ts";
 import { inDatabase } from "../../lib/core/data/reserved-keys.ts";
-import { startTestNode } from "../support/nodes.ts";
+import type { ServeOptions } from "../../lib/server/serve.ts";
+import { startLossyProxy } from "../agree/keys/support.ts";
+import { startTestNode, until } from "../support/nodes.ts";
+import { connect } from "../support/patience.ts";
+import { freePorts } from "../support/ports.ts";
 import { runCommand } from "./terminal.ts";
 
 const COMMANDS: Readonly<Record<string, Command>> = { put, get, del, ls, why, increment, conflicts, resolve };
 
 /** `run` returns the output, or the exit code and the message. */
-async function start(t: ExecutionContext) {
-  const node = await startTestNode(t);
+async function start(t: ExecutionContext, options: Partial<ServeOptions> = {}) {
+  const node = await startTestNode(t, options);
   const run = async (line: string, stdin?: string): Promise<string> => {
     const [name, ...words] = line.split(" ");
     const { exitCode, stdout, failure } = await runCommand(COMMANDS[name!]!, [...words, `--node=${node.url}`], { stdin });
@@ -79,4 +83,25 @@ test("--database selects the keys, and conflicts lists every database", async (t
   t.regex(await run("why seat --database=3"), /^seat {2}2\n/);
   t.is(await run("resolve seat --database=3 --latest"), "OK\n");
   t.is(await run("conflicts --database=3"), "");
+});
+
+test("resolve keeps the chosen type, also of a set and a list with the same JSON", async (t) => {
+  const ports = await freePorts(2);
+  const proxies = await Promise.all(ports.map((port) => startLossyProxy(t, `http://127.0.0.1:${port}`)));
+  const peers = proxies.map(({ url }) => url);
+  const startAt = (at: number) => start(t, { port: ports[at]!, address: peers[at]!, peers });
+  const [a, b] = await Promise.all([startAt(0), startAt(1)]);
+  await until("they have met", () => [a, b].every(({ node }) => node.kv.status().peers.some(({ inSync }) => inSync)), [a.node, b.node]);
+  for (const proxy of proxies) proxy.cut();
+  for (const key of ["set", "list"]) {
+    await a.run(`put ${key} x --type=set --add --database=3`);
+    await b.run(`put ${key} x --type=list --add --database=3`);
+  }
+  for (const proxy of proxies) proxy.heal();
+  await until("both conflicts", async () => (await a.run("conflicts")).split("2 values").length === 3, [a.node, b.node]);
+  for (const key of ["set", "list"]) {
+    const { dot } = (await connect({ nodes: [a.node.url], database: 3 }).siblings(key)).find(({ type }) => type === key)!;
+    t.is(await a.run(`resolve ${key} --take=${dot} --database=3`), "OK\n");
+  }
+  t.deepEqual([await a.run("ls --types --values --database=3"), await a.run("conflicts")], ['list\tlist\t["x"]\nset\tset\t["x"]\n', ""]);
 });

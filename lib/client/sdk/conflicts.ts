@@ -71,14 +71,18 @@ export function createConflictCalls(
       const found = await readAll(key, options.signal);
       if (found === undefined) return undefined;
       const { token, siblings } = found;
-      const chosen = await choose(
+      const choice = await choose(
         siblings.map(({ value }) => value),
         siblings,
       );
-      const contentType = siblings.find(({ value }) => value === chosen)?.contentType;
+      const named = siblings.find((sibling) => sibling === choice);
+      const chosen = named === undefined ? choice : named.value;
+      const contentType = (named ?? siblings.find(({ value }) => value === chosen))?.contentType;
+      // A node takes JSON that equals a hidden collection as the choice of that one. A set and a list can have the same JSON.
+      const type = named === siblings[0] && (named?.type === "set" || named?.type === "hash") ? named.type : undefined;
       const longest = Math.max(...siblings.map(({ expiresInMs }) => expiresInMs ?? Infinity));
       const ttlMs = options.ttlMs ?? timeLeft(longest === Infinity ? undefined : longest, requestedMs);
-      return store.put(key, chosen, { ...(contentType === undefined ? {} : { contentType }), ...options, token, ttlMs });
+      return store.put(key, chosen, { ...(contentType === undefined ? {} : { contentType }), type, ...options, token, ttlMs });
     },
   };
 }

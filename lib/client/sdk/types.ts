@@ -472,11 +472,12 @@ export interface ConflictCalls<S> {
    * meantime remain as siblings.
    *
    * By default the result expires when the longest-lived value would have. If `choose` returns one of the values, its content type is kept.
+   * It can also return one of the siblings, which tells apart collections of two types that have the same JSON.
    * If there is no conflict, returns undefined without calling `choose`.
    */
   resolve<const K extends Key<S>>(
     key: K,
-    choose: (values: readonly S[K][], siblings: readonly Sibling<S[K]>[]) => S[K] | Promise<S[K]>,
+    choose: (values: readonly S[K][], siblings: readonly Sibling<S[K]>[]) => S[K] | Sibling<S[K]> | Promise<S[K] | Sibling<S[K]>>,
     options?: Omit<PutOptions, "token" | "ifAbsent" | "ifMatch">,
   ): Promise<Receipt | undefined>;
 }

@@ -17,7 +17,9 @@ const TIME_MS = 4_000;
 
 const responseSchema = v.object({
   count: v.number(),
-  db: v.optional(v.pipe(v.union([v.number(), v.literal("all")]), v.description("The database, if the request names one. Otherwise it is 0."))),
+  db: v.optional(
+    v.pipe(v.union([v.number(), v.literal("all")]), v.description("The database, if the request names one. Otherwise it is 0.")),
+  ),
   databases: v.optional(v.pipe(v.record(v.string(), v.number()), v.description("With db=all: the count of each database that has keys."))),
   unavailable: schemas.unavailable,
   more: v.optional(v.pipe(v.literal(true), v.description(`The count is incomplete: counting stopped after ${TIME_MS / 1_000} seconds.`))),
