@@ -26,7 +26,7 @@ type WithNode = <T>(address: string, use: (client: Client) => Promise<T>) => Pro
 export async function viewOf(client: Client, withNode: WithNode): Promise<ClusterView> {
   const getJson = async (path: string, from = client): Promise<unknown> => JSON.parse((await from.request("GET", path)).text);
   const why = (key: string, from = client) => getJson(`/v1/why/${encodeURIComponent(key)}`, from) as Promise<Why>;
-  const { nowMs, nodes } = (await getJson("/v1/cluster")) as Cluster;
+  const { nowMs, nodes } = (await getJson("/v1/cluster?history=true")) as Cluster;
   return {
     nodes,
     why,
@@ -64,4 +64,11 @@ export function together({ nodes }: ClusterView, atLeast: number): Missing {
 export function startedSince(view: ClusterView, { writes, gone }: Why): ClusterNode[] {
   const writtenMs = Math.max(...[...writes, ...gone].map(({ time }) => (time === undefined ? -Infinity : Date.parse(time))));
   return view.nodes.filter((node) => (view.startedMs(node) ?? -Infinity) > writtenMs);
+}
+
+/** The nodes that a peer saw as down at this time. A peer that has restarted since then no longer knows. */
+export function downAt({ nodes }: ClusterView, timeMs: number): ClusterNode[] {
+  const peers = nodes.flatMap(({ status }) => status?.history?.peers ?? []);
+  const down = peers.filter(({ spans }) => spans.findLast(({ fromMs }) => fromMs <= timeMs)?.is === "away");
+  return nodes.filter((node) => down.some(({ name }) => name === node.name));
 }

@@ -5,7 +5,7 @@
 import { nameOf } from "../../../lib/web/status.ts";
 import { listed } from "../../../lib/web/format.ts";
 import type { Why } from "../why.ts";
-import { differing, startedSince, together, type ClusterView, type Missing } from "./cluster-view.ts";
+import { differing, downAt, startedSince, together, type ClusterView, type Missing } from "./cluster-view.ts";
 
 export interface Exercise {
   /** A statement that is true once the exercise is solved. */
@@ -222,7 +222,10 @@ export const AGREED_KEYS: readonly Exercise[] = [
       const name = await view.why("name:sun");
       if (!isAgreed(name)) return notAgreed(name);
       if (name.writes.length === 0) return "nobody has name:sun yet";
-      return startedSince(view, name).length === 0 ? "no node has started since name:sun was written" : undefined;
+      const down = downAt(view, Date.parse(name.writes[0]!.time));
+      if (down.length === 0) return "no node was down when name:sun was written: stop one, wait until the others notice, and write it again";
+      const isBack = startedSince(view, name).some((node) => down.includes(node));
+      return isBack ? undefined : `${listed(down.map(nameOf))} has not started since name:sun was written`;
     },
   },
 ];

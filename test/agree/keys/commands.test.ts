@@ -160,10 +160,15 @@ test.serial("the MQTT bridge neither publishes nor accepts agreed keys", async (
 });
 
 test.serial("lesson 12 rejects a lock that was not renewed, and a name that was taken with all nodes up", async (t) => {
-  const [node] = await startTwo(t);
+  const options = fresh();
+  const node = await startTestNode(t, options);
+  await untilActive(t, node);
   for (const path of ["locks/lock:report?holder=ada&ttl=600", "kv/name:sun"]) await fetch(`${node.url}/v1/${path}`, { method: "PUT" });
-  const { stdout } = await runCommand(lesson, ["12", "--check", `--node=${node.url}`]);
-  t.regex(stdout, /ada has not renewed lock:report[^]*no node has started since name:sun/);
+  // A start after the write is no outage during the write.
+  const later = await startTestNode(t, options);
+  await untilActive(t, later);
+  const { stdout } = await runCommand(lesson, ["12", "--check", `--node=${later.url}`]);
+  t.regex(stdout, /ada has not renewed lock:report[^]*no node was down when name:sun was written/);
 });
 
 test.serial("the hint of concord up leaves the manual's lock free, and a waiter learns what holds a lock", async (t) => {
