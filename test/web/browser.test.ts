@@ -70,11 +70,11 @@ test.serial("a key can be edited, incremented, expired and deleted, by buttons a
   t.regex(await page.getByLabel("Expires after").inputValue(), /^(?:5000|49\d\d)$/, "editing keeps the remaining time to live");
 
   await page.getByRole("treeitem", { name: "visits" }).click();
-  await button(page, "Add one").click();
+  await button(page, "+1").click();
   await page.locator("pre", { hasText: /^42$/ }).waitFor();
-  await button(page, "Subtract one").click();
+  await button(page, "−1").click();
   await page.locator("pre", { hasText: /^41$/ }).waitFor();
-  await button(page, "Add one").click();
+  await button(page, "+1").click();
   await page.locator("pre", { hasText: /^42$/ }).waitFor();
   await button(page, "Edit").click();
   await button(page, "Cancel").click();
@@ -381,7 +381,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   };
   await shows("Same picture, same data: the nodes agree.");
   await reachByKeyboard(t, page, [
-    ...["Stop node1", "Pause node2", "Wipe disk", "Cut the link between node1 and node2", "Key", "Value", "At", "Write", "Delete", "Quiz"],
+    ...["Stop node1", "Pause node2", "Wipe disk", "Cut 1–2", "Key", "Value", "At", "Write", "Delete", "Quiz"],
   ]);
   // Two writes in quick succession are shown as separate steps.
   await page.evaluate(RECORD_SENTENCES);
@@ -399,7 +399,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await card("node2").getByText("<b>1</b>").waitFor();
   t.deepEqual(await findVisualFaults(page), []);
 
-  await button(page, "Cut the link between node1 and node2").click();
+  await button(page, "Cut 1–2").click();
   await advanceTo("is cut");
   await put("7", "node1");
   await advanceTo("node1 writes apple = 7.");
@@ -410,7 +410,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await advanceTo("node2 writes apple = 8.");
   const apart = await words();
   t.not(apart[0], apart[1]);
-  await button(page, "Join the link between node1 and node2").click();
+  await button(page, "Join 1–2").click();
   await page.getByText("apple is 7 at node1 and 8 at node2. What happens when they reconnect?").waitFor();
   await button(page, "One value wins, and the other is lost").click();
   await button(page, "✕ One value wins, and the other is lost").waitFor();
@@ -463,7 +463,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
 
   await button(page, "Pause node2").click();
   await advanceTo("node2 is paused");
-  await button(page, "Start node2").click();
+  await button(page, "Resume node2").click();
   await advanceTo("node2 is up.");
   await card("node2").getByRole("button", { name: "Wipe disk" }).click();
   await card("node2").getByRole("button", { name: "Really?" }).click();

@@ -9,16 +9,18 @@ import { openPage } from "../support/browser.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 
-export const [PROJECTOR, PHONE] = [
+export const [PROJECTOR, PHONE, SMALL, LAPTOP] = [
   { width: 1280, height: 720 },
   { width: 390, height: 844 },
+  { width: 1024, height: 768 },
+  { width: 1440, height: 900 },
 ];
 
 /** Cuts are only recorded here. browser.test.ts cuts the links of real processes. One node can be added. */
 export async function openStage(
   t: ExecutionContext,
   count: number,
-  options: Partial<ServeOptions> = {},
+  options: Partial<ServeOptions> | ((plan: NodePlan) => Partial<ServeOptions>) = {},
   whenReady?: (nodes: readonly TestNode[]) => Promise<void>,
 ) {
   const ports = (await freePorts(count + 1)).toSorted((a, b) => a - b);
@@ -27,7 +29,8 @@ export async function openStage(
   });
   const first = plans.slice(0, count);
   const peers = first.map(({ url }) => url);
-  const startNode = ({ port, name }: NodePlan) => startTestNode(t, { port, peers, name, timeoutMs: 60_000, ...options });
+  const optionsOf = typeof options === "function" ? options : () => options;
+  const startNode = (plan: NodePlan) => startTestNode(t, { port: plan.port, peers, name: plan.name, timeoutMs: 60_000, ...optionsOf(plan) });
   const nodes = await Promise.all(first.map(startNode));
   const cuts = new Map<string, readonly number[]>();
   const ends = new Map<string, () => void>();

@@ -1,7 +1,10 @@
 /** The See view on a projector and on a phone, in a real browser and with nodes in this process. */
+import { join } from "node:path";
 import test from "ava";
+import { temporaryFolder } from "../support/teardown.ts";
 import { findCovered } from "./covered.ts";
-import { button, openStage, PHONE, showLatest } from "./open-stage.ts";
+import { button, LAPTOP, openStage, PHONE, showLatest, SMALL } from "./open-stage.ts";
+import { findMislabelled } from "./visual-faults.ts";
 
 /** Stops the messages' animation at a fraction of its duration, and returns their positions. */
 const freezeAt = (share: number): string => `[...document.querySelectorAll(".message.data")].map((message) => {
@@ -49,6 +52,39 @@ for (const count of [3, 5, 7]) {
   });
 }
 
+/** The values of conflicts that an ellipsis shortens. */
+const SHORTENED = `[...document.querySelectorAll(".conflict .text")].filter((text) => text.scrollWidth > text.clientWidth).length`;
+
+for (const count of [3, 5]) {
+  test.serial(`with ${count} nodes on disk, a small window shows both values of a conflict, and the nodes in the Run view`, async (t) => {
+    const folder = await temporaryFolder(t);
+    const { page, faults, nodes } = await openStage(t, count, ({ name }) => ({ folder: join(folder, name) }));
+    const { kv } = nodes[0]!;
+    await kv.write(["nick:star", "a", "b", "c", "d", "e", "f", "g", "h"].map((key) => ({ key, value: Buffer.from("1") })));
+    const { token } = kv.get("nick:star")!;
+    for (const text of ['"ada"', '"ben"']) await kv.write([{ key: "nick:star", value: Buffer.from(text), token }]);
+    await showLatest(page, ".node .conflict .text", 2 * count, nodes);
+    for (const size of [SMALL, LAPTOP]) {
+      await page.setViewportSize(size);
+      t.deepEqual(await findCovered(page, true), []);
+      t.is(await page.evaluate<number>(SHORTENED), 0);
+    }
+    t.true((await page.locator(".node").first().locator("li p").count()) > 3, "a card uses the height that the window has");
+
+    await kv.write([{ key: "nick:star", value: undefined }]);
+    await page.getByRole("link", { name: "Run" }).click();
+    await page.locator(".disk").nth(count - 1).waitFor();
+    for (const size of [SMALL, LAPTOP]) {
+      await page.setViewportSize(size);
+      const { y, height } = (await page.getByRole("region", { name: "Nodes" }).getByRole("table").boundingBox())!;
+      // Findings depend on this machine's disk, so their height does not count.
+      const findings = (await page.locator(".findings").boundingBox())!;
+      t.true(y + height - findings.height < size.height);
+    }
+    t.deepEqual(faults, []);
+  });
+}
+
 test.serial("a write travels far, and covers nothing on its way", async (t) => {
   const { page, faults } = await openStage(t, 3);
   await button(page, "Write").click();
@@ -73,12 +109,13 @@ test.serial("a write travels far, and covers nothing on its way", async (t) => {
 test.serial("links that have no button of their own are cut by a click or from a list", async (t) => {
   const { page, faults, ports, cuts, supervisor } = await openStage(t, 4);
   await page.getByLabel("Links of").selectOption("node4");
-  await button(page, "Cut node2").click();
-  await button(page, "Join node2").waitFor();
+  t.deepEqual(await findMislabelled(page), []);
+  await button(page, "Cut 2").click();
+  await button(page, "Join 2").waitFor();
   t.deepEqual([cuts.get("node4"), cuts.get("node2")], [[ports[1]], [ports[3]]]);
   const { x, y, width, height } = (await page.locator(".link.cut").boundingBox())!;
   await page.mouse.click(x + width / 2, y + height / 2);
-  await button(page, "Cut node2").waitFor();
+  await button(page, "Cut 2").waitFor();
   t.deepEqual([cuts.get("node4"), cuts.get("node2")], [[], []]);
 
   // Overflow the step history. The view jumps to the end and continues step by step from there.

@@ -4,7 +4,7 @@ import type { Page } from "playwright-core";
 const WIDTHS = [390, 1280, 1920];
 
 export async function findVisualFaults(page: Page): Promise<string[]> {
-  const faults: string[] = [];
+  const faults = await findMislabelled(page);
   for (const colorScheme of ["light", "dark"] as const) {
     await page.emulateMedia({ colorScheme });
     for (const width of WIDTHS) {
@@ -14,6 +14,14 @@ export async function findVisualFaults(page: Page): Promise<string[]> {
     }
   }
   return faults;
+}
+
+/** The controls whose name does not contain their visible label. Voice control cannot find them (WCAG 2.5.3). */
+export function findMislabelled(page: Page): Promise<string[]> {
+  return page.evaluate(`[...document.querySelectorAll(":is(button, a)[aria-label]")].flatMap(({ ariaLabel, textContent }) => {
+    const plain = (text) => text.toLowerCase().replace(/[^\\p{L}\\p{N}]/gu, "");
+    return plain(ariaLabel).includes(plain(textContent)) ? [] : [textContent + " is named " + ariaLabel];
+  })`);
 }
 
 /** Runs in the page. Contrast limits follow WCAG 2: 4.5 for normal text, 3 for large text. */

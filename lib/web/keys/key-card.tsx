@@ -182,10 +182,10 @@ function Actions({ client, held, onEdit, onSend }: ActionsProps) {
         </button>
         {isNumber && (
           <span class="group" role="group" aria-label="Count">
-            <button type="button" aria-label="Subtract one" onClick={() => onSend(add(-1))}>
+            <button type="button" onClick={() => onSend(add(-1))}>
               −1
             </button>
-            <button type="button" aria-label="Add one" onClick={() => onSend(add(1))}>
+            <button type="button" onClick={() => onSend(add(1))}>
               +1
             </button>
           </span>

@@ -10,7 +10,7 @@ import { findingsIn } from "./findings.ts";
 export function FindingsCard({ client, cluster }: { readonly client: ApiClient; readonly cluster: Cluster }) {
   const findings = findingsIn(cluster);
   return (
-    <section class="card" aria-label="Needs attention">
+    <section class="card wide-card" aria-label="Needs attention">
       <h2>Needs attention</h2>
       {findings.length === 0 && <p class="ok">✓ No problems found.</p>}
       <ul class="findings">

@@ -33,10 +33,10 @@ export function RunView({ client }: { readonly client: ApiClient }) {
         {verdict.replace(/ for \d+ \w+/g, "")}
       </p>
       <FindingsCard client={client} cluster={cluster} />
-      <DiskCard nodes={cluster.nodes} />
       <NodesCard cluster={cluster} rates={rates} />
       <RequestsCard node={queried!} nowMs={cluster.nowMs} rates={rates.get(queried!.address) ?? []} />
       <GroupCard cluster={cluster} />
+      <DiskCard nodes={cluster.nodes} />
       <AgreementCard cluster={cluster} />
       <RepairsCard cluster={cluster} />
     </div>
@@ -46,7 +46,7 @@ export function RunView({ client }: { readonly client: ApiClient }) {
 function DiskCard({ nodes }: { readonly nodes: readonly ClusterNode[] }) {
   const withDisk = nodes.flatMap(({ name, status }) => (status?.disk === undefined ? [] : [{ name, status, disk: status.disk }]));
   return (
-    <section class="card side" aria-label="Disk">
+    <section class="card wide-card disks" aria-label="Disk">
       <h2>Disk</h2>
       {withDisk.length === 0 && <p class="soft">The data is in memory.</p>}
       {withDisk.map(({ name, status, disk }) => {

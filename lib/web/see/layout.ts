@@ -33,7 +33,7 @@ export interface Layout {
 
 /** `frame` matches style.css. A card's height is its frame (heading, buttons, padding) plus its lines. */
 const CARD = { width: 19, frame: 3.9, strip: 0.85, line: 1.25, gap: 0.4 };
-const [LINES_MIN, LINES_MAX] = [1, 4];
+const [LINES_MIN, LINES_MAX] = [1, 8];
 /** With up to four nodes there is space for larger text. */
 const LARGE_LINE = 1.5;
 

@@ -89,7 +89,7 @@ export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
             print={prints.get(node.hash ?? "")}
             look={looks[at]!}
             box={cards[at] && boxOf(cards[at])}
-            keysMax={layout.lines}
+            rowsMax={layout.lines}
             odd={odd}
             oddPartitions={oddPartitions}
             onAction={onAction}
@@ -145,7 +145,7 @@ function labelOf({ state, between: [one, other] }: Link): string {
 
 function LinkButton({ link, at, onClick }: { readonly link: Link; readonly at: Point; readonly onClick: () => void }) {
   return (
-    <button type="button" class="wire" style={{ left: `${at.x}rem`, top: `${at.y}rem` }} aria-label={labelOf(link)} onClick={onClick}>
+    <button type="button" class="wire" style={{ left: `${at.x}rem`, top: `${at.y}rem` }} title={labelOf(link)} onClick={onClick}>
       {link.state === "cut" ? "Join" : "Cut"} {link.ends[0] + 1}–{link.ends[1] + 1}
     </button>
   );

@@ -23,7 +23,7 @@ export function WireList({ cluster, onAction }: { readonly cluster: ClusterSnaps
             key={wire}
             type="button"
             class={state === "cut" ? "danger" : ""}
-            aria-label={`${verb} ${other}`}
+            title={`${verb} the link to ${other}`}
             onClick={() => onAction({ wires: [wire], does })}
           >
             {verb} {other.replace("node", "")}
