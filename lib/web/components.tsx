@@ -1,4 +1,4 @@
-/** Components shared by several views: hash fingerprint, curl command, error message and confirm button. */
+/** Components shared by several views: hash fingerprint, curl commands, error message and confirm button. */
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "./request.ts";
@@ -40,6 +40,30 @@ export function Curl({ client, request }: { readonly client: ApiClient; readonly
         </button>
       )}
     </div>
+  );
+}
+
+interface CommandsProps {
+  readonly client: ApiClient;
+  readonly title: string;
+  readonly commands: readonly (readonly [name: string, ApiRequest])[];
+}
+
+export function Commands({ client, title, commands }: CommandsProps) {
+  return (
+    <details>
+      <summary>{title}</summary>
+      <dl class="commands">
+        {commands.map(([name, request]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>
+              <Curl client={client} request={request} />
+            </dd>
+          </div>
+        ))}
+      </dl>
+    </details>
   );
 }
 

@@ -52,7 +52,7 @@ export function visible(text: string): string {
 
 /** Truncates text for use inside a sentence. */
 export function brief(text: string, charsMax = 28): string {
-  const shown = visible(text);
+  const shown = visible(text.slice(0, charsMax + 1));
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}…`;
 }
 

@@ -14,10 +14,13 @@ const POLL_MS = 2_000;
 export interface Place {
   readonly view: string;
   readonly item: string | undefined;
+  /** The Redis database, 0 by default. */
+  readonly db?: number;
 }
 
-export function hrefOf({ view, item }: Place): string {
-  return item === undefined ? `#${view}` : `#${view}/${encodeURIComponent(item)}`;
+/** "#keys/seat", or in database 3 "#keys@3/seat". */
+export function hrefOf({ view, item, db = 0 }: Place): string {
+  return `#${view}${db === 0 ? "" : `@${db}`}${item === undefined ? "" : `/${encodeURIComponent(item)}`}`;
 }
 
 export function useRoute(): Place {
@@ -31,9 +34,9 @@ export function useRoute(): Place {
 }
 
 function readRoute(): Place {
-  const [, view = "", item] = /^#([^/]*)(?:\/([^]*))?$/.exec(location.hash) ?? [];
+  const [, view = "", db = 0, item] = /^#([^/@]*)(?:@(1[0-5]|\d))?(?:\/([^]*))?$/.exec(location.hash) ?? [];
   try {
-    return { view, item: item === undefined ? undefined : decodeURIComponent(item) };
+    return { view, db: Number(db), item: item === undefined ? undefined : decodeURIComponent(item) };
   } catch {
     return { view, item: undefined };
   }
@@ -79,6 +82,19 @@ export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS)
 }
 
 export const useStatus = (client: ApiClient): Polled<NodeReport> => usePolled(client, "status");
+
+/** Debounce delay for search fields. */
+const TYPING_MS = 150;
+
+/** The text as of the last pause in typing. */
+export function useSettled(text: string): string {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), TYPING_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
+}
 
 /** The size of 1 rem, the unit of style.css. */
 export function remPx(): number {

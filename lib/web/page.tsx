@@ -92,7 +92,7 @@ function Frame({ client, choice, see }: FrameProps) {
           <main>
             {isSeeView && see}
             {view === "run" && <RunView client={client} />}
-            {view === "keys" && value !== undefined && <KeysView client={client} hash={versionOf(value)} keys={value.keys} place={place} />}
+            {view === "keys" && value !== undefined && <KeysView client={client} hash={versionOf(value)} place={place} />}
           </main>
         </>
       )}

@@ -82,6 +82,12 @@ export function createApiClient(base: string, shownBase = base.replace(/\/$/, ""
   };
 }
 
+/** Appends the parameters that are not undefined. */
+export function withQuery(path: string, query: Readonly<Record<string, string | number | boolean | undefined>>): string {
+  const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]));
+  return params.length === 0 ? path : `${path}${path.includes("?") ? "&" : "?"}${params.join("&")}`;
+}
+
 export function textOf({ bytes }: Pick<Reply, "bytes">): string {
   return new TextDecoder().decode(bytes);
 }

@@ -14,6 +14,7 @@ import { startCluster, startTestNode, until, type TestNode } from "../support/no
 import { freeRange } from "../support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, tokenFile } from "../support/secrets.ts";
 import { waitFor } from "../support/wait.ts";
+import { button, keyRow } from "./open-stage.ts";
 import { findVisualFaults } from "./visual-faults.ts";
 
 const BOLD = "<b>bold<img src=x onerror=alert(3)>";
@@ -49,14 +50,11 @@ const valueOf = (node: TestNode, key: string): unknown => {
   return found === undefined ? undefined : JSON.parse(Buffer.from(found.value).toString());
 };
 
-const item = (page: Page, name: string) => page.getByRole("treeitem", { name, exact: true });
-const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
-
 test.serial("a key can be edited, incremented, expired and deleted, by buttons and by the curl commands", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
   await page.getByRole("treeitem", { name: /^config:…\s*2$/ }).click();
-  await item(page, "db").click();
+  await keyRow(page, "db").click();
   await button(page, "Edit").click();
   await page.getByRole("textbox", { name: "Value" }).fill('{"pool":1.0');
   t.true(await button(page, "Save").isDisabled());
@@ -98,7 +96,7 @@ test.serial("a key can be edited, incremented, expired and deleted, by buttons a
   await page.getByRole("treeitem", { name: "visits" }).waitFor({ state: "detached" });
   t.is(valueOf(node, "visits"), undefined);
 
-  await item(page, "web").click();
+  await keyRow(page, "web").click();
   await page.getByText("Equivalent curl commands").click();
   await run((await page.locator(".commands code").last().textContent())!);
   await page.getByText("This key does not exist").waitFor();
@@ -143,7 +141,7 @@ test.serial("conflicts can be resolved, and saving does not overwrite an unseen 
   t.is(valueOf(node, "menu"), "soup");
   await page.getByText("No matching keys.").waitFor();
   await page.getByLabel("only keys with several values").uncheck();
-  await item(page, "meeting").click();
+  await keyRow(page, "meeting").click();
 
   await button(page, "Edit").click();
   await page.getByRole("textbox", { name: "Value" }).fill('"mine"');
@@ -163,12 +161,12 @@ test.serial("keys and values are never interpreted as HTML", async (t) => {
   const node = await startFilled(t);
   const { page, faults } = await openPage(t, `${node.url}/#keys/html`);
   await page.locator("pre", { hasText: JSON.stringify(HTML) }).waitFor();
-  await item(page, BOLD).click();
+  await keyRow(page, BOLD).click();
   await page.getByRole("heading", { name: BOLD }).waitFor();
   t.is(await page.locator("main img, main script, main b").count(), 0);
   await page.getByRole("link", { name: "New" }).click();
   await page.getByLabel("Key", { exact: true }).fill("notes/1");
-  await page.getByLabel("Type").selectOption("Text");
+  await page.getByLabel("Format").selectOption("Text");
   await page.getByRole("textbox", { name: "Value" }).fill(`'${HTML}'\n`);
   const command = await page.locator(".curl code").textContent();
   await button(page, "Write").click();
@@ -183,7 +181,7 @@ test.serial("keys and values are never interpreted as HTML", async (t) => {
   await page.getByRole("heading", { name: "notes/1" }).waitFor({ state: "hidden" });
   await page.getByRole("link", { name: "New" }).click();
   await page.getByLabel("Key", { exact: true }).fill("dot");
-  await page.getByLabel("Type").selectOption("File");
+  await page.getByLabel("Format").selectOption("File");
   await page.getByLabel("File", { exact: true }).setInputFiles({ name: "dot.gif", mimeType: "image/gif", buffer: PICTURE });
   await button(page, "Write").click();
   await page.getByRole("img", { name: `Image, ${PICTURE.length} B` }).waitFor();
@@ -198,7 +196,7 @@ test.serial("every control is reachable by keyboard, has a name and shows its fo
   const { page, faults } = await openPage(t, `${node.url}/#keys/meeting`);
   await page.getByText("loose ends").waitFor();
   await reachByKeyboard(t, page, [
-    ...["Run", "Keys", "Larger, for a projector", "Dark", "Key begins with", "New", "Keys"],
+    ...["Run", "Keys", "Larger, for a projector", "Dark", "Database", "Only this type", "Search the keys", "New", "Keys"],
     ...["Keep this one", "Replace all with a new value", "Delete"],
   ]);
   await button(page, "Dark").focus();
@@ -236,7 +234,7 @@ test.serial("with 100,000 keys, the keyboard reaches the last one and only visib
     await node.kv.write(Array.from({ length: 10_000 }, (_, i) => ({ key: `k${String(from + i).padStart(6, "0")}`, value })));
   }
   const { page, faults } = await openPage(t, `${node.url}/#keys`);
-  await item(page, "k000000").waitFor();
+  await keyRow(page, "k000000").waitFor();
   await page.getByRole("tree").focus();
   for (let times = 0; times < 5; times++) {
     const before = await page.getByRole("treeitem").last().getAttribute("id");
@@ -244,8 +242,8 @@ test.serial("with 100,000 keys, the keyboard reaches the last one and only visib
     await until("more is read", async () => (await page.getByRole("treeitem").last().getAttribute("id")) !== before);
   }
   t.true((await page.getByRole("treeitem").count()) < 100);
-  await page.getByLabel("Key begins with").fill("k09999");
-  await item(page, "k099999").waitFor();
+  await page.getByLabel("Search the keys").fill("k09999");
+  await keyRow(page, "k099999").waitFor();
   await page.keyboard.press("Tab");
   await page.keyboard.press("Tab");
   await page.keyboard.press("End");
@@ -477,7 +475,7 @@ test.serial("the See view shows a partition, concurrent writes and the repair", 
   await advanceTo("Same picture again");
   await page.getByRole("link", { name: "Keys" }).click();
   await page.getByRole("combobox", { name: "Node", exact: true }).selectOption("node2");
-  await page.getByText("2 keys on this node").waitFor();
+  await page.getByText("2 keys in database 0").waitFor();
   t.deepEqual(faults, []);
 });
 

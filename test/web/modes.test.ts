@@ -6,7 +6,7 @@ import { until } from "../support/nodes.ts";
 import { RING, ringReport, settled, writeAtHolders } from "../support/rings.ts";
 import { needTool } from "../torture/tools.ts";
 import { findCovered } from "./covered.ts";
-import { button, openStage, PHONE, showLatest } from "./open-stage.ts";
+import { button, keyRow, openStage, PHONE, showLatest } from "./open-stage.ts";
 
 const headline = (page: Page) => page.locator(".say p").first().innerText();
 
@@ -98,5 +98,12 @@ test.serial("agreed keys: the leader and the keys are marked, and the loss of th
   await showLatest(page, '.tag:has-text("no majority")', 1, last);
   await showLatest(page, ".tag.leader", 0, last);
   t.deepEqual(await findCovered(page, true), []);
+
+  await last[0]!.kv.write([{ key: "ordinary", value: Buffer.from("1") }]);
+  await page.getByRole("link", { name: "Keys" }).click();
+  await page.getByRole("combobox", { name: "Node", exact: true }).selectOption(last[0]!.name);
+  await keyRow(page, "ordinary").waitFor();
+  t.regex(await page.locator(".note").innerText(), /^Only ordinary keys are listed.*2 of 3/);
+  t.is(await page.getByRole("alert").count(), 0);
   t.deepEqual(faults, []);
 });

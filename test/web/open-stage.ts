@@ -30,7 +30,8 @@ export async function openStage(
   const first = plans.slice(0, count);
   const peers = first.map(({ url }) => url);
   const optionsOf = typeof options === "function" ? options : () => options;
-  const startNode = (plan: NodePlan) => startTestNode(t, { port: plan.port, peers, name: plan.name, timeoutMs: 60_000, ...optionsOf(plan) });
+  const startNode = (plan: NodePlan) =>
+    startTestNode(t, { port: plan.port, peers, name: plan.name, timeoutMs: 60_000, ...optionsOf(plan) });
   const nodes = await Promise.all(first.map(startNode));
   const cuts = new Map<string, readonly number[]>();
   const ends = new Map<string, () => void>();
@@ -60,6 +61,10 @@ export async function openStage(
 }
 
 export const button = (page: Page, name: string) => page.getByRole("button", { name, exact: true });
+
+/** A key in the list of the Keys view. */
+export const keyRow = (page: Page, name: string) =>
+  page.getByRole("treeitem").filter({ has: page.locator(".name").and(page.getByText(name, { exact: true })) });
 
 /** Skips the slow playback until the elements are there. Meanwhile it ticks the given nodes. */
 export function showLatest(page: Page, selector: string, count: number, nodes: readonly TestNode[] = []): Promise<void> {

@@ -73,7 +73,10 @@ for (const count of [3, 5]) {
 
     await kv.write([{ key: "nick:star", value: undefined }]);
     await page.getByRole("link", { name: "Run" }).click();
-    await page.locator(".disk").nth(count - 1).waitFor();
+    await page
+      .locator(".disk")
+      .nth(count - 1)
+      .waitFor();
     for (const size of [SMALL, LAPTOP]) {
       await page.setViewportSize(size);
       const { y, height } = (await page.getByRole("region", { name: "Nodes" }).getByRole("table").boundingBox())!;

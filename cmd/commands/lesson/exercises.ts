@@ -223,7 +223,8 @@ export const AGREED_KEYS: readonly Exercise[] = [
       if (!isAgreed(name)) return notAgreed(name);
       if (name.writes.length === 0) return "nobody has name:sun yet";
       const down = downAt(view, Date.parse(name.writes[0]!.time));
-      if (down.length === 0) return "no node was down when name:sun was written: stop one, wait until the others notice, and write it again";
+      if (down.length === 0)
+        return "no node was down when name:sun was written: stop one, wait until the others notice, and write it again";
       const isBack = startedSince(view, name).some((node) => down.includes(node));
       return isBack ? undefined : `${listed(down.map(nameOf))} has not started since name:sun was written`;
     },

@@ -4,6 +4,7 @@ import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../components.tsx";
 import { isText, JSON_TYPE, type Content, type Value } from "./key-state.ts";
 import { jsonErrorIn, prettyPrint } from "./json-format.ts";
+import { EXAMPLES, type KeyType } from "./key-types.ts";
 
 const TEXT_TYPE = "text/plain; charset=utf-8";
 
@@ -11,15 +12,17 @@ export interface EditorProps {
   readonly client: ApiClient;
   /** The initial value. */
   readonly value?: Value | undefined;
+  /** The type that the key keeps or gets. Every type but "string" is written as JSON. */
+  readonly keyType: KeyType | undefined;
   readonly button: string;
   readonly buildRequest: (content: Content) => ApiRequest;
   readonly onSend: (request: ApiRequest) => void;
   readonly onCancel?: () => void;
 }
 
-export function Editor({ client, value, button, buildRequest, onSend, onCancel }: EditorProps) {
+export function Editor({ client, value, keyType, button, buildRequest, onSend, onCancel }: EditorProps) {
   const [type, setType] = useState(value === undefined ? JSON_TYPE : value.text === undefined ? "file" : value.type);
-  const [text, setText] = useState(() => initialText(value));
+  const [text, setText] = useState(() => (value === undefined ? EXAMPLES[keyType ?? "string"] : initialText(value)));
   const [file, setFile] = useState<File>();
   const [seconds, setSeconds] = useState(() => secondsLeft(value));
   const error = type === JSON_TYPE && text !== "" ? jsonErrorIn(text) : undefined;
@@ -29,6 +32,7 @@ export function Editor({ client, value, button, buildRequest, onSend, onCancel }
     type: type === "file" ? file?.type || "application/octet-stream" : type,
     body: type === "file" ? (file ?? "") : text,
     ttlSeconds,
+    keyType,
   });
   const send = (event: Event): void => {
     event.preventDefault();
@@ -37,8 +41,8 @@ export function Editor({ client, value, button, buildRequest, onSend, onCancel }
   return (
     <form class="editor" onSubmit={send}>
       <div class="line">
-        <label>
-          Type{" "}
+        <label hidden={keyType !== undefined && keyType !== "string"}>
+          Format{" "}
           <select value={type} onChange={({ currentTarget }) => setType(currentTarget.value)}>
             <option value={JSON_TYPE}>JSON</option>
             <option value={value !== undefined && isText(value.type) && value.type !== JSON_TYPE ? value.type : TEXT_TYPE}>Text</option>
@@ -93,7 +97,7 @@ function secondsLeft(value: Value | undefined): string {
   return value?.expiresAtMs === undefined ? "" : String(Math.max(1, Math.round((value.expiresAtMs - Date.now()) / 1_000)));
 }
 
-function initialText(value: Value | undefined): string {
-  if (value?.text === undefined) return "";
+function initialText(value: Value): string {
+  if (value.text === undefined) return "";
   return value.type === JSON_TYPE ? prettyPrint(value.text) : value.text;
 }

@@ -1,63 +1,77 @@
-/** The detail view of one key: its value, actions and history. */
-import { useContext, useEffect, useState } from "preact/hooks";
-import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
-import { AllClients, hrefOf, useNow } from "../hooks.tsx";
-import { ConfirmButton, Curl, ErrorMessage } from "../components.tsx";
-import { duration, size, visible } from "../format.ts";
+/** The detail view of one key: its value or members, actions and history. */
+import { useState } from "preact/hooks";
+import { withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
+import { hrefOf, useNow } from "../hooks.tsx";
+import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
+import { duration, plural, size, visible } from "../format.ts";
 import { Editor } from "./editor.tsx";
-import { JSON_TYPE, pathOf, putOf, readKeyState, readWhy, type KeyState, type Why } from "./key-state.ts";
-import { withHistoryOf } from "./history.ts";
+import { hasPath, JSON_TYPE, pathOf, putOf, readKeyState, type KeyHead, type KeyRef, type KeyState, type Why } from "./key-state.ts";
+import { isCollection } from "./key-types.ts";
 import { HistoryCard } from "./history-card.tsx";
+import { SHAPES } from "./members.ts";
+import { MembersView } from "./members-view.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
+import { useKey, WHOLE_MEMBERS_MAX } from "./use-key.tsx";
 import { ValueView } from "./value-view.tsx";
 
 export interface KeyCardProps {
   readonly client: ApiClient;
-  readonly name: string;
+  readonly of: KeyRef;
   /** Changes whenever the node's data changes. */
   readonly hash: string;
 }
 
-export function KeyCard({ client, name, hash }: KeyCardProps) {
-  const { held: found, why, error: readError, reload } = useKeyState(client, name, hash);
-  const held = found === "missing" ? undefined : found;
+export function KeyCard({ client, of, hash }: KeyCardProps) {
+  const { head, held, isMissing, why, error: readError, reload } = useKey(client, of, hash);
   const [error, setError] = useState<ApiFailure>();
   /** The state when editing began. Saving replaces only that, never a newer write. */
   const [edited, setEdited] = useState<KeyState>();
-  const send = async (request: ApiRequest): Promise<void> => {
+  const edit = async (): Promise<void> => {
+    const state = held ?? (await readKeyState(client, of));
+    if (state === "missing") reload();
+    else if ("ok" in state) setError(state);
+    else setEdited(state);
+  };
+  const send = async (request: ApiRequest): Promise<boolean> => {
     const reply = await client.send(request);
-    setError(reply.ok ? undefined : explainConflict(reply));
+    setError(reply.ok ? undefined : request.method === "PUT" ? explainConflict(reply) : reply);
     if (reply.ok) setEdited(undefined);
     else if (reply.status === 412 && edited !== undefined) {
-      // The user now sees the newer value, so the next save may replace it.
-      const newer = await readKeyState(client, name);
-      if (newer !== "missing" && !("ok" in newer)) setEdited(newer);
+      // The user now sees the newer value, so the next save may replace it, unless it has another type.
+      const newer = await readKeyState(client, of);
+      if (newer !== "missing" && !("ok" in newer) && newer.shown.keyType === edited.shown.keyType) setEdited(newer);
     }
     reload();
+    return reply.ok;
   };
+  const onSend = (request: ApiRequest): void => void send(request);
+  const isValueShown = edited === undefined || error?.status === 412;
   return (
     <>
-      <section class="card" aria-label={`Key ${visible(name)}`}>
+      <section class="card" aria-label={`Key ${visible(of.key)}`}>
         <p class="back">
-          <a href={hrefOf({ view: "keys", item: undefined })}>‹ All keys</a>
+          <a href={hrefOf({ view: "keys", item: undefined, db: of.db })}>‹ All keys</a>
         </p>
-        <Head name={name} held={held} why={why} />
+        <Head of={of} head={head} held={held} why={why} />
         <ErrorMessage of={error ?? readError} />
-        {found === "missing" && <p class="soft">This key does not exist.</p>}
-        {held !== undefined && (edited === undefined || error?.status === 412) && (
-          <Shown client={client} held={held} rule={why?.rule} onSend={(request) => void send(request)} />
+        {isMissing && <p class="soft">This key does not exist.</p>}
+        {!hasPath(of) && <p class="soft">A URL cannot name this key. Change it with a Redis client.</p>}
+        {isValueShown && held !== undefined && <Shown client={client} held={held} rule={why?.rule} onSend={onSend} />}
+        {isValueShown && held === undefined && head !== undefined && isCollection(head.type) && (
+          <MembersView key={head.type} client={client} head={head} type={head.type} onSend={send} />
         )}
-        {held !== undefined && edited === undefined && (
-          <Actions client={client} held={held} onEdit={() => setEdited(held)} onSend={(request) => void send(request)} />
+        {head !== undefined && edited === undefined && (
+          <Actions client={client} head={head} held={held} onEdit={() => void edit()} onSend={onSend} />
         )}
         {edited !== undefined && (
           <Editor
             client={client}
             value={edited.shown}
+            keyType={edited.siblings.length > 1 ? undefined : edited.shown.keyType}
             button={edited.siblings.length > 1 ? "Replace all" : "Save"}
-            buildRequest={(content) => putOf(name, content, edited)}
-            onSend={(request) => void send(request)}
-            onCancel={() => setEdited(undefined)}
+            buildRequest={(content) => putOf(of, content, edited)}
+            onSend={onSend}
+            onCancel={() => (setEdited(undefined), setError(undefined))}
           />
         )}
       </section>
@@ -70,54 +84,6 @@ function Shown({ held, ...props }: SiblingsViewProps) {
   return held.siblings.length > 1 ? <SiblingsView held={held} {...props} /> : <ValueView value={held.shown} />;
 }
 
-const POLL_MS = 3_000;
-
-interface Known {
-  /** Undefined until the first response. */
-  readonly held?: KeyState | "missing";
-  readonly why?: Why;
-  readonly error?: ApiFailure;
-}
-
-function useKeyState(client: ApiClient, name: string, hash: string): Known & { readonly reload: () => void } {
-  const [known, setKnown] = useState<Known>({});
-  const [reloads, setReloads] = useState(0);
-  const others = useContext(AllClients).filter((other) => other !== client);
-  useEffect(() => {
-    let isStopped = false;
-    const read = async (): Promise<void> => {
-      const held = await readKeyState(client, name);
-      if (isStopped) return;
-      // Keep showing the previous value if the node does not respond.
-      setKnown(({ error: _, ...before }) => (held !== "missing" && "ok" in held ? { ...before, error: held } : { ...before, held }));
-      // This queries the other nodes too, so it may be slow.
-      const why = await readWhy(client, name);
-      if (isStopped || why === undefined) return;
-      setKnown((before) => ({ ...before, why }));
-      const histories = await Promise.all(others.map((other) => readWhy(other, name)));
-      const joined = withHistoryOf(
-        why,
-        histories.filter((one) => one !== undefined),
-      );
-      if (!isStopped) setKnown((before) => ({ ...before, why: joined }));
-    };
-    void read();
-    return () => void (isStopped = true);
-  }, [client, name, hash, reloads]);
-  const reload = (): void => setReloads((before) => before + 1);
-  const token = known.held === undefined || known.held === "missing" ? undefined : known.held.token;
-  // A touch changes the expiry but not the store's hash, so poll the key's token as well.
-  useEffect(() => {
-    const poll = async (): Promise<void> => {
-      const held = document.hidden ? "missing" : await readKeyState(client, name);
-      if (held !== "missing" && !("ok" in held) && held.token !== token) reload();
-    };
-    const timer = token === undefined ? undefined : setInterval(() => void poll(), POLL_MS);
-    return () => clearInterval(timer);
-  }, [client, name, token]);
-  return { ...known, reload };
-}
-
 /** Replaces the node's "If-Match" error with a message for users. */
 function explainConflict(error: ApiFailure): ApiFailure {
   if (error.status !== 412) return error;
@@ -127,22 +93,38 @@ function explainConflict(error: ApiFailure): ApiFailure {
   };
 }
 
-function Head({ name, held, why }: { readonly name: string; readonly held: KeyState | undefined; readonly why: Why | undefined }) {
+interface HeadProps {
+  readonly of: KeyRef;
+  readonly head: KeyHead | undefined;
+  readonly held: KeyState | undefined;
+  readonly why: Why | undefined;
+}
+
+function Head({ of: { key, db }, head, held, why }: HeadProps) {
   const nowMs = useNow();
-  const shown = held?.shown;
+  const { siblings = 1, expiresAtMs } = head ?? {};
   return (
     <div class="head">
-      <h2 class="mono">{visible(name)}</h2>
-      {held !== undefined && held.siblings.length > 1 && <span class="tag several">{held.siblings.length} values</span>}
-      {shown?.expiresAtMs !== undefined && <span class="tag">{duration(shown.expiresAtMs - nowMs)} left</span>}
-      {shown !== undefined && (
-        <span class="soft">
-          {shown.type === JSON_TYPE ? "JSON" : shown.type}, {size(shown.bytes.length)}
-        </span>
+      <h2 class="mono">{visible(key)}</h2>
+      {db !== 0 && <span class="tag">db {db}</span>}
+      {head !== undefined && <span class="tag type">{head.type}</span>}
+      {siblings > 1 && <span class="tag several">{siblings} values</span>}
+      {expiresAtMs !== undefined && <span class="tag">{duration(expiresAtMs - nowMs)} left</span>}
+      {head !== undefined && <span class="soft">{sizeText(head, held)}</span>}
+      {siblings > 1 && why !== undefined && (
+        <p class="soft because">
+          {sentenceOf(why.because)}
+          {held === undefined && " The values are too large to compare here: use concord resolve."}
+        </p>
       )}
-      {held !== undefined && held.siblings.length > 1 && why !== undefined && <p class="soft because">{sentenceOf(why.because)}</p>}
     </div>
   );
+}
+
+function sizeText({ type, count }: KeyHead, held: KeyState | undefined): string {
+  if (isCollection(type)) return plural(count, SHAPES[type].noun);
+  if (held === undefined || type === "counter") return "";
+  return `${held.shown.type === JSON_TYPE ? "JSON" : held.shown.type}, ${size(held.shown.bytes.length)}`;
 }
 
 function sentenceOf(words: string): string {
@@ -151,23 +133,24 @@ function sentenceOf(words: string): string {
 
 interface ActionsProps {
   readonly client: ApiClient;
-  readonly held: KeyState;
+  readonly head: KeyHead;
+  readonly held: KeyState | undefined;
   readonly onEdit: () => void;
   readonly onSend: (request: ApiRequest) => void;
 }
 
-function Actions({ client, held, onEdit, onSend }: ActionsProps) {
-  const { key, shown, siblings } = held;
+function Actions({ client, head, held, onEdit, onSend }: ActionsProps) {
+  const { type, siblings, expiresAtMs } = head;
   const [seconds, setSeconds] = useState("60");
-  const path = pathOf(key);
-  const add = (by: number): ApiRequest => ({ method: "POST", path: `${path}/increment`, body: JSON.stringify({ by }) });
-  const touch = (ttl: string): ApiRequest => ({ method: "POST", path: `${path}/touch?ttl=${ttl}` });
+  const path = pathOf(head);
+  const add = (by: number): ApiRequest => ({ method: "POST", path: pathOf(head, "kv", "/increment"), body: JSON.stringify({ by }) });
+  const touch = (ttl: string): ApiRequest => ({ method: "POST", path: withQuery(pathOf(head, "kv", "/touch"), { ttl }) });
   const remove: ApiRequest = {
     method: "DELETE",
     path,
-    headers: siblings.length > 1 ? { "Concord-Token": held.token } : { "If-Match": held.etag },
+    headers: siblings > 1 ? { "Concord-Token": head.token } : { "If-Match": head.etag },
   };
-  const isNumber = shown.type === JSON_TYPE && /^-?\d{1,15}$/.test(shown.text ?? "");
+  const isNumber = held?.shown.type === JSON_TYPE && /^-?\d{1,15}$/.test(held.shown.text ?? "");
   const commands: readonly (readonly [string, ApiRequest])[] = [
     ["Read", { method: "GET", path }],
     ...(isNumber ? [["Add one", add(1)] as const] : []),
@@ -177,9 +160,11 @@ function Actions({ client, held, onEdit, onSend }: ActionsProps) {
   return (
     <>
       <div class="line">
-        <button type="button" class={siblings.length > 1 ? "" : "do"} onClick={onEdit}>
-          {siblings.length > 1 ? "Replace all with a new value" : "Edit"}
-        </button>
+        {head.count <= WHOLE_MEMBERS_MAX && (
+          <button type="button" class={siblings > 1 || isCollection(type) ? "" : "do"} onClick={onEdit}>
+            {siblings > 1 ? "Replace all with a new value" : isCollection(type) ? "Edit as JSON" : "Edit"}
+          </button>
+        )}
         {isNumber && (
           <span class="group" role="group" aria-label="Count">
             <button type="button" onClick={() => onSend(add(-1))}>
@@ -203,7 +188,7 @@ function Actions({ client, held, onEdit, onSend }: ActionsProps) {
             onInput={({ currentTarget }) => setSeconds(currentTarget.value)}
           />{" "}
           s
-          {shown.expiresAtMs !== undefined && (
+          {expiresAtMs !== undefined && (
             <button type="button" onClick={() => onSend(touch("none"))}>
               Never
             </button>
@@ -213,25 +198,7 @@ function Actions({ client, held, onEdit, onSend }: ActionsProps) {
           Delete
         </ConfirmButton>
       </div>
-      <Commands client={client} commands={commands} />
+      <Commands client={client} title="Equivalent curl commands" commands={commands} />
     </>
-  );
-}
-
-function Commands({ client, commands }: { readonly client: ApiClient; readonly commands: readonly (readonly [string, ApiRequest])[] }) {
-  return (
-    <details>
-      <summary>Equivalent curl commands</summary>
-      <dl class="commands">
-        {commands.map(([name, request]) => (
-          <div key={name}>
-            <dt>{name}</dt>
-            <dd>
-              <Curl client={client} request={request} />
-            </dd>
-          </div>
-        ))}
-      </dl>
-    </details>
   );
 }

@@ -2,27 +2,41 @@
  * Loads the key list lazily: pages as they scroll into view, key counts for visible folders, and a refresh when the node's data changes. It
  * sends one request at a time, to keep the load on the node low.
  */
-import { jsonOf, type ApiClient, type Reply, type ApiFailure } from "../request.ts";
-import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row } from "./rows.ts";
+import { jsonOf, withQuery, type ApiClient, type ApiFailure } from "../request.ts";
+import { inDatabase } from "./key-state.ts";
+import type { KeyType } from "./key-types.ts";
+import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page, type Row, type Span } from "./rows.ts";
+import { createThrottle } from "./throttle.ts";
 
 /** The usual folder separators in keys. */
 const SEPARATORS = ":/";
 
 const PAGE_KEYS = 200;
 
+/** A search reads more keys per request, because few of them may match. */
+const SEARCH_KEYS = 1_000;
+
+/** The characters that make a search a Redis pattern. */
+const GLOB = /[*?[\\]/;
+
 /** Under write load, every poll triggers a refresh. Folders this large take milliseconds to count, so recount them less often. */
 const MANY_KEYS = 100_000;
 const COUNT_MS = 30_000;
 
 export interface KeyListOptions {
-  readonly prefix: string;
-  /** List only the keys that have siblings. */
+  readonly db: number;
+  /** A prefix or a pattern. */
+  readonly search: string;
+  readonly type: KeyType | undefined;
+  /** List only the keys that have siblings. This covers all databases and types, and `search` is a prefix. */
   readonly onlySeveral: boolean;
 }
 
 export interface KeyList {
   readonly rows: readonly Row[];
   readonly error: ApiFailure | undefined;
+  /** Why the agreed keys are left out, if they are. */
+  readonly unavailable: string | undefined;
   /** The number of keys in a folder, or undefined until it has been fetched. */
   countOf(folder: string): number | undefined;
   toggle(at: number): void;
@@ -34,46 +48,64 @@ export interface KeyList {
 }
 
 /** `onChange` is called when the list needs to be rendered again. */
-export function createKeyList(client: ApiClient, { prefix, onlySeveral }: KeyListOptions, onChange: () => void): KeyList {
+export function createKeyList(client: ApiClient, { db, search, type, onlySeveral }: KeyListOptions, onChange: () => void): KeyList {
+  const match = !onlySeveral && GLOB.test(search) ? search : undefined;
+  const prefix = match === undefined ? search : search.slice(0, search.search(GLOB));
+  // The node does not filter folders, so a filtered list is flat.
+  const isFiltered = !onlySeveral && (match !== undefined || type !== undefined);
+  let unavailable: string | undefined;
   let rows = startRows(prefix);
   let error: ApiFailure | undefined;
   let [visibleFrom, visibleTo] = [0, 1];
-  let [isStale, isWorking, isClosed] = [false, false, false];
-  const counts = new Map<string, number>();
+  let [isStale, isClosed] = [false, false];
+  let working: Promise<void> | undefined;
+  const counts = new Map<string, number | undefined>();
   const uncounted = new Set<string>();
   let recounting: ReturnType<typeof setTimeout> | undefined;
 
-  const read = (query: Readonly<Record<string, string | undefined>>): Promise<Reply | ApiFailure> => {
-    const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`]));
-    return client.send({ method: "GET", path: `v1/${onlySeveral ? "conflicts" : "kv"}?${params.join("&")}` });
-  };
-  const pageIn = (reply: Reply): Page => {
+  const listPath = onlySeveral
+    ? "v1/conflicts?db=all"
+    : withQuery(inDatabase("v1/kv?partial", db), isFiltered ? { match, type } : { separators: SEPARATORS });
+  /** Returns undefined after an error. */
+  const read = async (parent: string, limit: number, { start, cursor }: Pick<Partial<MoreRow>, "start" | "cursor"> = {}) => {
+    const path = withQuery(listPath, { prefix: parent, start, cursor, limit: isFiltered ? SEARCH_KEYS : Math.min(limit, SEARCH_KEYS) });
+    const reply = await client.send({ method: "GET", path });
+    if (!reply.ok) return void (error = reply);
     const body = jsonOf(reply) as Page & { readonly conflicts?: Page["entries"] };
-    return { ...body, entries: body.conflicts ?? body.entries };
+    unavailable = body.unavailable;
+    return { ...body, entries: body.conflicts ?? body.entries, start };
   };
-  const levelOf = (parent: string): Record<string, string> =>
-    onlySeveral ? { prefix: parent } : { prefix: parent, separators: SEPARATORS };
 
   const readMore = async (more: MoreRow): Promise<void> => {
-    const reply = await read({ ...levelOf(more.parent), limit: String(PAGE_KEYS), cursor: more.cursor });
-    error = reply.ok ? undefined : reply;
-    if (reply.ok) rows = filled(rows, more, pageIn(reply), Date.now());
+    const page = await read(more.parent, PAGE_KEYS, more);
+    if (page !== undefined) rows = filled(rows, more, page, Date.now());
+  };
+  const readSpan = async ({ parent, first, length }: Span): Promise<Page | undefined> => {
+    // New keys may precede the first row of a level.
+    const start = rows.find((row) => row.parent === parent)?.name === first ? undefined : first;
+    let page = await read(parent, length + 20, { start });
+    while (isFiltered && !isClosed && page?.cursor !== undefined && page.entries.length <= length) {
+      const next = await read(parent, length, page);
+      page = next && { ...next, entries: [...page.entries, ...next.entries] };
+    }
+    return page;
   };
   const readAgain = async (): Promise<void> => {
     if (onlySeveral || rows.length <= 1) {
-      const reply = await read({ ...levelOf(prefix), limit: String(PAGE_KEYS) });
-      if (reply.ok) rows = restart(prefix, pageIn(reply));
+      const page = await read(prefix, PAGE_KEYS);
+      if (page !== undefined) rows = restart(prefix, page);
       return;
     }
     for (const span of spansIn(rows, visibleFrom, visibleTo)) {
-      const reply = await read({ ...levelOf(span.parent), start: span.first, limit: String(span.length + 20) });
-      if (reply.ok) rows = refreshed(rows, span, pageIn(reply), Date.now());
+      const page = await readSpan(span);
+      if (page !== undefined) rows = refreshed(rows, span, page, Date.now());
     }
   };
   const countNext = async (folder: string): Promise<void> => {
     uncounted.delete(folder);
-    const reply = await client.send({ method: "GET", path: `v1/count?prefix=${encodeURIComponent(folder)}` });
-    if (reply.ok) counts.set(folder, (jsonOf(reply) as { readonly count: number }).count);
+    const reply = await client.send({ method: "GET", path: withQuery(inDatabase("v1/count?partial", db), { prefix: folder }) });
+    // A failure is recorded too, or the request would be repeated at once.
+    counts.set(folder, reply.ok ? (jsonOf(reply) as { readonly count: number }).count : undefined);
   };
   const nextWork = (): (() => Promise<void>) | undefined => {
     const visibleRows = rows.slice(visibleFrom, visibleTo);
@@ -83,16 +115,21 @@ export function createKeyList(client: ApiClient, { prefix, onlySeveral }: KeyLis
     const folder = visibleRows.find(({ kind, name }) => kind === "folder" && (uncounted.has(name) || !counts.has(name)));
     return folder === undefined ? undefined : () => countNext(folder.name);
   };
-  const work = async (): Promise<void> => {
-    if (isWorking) return;
-    isWorking = true;
+  const workOff = async (): Promise<void> => {
     for (let next = nextWork(); next !== undefined && !isClosed; next = nextWork()) {
       await next();
       if (!isClosed) onChange();
     }
-    isWorking = false;
   };
+  const work = (): Promise<void> => (working ??= workOff().finally(() => (working = undefined)));
 
+  const update = (): Promise<void> => {
+    error = undefined;
+    isStale = true;
+    return work();
+  };
+  // A search may read every key.
+  const searching = createThrottle(update);
   const countAgain = (): void => {
     recounting = undefined;
     for (const folder of counts.keys()) uncounted.add(folder);
@@ -106,6 +143,9 @@ export function createKeyList(client: ApiClient, { prefix, onlySeveral }: KeyLis
     get error() {
       return error;
     },
+    get unavailable() {
+      return unavailable;
+    },
     countOf: (folder) => counts.get(folder),
     toggle(at) {
       rows = toggled(rows, at);
@@ -116,14 +156,14 @@ export function createKeyList(client: ApiClient, { prefix, onlySeveral }: KeyLis
       void work();
     },
     refresh() {
-      error = undefined;
-      isStale = true;
-      const isLarge = [...counts.values()].some((count) => count > MANY_KEYS);
+      const isLarge = [...counts.values()].some((count = 0) => count > MANY_KEYS);
       recounting ??= setTimeout(countAgain, isLarge ? COUNT_MS : 0);
-      void work();
+      if (isFiltered) searching.request();
+      else void update();
     },
     close() {
       isClosed = true;
+      searching.close();
       clearTimeout(recounting);
     },
   };

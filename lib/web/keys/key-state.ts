@@ -1,11 +1,14 @@
 /** Reads a key's state from the node (its value, siblings and history), and builds the requests that change it. */
 import { valuesAsTexts } from "../../client/sdk/json-text.ts";
-import { textOf, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
+import { jsonOf, textOf, withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
+import type { KeyType } from "./key-types.ts";
 
 export const JSON_TYPE = "application/json";
 
 /** One value, with its text exactly as written: 1.0 stays 1.0. */
 export interface Value {
+  readonly keyType: KeyType;
+  /** The media type. */
   readonly type: string;
   /** Undefined for a binary value. */
   readonly text: string | undefined;
@@ -17,11 +20,29 @@ export interface Value {
   readonly time?: string;
 }
 
-export interface KeyState {
+export interface KeyRef {
   readonly key: string;
+  readonly db: number;
+}
+
+interface KeyVersion extends KeyRef {
   /** Covers all the values. A write with this token replaces exactly those. */
   readonly token: string;
   readonly etag: string;
+}
+
+/** What the node tells about a key without reading its value. */
+export interface KeyHead extends KeyVersion {
+  readonly type: KeyType;
+  /** The number of members of a collection. */
+  readonly count: number;
+  /** The number of concurrent values. */
+  readonly siblings: number;
+  readonly expiresAtMs: number | undefined;
+}
+
+/** A key with its whole value. */
+export interface KeyState extends KeyVersion {
   readonly shown: Value;
   /** The concurrent values, if there are several. The one that reads return comes first. */
   readonly siblings: readonly Value[];
@@ -29,6 +50,7 @@ export interface KeyState {
 
 /** A value in a response, after `valuesAsTexts` has turned its JSON into a string. */
 interface WireValue {
+  readonly type: KeyType;
   readonly value: string;
   readonly contentType?: string;
   readonly encoding?: "base64";
@@ -44,21 +66,35 @@ interface Entry extends WireValue {
   readonly values?: readonly WireValue[];
 }
 
-export async function readKeyState(client: ApiClient, key: string): Promise<KeyState | ApiFailure | "missing"> {
-  const reply = await client.send({ method: "POST", path: "v1/read", body: JSON.stringify({ keys: [key], siblings: true }) });
+type WireHead = Pick<KeyHead, "type" | "count" | "token" | "etag"> & { readonly siblings?: number; readonly expiresIn?: number };
+
+export async function readKeyHead(client: ApiClient, { key, db }: KeyRef): Promise<KeyHead | ApiFailure | "missing"> {
+  const reply = await client.send({ method: "GET", path: withQuery(pathOf({ key, db }, "collections"), { limit: 1 }) });
+  if (!reply.ok) return reply.code === "missing" ? "missing" : reply;
+  const { type, count, token, etag, siblings = 1, expiresIn } = jsonOf(reply) as WireHead;
+  return { key, db, type, count, token, etag, siblings, expiresAtMs: deadlineOf(expiresIn) };
+}
+
+export async function readKeyState(client: ApiClient, { key, db }: KeyRef): Promise<KeyState | ApiFailure | "missing"> {
+  const body = JSON.stringify({ keys: [key], siblings: true });
+  const reply = await client.send({ method: "POST", path: inDatabase("v1/read", db), body });
   if (!reply.ok) return reply;
   const { entries } = JSON.parse(valuesAsTexts(textOf(reply))) as { readonly entries: readonly Entry[] };
   const [entry] = entries;
   if (entry === undefined) return "missing";
   const { token, etag, values = [] } = entry;
-  return { key, token, etag, shown: valueIn(entry), siblings: values.map(valueIn) };
+  return { key, db, token, etag, shown: valueIn(entry), siblings: values.map(valueIn) };
 }
 
-function valueIn({ value, contentType: type = JSON_TYPE, encoding, expiresIn, dot, node, time }: WireValue): Value {
-  const expiresAtMs = expiresIn === undefined ? undefined : Date.now() + expiresIn * 1_000;
+function deadlineOf(expiresIn: number | undefined): number | undefined {
+  return expiresIn === undefined ? undefined : Date.now() + expiresIn * 1_000;
+}
+
+function valueIn({ type: keyType, value, contentType: type = JSON_TYPE, encoding, expiresIn, dot, node, time }: WireValue): Value {
   const metadata = {
+    keyType,
     type,
-    expiresAtMs,
+    expiresAtMs: deadlineOf(expiresIn),
     ...(dot === undefined ? {} : { dot }),
     ...(node === undefined ? {} : { node }),
     ...(time === undefined ? {} : { time }),
@@ -87,22 +123,32 @@ export interface Content {
   readonly type: string;
   readonly body: string | Blob;
   readonly ttlSeconds?: number | undefined;
+  /** The node refuses a body of another shape, and a key that has another type. */
+  readonly keyType?: KeyType | undefined;
 }
 
 /** Builds a PUT that replaces `seen`. Without `seen`, the key must not exist yet. */
-export function putOf(key: string, { type, body, ttlSeconds }: Content, seen?: KeyState): ApiRequest {
+export function putOf(ref: KeyRef, { type, body, ttlSeconds, keyType }: Content, seen?: KeyState): ApiRequest {
   const headers: Record<string, string> = { "Content-Type": type };
   if (seen === undefined) headers["If-None-Match"] = "*";
   // With siblings, the token replaces just those displayed. With one value, the ETag prevents overwriting a newer write.
   else if (seen.siblings.length > 1) headers["Concord-Token"] = seen.token;
   else headers["If-Match"] = seen.etag;
-  const query = ttlSeconds === undefined ? "" : `?ttl=${ttlSeconds}`;
-  return { method: "PUT", path: pathOf(key) + query, headers, body };
+  return { method: "PUT", path: withQuery(pathOf(ref), { type: keyType, ttl: ttlSeconds }), headers, body };
 }
 
-export function pathOf(key: string): string {
+export function pathOf({ key, db }: KeyRef, route: "kv" | "collections" | "why" = "kv", action = ""): string {
   // Colons are valid in a path and common in keys, so keep them readable.
-  return `v1/kv/${encodeURIComponent(key).replaceAll("%3A", ":")}`;
+  return inDatabase(`v1/${route}/${encodeURIComponent(key).replaceAll("%3A", ":")}${action}`, db);
+}
+
+/** A browser removes "." and ".." from a path, however they are escaped. */
+export function hasPath({ key }: KeyRef): boolean {
+  return !/^\.{0,2}$/.test(key);
+}
+
+export function inDatabase(path: string, db: number): string {
+  return withQuery(path, { db: db === 0 ? undefined : db });
 }
 
 /** A key's write history, from GET /v1/why. */
@@ -125,7 +171,7 @@ interface KnownWrite {
   readonly value?: string;
 }
 
-export async function readWhy(client: ApiClient, key: string): Promise<Why | undefined> {
-  const reply = await client.send({ method: "GET", path: `v1/why/${encodeURIComponent(key)}` });
+export async function readWhy(client: ApiClient, ref: KeyRef): Promise<Why | undefined> {
+  const reply = await client.send({ method: "GET", path: pathOf(ref, "why") });
   return reply.ok ? (JSON.parse(valuesAsTexts(textOf(reply))) as Why) : undefined;
 }

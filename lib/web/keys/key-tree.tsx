@@ -18,11 +18,13 @@ const OVERSCAN = 8;
 
 export interface KeyTreeProps {
   readonly list: KeyList;
+  /** The database of the rows that name none. */
+  readonly db: number;
   readonly chosen: string | undefined;
-  readonly onChoose: (key: string) => void;
+  readonly onChoose: (key: string, db: number) => void;
 }
 
-export function KeyTree({ list, chosen, onChoose }: KeyTreeProps) {
+export function KeyTree({ list, db, chosen, onChoose }: KeyTreeProps) {
   const tree = useRef<HTMLDivElement>(null);
   const [active, setActive] = useState(0);
   const { rows } = list;
@@ -38,7 +40,7 @@ export function KeyTree({ list, chosen, onChoose }: KeyTreeProps) {
     const row = rows[at];
     setActive(at);
     if (row?.kind === "folder") list.toggle(at);
-    if (row?.kind === "key") onChoose(row.name);
+    if (row?.kind === "key") onChoose(row.name, row.db ?? db);
   };
   const move = (at: number): void => {
     const next = Math.max(0, Math.min(rows.length - 1, at));
@@ -71,10 +73,10 @@ export function KeyTree({ list, chosen, onChoose }: KeyTreeProps) {
       <div role="none" style={{ height: `${rows.length * ROW_REM}rem` }}>
         {shown.map((row, i) => (
           <TreeRow
-            key={`${row.kind} ${row.name}`}
+            key={`${row.kind === "key" ? row.db : row.kind} ${row.name}`}
             {...{ row, at: from + i, nowMs }}
             isActive={from + i === active}
-            isChosen={row.kind === "key" && row.name === chosen}
+            isChosen={row.kind === "key" && row.name === chosen && (row.db ?? db) === db}
             keys={row.kind === "folder" ? list.countOf(row.name) : undefined}
             onClick={() => act(from + i)}
           />
@@ -129,8 +131,10 @@ function TreeRow({ row, at, nowMs, isActive, isChosen, keys, onClick }: TreeRowP
         {isFolder && !row.isOpen && "…"}
       </span>
       {isFolder && <span class="soft">{keys === undefined ? "" : count(keys)}</span>}
+      {kind === "key" && (row.db ?? 0) !== 0 && <span class="tag">db {row.db}</span>}
       {kind === "key" && row.siblings > 1 && <span class="tag several">{row.siblings} values</span>}
       {kind === "key" && row.expiresAtMs !== undefined && <span class="tag">{duration(row.expiresAtMs - nowMs)} left</span>}
+      {kind === "key" && <span class={`tag type ${row.type === "string" ? "usual" : ""}`}>{row.type}</span>}
     </div>
   );
 }

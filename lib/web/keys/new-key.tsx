@@ -5,14 +5,17 @@ import { hrefOf } from "../hooks.tsx";
 import { ErrorMessage } from "../components.tsx";
 import { Editor } from "./editor.tsx";
 import { putOf } from "./key-state.ts";
+import { KEY_TYPES, type KeyType } from "./key-types.ts";
 
 export interface NewKeyProps {
   readonly client: ApiClient;
+  readonly db: number;
   readonly onDone: (key: string) => void;
 }
 
-export function NewKey({ client, onDone }: NewKeyProps) {
+export function NewKey({ client, db, onDone }: NewKeyProps) {
   const [key, setKey] = useState("");
+  const [keyType, setKeyType] = useState<KeyType>("string");
   const [error, setError] = useState<ApiFailure>();
   const send = async (request: ApiRequest): Promise<void> => {
     const reply = await client.send(request);
@@ -22,23 +25,36 @@ export function NewKey({ client, onDone }: NewKeyProps) {
   return (
     <section class="card" aria-label="New key">
       <p class="back">
-        <a href={hrefOf({ view: "keys", item: undefined })}>‹ All keys</a>
+        <a href={hrefOf({ view: "keys", item: undefined, db })}>‹ All keys</a>
       </p>
-      <h2>New key</h2>
-      <input
-        class="wide mono"
-        aria-label="Key"
-        placeholder="user/ada"
-        spellcheck={false}
-        autocapitalize="off"
-        autofocus
-        value={key}
-        onInput={({ currentTarget }) => setKey(currentTarget.value)}
-      />
+      <h2>New key in database {db}</h2>
+      <div class="line tools">
+        <input
+          class="mono"
+          aria-label="Key"
+          placeholder="user/ada"
+          spellcheck={false}
+          autocapitalize="off"
+          autofocus
+          value={key}
+          onInput={({ currentTarget }) => setKey(currentTarget.value)}
+        />
+        <label>
+          Type{" "}
+          <select value={keyType} onChange={({ currentTarget }) => setKeyType(currentTarget.value as KeyType)}>
+            {KEY_TYPES.map((type) => (
+              <option key={type}>{type}</option>
+            ))}
+          </select>
+        </label>
+      </div>
       <Editor
+        key={keyType}
+        // Without a type, the merge policy of the key's prefix still applies.
+        keyType={keyType === "string" ? undefined : keyType}
         client={client}
         button="Write"
-        buildRequest={(content) => putOf(key, content)}
+        buildRequest={(content) => putOf({ key, db }, content)}
         onSend={(request) => void (key === "" ? undefined : send(request))}
       />
       <ErrorMessage of={error} />

@@ -5,6 +5,7 @@
  * therefore depends on the rows viewed, not on the number of keys.
  */
 import { compareKeys } from "../format.ts";
+import type { KeyType } from "./key-types.ts";
 
 interface Common {
   /** A folder's name includes its separator. A "more" row has the name of its parent. */
@@ -16,6 +17,9 @@ interface Common {
 
 export interface KeyRow extends Common {
   readonly kind: "key";
+  readonly type: KeyType | undefined;
+  /** Only in a list that covers all databases. */
+  readonly db: number | undefined;
   /** The number of concurrent values. */
   readonly siblings: number;
   readonly expiresAtMs: number | undefined;
@@ -30,15 +34,27 @@ export interface MoreRow extends Common {
   readonly kind: "more";
   /** Undefined for the first page of the level. */
   readonly cursor: string | undefined;
+  /** The node accepts a cursor only with the `start` of the request that returned it. */
+  readonly start?: string | undefined;
 }
 
 export type Row = KeyRow | FolderRow | MoreRow;
 
 /** The relevant fields of a response from GET /v1/kv or GET /v1/conflicts. */
 export interface Page {
-  readonly entries: readonly { readonly key: string; readonly siblings?: number; readonly expiresIn?: number }[];
+  readonly entries: readonly {
+    readonly key: string;
+    readonly type?: KeyType;
+    readonly db?: number;
+    readonly siblings?: number;
+    readonly expiresIn?: number;
+  }[];
   readonly folders?: readonly string[];
   readonly cursor?: string;
+  /** Why agreed keys are left out. */
+  readonly unavailable?: string;
+  /** Copied from the request. */
+  readonly start?: string | undefined;
 }
 
 export function startRows(prefix: string): Row[] {
@@ -123,12 +139,12 @@ function endOf(rows: readonly Row[], at: number): number {
   return end;
 }
 
-function rowsOf({ entries, folders = [], cursor }: Page, { parent, depth }: Pick<Common, "parent" | "depth">, nowMs: number): Row[] {
-  const keys = entries.map(({ key, siblings = 1, expiresIn }): Row => {
+function rowsOf({ entries, folders = [], cursor, start }: Page, { parent, depth }: Pick<Common, "parent" | "depth">, nowMs: number): Row[] {
+  const keys = entries.map(({ key, type, db, siblings = 1, expiresIn }): Row => {
     const expiresAtMs = expiresIn === undefined ? undefined : nowMs + expiresIn * 1_000;
-    return { kind: "key", name: key, parent, depth, siblings, expiresAtMs };
+    return { kind: "key", name: key, type, db, parent, depth, siblings, expiresAtMs };
   });
   const rows = [...keys, ...folders.map((name): Row => ({ kind: "folder", name, parent, depth, isOpen: false }))];
   if (folders.length > 0) rows.sort((a, b) => compareKeys(a.name, b.name));
-  return cursor === undefined ? rows : [...rows, { kind: "more", name: parent, parent, depth, cursor }];
+  return cursor === undefined ? rows : [...rows, { kind: "more", name: parent, parent, depth, cursor, start }];
 }

@@ -25,13 +25,14 @@ export interface SiblingsViewProps {
 export function SiblingsView({ client, held, rule, onSend }: SiblingsViewProps) {
   const isMerged = rule !== undefined && MERGING.has(rule);
   const values = isMerged ? [held.shown, ...held.siblings] : held.siblings;
+  const hasSeveralTypes = values.some(({ keyType }) => keyType !== held.shown.keyType);
   const [hovered, setHovered] = useState(0);
   const texts = values.map(({ type, text = "" }) => (type === JSON_TYPE ? prettyPrint(text) : text));
   const isCompared = values.every(({ text }) => text !== undefined && text.length <= COMPARED_CHARS_MAX);
   const pieces = isCompared ? differencesIn(texts) : undefined;
   const keepRequest = (value: Value): ApiRequest => {
     const ttlSeconds = value.expiresAtMs === undefined ? undefined : Math.max(1, Math.round((value.expiresAtMs - Date.now()) / 1_000));
-    return putOf(held.key, { type: value.type, body: value.text ?? new Blob([value.bytes]), ttlSeconds }, held);
+    return putOf(held, { type: value.type, body: value.text ?? new Blob([value.bytes]), ttlSeconds }, held);
   };
   return (
     <>
@@ -44,7 +45,7 @@ export function SiblingsView({ client, held, rule, onSend }: SiblingsViewProps) 
             onFocusIn={() => setHovered(at)}
           >
             <p>
-              <strong>{value.node ?? "Merged"}</strong>{" "}
+              <strong>{value.node ?? "Merged"}</strong> {hasSeveralTypes && <span class="tag type">{value.keyType}</span>}{" "}
               <span class="soft">
                 {value.time !== undefined && clockTime(Date.parse(value.time))}
                 {at === 0 && " shown to readers"}

@@ -37,7 +37,7 @@ test("the Keys view lists, edits and deletes an agreed key, and follows its chan
   const press = (name: string) => page.getByRole("button", { name, exact: true }).click();
   const shows = (hasText: RegExp) => page.locator("pre", { hasText }).waitFor();
   await page.getByRole("treeitem", { name: "locked" }).click();
-  await press("Add one");
+  await press("+1");
   await shows(/^42$/);
   await node.command("INCR locked");
   await shows(/^43$/);

@@ -1,0 +1,207 @@
+/** A collection as a table. Only one page is loaded at a time, so the size of the collection does not matter. */
+import { useEffect, useState } from "preact/hooks";
+import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
+import { brief, count, duration } from "../format.ts";
+import { useSettled } from "../hooks.tsx";
+import type { ApiClient, ApiFailure, ApiRequest } from "../request.ts";
+import type { KeyHead } from "./key-state.ts";
+import type { CollectionType } from "./key-types.ts";
+import { MemberForm } from "./member-form.tsx";
+import { changeOf, idOf, isSearching, pageRequestOf, readPage, SHAPES, type Member, type MemberPage, type MemberQuery } from "./members.ts";
+
+/** The form shows all of a longer text. */
+const CELL_CHARS_MAX = 200;
+
+/** The node marks bytes that are not UTF-8 with this character, followed by "base64:". */
+const BINARY_MARK = /^\uFDD0/;
+
+export interface MembersViewProps {
+  readonly client: ApiClient;
+  readonly head: KeyHead;
+  readonly type: CollectionType;
+  /** Resolves with whether the node has accepted the request. */
+  readonly onSend: (request: ApiRequest) => Promise<boolean>;
+}
+
+export function MembersView({ client, head, type, onSend }: MembersViewProps) {
+  const [search, setSearch] = useState("");
+  const [reverse, setReverse] = useState(false);
+  const match = useSettled(search);
+  const [edited, setEdited] = useState<Member | "new">();
+  const [changes, setChanges] = useState(0);
+  const { noun } = SHAPES[type];
+  const send = async (request: ApiRequest): Promise<void> => {
+    if (!(await onSend(request))) return;
+    setEdited(undefined);
+    setChanges((before) => before + 1);
+  };
+  return (
+    <>
+      <div class="line tools">
+        <input
+          type="search"
+          aria-label={`Search the ${noun}s`}
+          placeholder={`${noun}s that match, such as a*`}
+          spellcheck={false}
+          autocapitalize="off"
+          value={search}
+          onInput={({ currentTarget }) => setSearch(currentTarget.value)}
+        />
+        <label>
+          <input type="checkbox" checked={reverse} onChange={() => setReverse(!reverse)} /> last first
+        </label>
+        <button type="button" class={edited === undefined ? "do" : ""} onClick={() => setEdited("new")}>
+          New {noun}
+        </button>
+      </div>
+      {edited !== undefined && (
+        <MemberForm
+          key={edited}
+          {...{ client, type }}
+          of={head}
+          before={edited === "new" ? undefined : edited}
+          onSend={(request) => void send(request)}
+          onCancel={() => setEdited(undefined)}
+        />
+      )}
+      <Pages
+        key={`${reverse} ${match}`}
+        {...{ client, head, type, match, reverse }}
+        // A search may read the whole collection, so other clients' writes do not repeat it.
+        version={`${changes} ${match === "" ? head.token : ""}`}
+        onEdit={setEdited}
+        onSend={(request) => void send(request)}
+      />
+    </>
+  );
+}
+
+interface PagesProps extends Omit<MembersViewProps, "onSend">, Omit<MemberQuery, "cursor"> {
+  /** The page is read again when this changes. */
+  readonly version: string;
+  readonly onEdit: (member: Member) => void;
+  readonly onSend: (request: ApiRequest) => void;
+}
+
+/** Where a page begins: its cursor, and the number of members on the pages before it. */
+interface Start {
+  readonly cursor: string | undefined;
+  readonly offset: number;
+}
+
+function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: PagesProps) {
+  const [starts, setStarts] = useState<readonly Start[]>([{ cursor: undefined, offset: 0 }]);
+  const [pointed, setPointed] = useState(0);
+  const start = starts.at(-1)!;
+  const query = { match, reverse, cursor: start.cursor };
+  const { page, from, error } = usePage(client, head, query, version);
+  if (page === undefined) return <ErrorMessage of={error} />;
+  const { members, cursor } = page;
+  const { noun, labels } = SHAPES[type];
+  const isLoading = from !== start.cursor || isSearching(page, query);
+  const range = `${count(start.offset + 1)}–${count(start.offset + members.length)} ${match === "" ? `of ${count(head.count)}` : "of the matches"}`;
+  const indexOf = (at: number): string => (match !== "" ? "" : String(reverse ? head.count - 1 - start.offset - at : start.offset + at));
+  const removalOf = (before: Member): ApiRequest => changeOf(head, type, { before });
+  const example = members[pointed] ?? members[0];
+  return (
+    <>
+      <ErrorMessage of={error} />
+      <div key={from} class="members" role="group" aria-label={`The ${noun}s`} tabIndex={0}>
+        <table>
+          <thead>
+            <tr>
+              {type === "list" && <th class="index">Index</th>}
+              {(type === "stream" ? ["ID", "Fields"] : labels).map((label) => (
+                <th key={label}>{label}</th>
+              ))}
+              <th>
+                <span class="unseen">Actions</span>
+              </th>
+            </tr>
+          </thead>
+          <tbody>
+            {members.map((member, at) => (
+              <tr key={idOf(member)} onMouseEnter={() => setPointed(at)} onFocusIn={() => setPointed(at)}>
+                {type === "list" && <td class="index soft">{indexOf(at)}</td>}
+                <Cells type={type} member={member} />
+                <td class="figure">
+                  {member.expiresIn !== undefined && <span class="tag">{duration(member.expiresIn * 1_000)} left</span>}
+                  {type !== "stream" && (
+                    <button type="button" onClick={() => onEdit(member)}>
+                      Edit
+                    </button>
+                  )}
+                  <ConfirmButton question="Really?" onClick={() => onSend(removalOf(member))}>
+                    Remove
+                  </ConfirmButton>
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      <div class="line pager">
+        <span class="soft" role="status">
+          {isLoading && error === undefined ? "Reading …" : members.length === 0 ? `No ${noun}s found.` : range}
+        </span>
+        <button type="button" disabled={starts.length === 1} onClick={() => setStarts(starts.slice(0, -1))}>
+          Previous
+        </button>
+        <button
+          type="button"
+          disabled={cursor === undefined}
+          onClick={() => isLoading || setStarts([...starts, { cursor, offset: start.offset + members.length }])}
+        >
+          Next
+        </button>
+      </div>
+      <Commands
+        client={client}
+        title={`Equivalent curl commands for ${noun}s`}
+        commands={[["Read", pageRequestOf(head, query)], ...(example === undefined ? [] : [["Remove", removalOf(example)] as const])]}
+      />
+    </>
+  );
+}
+
+function Cells({ type, member }: { readonly type: CollectionType; readonly member: Member }) {
+  const texts = SHAPES[type].textsOf(member).map((text) => text.replace(BINARY_MARK, "").replaceAll("\n", "↵"));
+  const cells = type === "stream" ? [member.id!, pairsText(texts)] : texts;
+  return (
+    <>
+      {cells.map((text, at) => (
+        <td key={at} class="mono">
+          {text === "" ? <i class="soft">(empty)</i> : brief(text, CELL_CHARS_MAX)}
+        </td>
+      ))}
+    </>
+  );
+}
+
+function pairsText(fields: readonly string[]): string {
+  return fields.flatMap((field, at) => (at % 2 === 0 ? [`${field}: ${fields[at + 1]}`] : [])).join(", ");
+}
+
+interface Loaded {
+  /** The previous page stays until the next one arrives. */
+  readonly page?: MemberPage;
+  /** The cursor at which `page` begins. */
+  readonly from?: string | undefined;
+  readonly error?: ApiFailure;
+}
+
+function usePage(client: ApiClient, head: KeyHead, query: MemberQuery, version: string): Loaded {
+  const [loaded, setLoaded] = useState<Loaded>({});
+  useEffect(() => {
+    let isStopped = false;
+    const read = async (): Promise<void> => {
+      for await (const page of readPage(client, head, query)) {
+        if (isStopped) return;
+        setLoaded((before) => ("ok" in page ? { ...before, error: page } : { page, from: query.cursor }));
+      }
+    };
+    void read();
+    return () => void (isStopped = true);
+  }, [client, query.cursor, version]);
+  return loaded;
+}

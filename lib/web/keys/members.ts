@@ -1,0 +1,105 @@
+/** Reads a collection's members in pages, and builds the requests that change one member. */
+import { jsonOf, withQuery, type ApiClient, type ApiFailure, type ApiRequest } from "../request.ts";
+import { pathOf, type KeyRef } from "./key-state.ts";
+import type { CollectionType } from "./key-types.ts";
+
+export const PAGE_MEMBERS = 50;
+
+/** A search reads more members per request, because few of them may match. */
+const SEARCH_MEMBERS = 1_000;
+
+/** A member as /v1/collections sends and accepts it. The type of the key decides which fields it has. */
+export interface Member {
+  readonly name?: string | undefined;
+  readonly value?: string | undefined;
+  readonly score?: number | string | undefined;
+  readonly id?: string | undefined;
+  readonly fields?: readonly string[] | undefined;
+  readonly expiresIn?: number | undefined;
+}
+
+export interface MemberQuery {
+  /** A glob, or "" for all members. */
+  readonly match: string;
+  readonly reverse: boolean;
+  readonly cursor: string | undefined;
+}
+
+export interface MemberPage {
+  readonly members: readonly Member[];
+  readonly cursor?: string | undefined;
+}
+
+export function pageRequestOf(ref: KeyRef, { match, reverse, cursor }: MemberQuery): ApiRequest {
+  const query = { limit: match === "" ? PAGE_MEMBERS : SEARCH_MEMBERS, match: match || undefined, reverse: reverse || undefined, cursor };
+  return { method: "GET", path: withQuery(pathOf(ref, "collections"), query) };
+}
+
+/** Yields the page as it grows. A search goes on until the page is full, or until the caller stops it. */
+export async function* readPage(client: ApiClient, ref: KeyRef, query: MemberQuery): AsyncGenerator<MemberPage | ApiFailure, void, void> {
+  let page: MemberPage = { members: [], cursor: query.cursor };
+  do {
+    const reply = await client.send(pageRequestOf(ref, { ...query, cursor: page.cursor }));
+    if (!reply.ok) return yield reply;
+    const { members, cursor } = jsonOf(reply) as MemberPage;
+    page = { members: [...page.members, ...members], cursor };
+    yield page;
+  } while (isSearching(page, query));
+}
+
+export function isSearching({ members, cursor }: MemberPage, { match }: Pick<MemberQuery, "match">): boolean {
+  return match !== "" && cursor !== undefined && members.length < PAGE_MEMBERS;
+}
+
+/** How a type's members map to the columns of a table, and to the fields of a form. */
+export interface MemberShape {
+  readonly noun: string;
+  readonly labels: readonly string[];
+  readonly textsOf: (member: Member) => readonly string[];
+  readonly memberOf: (texts: readonly string[]) => Member;
+}
+
+export const SHAPES: Readonly<Record<CollectionType, MemberShape>> = {
+  hash: {
+    noun: "field",
+    labels: ["Field", "Value"],
+    textsOf: ({ name, value }) => [name!, value!],
+    memberOf: ([name, value]) => ({ name, value }),
+  },
+  set: { noun: "member", labels: ["Member"], textsOf: ({ name }) => [name!], memberOf: ([name]) => ({ name }) },
+  zset: {
+    noun: "member",
+    labels: ["Member", "Score"],
+    textsOf: ({ name, score }) => [name!, String(score)],
+    memberOf: ([name, score]) => ({ name, score: scoreOf(score!.trim()) }),
+  },
+  list: { noun: "element", labels: ["Element"], textsOf: ({ value }) => [value!], memberOf: ([value]) => ({ value }) },
+  stream: { noun: "record", labels: ["Field", "Value"], textsOf: ({ fields }) => fields!, memberOf: (fields) => ({ fields }) },
+};
+
+/** The node accepts "inf" and "-inf", and refuses any other text with the reason. */
+function scoreOf(text: string): number | string {
+  return text !== "" && Number.isFinite(Number(text)) ? Number(text) : text;
+}
+
+/** What identifies a member within its collection. */
+export function idOf({ id, name }: Member): string {
+  return id ?? name!;
+}
+
+export interface MemberChange {
+  /** The member that is changed or removed. */
+  readonly before?: Member | undefined;
+  /** The texts of the new or changed member. */
+  readonly texts?: readonly string[];
+  /** Where a list gets a new element. */
+  readonly end?: "left" | undefined;
+}
+
+/** The request names the type, so the node refuses it if the key has another type by now. A changed field keeps its time to live. */
+export function changeOf(ref: KeyRef, type: CollectionType, { before, texts, end }: MemberChange): ApiRequest {
+  const after = texts && { ...before, ...SHAPES[type].memberOf(texts) };
+  const isRemoved = before !== undefined && (after === undefined || idOf(after) !== idOf(before));
+  const body = { type, set: after && [after], remove: isRemoved ? [idOf(before)] : undefined, end };
+  return { method: "POST", path: pathOf(ref, "collections"), body: JSON.stringify(body) };
+}

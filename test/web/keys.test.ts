@@ -1,0 +1,190 @@
+/** Types, databases and members in the Keys view, in a real browser. A Redis client writes the data and checks the edits. */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import test, { type ExecutionContext } from "ava";
+import type { Page } from "playwright-core";
+import { connectLines, connectResp } from "../api/redis/resp-client.ts";
+import { openPage } from "../support/browser.ts";
+import { startTestNode, until } from "../support/nodes.ts";
+import { button, keyRow } from "./open-stage.ts";
+import { findVisualFaults } from "./visual-faults.ts";
+
+const HTML = "<img/src=x/onerror=alert(1)>";
+
+async function openKeys(t: ExecutionContext, lines: readonly string[], place = "#keys") {
+  const node = await startTestNode(t);
+  const redis = await connectLines(t, node.port);
+  for (const line of lines) t.notRegex(await redis(line), /^-/, line);
+  const holds = (line: string, reply: string): Promise<void> => until(`${line} gives ${reply}`, async () => (await redis(line)) === reply);
+  return { node, redis, holds, ...(await openPage(t, `${node.url}/${place}`)) };
+}
+
+const untilListed = (page: Page, names: readonly string[]): Promise<void> =>
+  until(`the list is ${names.join()}`, async () => (await page.locator(".row .name").allTextContents()).join() === names.join());
+
+const memberRow = (page: Page, text: string) => page.locator(".members tr", { has: page.getByRole("cell", { name: text, exact: true }) });
+
+/** Fills the open form of a member, and submits it. */
+async function submit(page: Page, texts: readonly string[]): Promise<void> {
+  const form = page.locator(".member-form");
+  for (const [at, text] of texts.entries()) await form.getByRole("textbox").nth(at).fill(text);
+  await form.locator(".do").click();
+}
+
+async function add(page: Page, noun: string, texts: readonly string[]): Promise<void> {
+  await button(page, `New ${noun}`).click();
+  await submit(page, texts);
+  await page.locator(".member-form").waitFor({ state: "detached" });
+}
+
+async function change(page: Page, text: string, texts: readonly string[]): Promise<void> {
+  await memberRow(page, text).getByRole("button", { name: "Edit" }).click();
+  await submit(page, texts);
+  await page.locator(".member-form").waitFor({ state: "detached" });
+}
+
+async function remove(page: Page, text: string): Promise<void> {
+  await memberRow(page, text).getByRole("button", { name: "Remove" }).click();
+  await button(page, "Really?").click();
+  await memberRow(page, text).waitFor({ state: "detached" });
+}
+
+test.serial("one member of each type is added, changed and removed, and members stay text", async (t) => {
+  const lines = ["SELECT 3", `HSET h a 1 b ${HTML}`, "HEXPIRE h 5000 FIELDS 1 a", "RPUSH l a b a", "SADD s a b", "ZADD z 1 a 2 b"];
+  const { page, faults, redis, holds } = await openKeys(t, [...lines, "XADD x 1-0 f v", "EXPIRE z 5000"], "#keys@3/h");
+  await memberRow(page, HTML).waitFor();
+  t.is(await page.locator("main img").count(), 0);
+  await add(page, "field", ["c", "two\nlines"]);
+  await change(page, "a", ["a", "9"]);
+  await remove(page, "b");
+  t.is(await redis("HMGET h a b c"), "[$9 nil $ $two\nlines]");
+  t.regex(await redis("HTTL h FIELDS 1 a"), /^\[:(?:5000|4\d{3})\]$/);
+
+  await keyRow(page, "l").click();
+  await add(page, "element", ["last"]);
+  await button(page, "New element").click();
+  await page.getByLabel("at the head").check();
+  await submit(page, ["first"]);
+  await memberRow(page, "first").waitFor();
+  await change(page, "b", ["middle"]);
+  await remove(page, "last");
+  t.is(await redis("LRANGE l 0 -1"), "[$first $a $middle $a]");
+
+  await keyRow(page, "s").click();
+  await page.locator(".head", { hasText: "set" }).waitFor();
+  await change(page, "a", ["renamed"]);
+  await remove(page, "b");
+  t.is(await redis("SMEMBERS s"), "[$renamed]");
+
+  await keyRow(page, "x").click();
+  await button(page, "New record").click();
+  await button(page, "Another field").click();
+  await submit(page, ["g", "1", "g", "2"]);
+  await memberRow(page, "g: 1, g: 2").waitFor();
+  await remove(page, "1-0");
+  t.regex(await redis("XRANGE x - +"), /^\[\[\$\d+-0 \[\$g \$1 \$g \$2\]\]\]$/);
+
+  await keyRow(page, "z").click();
+  await add(page, "member", ["c", "-inf"]);
+  await memberRow(page, "a").getByRole("button", { name: "Edit" }).click();
+  await submit(page, ["a", "many"]);
+  await page.getByRole("alert").waitFor();
+  await page.getByRole("textbox", { name: "Score" }).fill("2.5");
+  t.deepEqual(await findVisualFaults(page), []);
+  await promisify(execFile)("sh", ["-c", (await page.locator(".member-form code").textContent())!]);
+  await holds("ZRANGE z 0 -1 WITHSCORES", "[$c $-inf $b $2 $a $2.5]");
+  await memberRow(page, "2.5").waitFor();
+  t.regex(await redis("TTL z"), /^:(?:5000|4\d{3})$/);
+  t.deepEqual([await redis("SELECT 0"), await redis("DBSIZE")], ["+OK", ":0"]);
+  t.deepEqual(faults, []);
+});
+
+test.serial("each type can be created, and an edit never changes a type", async (t) => {
+  const { page, faults, redis } = await openKeys(t, ["SELECT 2"], "#keys@2");
+  for (const type of ["counter", "hash", "list", "set", "stream", "zset"]) {
+    await page.getByRole("link", { name: "New" }).click();
+    await page.getByLabel("Key", { exact: true }).fill(type);
+    await page.getByRole("region", { name: "New key" }).getByLabel("Type").selectOption(type);
+    await button(page, "Write").click();
+    await keyRow(page, type).locator(`.tag:text-is("${type}")`).waitFor();
+    await page.locator(`.head .type:text-is("${type}")`).waitFor();
+    t.is(await redis(`TYPE ${type}`), type === "counter" ? "+string" : `+${type}`);
+  }
+
+  await button(page, "Edit as JSON").click();
+  await page.getByRole("textbox", { name: "Value" }).fill('{"member":"quoted"}');
+  await button(page, "Save").click();
+  await page.getByRole("alert").waitFor();
+  t.is(await redis("ZSCORE zset member"), "$1.5");
+  await page.getByRole("textbox", { name: "Value" }).fill('{"member":2}');
+  await button(page, "Save").click();
+  await memberRow(page, "2").waitFor();
+  t.is(await redis("ZSCORE zset member"), "$2");
+
+  await button(page, "Edit as JSON").click();
+  await button(page, "Save").waitFor();
+  await redis("SET zset theirs");
+  for (let saves = 0; saves < 2; saves++) {
+    const answered = page.waitForResponse((response) => response.request().method() === "PUT");
+    await button(page, "Save").click();
+    t.false((await answered).ok());
+    await page.getByRole("alert").waitFor();
+  }
+  t.is(await redis("GET zset"), "$theirs");
+  t.deepEqual(faults, []);
+});
+
+test.serial("keys are found by database, pattern and type, and conflicts in every database", async (t) => {
+  const filler = Array.from({ length: 2_500 }, (_, at) => `many:${at} 1`).join(" ");
+  const lines = [`MSET ${filler}`, "SET user:1:name ada", "SADD user:1:tags a", "SADD user:2:tags b", "SELECT 3", "SET seat free"];
+  const { page, faults, redis, node } = await openKeys(t, lines);
+  await page.getByText("2,503 keys in database 0, 2,504 in all").waitFor();
+  await page.getByLabel("Search the keys").fill("*:1:*");
+  await untilListed(page, ["user:1:name", "user:1:tags"]);
+  for (const line of ["SELECT 0", "DEL user:1:name", "SET a:1:new 1"]) await redis(line);
+  await untilListed(page, ["a:1:new", "user:1:tags"]);
+  await page.getByLabel("Search the keys").fill("");
+  await page.getByLabel("Only this type").selectOption("set");
+  await untilListed(page, ["user:1:tags", "user:2:tags"]);
+  await page.getByLabel("Only this type").selectOption("all types");
+  await page.getByLabel("Database").selectOption("db 3 (1)");
+  await untilListed(page, ["seat"]);
+
+  const url = `${node.url}/v1/kv/seat?db=3`;
+  const token = (await fetch(url)).headers.get("concord-token")!;
+  for (const body of ["ada", "ben"]) await fetch(url, { method: "PUT", headers: { "concord-token": token }, body });
+  await page.getByRole("link", { name: "Run" }).click();
+  await page.getByRole("link", { name: "Resolve" }).click();
+  await keyRow(page, "seat").getByText("db 3").click();
+  await page.getByRole("region", { name: "History" }).waitFor();
+  await page.getByRole("listitem").filter({ hasText: "ada" }).getByRole("button", { name: "Keep this one" }).click();
+  await page.getByText("No matching keys.").waitFor();
+  t.deepEqual([await redis("GET seat"), await redis("SELECT 3"), await redis("GET seat")], ["nil $", "+OK", "$ada"]);
+  t.deepEqual(faults, []);
+});
+
+test.serial("a large collection is paged and searched, and never read whole", async (t) => {
+  const { page, faults, node } = await openKeys(t, []);
+  const paths: string[] = [];
+  page.on("request", (request) => void paths.push(new URL(request.url()).pathname));
+  const send = await connectResp(t, node.port);
+  await send("RPUSH", "jobs", ...Array.from({ length: 5_000 }, (_, at) => `job${at}`));
+  await keyRow(page, "jobs").click();
+  await page.getByText("1–50 of 5,000").waitFor();
+  await button(page, "Next").click();
+  await page.getByText("51–100 of 5,000").waitFor();
+  t.is(await memberRow(page, "job50").locator(".index").textContent(), "50");
+  await change(page, "job60", ["changed"]);
+  await memberRow(page, "changed").waitFor();
+  await button(page, "Previous").click();
+  await memberRow(page, "job0").waitFor();
+  await page.getByLabel("last first").check();
+  t.is(await memberRow(page, "job4999").locator(".index").textContent(), "4999");
+  t.is(await page.locator(".members tbody tr").count(), 50);
+  await page.getByLabel("Search the elements").fill("*999");
+  await page.getByText("1–5 of the matches").waitFor();
+  t.deepEqual(await page.locator(".members .mono").allTextContents(), ["job4999", "job3999", "job2999", "job1999", "job999"]);
+  t.false(paths.some((path) => path === "/v1/read" || path.startsWith("/v1/kv/")));
+  t.is(await button(page, "Edit as JSON").count(), 0);
+  t.deepEqual(faults, []);
+});
