@@ -53,6 +53,21 @@ test.serial("a ring: a key goes to its holders, and partitions travel to an adde
   t.deepEqual(faults, []);
 });
 
+test.serial("zones: each node shows its zone, and the Run view what the loss of a zone would take out", async (t) => {
+  const optionsOf = (name: string) => ({ ...RING, copies: 2, partitions: 16, zone: name === "node1" ? "east" : "west", timeoutMs: 5_000 });
+  const { page, faults, nodes } = await openStage(t, 2, optionsOf, (all) => settled(all));
+  await showLatest(page, ".node .zone", 2, nodes);
+  t.deepEqual(await page.locator(".node .zone").allTextContents(), ["east", "west"]);
+  await page.getByRole("link", { name: "Run" }).click();
+  const losses = page.getByRole("region", { name: "Zones" }).locator("td:last-child");
+  const areShown = (texts: string) => async () => (await losses.allTextContents()).join() === texts;
+  await until("no zone is needed", areShown("no partition,no partition"), nodes);
+  await nodes[1]!.stop();
+  await until("east is needed", areShown("16 of 16 partitions: 0-15,no partition"), nodes.slice(0, 1));
+  t.deepEqual(await page.getByRole("region", { name: "Nodes" }).locator(".zone").allTextContents(), ["east", "west"]);
+  t.deepEqual(faults, []);
+});
+
 test.serial("a primary: its mark follows a handover, and the headline names the second copy", async (t) => {
   const { page, faults, nodes } = await openStage(t, 3, { primary: true, failoverMs: 60_000 });
   const marked = () => page.locator(".node:has(.tag.leader) h2").innerText();

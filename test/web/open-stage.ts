@@ -20,18 +20,19 @@ export const [PROJECTOR, PHONE, SMALL, LAPTOP] = [
 export async function openStage(
   t: ExecutionContext,
   count: number,
-  options: Partial<ServeOptions> | ((plan: NodePlan) => Partial<ServeOptions>) = {},
+  options: Partial<ServeOptions> | ((name: string) => Partial<ServeOptions>) = {},
   whenReady?: (nodes: readonly TestNode[]) => Promise<void>,
 ) {
   const ports = (await freePorts(count + 1)).toSorted((a, b) => a - b);
+  const optionsOf = typeof options === "function" ? options : () => options;
   const plans = ports.map((port, at): NodePlan => {
-    return { name: `node${at + 1}`, port, url: `http://localhost:${port}`, folder: undefined, argv: [], commandLine: "" };
+    const name = `node${at + 1}`;
+    return { name, port, url: `http://localhost:${port}`, folder: undefined, zone: optionsOf(name).zone, argv: [], commandLine: "" };
   });
   const first = plans.slice(0, count);
   const peers = first.map(({ url }) => url);
-  const optionsOf = typeof options === "function" ? options : () => options;
   const startNode = (plan: NodePlan) =>
-    startTestNode(t, { port: plan.port, peers, name: plan.name, timeoutMs: 60_000, ...optionsOf(plan) });
+    startTestNode(t, { port: plan.port, peers, name: plan.name, timeoutMs: 60_000, ...optionsOf(plan.name) });
   const nodes = await Promise.all(first.map(startNode));
   const cuts = new Map<string, readonly number[]>();
   const ends = new Map<string, () => void>();

@@ -58,7 +58,7 @@ const SHORTENED = `[...document.querySelectorAll(".conflict .text")].filter((tex
 for (const count of [3, 5]) {
   test.serial(`with ${count} nodes on disk, a small window shows both values of a conflict, and the nodes in the Run view`, async (t) => {
     const folder = await temporaryFolder(t);
-    const { page, faults, nodes } = await openStage(t, count, ({ name }) => ({ folder: join(folder, name) }));
+    const { page, faults, nodes } = await openStage(t, count, (name) => ({ folder: join(folder, name) }));
     const { kv } = nodes[0]!;
     await kv.write(["nick:star", "a", "b", "c", "d", "e", "f", "g", "h"].map((key) => ({ key, value: Buffer.from("1") })));
     const { token } = kv.get("nick:star")!;

@@ -29,6 +29,7 @@ export interface NodePlan {
   readonly port: number;
   readonly url: string;
   readonly folder: string | undefined;
+  readonly zone?: string | undefined;
   /** The arguments after the program: "serve" and its flags. */
   readonly argv: readonly string[];
   /** The shell command that the user can type to restart the node. */
@@ -68,7 +69,7 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
       ...(options.clusterKeyFile === undefined ? [] : [`--cluster-key-file=${options.clusterKeyFile}`]),
     ];
     const commandLine = [program.shown, ...argv.map(shellWord)].join(" ");
-    return { name, port, url: urls[i] ?? "", folder, argv, commandLine };
+    return { name, port, url: urls[i] ?? "", folder, zone, argv, commandLine };
   });
 }
 

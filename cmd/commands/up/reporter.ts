@@ -158,8 +158,8 @@ function initialView(supervisor: Supervisor, letterOf: (name: string) => string)
   return { nodes, wires: Object.fromEntries(wires.map((wire) => [wire, { cut: cuts.has(wire) }])) };
 }
 
-function viewOf({ name, url, folder }: NodePlan, state: string, letter: string): NodeView {
-  return { name, api: `${name}/`, url, state, ours: true, folder, letter };
+function viewOf({ name, url, folder, zone }: NodePlan, state: string, letter: string): NodeView {
+  return { name, api: `${name}/`, url, state, ours: true, folder, zone, letter };
 }
 
 function emptyIn({ nodes }: ClusterView): Partial<NodeView> {

@@ -17,6 +17,7 @@ export interface NodeView {
   /** False if the node was started outside `concord up`. It can then be viewed but not stopped. */
   readonly ours: boolean;
   readonly folder: string | undefined;
+  readonly zone?: string | undefined;
   /** The letter in the short names of its dots (letters.ts). */
   readonly letter: string;
   readonly hash?: string;

@@ -13,6 +13,7 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
   const prints = fingerprintsOf(nodes.map(({ status }) => status?.hash));
   // The nodes of a ring hold different keys, so their data is not compared here.
   const isRing = nodes[0]?.status?.partitions !== undefined;
+  const zones = nodes[0]?.status?.partitions?.zones ?? [];
   const keysName = isRing ? "keys here" : "keys";
   return (
     <section class="card" aria-label="Nodes">
@@ -35,11 +36,13 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
             const at = address.replace(/^https?:\/\//, "");
             // The last figures of an unreachable node are stale, so hide them.
             const { lagMs, roundTripMs }: Partial<ClusterNode> = isUp(node) ? node : {};
+            const zone = zones.find((one) => one.nodes.includes(nameOf(node)));
             const rate = rates.get(address)?.at(-1);
             return (
               <tr key={address}>
                 <td>
                   <strong>{nameOf(node)}</strong> <span class="soft small">{at !== node.name && at}</span>{" "}
+                  {zone !== undefined && <span class="tag zone">{zone.name}</span>}{" "}
                   {status?.primary?.role === "primary" && <span class="tag leader">primary</span>}
                 </td>
                 <td>

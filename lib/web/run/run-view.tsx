@@ -13,6 +13,7 @@ import { NodesCard } from "./nodes-card.tsx";
 import { useRates, type Rate } from "./rates.tsx";
 import { RepairsCard } from "./repairs-card.tsx";
 import { verdictOf } from "./verdict.ts";
+import { ZonesCard } from "./zones-card.tsx";
 
 const POLL_MS = 3_000;
 
@@ -35,6 +36,7 @@ export function RunView({ client }: { readonly client: ApiClient }) {
       <FindingsCard client={client} cluster={cluster} />
       <NodesCard cluster={cluster} rates={rates} />
       <RequestsCard node={queried!} nowMs={cluster.nowMs} rates={rates.get(queried!.address) ?? []} />
+      <ZonesCard cluster={cluster} />
       <GroupCard cluster={cluster} />
       <DiskCard nodes={cluster.nodes} />
       <AgreementCard cluster={cluster} />

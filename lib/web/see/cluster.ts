@@ -34,6 +34,7 @@ export interface NodeSnapshot {
   readonly state: "starting" | "up" | "paused" | "stopping" | "stopped";
   /** Whether `concord up` can stop this node. */
   readonly ours: boolean;
+  readonly zone?: string;
   /** The prefix of its write IDs: a1, a2, … */
   readonly letter: string;
   /** Empty from the loss of its data until its next report. */

@@ -38,6 +38,11 @@ export function NodeCard({ node, before, cluster, print, look, box, rowsMax, odd
         <h2>{name}</h2>
         {copies === undefined && <small title={`The IDs of its writes are ${letter}1, ${letter}2 and so on`}>{letter}</small>}
         {copies === undefined && print !== undefined && <HashBadge print={print} isOld={state !== "up"} />}
+        {copies !== undefined && node.zone !== undefined && (
+          <span class="tag zone" title={`In zone ${node.zone}`}>
+            {node.zone}
+          </span>
+        )}
         {state === "up" && node.role === "primary" && <span class="tag leader">primary</span>}
         {leaderOf(cluster) === name && <span class="tag leader">leader</span>}
         {state === "up" && agreement?.hasMajority === false && <span class="tag down">no majority</span>}
