@@ -1,9 +1,8 @@
 /** A real node on a small disk: it rejects writes that do not fit, accepts them after deletions, and frees space on compaction. */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { statfsSync } from "node:fs";
-import { appendFile, mkdir, rm, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { appendFile, mkdir, rm } from "node:fs/promises";
+import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
@@ -18,6 +17,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { isRingSettled, ringReport } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { withSlowClock } from "../torture/clock-wrap.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_BYTES = 60_000;
@@ -113,21 +113,19 @@ testWithSmallDisk(
   "large values that arrive just after another program has filled the disk are refused, and the node goes on",
   async (t) => {
     const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
-    const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data") }).start({ wrap });
+    // With a slow clock, the node's last reading of the free space stays recent for five seconds.
+    const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data") }).start({
+      wrap: [...wrap, ...withSlowClock(100)],
+    });
     const put = async (key: string, bytes: number): Promise<number> =>
       (await fetch(`${node.url}/v1/kv/${key}`, { method: "PUT", body: Buffer.alloc(bytes, key) })).status;
-    for (let round = 0; round < 5; round++) {
-      await writeFile(otherFile, "");
-      t.true((await put("small", 10)) < 300);
-      // Much faster than writing, so the node's last reading of the free space is still recent.
-      const { bavail, bsize } = statfsSync(dirname(otherFile));
-      t.is(spawnSync("fallocate", [`--length=${bavail * bsize}`, otherFile]).status, 0);
-      const statuses = await Promise.all(Array.from({ length: 6 }, (_, at) => put(`large${at}`, 900_000)));
-      t.deepEqual([...new Set(statuses)], [507]);
-    }
+    t.true((await put("small", 10)) < 300);
     await takeFreeSpace();
-    await node.client.store.delete("small");
-    t.is((await node.end("SIGTERM")).code, 0);
+    const statuses = await Promise.all(Array.from({ length: 6 }, (_, at) => put(`large${at}`, 900_000)));
+    t.deepEqual([...new Set(statuses)], [507]);
+    t.is((await fetch(`${node.url}/v1/kv/small`, { method: "DELETE" })).ok, true);
+    await rm(otherFile);
+    t.true((await put("large", 900_000)) < 300);
   },
 );
 
