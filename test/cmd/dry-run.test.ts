@@ -21,7 +21,7 @@ async function memberRows({ url }: Asked): Promise<MemberRow[]> {
   return ((await send(url, "GET", "/v1/members")).json.members as MemberRow[]).slice(1);
 }
 
-test("on a ring with zones, a leave moves exactly what its dry run has shown", async (t) => {
+test.serial("on a ring with zones, a leave moves exactly what its dry run has shown", async (t) => {
   const nodes = await startRing(t, 5, (at) => ({ zone: "aabbb"[at] }));
   const first = nodes[0]!;
   const keys = pairs("k", 200).map(({ key }) => key);
@@ -49,7 +49,7 @@ test("on a ring with zones, a leave moves exactly what its dry run has shown", a
   }
 });
 
-test("a dry run names lost partitions, the loss of the second zone, and what would be refused", async (t) => {
+test.serial("a dry run names lost partitions, the loss of the second zone, and what would be refused", async (t) => {
   const [first, , third] = await startRing(t, 3, (at) => ({ zone: "aab"[at] }));
   t.regex((await dryRun(leave, third!)).stdout, /warning: All nodes are then in zone a/);
   t.regex((await dryRun(forget, first!, "node3")).stdout, /would be refused: node3 is up/);
@@ -69,7 +69,7 @@ test("a dry run names lost partitions, the loss of the second zone, and what wou
 });
 
 for (const primary of [false, true]) {
-  test(`without partitions, ${primary ? "with" : "without"} a primary, a member that is in sync has nothing to move`, async (t) => {
+  test.serial(`without partitions, ${primary ? "with" : "without"} a primary, a member that is in sync has nothing to move`, async (t) => {
     const nodes = await startCluster(t, 3, { primary });
     await until("the nodes to be in sync", async () => (await memberRows(nodes[0]!)).every(({ inSync }) => inSync === true), nodes);
     const { exitCode, stdout } = await dryRun(leave, nodes[0]!);
@@ -79,7 +79,7 @@ for (const primary of [false, true]) {
   });
 }
 
-test("with --agree, a dry run says what the etcd group could survive, and when it would lose its majority", async (t) => {
+test.serial("with --agree, a dry run says what the etcd group could survive, and when it would lose its majority", async (t) => {
   const [, n1, , n3] = await AgreeGroup.start(t, 3);
   t.regex((await dryRun(leave, n1!, "n2")).stdout, /The etcd group has 2 voters, and survives no loss of a voter/);
   await n3!.kill();

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { DATA_FILE } from "../../../lib/storage/lmdb/probe.ts";
+import { cpuUs } from "../cluster/usage.ts";
 import { line, perSecondText } from "../measure.ts";
 import { post, stop, text, type Server } from "../servers.ts";
 import { fill, keyAt, PARTITIONS, settle, startBenchCluster, startMember, statusOf, VALUE, type BenchNode } from "./clusters.ts";
@@ -55,13 +56,13 @@ export async function printMoves(home: string, keys: number): Promise<void> {
   const whole = await startLoaded(home, [], keys);
   const filled = await timeJoin(home, whole, []);
   await stop(whole, filled.added);
-  line("first fill of an unpartitioned node", perSecondText(filled.rate));
+  line("first fill of an unpartitioned node", perSecondText(filled.rate), cpuText(filled));
 
   const idle = await startLoaded(home, ONE_COPY, 2 * keys);
   await sleep(QUIET_MS);
   const moved = await timeJoin(home, idle, ONE_COPY);
   await stop(idle, moved.added);
-  line("move on an idle ring", perSecondText(moved.rate), `ratio ${(moved.rate / filled.rate).toFixed(2)}`);
+  line("move on an idle ring", perSecondText(moved.rate), `${cpuText(moved)}; ratio ${(moved.rate / filled.rate).toFixed(2)}`);
 
   const busy = await startLoaded(home, ONE_COPY, 2 * keys);
   await p99During([busy], 2 * keys, sleep(QUIET_MS));
@@ -83,17 +84,32 @@ async function startLoaded(home: string, flags: readonly string[], keys: number)
   return nodes[0]!;
 }
 
-/** The rate is in keys per second, from the new node's first response until it has all of its keys. Resolves when nothing moves. */
-async function timeJoin(home: string, first: BenchNode, flags: readonly string[]): Promise<{ added: BenchNode; rate: number }> {
+/** From the new node's first response until it has all of its keys. */
+interface TimedJoin {
+  readonly added: BenchNode;
+  /** Keys per second. */
+  readonly rate: number;
+  /** The CPU time per key of the source, and of the new node. */
+  readonly cpuUs: readonly number[];
+}
+
+function cpuText(timed: TimedJoin): string {
+  return `${timed.cpuUs.map((us) => us.toFixed(0)).join(" + ")} µs CPU`;
+}
+
+/** Resolves when nothing moves any more. */
+async function timeJoin(home: string, first: BenchNode, flags: readonly string[]): Promise<TimedJoin> {
   const { keys } = await statusOf(first);
   const added = await startMember(home, [Number(new URL(first.url).port)], flags);
   const startedMs = performance.now();
+  const beforeUs = [first, added].map((node) => cpuUs([node]));
   for (; ; await sleep(JOIN_POLL_MS)) {
     const { keysHere, partitions } = await statusOf(added);
     if (partitions === undefined ? keysHere < keys : partitions.here.length < PARTITIONS / 2) continue;
     const rate = (1_000 * keysHere) / (performance.now() - startedMs);
+    const perKeyUs = [first, added].map((node, at) => (cpuUs([node]) - beforeUs[at]!) / keysHere);
     await settle([first, added], false);
-    return { added, rate };
+    return { added, rate, cpuUs: perKeyUs };
   }
 }
 
