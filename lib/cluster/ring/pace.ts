@@ -7,7 +7,6 @@ import type { Output } from "../../core/interface/output.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Now } from "../../core/ports.ts";
 import type { CopyDeps } from "../replica/copy.ts";
-import type { PlacementDeps } from "../replica/placement.ts";
 import type { Alarm } from "./alarm.ts";
 import type { RingPeers } from "./peers.ts";
 
@@ -36,7 +35,7 @@ const QUIET_TICKS = 2;
 const [DROP_PAUSE_MS_MIN, DROP_ROWS_PER_MS] = [4, 16];
 const IDLE_DROP_ROWS = 4_096;
 
-/** A move runs for minutes beside the clients, so its steps are shorter than those of an unpartitioned repair: about a millisecond. */
+/** A move may run for minutes beside clients, so its steps then are shorter than those of an unpartitioned repair: about a millisecond. */
 const [PAGE_BYTES_MAX, STEP_ENTRIES_MAX, ANSWER_STEP_MAX] = [256 * 1024, 96, 256];
 
 /** Filling resumes when a few pages fit. */
@@ -58,6 +57,7 @@ export class Pace {
   #quietTicks = QUIET_TICKS;
   /** Whether the node was idle at the last tick. */
   #wasIdle: boolean;
+  #isSourceIdle = false;
   #nextDropMs = -Infinity;
 
   constructor(stores: PartitionStores, peers: RingPeers, alarm: Alarm, options: PaceOptions) {
@@ -89,10 +89,29 @@ export class Pace {
 
   /** Returns its length. The rest follows the time that the last page took, so a move slows down further when either node is busy. */
   takeRest(source: string, pageMs: number): number {
-    if (this.isIdle && this.#peers.at(source)?.isIdle === true) return 0;
+    this.#isSourceIdle = this.#peers.at(source)?.isIdle === true;
+    if (this.isIdle && this.#isSourceIdle) return 0;
     const restMs = Math.min(REST_MS_MAX, (this.#options.moveRest ?? MOVE_REST) * pageMs);
     this.restedMs += restMs;
     return restMs;
+  }
+
+  /** The copies read these limits at each step. Large batches are cheaper, because they bypass the WAL. */
+  limited(options: CopyDeps["options"]): CopyDeps["options"] {
+    const isIdle = (): boolean => this.isIdle;
+    const areBothIdle = (): boolean => this.isIdle && this.#isSourceIdle;
+    return {
+      ...options,
+      get answerBytesMax() {
+        return Math.min(options.answerBytesMax, areBothIdle() ? Infinity : PAGE_BYTES_MAX);
+      },
+      get stepEntriesMax() {
+        return Math.min(options.stepEntriesMax, isIdle() ? Infinity : STEP_ENTRIES_MAX);
+      },
+      get answerStepMax() {
+        return Math.min(options.answerStepMax, isIdle() ? Infinity : ANSWER_STEP_MAX);
+      },
+    };
   }
 
   /** Call at the end of each batch while a copy is being dropped. */
@@ -115,15 +134,4 @@ export class Pace {
     this.lacksSpace = isFilling && !stores.reader.hasSpace(ENTRY_BYTES_MAX);
     this.waitsForSpace = this.lacksSpace && !stores.reader.hasSpace(RESUME_BYTES);
   }
-}
-
-export function copyDepsOf(node: PlacementDeps, mayStart: () => boolean): CopyDeps {
-  const { answerBytesMax, stepEntriesMax, answerStepMax } = node.options;
-  const steps = {
-    answerBytesMax: Math.min(answerBytesMax, PAGE_BYTES_MAX),
-    stepEntriesMax: Math.min(stepEntriesMax, STEP_ENTRIES_MAX),
-    answerStepMax: Math.min(answerStepMax, ANSWER_STEP_MAX),
-  };
-  // The pushes are paced per bundle (bundles.ts).
-  return { ...node, options: { ...node.options, ...steps, pushEveryMs: 0, mayStart } };
 }

@@ -27,7 +27,7 @@ import { foundRing, isConverted, whyNotFounding } from "./founding.ts";
 import { Layout } from "./layout.ts";
 import { RingLeave } from "./leave.ts";
 import { Moves } from "./moves.ts";
-import { copyDepsOf, Pace, type PaceOptions } from "./pace.ts";
+import { Pace, type PaceOptions } from "./pace.ts";
 import { isReady, RingPeers, type RingPeer } from "./peers.ts";
 import { Repairs } from "./repairs.ts";
 import { Requests } from "./requests.ts";
@@ -107,7 +107,9 @@ export class Ring implements Placement {
     this.#peers = new RingPeers(node.membership);
     this.#pace = new Pace(stores, this.#peers, this.#alarm, options);
     this.#editor = new TableEditor(node, this.#layout.zoneList);
-    const deps = copyDepsOf(node, () => this.#repairs.isTurnOffered);
+    // The pushes are paced per bundle (bundles.ts).
+    const copyOptions = { ...node.options, pushEveryMs: 0, mayStart: () => this.#repairs.isTurnOffered };
+    const deps = { ...node, options: this.#pace.limited(copyOptions) };
     this.#copies = new Copies(stores, deps, (copy, output, into, at) => this.#onOutput(copy, output, into, at), now);
     this.#moves = new Moves(this.#copies, this.#layout, node.self);
     this.#bundles = new Bundles(node, this.#copies, this.#layout, this.#alarm);

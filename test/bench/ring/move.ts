@@ -25,7 +25,7 @@ const CLIENTS = 4;
 const THINK_MS = 10;
 const AT_REST_MS = 12_000;
 const SHORT_REST_MS = 4_000;
-const JOIN_POLL_MS = 50;
+const JOIN_POLL_MS = 100;
 /** A node counts as idle after two quiet seconds. */
 const QUIET_MS = 3_000;
 const ONE_COPY = ["--copies=1"];
