@@ -1,6 +1,5 @@
 /** The flags of a partitioned cluster, which `concord serve` and `concord up` share. */
-import { isZoneName, ZONE_NAME } from "../../lib/cluster/ring/zones.ts";
-import { isPartitionCount, PARTITIONS_DEFAULT, PARTITIONS_MAX } from "../../lib/core/partitions/slots.ts";
+import { isPartitionCount, isZoneName, PARTITIONS_DEFAULT, PARTITIONS_MAX, ZONE_NAME } from "../../lib/core/partitions/slots.ts";
 import { usageFailure } from "./exit.ts";
 import { readCount } from "./settings.ts";
 

@@ -90,7 +90,7 @@ const layers: Readonly<Record<string, Layer>> = {
       ...["server", "api/http", "net/listener", "net/auth", "client/sdk", "client/formats", "cluster/config", "sim"],
       ...["lib/core/errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
       ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
-      ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts"],
+      ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       // Backup files are read and written on the machine that runs the command.
       ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
@@ -98,6 +98,7 @@ const layers: Readonly<Record<string, Layer>> = {
       ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
       // The page and `concord doctor` share their findings.
       ...["lib/web/run/findings.ts", "lib/web/run/primary.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
+      "lib/web/run/layout-findings.ts",
     ],
     node: true,
   },

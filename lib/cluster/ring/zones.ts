@@ -5,7 +5,7 @@
  * the zone of a node that is down.
  */
 import type { Now } from "../../core/ports.ts";
-import { ZONE_BYTES_MAX, type ZoneEntry } from "../../core/wire/ring-report.ts";
+import type { ZoneEntry } from "../../core/wire/ring-report.ts";
 import { hasNode, type NodeId, type Table, type Zones } from "./table.ts";
 
 export interface ZoneOptions {
@@ -20,13 +20,6 @@ const ZONES_AFTER_MS = 300_000;
 
 /** Two nodes on copies of one folder share an id until they meet, and would otherwise overwrite each other's entry without a pause. */
 const CLAIM_EVERY_MS = 10_000;
-
-/** As in the value of a Kubernetes label. */
-export const ZONE_NAME = `a name of 1 to ${ZONE_BYTES_MAX} letters, digits, dots, dashes and underscores, such as eu-west-1a`;
-
-export function isZoneName(name: unknown): boolean {
-  return typeof name === "string" && /^[\w.-]+$/.test(name) && name.length <= ZONE_BYTES_MAX;
-}
 
 export class ZoneList {
   /** Sorted by id. */

@@ -34,3 +34,12 @@ export function slotsOf(partition: Partition, partitions: number): { readonly fi
 export function allPartitions(partitions: number): Partition[] {
   return Array.from({ length: partitions }, (_, partition) => partition);
 }
+
+export const ZONE_BYTES_MAX = 63;
+
+/** As in the value of a Kubernetes label. */
+export const ZONE_NAME = `a name of 1 to ${ZONE_BYTES_MAX} letters, digits, dots, dashes and underscores, such as eu-west-1a`;
+
+export function isZoneName(name: unknown): boolean {
+  return typeof name === "string" && /^[\w.-]+$/.test(name) && name.length <= ZONE_BYTES_MAX;
+}

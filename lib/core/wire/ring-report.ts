@@ -2,6 +2,7 @@
 import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
 import type { Hash128 } from "../data/digest.ts";
 import type { Partition } from "../data/placement.ts";
+import { ZONE_BYTES_MAX } from "../partitions/slots.ts";
 
 /** The position of a state in this list is its value on the wire. */
 const REPORTED_STATES = ["filling", "ready", "closed", "dropping"] as const;
@@ -57,8 +58,6 @@ export interface ZoneEntry {
   readonly zone: string;
   readonly revision: number;
 }
-
-export const ZONE_BYTES_MAX = 63;
 
 /** The nodes of the largest table, and as many that are joining or leaving. */
 const ZONE_ENTRIES_MAX = 2_048;

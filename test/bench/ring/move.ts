@@ -51,7 +51,7 @@ export async function measureJoin(home: string, ring: readonly BenchNode[], flag
   };
 }
 
-/** In each of three clusters a second node joins, and receives `keys` keys. In a ring that is half of them, with one copy. */
+/** In each of three clusters a second node joins. It receives `keys` keys, or half as many beside clients. */
 export async function printMoves(home: string, keys: number): Promise<void> {
   const whole = await startLoaded(home, [], keys);
   const filled = await timeJoin(home, whole, []);
@@ -64,13 +64,13 @@ export async function printMoves(home: string, keys: number): Promise<void> {
   await stop(idle, moved.added);
   line("move on an idle ring", perSecondText(moved.rate), `${cpuText(moved)}; ratio ${(moved.rate / filled.rate).toFixed(2)}`);
 
-  const busy = await startLoaded(home, ONE_COPY, 2 * keys);
-  await p99During([busy], 2 * keys, sleep(QUIET_MS));
-  const beforeMs = await p99During([busy], 2 * keys, sleep(SHORT_REST_MS));
+  const busy = await startLoaded(home, ONE_COPY, keys);
+  await p99During([busy], keys, sleep(QUIET_MS));
+  const beforeMs = await p99During([busy], keys, sleep(SHORT_REST_MS));
   const joining = timeJoin(home, busy, ONE_COPY);
-  const duringMs = await p99During([busy], 2 * keys, joining);
+  const duringMs = await p99During([busy], keys, joining);
   // Half of the requests are forwarded by the end of the move, so the time before it is no fair baseline.
-  const afterMs = await p99During([busy], 2 * keys, sleep(SHORT_REST_MS));
+  const afterMs = await p99During([busy], keys, sleep(SHORT_REST_MS));
   const { added, rate } = await joining;
   await stop(busy, added);
   line("move beside clients", perSecondText(rate));
