@@ -54,14 +54,17 @@ export interface WhyAbout {
   readonly showing: ShowOptions;
   readonly key: EntryKey;
   readonly siblings: Siblings;
+  /** The collections of other types than the visible value. */
+  readonly hidden: readonly Collection[];
   readonly store: Store;
 }
 
-export function explain({ showing, key, siblings, store }: WhyAbout): KvWhy {
+export function explain(about: WhyAbout): KvWhy {
+  const { showing, key, siblings, hidden, store } = about;
   const shown = show(showing, key, siblings);
   const removedMembers = store.recentRemovals.under(membersPrefix(key)).filter(isOfMember);
   const gone = [...removedMembers.sort((a, b) => (a.written?.stamp.ms ?? 0) - (b.written?.stamp.ms ?? 0)), ...store.recentRemovals.of(key)];
-  const members = shown?.collection === undefined ? undefined : memberWrites({ showing, key, siblings, store }, shown.collection, gone);
+  const members = [shown?.collection ?? [], hidden].flat().map((collection) => memberWrites(about, collection, gone));
   const writes = [...siblings]
     .sort((a, b) => byTime(b, a))
     .map((sibling): KvWhyWrite => {
@@ -77,8 +80,15 @@ export function explain({ showing, key, siblings, store }: WhyAbout): KvWhy {
       };
     });
   const goneLast = gone.slice(-GONE_MAX).reverse().map(goneOf);
-  const because = becauseOf(shown, siblings, showing.nowMs) + (members?.isPartial === true ? "; only the first members are listed" : "");
-  return { shown, because, writes: [...(members?.writes ?? []), ...writes], gone: goneLast };
+  const rule = shown !== undefined && hidden.length > 0 ? becauseOfTypes(shown, hidden) : becauseOf(shown, siblings, showing.nowMs);
+  const because = rule + (members.some(({ isPartial }) => isPartial) ? "; only the first members are listed" : "");
+  return { shown, because, writes: [...members.flatMap((some) => some.writes), ...writes], gone: goneLast };
+}
+
+function becauseOfTypes({ collection }: KvValue, hidden: readonly Collection[]): string {
+  const winner = collection === undefined ? "string" : TYPE_NAMES[collection.type];
+  const losers = hidden.map(({ type }) => `a ${TYPE_NAMES[type]}`).join(" and ");
+  return `the ${winner} hides ${losers}: of concurrent types, the first of string, hash, set, sorted set, list and stream is shown`;
 }
 
 function replacedBy(sibling: Sibling, gone: readonly Removal[]): string[] {

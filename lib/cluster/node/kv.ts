@@ -167,7 +167,8 @@ export function createKv(deps: KvDeps): NodeKv {
     why(key) {
       const bytes = checkKey(key);
       const siblings = read(bytes);
-      return rejectIfDamaged(node, () => explain({ showing: showing(), key: bytes, siblings, store: stores.storeOf(bytes) }));
+      const hidden = collections.siblingsOf(bytes, siblings, []).map(({ collection }) => collection!);
+      return rejectIfDamaged(node, () => explain({ showing: showing(), key: bytes, siblings, hidden, store: stores.storeOf(bytes) }));
     },
 
     async holders(key) {

@@ -61,7 +61,7 @@ export const PROBLEM_KINDS = {
   unavailable: {
     status: 503,
     title: "The nodes that store the key cannot be reached",
-    hint: "Nothing was written. Try again, or use another node.",
+    hint: "The request has changed nothing. Try again, or use another node.",
   },
   "unknown-outcome": {
     status: 504,
