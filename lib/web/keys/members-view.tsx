@@ -97,7 +97,7 @@ function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: 
   const { page, from, error } = usePage(client, head, query, version);
   if (page === undefined) return <ErrorMessage of={error} />;
   const { members, cursor } = page;
-  const { noun, labels } = SHAPES[type];
+  const { noun } = SHAPES[type];
   const isLoading = from !== start.cursor || isSearching(page, query);
   const range = `${count(start.offset + 1)}–${count(start.offset + members.length)} ${match === "" ? `of ${count(head.count)}` : "of the matches"}`;
   const indexOf = (at: number): string => (match !== "" ? "" : String(reverse ? head.count - 1 - start.offset - at : start.offset + at));
@@ -108,17 +108,7 @@ function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: 
       <ErrorMessage of={error} />
       <div key={from} class="members" role="group" aria-label={`The ${noun}s`} tabIndex={0}>
         <table>
-          <thead>
-            <tr>
-              {type === "list" && <th class="index">Index</th>}
-              {(type === "stream" ? ["ID", "Fields"] : labels).map((label) => (
-                <th key={label}>{label}</th>
-              ))}
-              <th>
-                <span class="unseen">Actions</span>
-              </th>
-            </tr>
-          </thead>
+          <Columns type={type} />
           <tbody>
             {members.map((member, at) => (
               <tr key={idOf(member)} onMouseEnter={() => setPointed(at)} onFocusIn={() => setPointed(at)}>
@@ -161,6 +151,22 @@ function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: 
         commands={[["Read", pageRequestOf(head, query)], ...(example === undefined ? [] : [["Remove", removalOf(example)] as const])]}
       />
     </>
+  );
+}
+
+function Columns({ type }: { readonly type: CollectionType }) {
+  return (
+    <thead>
+      <tr>
+        {type === "list" && <th class="index">Index</th>}
+        {(type === "stream" ? ["ID", "Fields"] : SHAPES[type].labels).map((label) => (
+          <th key={label}>{label}</th>
+        ))}
+        <th>
+          <span class="unseen">Actions</span>
+        </th>
+      </tr>
+    </thead>
   );
 }
 
