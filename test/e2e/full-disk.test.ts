@@ -113,9 +113,9 @@ testWithSmallDisk(
   "large values that arrive just after another program has filled the disk are refused, and the node goes on",
   async (t) => {
     const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
-    // With a slow clock, the node's last reading of the free space stays recent for five seconds.
+    // With a slow clock, the node's last reading of the free space stays recent for a second.
     const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data") }).start({
-      wrap: [...wrap, ...withSlowClock(100)],
+      wrap: [...wrap, ...withSlowClock(20)],
     });
     const put = async (key: string, bytes: number): Promise<number> =>
       (await fetch(`${node.url}/v1/kv/${key}`, { method: "PUT", body: Buffer.alloc(bytes, key) })).status;

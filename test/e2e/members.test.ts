@@ -58,13 +58,15 @@ async function withFixedPeers(t: ExecutionContext) {
   const peers = ports.slice(0, 3).map((port) => `http://127.0.0.1:${port}`);
   const start = (name: string, at: number): Promise<NodeProcess> =>
     new NodeProcess(t, ports[at]!, { name, folder: join(home, name), peers, timeout: 60 }).start();
+  const rowsOf = async ({ client }: NodeProcess): Promise<string[]> =>
+    (JSON.parse((await client.request("GET", "/v1/members")).text) as Listed).members.map(({ name, state }) => `${name} ${state}`).sort();
   const shows = (node: NodeProcess, expected: string): Promise<unknown> =>
-    waitFor(`${node.name} to show ${expected}`, async () => (await listed(node.url)).join() === expected, { nodes: [node] });
+    waitFor(`${node.name} to show ${expected}`, async () => (await rowsOf(node)).join() === expected, { nodes: [node] });
   /** Resolves with the members that the node has right after its start, whatever their state. */
   const restart = async (node: NodeProcess): Promise<string[]> => {
     await node.end("SIGTERM");
     await node.start();
-    return (await listed(node.url)).map((row) => row.split(" ")[0]!);
+    return (await rowsOf(node)).map((row) => row.split(" ")[0]!);
   };
   return { peers, start, shows, restart };
 }

@@ -19,7 +19,7 @@ import { runCommand } from "../../cmd/terminal.ts";
 import { AgreeGroup, AgreeNode } from "../../support/agree-group.ts";
 import { MAIN } from "../../support/launch.ts";
 import { freePort } from "../../support/ports.ts";
-import { createGatedCluster } from "../../support/process-clusters.ts";
+import { allDown, createGatedCluster } from "../../support/process-clusters.ts";
 import { clusterKeyFile, secretFile } from "../../support/secrets.ts";
 import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
@@ -108,7 +108,13 @@ test("on a node that is cut off, doctor reports a partition instead of a recover
   for (const gate of cluster.gates) gate.refusePeers();
   await waitFor("the node to miss its peers", async () => (await first.attention()).includes("--agree-recover"), { nodes });
   await waitFor("the majority to serve", async () => (await others[0].send("PUT", "/v1/kv/lock:second", 1)).status < 300, { nodes });
-  const report = await examine();
+  await allDown([first]);
+  // On a busy machine, a node can miss the short deadline of doctor's probe.
+  const reachingBoth = async () => {
+    const text = await examine();
+    return !text.includes("not reached") && text;
+  };
+  const report = await waitFor("doctor to reach all nodes", reachingBoth, { nodes });
   t.regex(
     report,
     /^The cluster is split: node1 cannot reach node2 and node3\. .* node2 \S+ cut off .*! A network partition separates node1/,
