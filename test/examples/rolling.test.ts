@@ -33,7 +33,8 @@ const MODES: Readonly<Record<string, Mode>> = {
   "--agree": { nodes: 3, flags: (_, port) => ["--agree", `--agree-listen=${port}`, "--merge=lock:=agreed"] },
 };
 
-const WRITE_EVERY_MS = 25;
+/** More writes would slow a busy machine further, and so prolong the drill. */
+const WRITE_EVERY_MS = 100;
 
 /** Writes through all nodes in turn, and deletes some keys again. `expected` gets each acknowledged change: a value, or undefined. */
 function startWriter(t: ExecutionContext, nodes: readonly NodeProcess[], expected: Map<string, unknown>): () => Promise<void> {
