@@ -1,17 +1,17 @@
 /** Types, members and databases on the command line. */
 import test, { type ExecutionContext } from "ava";
-import type { Command } from "../../cmd/cli/command.ts";
-import { conflicts, resolve } from "../../cmd/commands/conflicts.ts";
-import { increment } from "../../cmd/commands/increment.ts";
-import { del, get, ls, put } from "../../cmd/commands/keys/kv.ts";
-import { why } from "../../cmd/commands/why.ts";
-import { inDatabase } from "../../lib/core/data/reserved-keys.ts";
-import type { ServeOptions } from "../../lib/server/serve.ts";
-import { startLossyProxy } from "../agree/keys/support.ts";
-import { startTestNode, until } from "../support/nodes.ts";
-import { connect } from "../support/patience.ts";
-import { freePorts } from "../support/ports.ts";
-import { runCommand } from "./terminal.ts";
+import type { Command } from "../../../cmd/cli/command.ts";
+import { conflicts, resolve } from "../../../cmd/commands/conflicts.ts";
+import { increment } from "../../../cmd/commands/increment.ts";
+import { del, get, ls, put } from "../../../cmd/commands/keys/kv.ts";
+import { why } from "../../../cmd/commands/why.ts";
+import { inDatabase } from "../../../lib/core/data/reserved-keys.ts";
+import type { ServeOptions } from "../../../lib/server/serve.ts";
+import { startLossyProxy } from "../../agree/keys/support.ts";
+import { startTestNode, until } from "../../support/nodes.ts";
+import { connect } from "../../support/patience.ts";
+import { freePorts } from "../../support/ports.ts";
+import { runCommand } from "../terminal.ts";
 
 const COMMANDS: Readonly<Record<string, Command>> = { put, get, del, ls, why, increment, conflicts, resolve };
 
