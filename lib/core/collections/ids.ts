@@ -21,6 +21,11 @@ export function idOf(type: CollectionType, name: Uint8Array): string {
   return charsOfBytes(name, 0, NAME_BYTES_INLINE) + hash("sha256", name, "base64url").slice(0, 22);
 }
 
+/** What the ids of all names with this prefix start with. */
+export function idPrefixOf(prefix: Uint8Array): string {
+  return charsOfBytes(prefix, 0, Math.min(prefix.length, NAME_BYTES_INLINE));
+}
+
 export function isHashed(type: CollectionType, id: string): boolean {
   return type !== "list" && id.length > NAME_BYTES_INLINE;
 }

@@ -23,7 +23,7 @@ import {
 } from "./stream-records.ts";
 
 /** Starts with a Unicode noncharacter, which ordinary text does not contain. */
-const BINARY_MARK = "\uFDD0base64:";
+export const BINARY_MARK = "\uFDD0base64:";
 
 /** Small enough to increment exactly. */
 const SMALL_INTEGER = /^(?:0|-?[1-9]\d{0,14})$/;

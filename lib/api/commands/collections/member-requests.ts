@@ -4,8 +4,8 @@
  *
  * Only nodes send them. The argument after the key and the reply are JSON.
  */
-import { END } from "../../../core/collections/ids.ts";
-import { bytesOfText, textOfBytes } from "../../../core/collections/member-json.ts";
+import { END, idPrefixOf } from "../../../core/collections/ids.ts";
+import { BINARY_MARK, bytesOfText, textOfBytes } from "../../../core/collections/member-json.ts";
 import { sortKey, type Span } from "../../../core/collections/source.ts";
 import { decodeFields, formatStreamId, HEAD_NAME } from "../../../core/collections/stream-records.ts";
 import { idOfRecord, Stream } from "../../../core/collections/stream.ts";
@@ -13,7 +13,7 @@ import { sourceIn } from "../../../core/collections/view.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, CollectionType, MemberChange } from "../../../core/interface/collections.ts";
 import { ONE_KEY, type Command, type CommandContext } from "../command.ts";
-import { parseGlob } from "../glob.ts";
+import { parseGlob, type Glob } from "../glob.ts";
 import { CommandError } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
 import { keyOf, wrongTypeText, type KeyType } from "../values.ts";
@@ -109,7 +109,7 @@ function readPage({ values, nowMs }: CommandContext, arg: Buffer, request: PageR
 function membersOf(collection: Collection, request: PageRequest, nowMs: number): Members {
   const { type } = collection;
   const glob = request.match === undefined ? undefined : parseGlob(request.match);
-  const span = spanOf(type, request);
+  const span = spanOf(type, request, glob);
   const count = countOf(collection);
   const members: MemberFields[] = [];
   let [examined, bytes, last] = [0, 0, ""];
@@ -125,12 +125,21 @@ function membersOf(collection: Collection, request: PageRequest, nowMs: number):
   return { count, members };
 }
 
-function spanOf(type: CollectionType, { after, reverse }: PageRequest): Span {
-  const all: Span = { by: type === "zset" ? "score" : "name", from: type === "stream" ? `${HEAD_NAME}\0` : "", to: END, reverse };
+function spanOf(type: CollectionType, { after, reverse }: PageRequest, glob: Glob | undefined): Span {
+  const all: Span = { ...rangeOf(type, glob), reverse };
   if (after === undefined) return all;
   if (!after.startsWith(`${type} `)) throw new ConcordError("invalid", "the key's type has changed since the last page; start again");
   const last = after.slice(type.length + 1);
   return reverse ? { ...all, to: last } : { ...all, from: `${last}\0` };
+}
+
+/** A search among names skips those that do not start like the pattern. */
+function rangeOf(type: CollectionType, glob: Glob | undefined): Omit<Span, "reverse"> {
+  if (type === "stream") return { by: "name", from: `${HEAD_NAME}\0`, to: END };
+  if (type === "list" || glob === undefined) return { by: type === "zset" ? "score" : "name", from: "", to: END };
+  // A binary name is matched in its base64 form.
+  const from = glob.prefix.startsWith(BINARY_MARK[0]!) ? "" : idPrefixOf(Buffer.from(glob.prefix));
+  return { by: "name", from, to: from + END };
 }
 
 /** A stream's head is no record. */

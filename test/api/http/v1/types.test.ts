@@ -108,6 +108,11 @@ async function checkOrderedMembers(t: ExecutionContext, node: TestNode, prefix: 
   t.deepEqual(names(await inPages(store, zset, { limit: 70 })), names(members));
   t.deepEqual(names(await inPages(store, zset, { limit: 70, reverse: true })), names(members).reverse());
   t.deepEqual(names(await inPages(store, zset, { limit: 1, match: "1?07*" })), ["1007 0", "1107 1", "1207 2"]);
+  for (const match of ["1107*", scored[107]!.name])
+    for (const reverse of [false, true]) {
+      const { members: found, cursor } = (await store.memberPage(zset, { limit: 1, match, reverse }))!;
+      t.deepEqual([names(found), cursor], [["1107 1"], undefined], "a search examines only the names with its prefix");
+    }
   t.like(await all(store.list({ values: false })), [{ key: zset, type: "zset" }]);
   t.like((await send(node.url, "GET", `/v1/why/${encodeURIComponent(zset)}?db=3`)).json, { type: "zset", value: undefined });
 
