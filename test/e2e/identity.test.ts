@@ -170,7 +170,7 @@ test.serial("an empty node at a dead member's address takes its cluster from its
 });
 
 for (const how of ["left", "died"]) {
-  test.serial(`an unrelated store on the port of a member that has ${how} stays apart`, async (t) => {
+  test.serial(`an unrelated store on the port of a member that has ${how} is refused`, async (t) => {
     const site = await createSite(t, "a", "c", "other");
     await write(await site.start("other"), "unrelated");
     await site.stop("other");
@@ -187,8 +187,7 @@ for (const how of ["left", "died"]) {
     await site.stop("c");
     const other = await site.start("other", { port: site.portOf("c") });
     const a = await site.start("a", { peers });
-    if (how === "left") t.deepEqual(a.kv.status().peers, [], "the address is not contacted any more");
-    else for (const node of [a, other]) await site.reports(node, REFUSES);
+    for (const node of [a, other]) await site.reports(node, REFUSES);
     t.deepEqual([keysOf(a), keysOf(other)], [["k"], ["unrelated"]]);
   });
 }

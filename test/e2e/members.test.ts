@@ -1,7 +1,7 @@
 /** Members are discovered, remembered and forgotten. */
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
-import { forget, leave, members } from "../../cmd/commands/members.ts";
+import { forget, members } from "../../cmd/commands/members.ts";
 import { readMembersFile } from "../../lib/server/members-file.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
@@ -96,7 +96,7 @@ test("a move is remembered across restarts with unchanged --peers, and so is for
   t.deepEqual(await restart(one), ["four", "one", "two"], "a new node may take the address");
 });
 
-test("an address in --peers stays away after a restart, if it was forgotten without ever answering or its node has left", async (t) => {
+test("an address in --peers stays away after a restart, if it was forgotten without ever answering", async (t) => {
   const { peers, start, shows, restart } = await withFixedPeers(t);
   const [one, two] = await Promise.all([start("one", 0), start("two", 1)]);
   for (const node of [one, two]) {
@@ -105,7 +105,4 @@ test("an address in --peers stays away after a restart, if it was forgotten with
   }
   t.deepEqual(await restart(one), ["one", "two"]);
   for (const node of [one, two]) await shows(node, "one up,two up");
-  t.is((await runCommand(leave, ["two", `--node=${two.url}`])).exitCode, 0);
-  await shows(one, "one up");
-  t.deepEqual(await restart(one), ["one"]);
 });

@@ -24,6 +24,7 @@ const FOUND: Record<string, readonly number[]> = {
   "a rebuilt store does not count a collection's only member, which the disk has lost": [2500],
   "a hash that was stored whole and lost before any peer had it is refused": [3246],
   "the checks follow a member whose first address now belongs to another machine": [564],
+  "a node that has left is found again by a member that moved meanwhile": [483],
 };
 
 for (const [title, seeds] of Object.entries(FOUND)) {

@@ -22,7 +22,7 @@ export class ConfiguredAddresses {
     return [...this.#records.values()];
   }
 
-  /** Call before removing a member that has left or was forgotten. */
+  /** Call before removing a member that was forgotten. */
   onGone({ routes }: ClusterMember): void {
     for (const address of routes) if (this.#addresses.includes(address)) this.#records.set(address, { address, fate: "gone" });
   }

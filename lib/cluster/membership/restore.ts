@@ -5,7 +5,7 @@ import type { ConfiguredAddresses } from "./configured-addresses.ts";
 import type { ClusterMember } from "./member.ts";
 import type { Membership } from "./membership.ts";
 
-/** A member that has left or was forgotten is not contacted, even if it is a configured peer. */
+/** A member that was forgotten is not contacted, even if it is a configured peer. */
 export function restoreMembers(membership: Membership, rows: readonly SavedMember[], configured: ConfiguredAddresses, now: Now): void {
   const here = rows.filter(({ belongs }) => belongs === "here");
   const used = new Set(here.flatMap(({ addresses }) => addresses));

@@ -550,7 +550,9 @@ export class MemberExchange implements GossipView {
       if (row.belongs === "here" || (row.belongs === "replaced" && member.listed)) continue;
       const isThere = member.isUp || now.monotonicMs - member.lastSeenMs < RECENT_CONTACT_MS;
       if (isThere && !(row.belongs === "left" && row.instance === member.instance)) continue;
-      this.#remove(member);
+      // A node that has left may return when all addresses that it knows are outdated, so a restart tries its address again.
+      if (row.belongs === "left") membership.remove(member);
+      else this.#remove(member);
       outputs.push(eventOf({ kind: "peer-gone", peer: member.address, name: row.name, how: row.belongs }));
     }
     return outputs;

@@ -87,7 +87,7 @@ export interface SavedCluster {
   readonly name?: string | undefined;
 }
 
-/** An address in `--peers` or `--join` whose member has left or was forgotten, that leads to the node itself, or whose member answers elsewhere. */
+/** An address in `--peers` or `--join` whose member was forgotten, that leads to the node itself, or whose member answers elsewhere. */
 export type AddressRecord =
   | { readonly address: string; readonly fate: "gone" | "own" }
   | { readonly address: string; readonly fate: "moved"; readonly id: string; readonly to: string };

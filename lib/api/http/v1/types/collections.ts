@@ -98,7 +98,9 @@ export function createReadMembers({ commands }: OperationDeps): Operation {
       limit: v.optional(schemas.limit, String(schemas.LIMIT_DEFAULT)),
       cursor: v.optional(cursor),
       reverse: v.optional(schemas.flag("Starts at the far end."), "false"),
-      match: v.optional(schemas.pattern("Only members whose name matches, in the order of names; in a list the value, and in a stream the id.")),
+      match: v.optional(
+        schemas.pattern("Only members whose name matches, in the order of names; in a list the value, and in a stream the id."),
+      ),
     },
     headers: {},
     responses: { 200: { description: "A page. Even if it is short, follow the cursor.", content: { "application/json": page } } },
