@@ -3,7 +3,7 @@ import test from "ava";
 import { importsOf } from "../../tidy/source.ts";
 import { readSources } from "../../tidy/tree.ts";
 
-const MAY_KNOW: Readonly<Record<string, readonly string[]>> = { http: [], peer: ["http"], store: ["http"], v1: ["http", "commands"] };
+const MAY_KNOW: Readonly<Record<string, readonly string[]>> = { http: ["commands"] };
 
 function folderOf(path: string): string {
   return /^lib\/api\/(\w+)\//.exec(path)?.[1] ?? "lib/api itself";
