@@ -9,8 +9,8 @@ export default {
   nodeArguments: ["--enable-source-maps"],
   // Tests send signals and load native code.
   workerThreads: false,
-  // Most tests wait for nodes, so two cores have room for more than two files.
-  concurrency: 4,
+  // Most tests wait for nodes, so two cores have room for three files. With four, etcd and client libraries miss their own deadlines.
+  concurrency: 3,
   // Counts only the time in which no test at all ends, so it catches a hang and not a slow machine.
   timeout: "10m",
 };

@@ -4,6 +4,7 @@
  */
 import { spawn, spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync } from "node:fs";
+import { constants, getPriority, setPriority } from "node:os";
 import { stripVTControlCharacters } from "node:util";
 import { bundleCommand, bundleTests } from "./bundle.mjs";
 
@@ -81,9 +82,9 @@ function toolsOf(file) {
   return texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
 }
 
-/** Prints one line on success, and the whole output on failure. */
+/** Prints one line on success, and the whole output on failure. A step has no deadline, so it leaves the CPU to the tests. */
 async function step(name, args) {
-  const { code, output, seconds } = await node(args);
+  const { code, output, seconds } = await node(args, { priority: constants.priority.PRIORITY_BELOW_NORMAL });
   total[code === 0 ? "passed" : "failed"]++;
   const lastLine = output.trim().split("\n").at(-1);
   console.log(code === 0 ? `✔ ${name} (${seconds} s) ${lastLine}` : `✘ ${name} (exit code ${code})\n${output}`);
@@ -93,7 +94,7 @@ async function step(name, args) {
 async function runAva(sources) {
   if (sources.length === 0) return;
   const bundles = sources.map((file) => `dist/${file.replace(/\.ts$/, ".js")}`);
-  const { code, output, seconds } = await node([...AVA, ...avaFlags, ...bundles], process.stdout);
+  const { code, output, seconds } = await node([...AVA, ...avaFlags, ...bundles], { echo: process.stdout });
   const lines = stripVTControlCharacters(output).split("\n");
   const sum = (pattern) => lines.reduce((count, line) => count + Number(pattern.exec(line)?.[1] ?? 0), 0);
   // After a failure ava does not print how many tests passed.
@@ -103,9 +104,10 @@ async function runAva(sources) {
   console.log(`${code === 0 ? "✔" : "✘"} tests (${seconds} s)`);
 }
 
-function node(args, echo) {
+function node(args, { echo, priority }) {
   const startedMs = performance.now();
   const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe"] });
+  if (priority !== undefined) setPriority(child.pid, Math.max(priority, getPriority()));
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding("utf8").on("data", (text) => {
