@@ -164,9 +164,13 @@ test.serial("the other ways to start agreed keys", async (t) => {
   t.is(await getJson(scene, "/v1/kv/key1"), 1);
 });
 
+/** ioredis waits one second for the slots, which a busy machine can miss. */
+const PATIENT = "slotsRefreshTimeout: 60_000";
+
 test.serial("the ring page", async (t) => {
   const scene = await Scene.open(t);
   t.regex((await scene.page(RING, { before: "concord forget" })).join("\n"), /3 copies of each/);
+  scene.replace({ "}]);": `}], { ${PATIENT} });` });
   const imports = 'import { Cluster } from "ioredis"; import { createCluster } from "redis";';
   const use = 'console.log(await ioredis.ping(), await nodeRedis.sendCommand(undefined, true, ["PING"])); process.exit();';
   t.deepEqual(await scene.page(REQUESTS, { before: "dnsLookup", around: [imports, use] }), ["PONG PONG"]);
@@ -199,6 +203,7 @@ test.serial("the cluster client with TLS and a token", async (t) => {
   // The certificate names no IP address.
   await fillCertificateFolder(scene.path("certs"), [["localhost"]], 1, Date.now());
   scene.replace({ "n1.example.org": "localhost", "process.env.TOKEN": JSON.stringify(WRITE_TOKEN) });
+  scene.replace({ "dnsLookup:": `${PATIENT}, dnsLookup:` });
   const tls = "--tls-cert=certs/localhost.crt --tls-key=certs/localhost.key --tls-ca=certs/ca.crt";
   const secrets = `--cluster-key-file=${await clusterKeyFile(t)} --token-file=${await tokenFile(t)} ${tls}`;
   const ring = "--memory --copies=1 --partitions=8 --timeout=60 --peers=https://localhost:8001,https://localhost:8002";

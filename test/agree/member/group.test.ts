@@ -140,7 +140,7 @@ test("on a node that is cut off, doctor reports a partition instead of a recover
   t.regex(await examine(), /^node2 and node3 are down\. .*--agree-recover=/);
 });
 
-test("the members restart in turn when the cluster key is rotated, and requests wait", async (t) => {
+test.serial("the members restart in turn when the cluster key is rotated, and requests wait", async (t) => {
   const [old, next] = [createClusterKey(), createClusterKey()];
   const file = await secretFile(t, `${old}\n`);
   const [group, ...nodes] = await AgreeGroup.start(t, 3, [`--cluster-key-file=${file}`, "--agree-election=3000"]);
@@ -165,11 +165,10 @@ test("the members restart in turn when the cluster key is rotated, and requests 
   done.abort();
   await Promise.all(clients);
   t.log(failures);
-  // etcd drops the writes that reach a leader while it hands over.
+  // In a handover, the old leader drops writes, and a member that has voted knows no leader until the new one writes to it.
+  const inHandover = /may or may not take effect|etcd's leader has changed|no leader is elected/;
   t.deepEqual(
-    failures.filter(
-      (text) => !/may or may not take effect|etcd's leader has changed/.test(text) || /ENOENT|client:0|etcdserver/.test(text),
-    ),
+    failures.filter((text) => !inHandover.test(text) || /ENOENT|client:0|etcdserver/.test(text)),
     [],
   );
   await group.settled(nodes);
