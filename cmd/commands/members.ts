@@ -42,7 +42,7 @@ export const leave = createCommand({
   summary: "removes a running member safely",
   details: [
     "The member stops accepting writes and waits until a remaining member confirms that it has stored all the data. It then " +
-      "announces that it is leaving, and stops. The confirming member must be up and run version 0.3.0 or later.",
+      "announces that it is leaving, and stops. The confirming member must be up.",
     "If there is no confirmation within two minutes, the node stays in the cluster and accepts writes again.",
     "In a partitioned cluster the member serves its partitions until their new holders have them. It stays only after two minutes " +
       "without progress, or if a new holder is down.",

@@ -1,4 +1,5 @@
 /** `concord why`: draws a small graph of a key's writes, the values that they replaced, and the rule that chose the result. */
+import { ClientError } from "../../lib/client/sdk/error.ts";
 import { valuesAsTexts } from "../../lib/client/sdk/json-text.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
@@ -66,7 +67,14 @@ export const why = createCommand({
     ["concord why hello --json", "print the explanation as JSON"],
   ],
   async run({ key, json, ...connection }, { stdout }) {
-    const { text } = await withClient(connection, (client) => client.request("GET", `/v1/why/${encodeURIComponent(key)}`));
+    const path = `/v1/why/${encodeURIComponent(key)}`;
+    const { text } = await withClient(connection, (client) =>
+      client.request("GET", `${path}?types`).catch((error: Error) => {
+        // An older node refuses the parameter.
+        if (error.cause instanceof ClientError && error.cause.field === "types") return client.request("GET", path);
+        throw error;
+      }),
+    );
     await writeAll(stdout, json ? `${text}\n` : renderWhy(JSON.parse(valuesAsTexts(text)) as Why, createPaint(stdout)));
     return EXIT.done;
   },

@@ -16,6 +16,16 @@ test("HTTP responses are compatible with those of every release", async (t) => {
   const seen = await requestAll({ alone: alone.url, guarded: guarded.url, paired: paired!.url, peer: peer!.address });
   const lost = releases.flatMap((release) => losses(readRecorded(release, "answers.json"), seen));
   t.deepEqual(unintended(lost, "."), []);
+
+  // The JSON about keys gains no fields either.
+  const latest = readRecorded<typeof seen>("6f2023e", "answers.json");
+  const onKeys = Object.keys(latest).filter((request) => / \/v1\/(kv|read|batch|count|conflicts|watch|why)\b/.test(request));
+  const gained = onKeys.flatMap((request) => losses(seen[request]!.body, latest[request]!.body, request));
+  t.true(onKeys.length > 30);
+  t.deepEqual(
+    gained.filter((difference) => difference.includes(" is missing")),
+    [],
+  );
 });
 
 test("losses reports missing, changed, shortened and retyped fields, but not new ones", (t) => {

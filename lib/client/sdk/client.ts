@@ -11,7 +11,7 @@ import type { RepairReceipt } from "../../core/interface/output.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { validateJson } from "../../core/json/json.ts";
 import { textOfType } from "../../core/json/text.ts";
-import { createConnection, inDatabase } from "./connection.ts";
+import { askingForTypes, createConnection, inDatabase } from "./connection.ts";
 import { ClientError } from "./error.ts";
 import { parseJsonReply, type NodeRequest, type Reply } from "./exchange.ts";
 import { createHttp } from "./http.ts";
@@ -213,7 +213,7 @@ export function createClient({ node, others = [], token, database = 0, ca, timeo
     watch({ prefix = "", onBreak }) {
       const reportBreak = (why: unknown): void =>
         onBreak?.(asConcordError(why ?? new ClientError("unreachable", "the node ended the stream")));
-      return iterateWithConcordErrors(followEvents(nodes, { prefix, onBreak: reportBreak }, eventOf));
+      return iterateWithConcordErrors(followEvents(askingForTypes(nodes), { prefix, onBreak: reportBreak }, eventOf));
     },
     async request(method, path, body, headers = {}) {
       const bodyOption = body === undefined ? {} : { body: body as string | Uint8Array<ArrayBuffer> };

@@ -14,7 +14,7 @@ import type { Connection } from "./types.ts";
 import { createWatch } from "./watch.ts";
 
 export function createConnection(cluster: Nodes, database = 0): Connection {
-  const nodes = inDatabase(cluster, database);
+  const nodes = askingForTypes(inDatabase(cluster, database));
   const single = showingFirstValue(nodes);
   const calls = createCalls(single, undefined);
   return {
@@ -47,7 +47,7 @@ export function inDatabase(nodes: Nodes, database: number): Nodes {
   const select = (request: NodeRequest): NodeRequest => {
     const { path } = request;
     if (!ON_KEYS.test(path) || /[?&]db=/.test(path)) return request;
-    return { ...request, path: `${path}${path.includes("?") ? "&" : "?"}db=${database}` };
+    return withParameter(request, `db=${database}`);
   };
   return {
     ...nodes,
@@ -55,4 +55,29 @@ export function inDatabase(nodes: Nodes, database: number): Nodes {
     open: (request, idleTimeoutMs) => nodes.open(select(request), idleTimeoutMs),
     at: (address, timeoutMsMax) => inDatabase(nodes.at(address, timeoutMsMax), database),
   };
+}
+
+/** The reads that can name types in their JSON. A read of one value has the type in a header. */
+const WITH_TYPES = /^\/v1\/(?:(?:kv|read|conflicts|watch)(?:\?|$)|kv\/[^?]*\?siblings=)/;
+
+/** Adds `types` to these reads. An older node refuses the parameter, and is asked again without it. */
+export function askingForTypes(nodes: Nodes): Nodes {
+  const ask = <T>(request: NodeRequest, send: (request: NodeRequest) => Promise<T>): Promise<T> => {
+    if (request.method === "DELETE" || !WITH_TYPES.test(request.path)) return send(request);
+    return send(withParameter(request, "types")).catch((error: unknown) => {
+      if (error instanceof ClientError && error.field === "types") return send(request);
+      throw error;
+    });
+  };
+  return {
+    ...nodes,
+    request: (attempt) => ask(attempt.request, (request) => nodes.request({ ...attempt, request })),
+    open: (first, idleTimeoutMs) => ask(first, (request) => nodes.open(request, idleTimeoutMs)),
+    at: (address, timeoutMsMax) => askingForTypes(nodes.at(address, timeoutMsMax)),
+  };
+}
+
+function withParameter(request: NodeRequest, parameter: string): NodeRequest {
+  const { path } = request;
+  return { ...request, path: `${path}${path.includes("?") ? "&" : "?"}${parameter}` };
 }

@@ -64,8 +64,8 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
   let recounting: ReturnType<typeof setTimeout> | undefined;
 
   const listPath = onlySeveral
-    ? "v1/conflicts?db=all"
-    : withQuery(inDatabase("v1/kv?partial", db), isFiltered ? { match, type } : { separators: SEPARATORS });
+    ? "v1/conflicts?db=all&types"
+    : withQuery(inDatabase("v1/kv?partial&types", db), isFiltered ? { match, type } : { separators: SEPARATORS });
   /** Returns undefined after an error. */
   const read = async (parent: string, limit: number, { start, cursor }: Pick<Partial<MoreRow>, "start" | "cursor"> = {}) => {
     const path = withQuery(listPath, { prefix: parent, start, cursor, limit: isFiltered ? SEARCH_KEYS : Math.min(limit, SEARCH_KEYS) });

@@ -77,7 +77,7 @@ export async function readKeyHead(client: ApiClient, { key, db }: KeyRef): Promi
 
 export async function readKeyState(client: ApiClient, { key, db }: KeyRef): Promise<KeyState | ApiFailure | "missing"> {
   const body = JSON.stringify({ keys: [key], siblings: true });
-  const reply = await client.send({ method: "POST", path: inDatabase("v1/read", db), body });
+  const reply = await client.send({ method: "POST", path: inDatabase("v1/read?types", db), body });
   if (!reply.ok) return reply;
   const { entries } = JSON.parse(valuesAsTexts(textOf(reply))) as { readonly entries: readonly Entry[] };
   const [entry] = entries;

@@ -13,8 +13,8 @@ const page = v.object({
   conflicts: v.array(
     v.object({
       key: v.string(),
-      db: v.number(),
-      type: schemas.keyType,
+      db: v.optional(v.pipe(v.number(), v.description("The key's database, if the request has the parameter db."))),
+      type: schemas.requestedType,
       siblings: v.pipe(v.number(), v.description("How many different values it holds.")),
       rule: v.pipe(v.string(), v.description("The merge policy that produced the visible value.")),
       token: v.pipe(v.string(), v.description("Covers all siblings: a write with this token replaces them.")),
@@ -58,16 +58,19 @@ export function createConflicts({ keyspace, commands }: OperationDeps): Operatio
       prefix: v.optional(schemas.prefix, ""),
       limit: v.optional(schemas.limit, String(schemas.LIMIT_DEFAULT)),
       cursor: v.optional(cursor),
+      types: schemas.types,
     },
     headers: {},
     responses: { 200: { description: "A page.", content: { "application/json": page } } },
     errorStatuses: [400, 503],
     example: "curl localhost:8001/v1/conflicts",
-    async handle(c, { query: { db, prefix, limit, cursor: given } }) {
+    async handle(c, { query: { db, prefix, limit, cursor: given, types } }) {
       const stored = db === "all" ? prefix : databasePrefix(db) + prefix;
       const scope = db === "all" ? JSON.stringify([db, prefix]) : stored;
       const { conflicts, next } = await (db === "all" ? readPageOfAll : readPage)(stored, limit, given && decodeCursor(given, scope));
-      return json(c, { conflicts, cursor: next && encodeCursor(next, scope) });
+      const hasDb = c.get("query").has("db");
+      const shown = conflicts.map((one) => ({ ...one, db: hasDb ? one.db : undefined, type: types ? one.type : undefined }));
+      return json(c, { conflicts: shown, cursor: next && encodeCursor(next, scope) });
     },
   });
 }

@@ -3,7 +3,7 @@ import { splitDatabase } from "../../../core/data/reserved-keys.ts";
 import type { KvEvent } from "../../../core/interface/kv.ts";
 import type { Outage } from "../../../core/interface/remote.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
-import type { Values } from "../../commands/values.ts";
+import type { KeyType, Values } from "../../commands/values.ts";
 import { createEventLog, renderEvent, type EventLog, type EventLogLimits, type LoggedEvent } from "../exchange/event-log.ts";
 import { etagOf } from "./conditions.ts";
 import { expiresIn, valueField } from "../exchange/value.ts";
@@ -28,6 +28,8 @@ const COLLECTION_BYTES_MAX = 4_096;
 export interface FeedEvent extends LoggedEvent {
   /** Whether a reader of this prefix gets the event. */
   readonly concerns: (prefix: string) => boolean;
+  /** The key's type after a put. It is not in `bytes`, because only some readers ask for it. */
+  readonly type: KeyType | undefined;
 }
 
 export const RESET_HINT = "the missed events are not available; list the keys again";
@@ -48,13 +50,14 @@ export interface FeedDeps extends Pick<Values, "typeOf"> {
 
 export function createFeed({ keyspace, typeOf, scope }: FeedDeps, limits: FeedLimits = FEED_LIMITS): Feed {
   const log = createEventLog<FeedEvent>(limits);
-  const add = (concerns: FeedEvent["concerns"], text: (id: string) => string): void =>
-    log.add((id, number) => ({ number, concerns, bytes: Buffer.from(text(id), "utf8") }));
+  const add = (concerns: FeedEvent["concerns"], text: (id: string) => string, type?: KeyType): void =>
+    log.add((id, number) => ({ number, concerns, type, bytes: Buffer.from(text(id), "utf8") }));
   let started: Promise<void> | undefined;
   let outage: Outage | undefined;
   keyspace.watch(scope, {
     onStarting: (promise) => void (started = promise),
-    onEvent: (event) => add(isUnder(event.key), (id) => render(event, id, typeOf, limits.valueBytesMax)),
+    onEvent: (event) =>
+      add(isUnder(event.key), (id) => render(event, id, limits.valueBytesMax), event.value && typeOf(event.key, event.value)),
     onGap: () =>
       add(
         () => true,
@@ -72,6 +75,11 @@ export function createFeed({ keyspace, typeOf, scope }: FeedDeps, limits: FeedLi
   return { log, started, greeting: (prefix, id) => (outage?.affects(prefix) === true ? renderOutage(outage, id) : "") };
 }
 
+/** The event with `type` as the last field of its data. */
+export function bytesWithType({ bytes, type }: FeedEvent): Uint8Array {
+  return type === undefined ? bytes : Buffer.concat([bytes.subarray(0, -"}\n\n".length), Buffer.from(`,"type":"${type}"}\n\n`)]);
+}
+
 /** A function of its own, so that the log keeps only the key and not the event's value. */
 function isUnder(key: string): FeedEvent["concerns"] {
   return (prefix) => key.startsWith(prefix);
@@ -81,8 +89,8 @@ function renderOutage(outage: Outage | undefined, id: string): string {
   return outage === undefined ? renderEvent(id, "available", "{}") : renderEvent(id, "unavailable", JSON.stringify({ why: outage.why }));
 }
 
-function render({ kind, key, value, token }: KvEvent, id: string, typeOf: Values["typeOf"], valueBytesMax: number): string {
-  const about = { key: splitDatabase(key).key, token, etag: value && etagOf(value.tag), type: value && typeOf(key, value) };
+function render({ kind, key, value, token }: KvEvent, id: string, valueBytesMax: number): string {
+  const about = { key: splitDatabase(key).key, token, etag: value && etagOf(value.tag) };
   let data = JSON.stringify(about);
   if (value !== undefined) {
     const siblings = value.siblings > 1 ? value.siblings : undefined;

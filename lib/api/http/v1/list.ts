@@ -34,7 +34,7 @@ const keyText = (description: string) => v.pipe(v.string(), v.minLength(1, "one 
 
 export const entry = v.object({
   key: v.string(),
-  type: schemas.keyType,
+  type: schemas.requestedType,
   bytes: v.pipe(v.number(), v.description("The value's size; an estimate for a collection of over 256 KiB.")),
   siblings: v.optional(v.pipe(v.number(), v.description("How many values the key holds, when there are several."))),
   expiresIn: v.optional(v.pipe(v.number(), v.description("Seconds until the value expires."))),
@@ -77,6 +77,7 @@ export function createList({ keyspace, commands }: OperationDeps): Operation {
       limit: v.optional(schemas.limit, String(schemas.LIMIT_DEFAULT)),
       cursor: v.optional(cursor),
       values: v.optional(schemas.values, "false"),
+      types: schemas.types,
       partial: v.optional(schemas.partial, "false"),
     },
     headers: {},
@@ -98,7 +99,8 @@ export function createList({ keyspace, commands }: OperationDeps): Operation {
         const found = listing.entries
           .map(({ key, value }): Listed => ({ key: shown(key), type: commands.values.typeOf(key, value), value }))
           .filter((one) => (type === undefined || one.type === type) && match?.matches(one.key) !== false);
-        const entries = found.slice(0, limit).flatMap((one, at) => [at === 0 ? "" : ",\n", ...entryParts(one, values)]);
+        const partsOf = (one: Listed): Part[] => entryParts(query.types ? one : { ...one, type: undefined }, values);
+        const entries = found.slice(0, limit).flatMap((one, at) => [at === 0 ? "" : ",\n", ...partsOf(one)]);
         const next = found.length > limit ? base + found[limit - 1]!.key : listing.cursor;
         const [folders, waiting] = [listing.folders?.map(shown), listing.waiting?.map(shown)];
         const rest = JSON.stringify({ folders, cursor: next && encodeCursor(next, scope), waiting, unavailable });
@@ -137,7 +139,7 @@ function scopeOf({ prefix = "", separator, start, end, reverse }: Omit<KvRangeOp
 export interface Listed {
   /** As the client spells it. */
   readonly key: string;
-  readonly type: KeyType;
+  readonly type: KeyType | undefined;
   readonly value: KvValue;
 }
 

@@ -30,7 +30,7 @@ const valueHeaders = {
 /** One of several values of a key. */
 export const sibling = v.object({
   ...schemas.valueMembers,
-  type: schemas.keyType,
+  type: schemas.requestedType,
   text: v.optional(v.pipe(v.string(), v.description("The value as text, if it is text. The value field is still base64."))),
   dot: v.pipe(v.string(), v.description("The id of the write that created the value.")),
   node: v.pipe(v.string(), v.description("The node that accepted the write.")),
@@ -50,7 +50,13 @@ export function createRead({ keyspace, commands }: OperationDeps): Operation {
     description:
       "Returns the bytes as they were written, with their media type. If the key has concurrent values, its merge policy picks one or merges them; under the siblings policy the status is 300. With a " +
       "Concord-Token from another node, the value is at least as new as that token, or the status is 503.",
-    query: { db, siblings: v.optional(schemas.siblings, "false"), r: v.optional(schemas.r, "1"), token: v.optional(schemas.token) },
+    query: {
+      db,
+      siblings: v.optional(schemas.siblings, "false"),
+      r: v.optional(schemas.r, "1"),
+      token: v.optional(schemas.token),
+      types: schemas.types,
+    },
     headers: {
       "if-match": v.optional(schemas.ifMatchRead),
       "if-none-match": v.optional(schemas.ifNoneMatchRead),
@@ -83,12 +89,8 @@ export function createRead({ keyspace, commands }: OperationDeps): Operation {
       }
       if (matchesTag(headers["if-none-match"], value.tag)) return c.body(null, 304, metadata);
       if ((query.siblings || value.rule === "siblings") && value.siblings > 1) {
-        return json(
-          c,
-          `{"key":${JSON.stringify(key)},"token":"${value.token}","siblings":[${siblingsText(kv.siblings(stored), typeOf)}]}`,
-          300,
-          metadata,
-        );
+        const list = siblingsText(kv.siblings(stored), query.types ? typeOf : undefined);
+        return json(c, `{"key":${JSON.stringify(key)},"token":"${value.token}","siblings":[${list}]}`, 300, metadata);
       }
       if (isLargeCollection(value)) return jsonOfParts(c, [value.collection!], { ...metadata, ...SANDBOX_HEADERS });
       return respond(c, value.value, 200, { ...metadata, ...SANDBOX_HEADERS, "content-type": mediaTypeOf(value) });
@@ -110,10 +112,10 @@ function headersOf(value: KvValue, type: KeyType): Record<string, string> {
 }
 
 /** The siblings as comma-separated JSON objects. */
-export function siblingsText(values: ReturnType<Kv["siblings"]>, typeOf: (value: KvValue) => KeyType): string {
+export function siblingsText(values: ReturnType<Kv["siblings"]>, typeOf: ((value: KvValue) => KeyType) | undefined): string {
   const texts = values.map((value) => {
     const { dot, writer: node, writtenMs } = value;
-    const metadata = { dot, node, time: new Date(writtenMs).toISOString(), expiresIn: expiresIn(value), type: typeOf(value) };
+    const metadata = { dot, node, time: new Date(writtenMs).toISOString(), expiresIn: expiresIn(value), type: typeOf?.(value) };
     // Released clients treat every value with a media type as base64, so text is sent as base64 too.
     const text = value.contentType === "" ? undefined : textOfType(value.contentType, value.value);
     return `{${exactField(value)},${JSON.stringify({ text, ...metadata }).slice(1)}`;

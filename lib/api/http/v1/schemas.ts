@@ -55,6 +55,10 @@ export const typeOption = (description: string) =>
 
 export const keyType = typeOption("The type. A string is any single value: JSON, text or bytes.");
 
+/** Off by default, because a released request keeps its response. */
+export const types = v.optional(flag("Adds the field type to each key or value."), "false");
+export const requestedType = v.optional(typeOption("With types: the type. A string is any single value: JSON, text or bytes."));
+
 export const pattern = (description: string) =>
   v.pipe(
     v.string(),

@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { databasePrefix, OTHER_DATABASES } from "../../../core/data/reserved-keys.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { createEventStreams, STREAM_LIMITS, type StreamLimits } from "../exchange/event-stream.ts";
-import { createFeed, RESET_HINT, type Feed } from "./feed.ts";
+import { bytesWithType, createFeed, RESET_HINT, type Feed, type FeedEvent } from "./feed.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 import * as schemas from "./schemas.ts";
 import { db } from "./types/databases.ts";
@@ -12,7 +12,7 @@ const eventData = v.object({
   key: v.string(),
   token: v.pipe(v.string(), v.description("Covers the key's values after the change. Send it with a write that replaces them.")),
   etag: v.optional(v.string()),
-  type: v.optional(schemas.keyType),
+  type: schemas.requestedType,
   siblings: v.optional(v.number()),
   bytes: v.optional(v.pipe(v.number(), v.description("The value's size. Values over 1 MiB are left out."))),
   expiresIn: v.optional(v.number()),
@@ -34,20 +34,21 @@ export function createWatch({ keyspace, commands, stopping }: OperationDeps, lim
       "from another node, a reset event comes first: list the keys again. A reset can also come later, if changes of keys on other nodes were missed. After an overrun event the reader was too slow: reconnect with the last id. " +
       "Between unavailable and available, changes of agreed keys are delayed on this node: use another. " +
       "To start from the current state, open the watch first and then list the keys.",
-    query: { db, prefix: v.optional(schemas.prefix, "") },
+    query: { db, prefix: v.optional(schemas.prefix, ""), types: schemas.types },
     headers: { "last-event-id": schemas.lastEventId },
     responses: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
     errorStatuses: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
     handle(c, { query, headers: { "last-event-id": lastEventId } }) {
       const prefix = databasePrefix(query.db) + query.prefix;
+      const bytesOf = query.types ? bytesWithType : ({ bytes }: FeedEvent) => bytes;
       const feedOf = (): Feed => feedFor(query.db);
       // The response tells the client that every later change is reported.
       return andThen(c.req.method === "HEAD" ? undefined : feedOf().started, () =>
         streams.open(c, {
           log: () => feedOf().log,
           lastEventId,
-          pick: ({ concerns, bytes }) => (concerns(prefix) ? bytes : undefined),
+          pick: (event) => (event.concerns(prefix) ? bytesOf(event) : undefined),
           greeting: (id) => `id: ${id}\n\n${feedOf().greeting(prefix, id)}`,
           resetHint: RESET_HINT,
         }),

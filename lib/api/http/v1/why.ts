@@ -16,7 +16,7 @@ const dots = (description: string) => v.pipe(v.array(v.string()), v.description(
 
 const responseSchema = v.object({
   key: v.string(),
-  type: v.optional(schemas.keyType),
+  type: schemas.requestedType,
   rule: v.optional(v.pipe(v.string(), v.description("The merge policy that produced the visible value; absent if there is none."))),
   because: v.pipe(v.string(), v.description("The explanation as a sentence.")),
   bytes: v.optional(v.number()),
@@ -68,7 +68,7 @@ export function createWhy({ keyspace, commands }: OperationDeps): Operation {
     description:
       "Returns the key's writes, what they replaced, the merge policy that produced the value, and which writes each node holds now. " +
       "It queries the peers, and also works for a missing or deleted key.",
-    query: { db },
+    query: { db, types: schemas.types },
     headers: {},
     responses: { 200: { description: "What this node knows.", content: { "application/json": responseSchema } } },
     errorStatuses: [400, 503],
@@ -77,7 +77,8 @@ export function createWhy({ keyspace, commands }: OperationDeps): Operation {
       const stored = storedKey(query.db, key);
       const holders = await keyspace.holders(stored);
       const { shown, because, writes, gone } = await keyspace.why(stored);
-      const names = shown === undefined ? {} : { token: shown.token, etag: etagOf(shown.tag), type: commands.values.typeOf(stored, shown) };
+      const type = query.types ? shown && commands.values.typeOf(stored, shown) : undefined;
+      const names = shown === undefined ? {} : { token: shown.token, etag: etagOf(shown.tag), type };
       const head = JSON.stringify({ key, rule: shown?.rule, because, ...names }).slice(0, -1);
       const value = shown === undefined ? "" : `,${valueText(shown)}`;
       const list = writes.map(writeText).join(",\n");

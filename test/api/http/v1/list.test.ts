@@ -67,7 +67,7 @@ test("values are listed only on request, and a page of large values ends early",
     { key: "c", value: Buffer.from("2"), beside: true },
   ]);
   const plain = await send(url, "GET", "/v1/kv");
-  t.deepEqual(Object.keys(plain.json.entries[0]), ["key", "type", "bytes"]);
+  t.deepEqual(Object.keys(plain.json.entries[0]), ["key", "bytes"]);
   t.like(plain.json.entries[1], { key: "b", bytes: 2, contentType: "text/plain" });
   t.is(plain.json.entries[2].siblings, 2);
   const full = await send(url, "GET", "/v1/kv?values");

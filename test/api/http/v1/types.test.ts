@@ -71,7 +71,7 @@ async function checkTypes(t: ExecutionContext, node: TestNode, prefix: string, t
     await store.put(key, VALUES[type], { type });
     t.deepEqual(await store.get(key), VALUES[type]);
     t.like(await store.memberPage(key), { type, expiresInMs: undefined });
-    t.like((await send(node.url, "GET", `/v1/why/${encodeURIComponent(key)}?db=3`)).json, { key, type });
+    t.like((await send(node.url, "GET", `/v1/why/${encodeURIComponent(key)}?db=3&types`)).json, { key, type });
   }
   const expected = types.map((type) => [prefix + type, type]);
   const listed = async (options: object) => (await all(store.list({ values: false, ...options }))).map(({ key, type }) => [key, type]);
@@ -114,7 +114,7 @@ async function checkOrderedMembers(t: ExecutionContext, node: TestNode, prefix: 
       t.deepEqual([names(found), cursor], [["1107 1"], undefined], "a search examines only the names with its prefix");
     }
   t.like(await all(store.list({ values: false })), [{ key: zset, type: "zset" }]);
-  t.like((await send(node.url, "GET", `/v1/why/${encodeURIComponent(zset)}?db=3`)).json, { type: "zset", value: undefined });
+  t.like((await send(node.url, "GET", `/v1/why/${encodeURIComponent(zset)}?db=3&types`)).json, { type: "zset", value: undefined });
 
   await store.changeMembers(list, { type: "list", set: [{ value: "b" }, { value: "b" }] });
   await store.changeMembers(list, { type: "list", set: [{ value: "a" }], end: "left" });
@@ -221,6 +221,13 @@ test.serial("each database has its own keys, folders, locks, counts and conflict
       cursor = `&cursor=${json.cursor}`;
     }
     t.deepEqual(found, [0, 3, 15], `pages of ${limit}`);
+  }
+  const read = { body: '{"keys":["seat"],"siblings":true}' };
+  for (const request of ["GET /v1/kv?", "GET /v1/conflicts?", "GET /v1/kv/seat?siblings&", "GET /v1/why/seat?", "POST /v1/read?"]) {
+    const [method, path] = request.split(" ") as [string, string];
+    const textOf = async (query: string) => (await send(url, method, path + query, method === "POST" ? read : {})).text;
+    t.notRegex(await textOf(""), /"(type|db)":/, request);
+    t.regex(await textOf("types"), /"type":"string"/, request);
   }
   await three.resolve("seat", ([chosen]) => chosen);
   t.deepEqual(

@@ -54,7 +54,7 @@ export function createReadMany({ keyspace, commands, bodies }: OperationDeps): O
   return createOperation({
     summary: "Reads many keys at once",
     description: `Reads up to ${KEYS_MAX} keys at one moment on each node that stores them. A read-only token is enough.`,
-    query: { db, r: v.optional(schemas.r, "1") },
+    query: { db, r: v.optional(schemas.r, "1"), types: schemas.types },
     headers: {},
     body: { "application/json": body },
     responses: { 200: { description: "The keys that exist.", content: { "application/json": responseSchema } } },
@@ -74,8 +74,8 @@ export function createReadMany({ keyspace, commands, bodies }: OperationDeps): O
         if (value === undefined) continue;
         bytes += value.approximateBytes ?? value.value.length;
         if (parts.length > 0) parts.push(",\n");
-        const typeOf = (one: KvValue) => commands.values.typeOf(stored[at]!, one);
-        const listed = { key: keys[at]!, type: typeOf(value), value };
+        const typeOf = query.types ? (one: KvValue) => commands.values.typeOf(stored[at]!, one) : undefined;
+        const listed = { key: keys[at]!, type: typeOf?.(value), value };
         if (!siblings || value.siblings === 1) {
           parts.push(...entryParts(listed, true));
           continue;
