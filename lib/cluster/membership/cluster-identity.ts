@@ -1,7 +1,8 @@
 /**
  * Cluster identity: which nodes may exchange data. It keeps one wrong address from merging two clusters.
  *
- * `judge` is the whole rule, and README.md has it as a table. Both nodes of a meeting apply it to the same two claims, so they reach the same verdict.
+ * `judge` is the whole rule. The first nodes draw an id once every peer in their flags has answered, and later nodes adopt it.
+ * Both nodes of a meeting apply it to the same two claims, so they reach the same verdict.
  */
 import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
@@ -13,7 +14,10 @@ export type Claim = Omit<ClusterGossip, "isWaiting">;
 /** `not-yet`: one of the two waits for its `--join` target, which decides its cluster. */
 export type Verdict = "together" | "apart" | "not-yet";
 
-/** The first line that applies decides. */
+/**
+ * The first line that applies decides. Without names or a shared id, two nodes are together if one has no id yet, or if each has the other
+ * in its flags or as a member. So are they if one has drawn its id alone since it started, and is empty or at a member's address.
+ */
 export function judge(a: Claim, b: Claim): Verdict {
   const either = (holds: (one: Claim, other: Claim) => boolean): boolean => holds(a, b) || holds(b, a);
   if (a.name !== "" && b.name !== "") return a.name === b.name ? "together" : "apart";

@@ -1,5 +1,5 @@
 /**
- * The placement with `--copies`: each partition is held by a few nodes, as the layout table says. README.md explains how it works.
+ * The placement with `--copies`: each partition is held by a few nodes, as the layout table says. PROTOCOL.md explains how it works.
  *
  * This file passes the replica's inputs to the parts of the ring. After any input that may have changed the table, a report or a copy, it
  * settles: it edits the table, applies the rules of moving, starts the next repair, and informs the members.

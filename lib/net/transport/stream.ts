@@ -2,7 +2,8 @@
  * The sending end of the lasting connection to one peer (core/wire/stream.ts).
  *
  * Nothing waits for it: while it is being opened, has failed or is silent, messages travel as requests. So a proxy that cannot carry it,
- * or that drops it without notice, costs only speed.
+ * or that drops it without notice, costs only speed. Large frames also travel as requests, and so do those for a node that is embedded in
+ * another program's server.
  */
 import type { WebSocket } from "ws";
 import { decodeEnvelope, encodeEnvelope, ENVELOPE_BYTES_MAX, STREAM_REQUESTS_MAX } from "../../core/wire/stream.ts";
