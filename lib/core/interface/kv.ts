@@ -255,6 +255,7 @@ export interface NodeStatus {
   /** The number of live values, counting each sibling. A collection is one value. */
   readonly count: number;
   readonly hash: string;
+  /** The size of the context: writer identities, and gaps in their counters. */
   readonly incarnations: number;
   readonly exceptions: number;
   readonly peers: readonly MemberView[];
