@@ -75,10 +75,10 @@ export async function status(url: string): Promise<{ readonly peers: readonly { 
   return JSON.parse(await text(`${url}/status`)) as { peers: { status: string }[] };
 }
 
-/** Builds the package, so that the benchmark measures the published code. */
+/** Bundles the command as it is published. The rest of the package takes a minute to compile, and no benchmark needs it. */
 export function build(): void {
-  const built = spawnSync("npm", ["run", "--silent", "build"], { stdio: "inherit", shell: process.platform === "win32" });
-  if (built.status !== 0) throw new Error("npm run build failed");
+  const bundle = 'import("./.ci/bundle.mjs").then(({ bundleCommand }) => bundleCommand())';
+  if (spawnSync(process.execPath, ["--eval", bundle], { stdio: "inherit" }).status !== 0) throw new Error("the command cannot be built");
 }
 
 const agent = new Agent({ keepAlive: true });
