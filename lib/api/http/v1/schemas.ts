@@ -17,7 +17,7 @@ export const ttl = v.pipe(
   v.string(),
   v.regex(SECONDS, "a number of seconds, such as 30 or 0.5"),
   v.check((text) => Number(text) > 0, "more than 0 seconds"),
-  v.description("Seconds until the value expires, by the node's clock. Fractions are allowed."),
+  v.description("Seconds until the value expires, in cluster time. Fractions are allowed."),
   v.transform(millisecondsOf),
 );
 
