@@ -7,8 +7,9 @@ import { decodeToken } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { checkCollectionWrite, checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
 import type { Delete, Increment, KeyOperation, Members, Put } from "../../core/interface/operation.ts";
-import type { Policies } from "../../core/policy/names.ts";
+import type { Policies, PolicyName } from "../../core/policy/names.ts";
 import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
+import { fractionIn } from "../../core/policy/stored.ts";
 import { policyError } from "../../core/policy/policy.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
 import type { KvCollections } from "./collection-kv.ts";
@@ -64,15 +65,16 @@ export class Translator {
   }
 
   #put(key: EntryKey, put: Put, at: number, nowMs: number): Operation {
-    const { value, contentType = "", parts, writtenMs, keptExpiryMs, beside, condition } = put;
+    const { value, contentType = "", parts, isCounter, writtenMs, keptExpiryMs, beside, condition } = put;
     const { seen, observed = beside === true ? [] : undefined } = this.#readToken(key, put.token);
     checkValue(put, this.#deps.valueBytesMax, at);
     // Values from base-protocol peers are accepted as they are. Only clients' values are checked against the policy.
     const policy = beside === true ? "latest" : this.#deps.policies.of(key);
-    const problem = policyError(policy, { contentType, value }) ?? (parts && policyError(parts, { contentType, value }));
+    const problem = problemOf(put, policy);
     if (problem !== undefined) throw new ConcordError("invalid", problem, { operation: at });
     const expiries = put.partTtlsMs && new Map([...put.partTtlsMs].map(([name, ms]) => [name, partExpiryOf(ms, nowMs)]));
-    const write = { contentType, value, expiresAtMs: expiryOf(put.ttlMs, nowMs), keptExpiryMs, observed, parts, expiries, writtenMs };
+    const expiresAtMs = expiryOf(put.ttlMs, nowMs);
+    const write = { contentType, value, expiresAtMs, keptExpiryMs, observed, parts, isCounter, expiries, writtenMs };
     if (seen === undefined && parts === undefined) return { key, write, condition };
     return { key, write, condition, collection: this.#request(seen, put.changedParts) };
   }
@@ -125,4 +127,13 @@ function partExpiryOf(ttlMs: number | undefined, nowMs: number): number {
   if (!(ttlMs > 0 && ttlMs <= PART_TTL_MS_MAX))
     throw new ConcordError("invalid", "a property's time to live must be over 0 and at most twenty years");
   return Math.ceil(nowMs + ttlMs);
+}
+
+/** Why the value suits neither the key's policy nor the one that the put asks for; undefined if it does. */
+function problemOf({ value, contentType = "", parts, isCounter }: Put, policy: PolicyName): string | undefined {
+  const content = { contentType, value };
+  if (isCounter !== true) return policyError(policy, content) ?? (parts && policyError(parts, content));
+  // Only such a put can set a counter to a fraction.
+  const problem = fractionIn(content) === undefined ? policyError("counter", content) : undefined;
+  return problem ?? (policy === "counter" ? undefined : policyError(policy, content));
 }

@@ -27,6 +27,8 @@ export interface LocalWrite {
   readonly increments?: Increments | undefined;
   /** The merge policy to use from now on, unless the key's configured policy already merges values. */
   readonly parts?: PartsPolicy | undefined;
+  /** The value is a number, and is stored as a counter under any policy. */
+  readonly isCounter?: boolean | undefined;
   /** Expiry times by property name; 0 means never. Requires `parts`. */
   readonly expiries?: Expiries | undefined;
   /** Replaces `contentType` and `value`, for content that depends on the write's dot. Requires `isStored`. */

@@ -140,7 +140,7 @@ export function addsToKey(planned: PlannedWrite): boolean {
 
 /** The policy that merges the new value with the old ones; undefined if the value is stored unchanged. */
 function mergingPolicy({ policies, key, before, input, nowMs }: PlannedWrite): PolicyName | undefined {
-  if (input.increment !== undefined) return "counter";
+  if (input.increment !== undefined || input.isCounter === true) return "counter";
   if (input.increments !== undefined) return "fields";
   if (input.isStored === true) return undefined;
   const configured = policies.of(key);

@@ -26,7 +26,8 @@ export function valueAfter(current: KvValue | undefined, operation: ValueOperati
   const expiry = expiryAfter(operation.ttlMs, nowMs);
   switch (operation.kind) {
     case "put": {
-      const { value, contentType = "", parts: rule = "latest" } = operation;
+      const { value, contentType = "", parts = "latest", isCounter } = operation;
+      const rule = isCounter === true ? "counter" : parts;
       return { ...UNSTORED, ...expiry, tag, value, contentType, rule, partsExpireAtMs: fieldExpiriesAfter(current, operation, nowMs) };
     }
     case "touch":
@@ -76,7 +77,7 @@ export function combine(drafted: DraftedKey, next: ValueOperation, nowMs: number
   if (next.kind === "delete") return base && { kind: "delete", key: next.key };
   if (next.kind === "put") return { ...next, partTtlsMs: fieldTtlsAfter(drafted, next, nowMs) };
   if (current!.collection !== undefined) return next;
-  return (storesWholeValues ? undefined : combineRelative(earlier, next)) ?? asPut(drafted, next, nowMs);
+  return (storesWholeValues ? undefined : combineRelative(earlier, next)) ?? asPut(drafted, next, nowMs, storesWholeValues);
 }
 
 /** Increments stay increments if they can, so that they add up with those of other nodes. Touches likewise keep concurrent values. */
@@ -109,7 +110,7 @@ function addAmounts(first: Amount, second: Amount): Amount {
 }
 
 /** Writes the value that `next` has left. */
-function asPut(drafted: DraftedKey, next: Touch | Increment, nowMs: number): Put {
+function asPut(drafted: DraftedKey, next: Touch | Increment, nowMs: number, storesWholeValues: boolean): Put {
   const { value, contentType, rule, expiresInMs } = drafted.current!;
   return {
     kind: "put",
@@ -119,7 +120,7 @@ function asPut(drafted: DraftedKey, next: Touch | Increment, nowMs: number): Put
     ttlMs: expiresInMs,
     keptExpiryMs: next.kind === "increment" && next.ttlMs === undefined ? keptExpiryOf(drafted) : undefined,
     parts: rule === "fields" || rule === "union" ? rule : undefined,
-    isCounter: rule === "counter",
+    isCounter: storesWholeValues && rule === "counter",
     partTtlsMs: fieldTtlsAfter(drafted, next, nowMs),
   };
 }

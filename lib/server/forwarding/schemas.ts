@@ -32,6 +32,7 @@ const operation = v.object({
   ...{ ttlMs: number, keptExpiryMs: number, writtenMs: number, increment: v.optional(amount), condition: v.optional(condition) },
   increments: v.optional(v.map(v.string(), amount)),
   parts: v.optional(v.picklist(["fields", "union"])),
+  isCounter: flag,
   partTtlsMs: v.optional(v.map(v.string(), number)),
   collection: v.optional(v.object({ type: v.picklist(COLLECTION_TYPES), changes: v.array(change), replaces: flag, dropsLost: flag })),
 });

@@ -1,8 +1,10 @@
 /** Types, members and databases in /v1 and the client, on one node and wherever another node or etcd stores the key. */
 import test, { type ExecutionContext } from "ava";
+import { ls } from "../../../../cmd/commands/keys/kv.ts";
 import type { Connection, KeyType, Member, MemberPageOptions } from "../../../../lib/client/sdk/connect.ts";
 import { inDatabase } from "../../../../lib/core/data/reserved-keys.ts";
 import { startLossyProxy } from "../../../agree/keys/support.ts";
+import { runCommand } from "../../../cmd/terminal.ts";
 import { PATIENT, tagAwayFrom } from "../../../server/forwarding/support.ts";
 import { startWithPrimary } from "../../../server/primary/support.ts";
 import { startEtcd } from "../../../support/etcd.ts";
@@ -53,8 +55,13 @@ async function checkTypes(t: ExecutionContext, node: TestNode, prefix: string, t
   const watch = store.watch({ prefix });
   await watch.opened;
   const watched = new Map<string, unknown>();
+  const everWatched = new Set<string>();
   void (async () => {
-    for await (const change of watch) if (change.kind === "put") watched.set(change.key, change.type);
+    for await (const change of watch) {
+      if (change.kind !== "put") continue;
+      watched.set(change.key, change.type);
+      everWatched.add(`${change.key} ${change.type}`);
+    }
   })();
   t.teardown(() => watch.close());
   for (const type of types) {
@@ -80,6 +87,7 @@ async function checkTypes(t: ExecutionContext, node: TestNode, prefix: string, t
   t.deepEqual(await store.count({ allDatabases: true }), { count: types.length, databases: { 3: types.length }, isComplete: true });
   t.deepEqual(await all(store.database(0).list()), []);
   await until("all events", () => expected.every(([key, type]) => watched.get(key!) === type));
+  t.is(everWatched.size, types.length, "no key had another type in between");
 
   const hash = `${prefix}hash`;
   const changes = {
@@ -166,11 +174,14 @@ test.serial("agreed keys have their types, and a partial listing does without th
   proxy.cut();
   const notes: string[] = [];
   const onUnavailable = (why: string) => void notes.push(why);
-  const [listed, counted, strict] = await Promise.all([
+  const [listed, counted, strict, printed] = await Promise.all([
     all(store.list({ onUnavailable })),
     store.count({ onUnavailable }),
     send(node.url, "GET", "/v1/kv?db=3"),
+    runCommand(ls, ["--partial", "--database=3", `--node=${node.url}`]),
   ]);
+  t.is(printed.exitCode, 0);
+  t.regex(printed.stdout, /^plain\nconcord ls: the agreed keys are left out: [^\n]+\n$/);
   t.deepEqual([listed.map(({ key }) => key), counted.count, strict.status], [["plain"], 1, 503]);
   t.deepEqual(
     notes.map((note) => note.startsWith("agreed keys are unavailable")),
@@ -265,16 +276,25 @@ test.serial("members keep their bytes and TTLs, and a stale edit brings nothing 
 test.serial("of concurrent writes with different types one wins, and a pipeline can delete a key and change its type", async (t) => {
   const { url } = await startTestNode(t);
   const store = connect(url);
-  // A counter is a string for a moment, while it is written.
-  const types = TYPES.filter((type) => type !== "counter");
-  const results = await Promise.allSettled(types.map((type) => store.put("k", VALUES[type], { type })));
-  const winners = types.filter((_, at) => results[at]!.status === "fulfilled");
+  const results = await Promise.allSettled(TYPES.map((type) => store.put("k", VALUES[type], { type })));
+  const winners = TYPES.filter((_, at) => results[at]!.status === "fulfilled");
   t.deepEqual(winners, [(await store.read("k"))!.type]);
 
   await store.put("p", 1);
   const put = 'PUT /v1/kv/p?type=list HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nContent-Length: 5\r\n\r\n["a"]';
   const { text } = await sendRaw(url, `DELETE /v1/kv/p HTTP/1.1\r\nHost: localhost\r\n\r\n${put}`);
   t.deepEqual(text.match(/HTTP\/1\.1 \d+/g), ["HTTP/1.1 200", "HTTP/1.1 200"]);
+});
+
+test.serial("a counter is set by one write, to any number and under any policy that allows it", async (t) => {
+  const node = await startTestNode(t, { merge: [{ prefix: "n:", policy: "counter" }] });
+  const seen: string[] = [];
+  node.kv.watch("", ({ value }) => void seen.push(`${value?.rule} ${Buffer.from(value?.value ?? []).toString()}`));
+  for (const key of ["k", "n:1"]) {
+    for (const body of ["1.50", "-2e2", "0"]) await send(node.url, "PUT", `/v1/kv/${key}?type=counter`, { body });
+    await node.command(`INCR ${key}`);
+    t.deepEqual(seen.splice(0), ["counter 1.5", "counter -200", "counter 0", "counter 1"], key);
+  }
 });
 
 test.serial("bad input is refused with its field, and writes nothing", async (t) => {

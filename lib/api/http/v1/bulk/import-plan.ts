@@ -168,7 +168,7 @@ function fieldTtlsOf({ value, fieldTtlsMs }: WantedValue, current: KvValue | und
  * A put resets a counter, and equal resets on two nodes count once, whereas two increments would add up. Adding 0 then makes the key a
  * counter.
  */
-export function setCounter(key: string, wanted: WantedValue, policy: PolicyName, condition: Condition | undefined): KeyOperation[] {
+function setCounter(key: string, wanted: WantedValue, policy: PolicyName, condition: Condition | undefined): KeyOperation[] {
   const number = decimalOf(textOf(wanted.value))!;
   const put = putOf(key, wanted, undefined, condition);
   if (!isCountable(number)) return [put];

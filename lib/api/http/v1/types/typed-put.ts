@@ -13,13 +13,13 @@ import type { KvReceipt, KvValue } from "../../../../core/interface/kv.ts";
 import type { KeyOperation, Put } from "../../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../../core/interface/remote.ts";
 import { validateJson } from "../../../../core/json/json.ts";
-import { decimalOf, isCountable } from "../../../../core/policy/decimal.ts";
+import { decimalOf, isCountable, textOfDecimal } from "../../../../core/policy/decimal.ts";
 import type { PolicyName } from "../../../../core/policy/names.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
 import { textOf, wrongTypeText, type KeyType } from "../../../commands/values.ts";
 import { HttpError } from "../../exchange/errors.ts";
-import { replaceCollection, setCounter } from "../bulk/import-plan.ts";
+import { replaceCollection } from "../bulk/import-plan.ts";
 import type { OperationDeps } from "../operation.ts";
 
 /** Each attempt fails only because another write of the key has succeeded. */
@@ -48,7 +48,7 @@ export async function putTyped({ keyspace, commands }: OperationDeps, given: Put
     const refusal = refusalOf(put, type, current && commands.values.typeOf(key, current));
     const guarded: Put = { ...put, condition: condition === undefined ? unchanged : { kind: "all", conditions: [condition, unchanged] } };
     try {
-      if (refusal === undefined) return await writeInTurn(keyspace, operationsOf(guarded, type, policy, current), copies);
+      if (refusal === undefined) return await write(keyspace, guarded, type, current, copies);
       // An earlier request of a pipeline may have deleted the key, which a read shows only once that is durable.
       await keyspace.write([{ kind: "check", key, condition: unchanged }]);
       throw refusal;
@@ -61,18 +61,15 @@ export async function putTyped({ keyspace, commands }: OperationDeps, given: Put
   throw new ConcordError("overloaded", "other clients keep changing the key, so its type could not be checked; nothing was written");
 }
 
-/** Only a counter takes several operations. If another write comes between them, it has replaced the number or made it a counter. */
-async function writeInTurn(keyspace: Keyspace, [first, ...others]: readonly KeyOperation[], copies: number): Promise<KvReceipt> {
-  let receipt = await keyspace.write([first!], { copies });
-  for (const operation of others) {
-    try {
-      receipt = await keyspace.write([{ ...operation, condition: { kind: "matching", tags: receipt.tags } }], { copies });
-    } catch (error) {
-      if (isConditionFailed(error)) break;
-      throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], 1) : error;
-    }
-  }
-  return receipt;
+/** An older holder stores a counter as a plain number, which adding 0 converts. If another write comes first, the number is gone anyway. */
+async function writeCounter(keyspace: Keyspace, put: Put, copies: number): Promise<KvReceipt> {
+  const receipt = await keyspace.write([{ ...put, isCounter: true }], { copies, withValues: true });
+  if (receipt.values?.[0]?.rule === "counter") return receipt;
+  const condition: Condition = { kind: "matching", tags: receipt.tags };
+  return keyspace.write([{ kind: "increment", key: put.key, by: "0", condition }], { copies }).catch((error: unknown) => {
+    if (isConditionFailed(error)) return receipt;
+    throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], 1) : error;
+  });
 }
 
 function isConditionFailed(error: unknown): boolean {
@@ -86,11 +83,15 @@ function refusalOf({ token }: Put, wanted: KeyType, found: KeyType | undefined):
   return new HttpError(412, "the key has been deleted since it was read", { field: "token", hint: "To create it anew, omit the token." });
 }
 
-function operationsOf(put: Put, type: KeyType, policy: PolicyName, current: KvValue | undefined): readonly KeyOperation[] {
-  const { key, value, ttlMs, token, condition } = put;
+function write(keyspace: Keyspace, put: Put, type: KeyType, current: KvValue | undefined, copies: number): Promise<KvReceipt> {
+  return type === "counter" ? writeCounter(keyspace, put, copies) : keyspace.write(operationsOf(put, type, current), { copies });
+}
+
+/** One operation, because `checkShape` has limited the members to those of an atomic write. */
+function operationsOf(put: Put, type: Exclude<KeyType, "counter">, current: KvValue | undefined): readonly KeyOperation[] {
+  const { key, value, ttlMs, condition } = put;
   const wanted = { value, contentType: "", ttlMs };
   if (type === "string") return [put];
-  if (type === "counter") return setCounter(key, wanted, policy, condition).map((one, at) => (at === 0 ? { ...one, token } : one));
   if (canBeWhole(type)) return [{ ...put, parts: type === "hash" ? "fields" : "union" }];
   return current === undefined ? replaceCollection(key, type, wanted, condition) : [put];
 }
@@ -112,7 +113,7 @@ function checkShape(put: Put, type: Exclude<KeyType, "string">): Put {
   const minified = { ...put, value: Buffer.from(checked.text, "utf8") };
   if (type === "counter") {
     const number = decimalOf(checked.text);
-    if (number !== undefined && isCountable(number)) return minified;
+    if (number !== undefined && isCountable(number)) return { ...put, value: Buffer.from(textOfDecimal(number)) };
     throw new HttpError(400, `a counter is ${SHAPES[type]}`, details);
   }
   const members = membersInJson(type, checked.text);
