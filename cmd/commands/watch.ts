@@ -57,7 +57,7 @@ function jsonLine({ kind, id, text }: WatchEvent): string {
 }
 
 export function textLine({ kind, text }: WatchEvent, paint: Paint, withType = false): string {
-  const { key = "", type = "", value, contentType, encoding, bytes } = JSON.parse(valuesAsTexts(text)) as EventData;
+  const { key = "", type = "unknown", value, contentType, encoding, bytes } = JSON.parse(valuesAsTexts(text)) as EventData;
   const name = paint(COLOURS[kind], kind.padEnd("expire".length));
   if (kind === "reset") return `${name}  some events may have been missed`;
   if (kind !== "put") return `${name}  ${printable(key)}`;

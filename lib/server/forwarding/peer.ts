@@ -1,5 +1,6 @@
 /** Another node, as the target of calls. */
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import { ConcordError } from "../../core/errors.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { FORWARD_PATH, hasScript, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
@@ -44,6 +45,9 @@ export class Peer {
 
   /** Rejects with the holder's ConcordError, or with DeliveryError. `signal` ends a blocking command, which still has a result. */
   async run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+    // It would refuse the whole request as malformed, together with the calls of other clients.
+    if (this.member.storesStreams !== true && writesStream(call))
+      throw new ConcordError("invalid", `this key cannot hold a stream: ${this.member.address} runs version 0.3.0 or older; upgrade it`);
     // A task costs a second request. On a primary, a slow script holds up the other scripts either way.
     if (!mayWait(call) && !(hasScript(call) && this.#primaryMs === undefined)) return this.#call(call);
     let end: (outcome: Outcome | DeliveryError) => void;
@@ -106,4 +110,8 @@ export class Peer {
       throw error instanceof DeliveryError ? error : new DeliveryError((error as Error).message, true, error);
     }
   }
+}
+
+function writesStream(call: KeyCall): boolean {
+  return call.method === "write" && call.operations.some(({ collection }) => collection?.type === "stream");
 }

@@ -170,8 +170,8 @@ async function run<Result>(commands: CommandContext, command: Command, key: stri
 /** The first word of the message is the kind of problem, or a Redis error prefix. */
 function problemOf({ message }: CommandError, { name }: Command): HttpError {
   if (message.endsWith(`does not know ${name}`)) {
-    const hint = "Upgrade that node. Meanwhile use /v1/kv, or a Redis client.";
-    return new HttpError(502, "the node that stores the key runs a version without /v1/collections", { hint });
+    const hint = "Meanwhile use /v1/kv, or a Redis client.";
+    return new HttpError(502, "the node that stores the key runs a version without /v1/collections; upgrade it", { hint });
   }
   const word = message.slice(0, message.indexOf(" "));
   const kind = Object.hasOwn(PROBLEM_KINDS, word) ? (word as ProblemName) : "invalid";
