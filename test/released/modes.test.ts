@@ -5,11 +5,15 @@ import { join } from "node:path";
 import { isDeepStrictEqual, promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
+import { mayStop } from "../../cmd/commands/may-stop.ts";
 import { restore } from "../../cmd/commands/restore.ts";
+import { why } from "../../cmd/commands/why.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { send } from "../support/http.ts";
 import { startTestNode } from "../support/nodes.ts";
+import { connect } from "../support/patience.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -110,3 +114,57 @@ for (const release of releasesWith("modes.json"))
         t.deepEqual(replies, ["+OK", ":2", ":3", "+OK", "+QUEUED", "[:4]"]);
       }
     });
+
+test.serial("6f2023e, ring: types and databases work through an older holder, or name the fix", async (t) => {
+  const cluster = await ModeCluster.create(t, "ring", await temporaryFolder(t), 3);
+  await cluster.start(await releasedProgram(t, "6f2023e"));
+  await cluster.start(undefined, [0]);
+  const [today, old] = cluster.nodes as [NodeProcess, NodeProcess];
+  let tag = 0;
+  while ((await send(today.url, "GET", `/v1/why/${tag}`)).json.holders[0].name === today.name) tag++;
+  const store = connect({ nodes: [today.url], database: 3, direct: false });
+  const values = { counter: 5.5, hash: { a: "x" }, list: ["b", "a"], set: ["a"], string: "a", zset: { a: 1 } };
+  for (const type of Object.keys(values) as (keyof typeof values)[]) {
+    await store.put(`{${tag}}${type}`, values[type], { type });
+    t.like(await store.read(`{${tag}}${type}`), { type, value: values[type] });
+  }
+  const stream = store.put(`{${tag}}x`, [{ id: "1-0", fields: ["a", "b"] }], { type: "stream" });
+  await t.throwsAsync(stream, { code: "invalid", message: /cannot hold a stream.*upgrade it/ });
+  await t.throwsAsync(store.memberPage(`{${tag}}hash`), { message: /upgrade it/ });
+
+  // The client asks for types, which this node does not know.
+  const direct = connect({ nodes: [old.url], direct: false });
+  const watch = direct.watch();
+  t.teardown(() => watch.close());
+  await watch.opened;
+  await direct.put(String(tag), 1);
+  t.like((await watch[Symbol.asyncIterator]().next()).value, { key: String(tag), type: undefined });
+  t.like((await direct.list()[Symbol.asyncIterator]().next()).value, { key: String(tag), type: undefined });
+  t.deepEqual(await direct.getMany([String(tag), "none"]), [1, undefined]);
+  t.like(await runCommand(why, [String(tag), `--node=${old.url}`]), { exitCode: 0 });
+  await t.throwsAsync(direct.database(3).get("k"), { message: /"db" is unknown.*upgrade it/ });
+});
+
+for (const mode of ["unpartitioned", "ring"] as const)
+  test.serial(`6f2023e, ${mode}: may-stop says yes beside it under steady writes`, async (t) => {
+    const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 2);
+    const program = await releasedProgram(t, "6f2023e");
+    await cluster.start(program);
+    await cluster.start(undefined, [0]);
+    const [today, old] = cluster.nodes as [NodeProcess, NodeProcess];
+    const store = connect({ nodes: [today.url], direct: false });
+    // No push carries this write.
+    await old.end("SIGTERM");
+    await store.put("missed", 1);
+    let isWriting = true;
+    const writing = (async () => {
+      for (let round = 0; isWriting; round++) await store.putMany(Array.from({ length: 32 }, (_, at) => ({ key: `k${at}`, value: round })));
+    })();
+    await cluster.start(program, [1]);
+    const answer = await runCommand(mayStop, [`--node=${today.url}`, "--wait=120"]);
+    isWriting = false;
+    await writing;
+    t.like(answer, { exitCode: 0, stdout: "yes\n" });
+    await today.end("SIGTERM");
+    t.is((await send(cluster.nodes[1]!.url, "GET", "/v1/kv/missed")).json, 1);
+  });
