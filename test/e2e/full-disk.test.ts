@@ -1,16 +1,20 @@
 /** A real node on a small disk: it rejects writes that do not fit, accepts them after deletions, and frees space on compaction. */
 import { spawn, spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { appendFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
+import { restore } from "../../cmd/commands/restore.ts";
+import { ring } from "../../cmd/commands/ring.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { releasedProgram } from "../released/releases.ts";
 import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
 import { send } from "../support/http.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
+import { startTestNode } from "../support/nodes.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { pairs, putAll } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
@@ -193,6 +197,12 @@ testWithSmallDisk("on a ring, a holder with a full disk is used last and counts 
     lagging,
     here.map(() => ({ node: "n1", state: "ready", isHolder: true, isLagging: true })),
   );
+  const home = await temporaryFolder(t);
+  t.like(await runCommand(backup, [join(home, "backup"), `--node=${full.url}`]), { exitCode: 0 });
+  t.like(await runCommand(restore, [join(home, "backup"), `--data=${join(home, "data")}`]), { exitCode: 0 });
+  const restored = await startTestNode(t, { folder: join(home, "data") });
+  await restored.ready;
+  t.is(restored.kv.status().keys, keys.length, "a backup through the full node reads from the other holders");
 
   await rm(otherFile);
   await waitFor("no short partition", async () => isRingSettled(await statuses()), { nodes });
@@ -201,6 +211,26 @@ testWithSmallDisk("on a ring, a holder with a full disk is used last and counts 
     (await full.client.status()).keysHere,
     here.reduce((sum, at) => sum + partitions[at]!.keys!, 0),
   );
+});
+
+testWithSmallDisk("moves to a node with a full disk say why they wait, and resume when it has space", async (t) => {
+  const { folder, wrap, otherFile } = await mountLastingDisk(t);
+  const [first, second] = await freePorts(2);
+  const extra = ["--copies=2", "--partitions=2"];
+  const source = await new NodeProcess(t, first!, { name: "n1", peers: [], timeout: 60 }).start({ extra });
+  for (let at = 0; at < 10; at++) await send(source.url, "PUT", `/v1/kv/${at}`, { body: randomBytes(LARGE_BYTES).toString("base64") });
+  await appendFile(otherFile, Buffer.alloc(18 * MIB));
+  const joiner = new NodeProcess(t, second!, { name: "n2", folder: join(folder, "data"), peers: [source.url], timeout: 60 });
+  await joiner.start({ extra, wrap });
+  const nodes = [source, joiner];
+  await waitFor("the reason", async () => /stuck: the disk of n2 is full/.test((await runCommand(ring, [`--node=${source.url}`])).stdout), {
+    nodes,
+  });
+
+  await rm(otherFile);
+  const statuses = () => Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
+  await waitFor("the moves", async () => isRingSettled(await statuses()), { nodes });
+  t.is((await joiner.client.status()).keysHere, 10);
 });
 
 testWithSmallDisk("a write that only a full node can store fails with that node's name", async (t) => {
@@ -229,9 +259,9 @@ testWithSmallDisk("restore reports a full temporary folder, and explains how to 
   await node.client.store.put("a", "1");
   const file = join(await temporaryFolder(t), "a.backup");
   t.is((await runCommand(backup, [file, `--node=${node.url}`])).exitCode, 0);
-  const restore = [process.execPath, ...MAIN, "restore", file, `--node=${node.url}`];
+  const restoring = [process.execPath, ...MAIN, "restore", file, `--node=${node.url}`];
   const [unshare, ...mount] = withSmallDisk(folder, MIB);
-  const { status, stderr } = spawnSync(unshare, [...mount, "env", `TMPDIR=${folder}`, ...restore], { cwd: ROOT, encoding: "utf8" });
+  const { status, stderr } = spawnSync(unshare, [...mount, "env", `TMPDIR=${folder}`, ...restoring], { cwd: ROOT, encoding: "utf8" });
   t.is(status, 4);
   t.regex(stderr, /free some space, or name another folder with the variable TMPDIR/);
 });

@@ -107,7 +107,13 @@ export function parseErrorResponse(node: string, status: number, text: string, t
   if (message === undefined) return new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { status, node });
   const code = PROBLEM_KINDS.has(kind) ? (kind as ClientErrorCode) : (CODE_BY_STATUS[status] ?? "refused");
   const advice = message === `${JSON.stringify(field)} is unknown` ? "; if the node runs an older version, upgrade it" : "";
-  return new ClientError(code, `${node} refused: ${message}${advice}`, { status, node, hint: asString(hint), field: asString(field), token });
+  return new ClientError(code, `${node} refused: ${message}${advice}`, {
+    status,
+    node,
+    hint: asString(hint),
+    field: asString(field),
+    token,
+  });
 }
 
 function parse(text: string): Readonly<Record<string, unknown>> {
