@@ -5,8 +5,8 @@ import test, { type ExecutionContext } from "ava";
 import { LESSONS } from "../../cmd/commands/lesson/course.ts";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
-import { startWithPrimary } from "../server/primary/support.ts";
-import { startCluster, until, type TestNode } from "../support/nodes.ts";
+import { PRIMARY, startWithPrimary } from "../server/primary/support.ts";
+import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { runCommand } from "./terminal.ts";
 
@@ -31,7 +31,7 @@ const WRONG: readonly WrongSolution[] = [
       [1, "pear", 1],
       [1, "pear"],
     ],
-    missing: ["cherry only has values from node2", "no node was stopped since it was written"],
+    missing: ["cherry only has values from node2", "no stopped node still had it"],
   },
   {
     writes: [
@@ -40,7 +40,7 @@ const WRONG: readonly WrongSolution[] = [
     ],
     missing: ["me was written at node1", "user is still null"],
   },
-  { writes: [[1, "alone", true]], missing: ["no node has started since alone was written", "but 4 are needed"] },
+  { writes: [[1, "alone", true]], missing: ["no node was down when alone was written", "but 4 are needed"] },
   {
     writes: [
       [1, "size", "large"],
@@ -66,7 +66,7 @@ const WRONG: readonly WrongSolution[] = [
       [1, "memo", 1],
       [1, "memo"],
     ],
-    missing: ["only 0 writes", "no node was started since memo"],
+    missing: ["only 0 writes", "no node was started with a folder that still had memo"],
   },
   {
     writes: [
@@ -83,7 +83,7 @@ const WRONG: readonly WrongSolution[] = [
     ],
     missing: ["orders is 1, but there are 0", "orders does not match"],
   },
-  { writes: [[1, "price/coffee", 3]], missing: ["but 3 are needed", "no branch was opened since"] },
+  { writes: [[1, "price/coffee", 3]], missing: ["but 3 are needed", "no branch was closed when"] },
   {
     writes: [
       [1, "key1", "changed"],
@@ -147,6 +147,44 @@ test.serial("while the other node is unreachable, lesson 3 asks to join the link
   await one.kv.write([{ key: "drink", value: Buffer.from('"tea"') }]);
   const advice = "node2 cannot be reached: join the cut links";
   await assertMissing(t, ["3", `--node=${one.url}`], [advice, advice]);
+});
+
+/** The report of a check, once the nodes can reach each other. */
+async function settledReport(number: number, nodes: readonly TestNode[]): Promise<string> {
+  let stdout = "";
+  const isSettled = async (): Promise<boolean> => {
+    ({ stdout } = await runCommand(lesson, [String(number), "--check", `--node=${nodes[0]!.url}`]));
+    return !/cannot be reached|is not running/.test(stdout);
+  };
+  await until("the nodes reach each other", isSettled, nodes);
+  return stdout;
+}
+
+test.serial("a restart after the write is no outage in lessons 0, 2, 5 and 8", async (t) => {
+  const folder = await temporaryFolder(t);
+  const optionsOf = (at: number) => ({ name: `node${at + 1}`, folder: join(folder, String(at)), timeoutMs: 60_000 });
+  const nodes = await startCluster(t, 3, optionsOf);
+  await until("they are connected", () => nodes.every(({ lines }) => lines.some((line) => line.includes("All peers are up"))), nodes);
+  for (const change of ["PUT pear", "DELETE pear", "PUT memo", "DELETE memo", "PUT alone", "PUT price/coffee"]) {
+    const [method, key] = change.split(" ") as [string, string];
+    t.is((await fetch(`${nodes[0]!.url}/v1/kv/${key}?w=3`, { method })).status, 200);
+  }
+  for (const at of [1, 2]) {
+    await nodes[at]!.stop();
+    nodes[at] = await startTestNode(t, { ...optionsOf(at), port: nodes[at]!.port, peers: nodes.map(({ url }) => url) });
+  }
+  t.regex(await settledReport(0, nodes), /no stopped node still had it/);
+  t.regex(await settledReport(2, nodes), /no node was down when alone was written/);
+  t.regex(await settledReport(5, nodes), /no node was started with a folder that still had memo/);
+  t.regex(await settledReport(8, nodes), /no branch was closed when/);
+});
+
+test.serial("a start of node1 after the last job is no outage in lesson 14", async (t) => {
+  const nodes = await startWithPrimary(t, 2, (at) => ({ name: `node${at + 2}` }));
+  const send = await connectLines(t, nodes[0].port);
+  t.is(await send("INCRBY last-job 4"), ":4");
+  const later = await startTestNode(t, { ...PRIMARY, name: "node1", peers: nodes.map(({ url }) => url) });
+  t.regex(await settledReport(14, [...nodes, later]), /node1 was not away/);
 });
 
 test.serial("lesson 14 rejects a job that is stuck, lost or done twice, and a primary that was never away", async (t) => {

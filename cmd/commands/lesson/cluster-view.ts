@@ -61,13 +61,33 @@ export function together({ nodes }: ClusterView, atLeast: number): Missing {
 }
 
 /** The nodes that started after the key's latest write, including writes that have since been removed. */
-export function startedSince(view: ClusterView, { writes, gone }: Why): ClusterNode[] {
-  const writtenMs = Math.max(...[...writes, ...gone].map(({ time }) => (time === undefined ? -Infinity : Date.parse(time))));
-  return view.nodes.filter((node) => (view.startedMs(node) ?? -Infinity) > writtenMs);
+function startedSince(view: ClusterView, why: Why): ClusterNode[] {
+  return view.nodes.filter((node) => (view.startedMs(node) ?? -Infinity) > writtenMs(why));
+}
+
+/** The nodes that were down during the key's latest write, and have started since. */
+export function stoppedDuringWrite(view: ClusterView, why: Why): ClusterNode[] {
+  const down = downAt(view, writtenMs(why));
+  return startedSince(view, why).filter((node) => down.includes(node));
+}
+
+/**
+ * A deletion has no time. But a start empties a node's list of removals, so a node that lists the key still had it when it started. A
+ * repair that compares digests lists nothing, and only counts what it has dropped.
+ */
+export async function hasStartedWithDeleted(view: ClusterView, why: Why): Promise<boolean> {
+  const started = startedSince(view, why);
+  if (started.some(({ status }) => status?.history?.repairs.some(({ dropped }) => dropped > 0))) return true;
+  const answers = await Promise.all(started.map(({ address }) => view.whyAt(address, why.key)));
+  return answers.some(({ gone }) => gone.length > 0);
+}
+
+function writtenMs({ writes, gone }: Why): number {
+  return Math.max(...[...writes, ...gone].map(({ time }) => (time === undefined ? -Infinity : Date.parse(time))));
 }
 
 /** The nodes that a peer saw as down at this time. A peer that has restarted since then no longer knows. */
-export function downAt({ nodes }: ClusterView, timeMs: number): ClusterNode[] {
+function downAt({ nodes }: ClusterView, timeMs: number): ClusterNode[] {
   const peers = nodes.flatMap(({ status }) => status?.history?.peers ?? []);
   const down = peers.filter(({ spans }) => spans.findLast(({ fromMs }) => fromMs <= timeMs)?.is === "away");
   return nodes.filter((node) => down.some(({ name }) => name === node.name));

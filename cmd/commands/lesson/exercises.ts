@@ -5,7 +5,7 @@
 import { nameOf } from "../../../lib/web/status.ts";
 import { listed } from "../../../lib/web/format.ts";
 import type { Why } from "../why.ts";
-import { differing, downAt, startedSince, together, type ClusterView, type Missing } from "./cluster-view.ts";
+import { differing, hasStartedWithDeleted, stoppedDuringWrite, together, type ClusterView, type Missing } from "./cluster-view.ts";
 
 export interface Exercise {
   /** A statement that is true once the exercise is solved. */
@@ -26,11 +26,11 @@ function onAllNodes(goal: string, key: string, judge: (why: Why, view: ClusterVi
 
 export const SEE_IT: readonly Exercise[] = [
   onAllNodes("cherry has three values, one written at each node.", "cherry", oneFromEach),
-  onAllNodes("pear was deleted while a node was stopped, and is gone there too.", "pear", (pear, view) => {
+  onAllNodes("pear was deleted while a node was stopped, and is gone there too.", "pear", async (pear, view) => {
     if (pear.writes.length > 0) return "pear still exists: stop a node, and delete pear at another one";
     if (pear.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of pear: write it, and stop a different node`;
-    if (startedSince(view, pear).length === 0) return "pear is gone, but no node was stopped since it was written";
-    return undefined;
+    if (await hasStartedWithDeleted(view, pear)) return undefined;
+    return "pear is gone, but no stopped node still had it: write it, stop a node, and only then delete it";
   }),
 ];
 
@@ -49,8 +49,9 @@ export const THREE_NODES: readonly Exercise[] = [
 export const A_NODE_DIES: readonly Exercise[] = [
   onAllNodes("alone was written while two of three nodes were down, and all of them have it.", "alone", (alone, view) => {
     if (alone.writes.length === 0) return "there is no key alone yet";
-    const since = startedSince(view, alone).length;
-    return since < 2 ? `${since === 0 ? "no node" : "only one node"} has started since alone was written` : undefined;
+    const stopped = stoppedDuringWrite(view, alone).length;
+    if (stopped >= 2) return undefined;
+    return `${stopped === 0 ? "no node" : "only one node"} was down when alone was written: stop two, wait until the third notices, and write it again`;
   }),
   { goal: "A fourth node has the same data as the others.", check: async (view) => together(view, 4) },
 ];
@@ -104,10 +105,11 @@ export const DELETES: readonly Exercise[] = [
       return keys > 10 ? `there are ${keys} keys` : undefined;
     },
   },
-  onAllNodes("memo was deleted, and did not come back with the backup of a node that still had it.", "memo", (memo, view) => {
+  onAllNodes("memo was deleted, and did not come back with the backup of a node that still had it.", "memo", async (memo, view) => {
     if (memo.writes.length > 0) return "memo still exists";
     if (memo.gone.length === 0) return `${nameOf(view.nodes[0]!)} has no record of memo: write it, and restore a different node`;
-    return startedSince(view, memo).length === 0 ? "no node was started since memo was written" : undefined;
+    if (await hasStartedWithDeleted(view, memo)) return undefined;
+    return "no node was started with a folder that still had memo: write it, copy the folder, and only then delete it";
   }),
 ];
 
@@ -159,7 +161,8 @@ export const EMBEDDING: readonly Exercise[] = [
   { goal: "A third branch has the same prices.", check: async (view) => together(view, 3) },
   onAllNodes("coffee got its price while another branch was closed, and costs the same there.", "price/coffee", (coffee, view) => {
     if (coffee.writes.length === 0) return "coffee has no price yet";
-    return startedSince(view, coffee).length === 0 ? "no branch was opened since coffee got its price" : undefined;
+    if (stoppedDuringWrite(view, coffee).length > 0) return undefined;
+    return "no branch was closed when coffee got its price: close one, wait until the others notice, and set the price again";
   }),
 ];
 
@@ -222,11 +225,10 @@ export const AGREED_KEYS: readonly Exercise[] = [
       const name = await view.why("name:sun");
       if (!isAgreed(name)) return notAgreed(name);
       if (name.writes.length === 0) return "nobody has name:sun yet";
-      const down = downAt(view, Date.parse(name.writes[0]!.time));
-      if (down.length === 0)
-        return "no node was down when name:sun was written: stop one, wait until the others notice, and write it again";
-      const isBack = startedSince(view, name).some((node) => down.includes(node));
-      return isBack ? undefined : `${listed(down.map(nameOf))} has not started since name:sun was written`;
+      if (stoppedDuringWrite(view, name).length > 0) return undefined;
+      const stopped = view.nodes.filter(({ status }) => status === undefined);
+      if (stopped.length > 0) return `${listed(stopped.map(nameOf))} is not running`;
+      return "no node was down when name:sun was written: stop one, wait until the others notice, and write it again";
     },
   },
 ];

@@ -1,6 +1,6 @@
 /** The exercises of the lesson on a queue and a failover. */
 import { listed } from "../../../lib/web/format.ts";
-import { startedSince, type ClusterView, type Missing } from "./cluster-view.ts";
+import { stoppedDuringWrite, type ClusterView, type Missing } from "./cluster-view.ts";
 import type { Exercise } from "./exercises.ts";
 
 /** The lesson numbers its jobs with this counter, and sends four. */
@@ -42,8 +42,8 @@ async function firstNodeIsBack(view: ClusterView): Promise<Missing> {
   const primary = node?.status?.primary;
   if (node === undefined || primary === undefined) return "node1 is not running";
   const why = await view.why(COUNTER);
-  if (why.writes.length === 0 || !startedSince(view, why).includes(node))
-    return "node1 was not away while the last job was numbered: kill it, send a job, and start it again";
+  if (why.writes.length === 0 || !stoppedDuringWrite(view, why).includes(node))
+    return "node1 was not away while the last job was numbered: kill it, wait until the others notice, send a job, and start it again";
   if (primary.role !== "primary") return "node1 is back, but a node that returns does not take the role by itself";
   return primary.hasSecondCopy ? undefined : "node1 has no second copy: start the other nodes, and check again in a moment";
 }
