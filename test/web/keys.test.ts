@@ -2,17 +2,20 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
-import type { Page } from "playwright-core";
+import type { Page, Route } from "playwright-core";
+import type { ServeOptions } from "../../lib/server/serve.ts";
 import { connectLines, connectResp } from "../api/redis/resp-client.ts";
 import { openPage } from "../support/browser.ts";
+import { openGate } from "../support/gate.ts";
 import { startTestNode, until } from "../support/nodes.ts";
+import { freePorts } from "../support/ports.ts";
 import { button, keyRow } from "./open-stage.ts";
 import { findVisualFaults } from "./visual-faults.ts";
 
 const HTML = "<img/src=x/onerror=alert(1)>";
 
-async function openKeys(t: ExecutionContext, lines: readonly string[], place = "#keys") {
-  const node = await startTestNode(t);
+async function openKeys(t: ExecutionContext, lines: readonly string[], place = "#keys", options: Partial<ServeOptions> = {}) {
+  const node = await startTestNode(t, options);
   const redis = await connectLines(t, node.port);
   for (const line of lines) t.notRegex(await redis(line), /^-/, line);
   const holds = (line: string, reply: string): Promise<void> => until(`${line} gives ${reply}`, async () => (await redis(line)) === reply);
@@ -101,10 +104,15 @@ test.serial("one member of each type is added, changed and removed, and members 
 
 test.serial("each type can be created, and an edit never changes a type", async (t) => {
   const { page, faults, redis } = await openKeys(t, ["SELECT 2"], "#keys@2");
+  await page.getByRole("link", { name: "New" }).click();
+  await page.getByLabel("Key", { exact: true }).fill("..");
+  await page.getByRole("textbox", { name: "Value" }).fill("1");
+  await button(page, "Write").click();
+  await page.getByRole("alert").getByText("A URL cannot name").waitFor();
   for (const type of ["counter", "hash", "list", "set", "stream", "zset"]) {
     await page.getByRole("link", { name: "New" }).click();
     await page.getByLabel("Key", { exact: true }).fill(type);
-    await page.getByRole("region", { name: "New key" }).getByLabel("Type").selectOption(type);
+    await page.getByRole("region", { name: "New key" }).getByRole("combobox", { name: "Type" }).selectOption(type);
     await button(page, "Write").click();
     await keyRow(page, type).locator(`.tag:text-is("${type}")`).waitFor();
     await page.locator(`.head .type:text-is("${type}")`).waitFor();
@@ -131,6 +139,30 @@ test.serial("each type can be created, and an edit never changes a type", async 
     await page.getByRole("alert").waitFor();
   }
   t.is(await redis("GET zset"), "$theirs");
+  t.deepEqual(faults, []);
+});
+
+test.serial("replacing values of two types keeps the type that is shown", async (t) => {
+  const ports = await freePorts(2);
+  const gates = await Promise.all(ports.map((port) => openGate(t, port)));
+  for (const gate of gates) gate.refuse();
+  const peers = gates.map(({ url }) => url);
+  const optionsOf = (at: number) => ({ port: ports[at]!, address: peers[at]!, peers, timeoutMs: 60_000 });
+  const { page, faults, redis, holds, node } = await openKeys(t, ["ZADD z 1 a"], "#keys/z", optionsOf(0));
+  const other = await startTestNode(t, optionsOf(1));
+  const otherRedis = await connectLines(t, other.port);
+  t.is(await otherRedis("RPUSH z b"), ":1");
+  for (const gate of gates) gate.pass();
+  await until("both values are shown", () => page.locator(".siblings").isVisible(), [node, other]);
+  await button(page, "Replace all with a new value").click();
+  await page.getByRole("textbox", { name: "Value" }).fill('{"a":"quoted"}');
+  await button(page, "Replace all").click();
+  await page.getByRole("alert").waitFor();
+  t.is(await redis("TYPE z"), "+zset");
+  await page.getByRole("textbox", { name: "Value" }).fill('{"c":3}');
+  await button(page, "Replace all").click();
+  await holds("ZRANGE z 0 -1", "[$c]");
+  await memberRow(page, "c").waitFor();
   t.deepEqual(faults, []);
 });
 
@@ -168,22 +200,32 @@ test.serial("a large collection is paged and searched, and never read whole", as
   const paths: string[] = [];
   page.on("request", (request) => void paths.push(new URL(request.url()).pathname));
   const send = await connectResp(t, node.port);
-  await send("RPUSH", "jobs", ...Array.from({ length: 5_000 }, (_, at) => `job${at}`));
+  await send("RPUSH", "jobs", ...Array.from({ length: 3_000 }, (_, at) => `job${at}`));
   await keyRow(page, "jobs").click();
-  await page.getByText("1–50 of 5,000").waitFor();
+  await page.getByText("1–50 of 3,000").waitFor();
   await button(page, "Next").click();
-  await page.getByText("51–100 of 5,000").waitFor();
+  await page.getByText("51–100 of 3,000").waitFor();
   t.is(await memberRow(page, "job50").locator(".index").textContent(), "50");
   await change(page, "job60", ["changed"]);
   await memberRow(page, "changed").waitFor();
   await button(page, "Previous").click();
   await memberRow(page, "job0").waitFor();
   await page.getByLabel("last first").check();
-  t.is(await memberRow(page, "job4999").locator(".index").textContent(), "4999");
+  t.is(await memberRow(page, "job2999").locator(".index").textContent(), "2999");
   t.is(await page.locator(".members tbody tr").count(), 50);
+  await page.getByLabel("Search the elements").fill("job*");
+  await page.getByText("1–50 of the matches").waitFor();
+
+  // The search takes two requests, and the second one is held.
+  const held: Route[] = [];
+  await page.route(/match=.*cursor=/, (route) => void held.push(route));
   await page.getByLabel("Search the elements").fill("*999");
-  await page.getByText("1–5 of the matches").waitFor();
-  t.deepEqual(await page.locator(".members .mono").allTextContents(), ["job4999", "job3999", "job2999", "job1999", "job999"]);
+  await page.getByText("Searching … 2,000 elements examined").waitFor();
+  t.deepEqual(await page.locator(".members .mono").allTextContents(), ["job2999", "job1999"]);
+  await until("the search goes on", () => held.length > 0);
+  await held[0]!.continue();
+  await page.getByText("1–3 of the matches").waitFor();
+  t.deepEqual(await page.locator(".members .mono").allTextContents(), ["job2999", "job1999", "job999"]);
   t.false(paths.some((path) => path === "/v1/read" || path.startsWith("/v1/kv/")));
   t.is(await button(page, "Edit as JSON").count(), 0);
   t.deepEqual(faults, []);

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../components.tsx";
-import { isText, JSON_TYPE, type Content, type Value } from "./key-state.ts";
+import { isText, JSON_TYPE, secondsUntil, type Content, type Value } from "./key-state.ts";
 import { jsonErrorIn, prettyPrint } from "./json-format.ts";
 import { EXAMPLES, type KeyType } from "./key-types.ts";
 
@@ -24,7 +24,7 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
   const [type, setType] = useState(value === undefined ? JSON_TYPE : value.text === undefined ? "file" : value.type);
   const [text, setText] = useState(() => (value === undefined ? EXAMPLES[keyType ?? "string"] : initialText(value)));
   const [file, setFile] = useState<File>();
-  const [seconds, setSeconds] = useState(() => secondsLeft(value));
+  const [seconds, setSeconds] = useState(String(secondsUntil(value?.expiresAtMs) ?? ""));
   const error = type === JSON_TYPE && text !== "" ? jsonErrorIn(text) : undefined;
   const isReady = type === "file" ? file !== undefined : type !== JSON_TYPE || (text !== "" && error === undefined);
   const ttlSeconds = Number(seconds) > 0 ? Number(seconds) : undefined;
@@ -90,11 +90,6 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
       {isReady && <Curl client={client} request={request} />}
     </form>
   );
-}
-
-/** Prefills the remaining time to live, so that editing a value keeps its expiry. */
-function secondsLeft(value: Value | undefined): string {
-  return value?.expiresAtMs === undefined ? "" : String(Math.max(1, Math.round((value.expiresAtMs - Date.now()) / 1_000)));
 }
 
 function initialText(value: Value): string {

@@ -1,7 +1,7 @@
 /** Draws a key's write history, and lists the nodes that currently differ on it. */
 import { useRef } from "preact/hooks";
 import { useWidth } from "../hooks.tsx";
-import { clockTime, listed } from "../format.ts";
+import { brief, clockTime, listed } from "../format.ts";
 import type { Why } from "./key-state.ts";
 import { drawingOf, type Drawing, type DrawnWrite } from "./history.ts";
 
@@ -106,8 +106,8 @@ function Write({ write, x, y, charsMax }: WriteProps) {
 
 function labelOf({ is, value: text }: DrawnWrite, charsMax: number): string {
   if (is === "deletion") return "deleted";
-  const short = text === undefined || text.length <= charsMax ? text : `${text.slice(0, charsMax - 1)}…`;
-  return short ?? (is === "replaced" ? "replaced" : "a value");
+  if (text !== undefined) return brief(text, charsMax - 1);
+  return is === "replaced" ? "replaced" : "a value";
 }
 
 /** The graph's text alternative, for screen readers. */

@@ -41,8 +41,9 @@ export function drawingOf(why: Why): Drawing {
   const deletions = new Map<string, string | undefined>();
   for (const { by, time } of recent) for (const dot of by) if (!known.has(dot)) deletions.set(dot, later(deletions.get(dot), time));
 
+  // The node lists the newest first. Writes of the same millisecond stay in the order of this array.
   const all = [
-    ...recent.map((write) => ({ ...pointOf(write), is: "replaced" as const })),
+    ...recent.toReversed().map((write) => ({ ...pointOf(write), is: "replaced" as const })),
     ...[...deletions].map(([dot, time]) => ({
       dot,
       time: undefined,
@@ -53,7 +54,7 @@ export function drawingOf(why: Why): Drawing {
     ...writes.map((write, at) => ({
       ...pointOf(write),
       is: at === 0 || write.member !== undefined ? ("shown" as const) : ("held" as const),
-    })),
+    })).reverse(),
   ].sort(compareByTime);
   const columns = [...new Set(all.map(({ dot }) => nodeOf(dot)))].sort();
   const drawn = new Map<string, DrawnWrite>(

@@ -67,7 +67,7 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
           <Editor
             client={client}
             value={edited.shown}
-            keyType={edited.siblings.length > 1 ? undefined : edited.shown.keyType}
+            keyType={edited.shown.keyType}
             button={edited.siblings.length > 1 ? "Replace all" : "Save"}
             buildRequest={(content) => putOf(of, content, edited)}
             onSend={onSend}

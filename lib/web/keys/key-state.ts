@@ -86,8 +86,13 @@ export async function readKeyState(client: ApiClient, { key, db }: KeyRef): Prom
   return { key, db, token, etag, shown: valueIn(entry), siblings: values.map(valueIn) };
 }
 
-function deadlineOf(expiresIn: number | undefined): number | undefined {
+export function deadlineOf(expiresIn: number | undefined): number | undefined {
   return expiresIn === undefined ? undefined : Date.now() + expiresIn * 1_000;
+}
+
+/** The time to live with which a write keeps this deadline. */
+export function secondsUntil(expiresAtMs: number | undefined): number | undefined {
+  return expiresAtMs === undefined ? undefined : Math.max(1, Math.round((expiresAtMs - Date.now()) / 1_000));
 }
 
 function valueIn({ type: keyType, value, contentType: type = JSON_TYPE, encoding, expiresIn, dot, node, time }: WireValue): Value {

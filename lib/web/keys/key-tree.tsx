@@ -5,7 +5,7 @@
  * and `aria-activedescendant` names the active row.
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { useNow } from "../hooks.tsx";
+import { remPx, useNow } from "../hooks.tsx";
 import { count, duration, visible } from "../format.ts";
 import type { KeyList } from "./key-list.ts";
 import type { Row } from "./rows.ts";
@@ -144,7 +144,7 @@ function useRowsInView(tree: { readonly current: HTMLDivElement | null }, length
   const [view, setView] = useState({ from: 0, to: 1, rowPx: 30 });
   const measure = (): void => {
     if (tree.current === null) return;
-    const rowPx = ROW_REM * parseFloat(getComputedStyle(document.documentElement).fontSize);
+    const rowPx = ROW_REM * remPx();
     const { scrollTop, clientHeight } = tree.current;
     const from = Math.max(0, Math.floor(scrollTop / rowPx) - OVERSCAN);
     const to = Math.ceil((scrollTop + clientHeight) / rowPx) + OVERSCAN;

@@ -1,8 +1,8 @@
 /** A collection as a table. Only one page is loaded at a time, so the size of the collection does not matter. */
 import { useEffect, useState } from "preact/hooks";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
-import { brief, count, duration } from "../format.ts";
-import { useSettled } from "../hooks.tsx";
+import { brief, count, duration, plural } from "../format.ts";
+import { useNow, useSettled } from "../hooks.tsx";
 import type { ApiClient, ApiFailure, ApiRequest } from "../request.ts";
 import type { KeyHead } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
@@ -12,8 +12,8 @@ import { changeOf, idOf, isSearching, pageRequestOf, readPage, SHAPES, type Memb
 /** The form shows all of a longer text. */
 const CELL_CHARS_MAX = 200;
 
-/** The node marks bytes that are not UTF-8 with this character, followed by "base64:". */
-const BINARY_MARK = /^\uFDD0/;
+/** The node puts this before the base64 of bytes that are not UTF-8. */
+const BINARY_MARK = /^\uFDD0base64:/;
 
 export interface MembersViewProps {
   readonly client: ApiClient;
@@ -92,13 +92,15 @@ interface Start {
 function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: PagesProps) {
   const [starts, setStarts] = useState<readonly Start[]>([{ cursor: undefined, offset: 0 }]);
   const [pointed, setPointed] = useState(0);
+  const nowMs = useNow();
   const start = starts.at(-1)!;
   const query = { match, reverse, cursor: start.cursor };
   const { page, from, error } = usePage(client, head, query, version);
   if (page === undefined) return <ErrorMessage of={error} />;
-  const { members, cursor } = page;
+  const { members, examined, cursor } = page;
   const { noun } = SHAPES[type];
   const isLoading = from !== start.cursor || isSearching(page, query);
+  const progress = from === start.cursor ? `Searching … ${plural(examined, noun)} examined` : "Reading …";
   const range = `${count(start.offset + 1)}–${count(start.offset + members.length)} ${match === "" ? `of ${count(head.count)}` : "of the matches"}`;
   const indexOf = (at: number): string => (match !== "" ? "" : String(reverse ? head.count - 1 - start.offset - at : start.offset + at));
   const removalOf = (before: Member): ApiRequest => changeOf(head, type, { before });
@@ -115,7 +117,7 @@ function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: 
                 {type === "list" && <td class="index soft">{indexOf(at)}</td>}
                 <Cells type={type} member={member} />
                 <td class="figure">
-                  {member.expiresIn !== undefined && <span class="tag">{duration(member.expiresIn * 1_000)} left</span>}
+                  {member.expiresAtMs !== undefined && <span class="tag">{duration(member.expiresAtMs - nowMs)} left</span>}
                   {type !== "stream" && (
                     <button type="button" onClick={() => onEdit(member)}>
                       Edit
@@ -132,14 +134,14 @@ function Pages({ client, head, type, match, reverse, version, onEdit, onSend }: 
       </div>
       <div class="line pager">
         <span class="soft" role="status">
-          {isLoading && error === undefined ? "Reading …" : members.length === 0 ? `No ${noun}s found.` : range}
+          {isLoading && error === undefined ? progress : members.length === 0 ? `No ${noun}s found.` : range}
         </span>
         <button type="button" disabled={starts.length === 1} onClick={() => setStarts(starts.slice(0, -1))}>
           Previous
         </button>
         <button
           type="button"
-          disabled={cursor === undefined}
+          disabled={cursor === undefined || isSearching(page, query)}
           onClick={() => isLoading || setStarts([...starts, { cursor, offset: start.offset + members.length }])}
         >
           Next
@@ -171,7 +173,7 @@ function Columns({ type }: { readonly type: CollectionType }) {
 }
 
 function Cells({ type, member }: { readonly type: CollectionType; readonly member: Member }) {
-  const texts = SHAPES[type].textsOf(member).map((text) => text.replace(BINARY_MARK, "").replaceAll("\n", "↵"));
+  const texts = SHAPES[type].textsOf(member).map((text) => text.replace(BINARY_MARK, "‹base64› ").replaceAll("\n", "↵"));
   const cells = type === "stream" ? [member.id!, pairsText(texts)] : texts;
   return (
     <>

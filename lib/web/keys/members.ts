@@ -1,21 +1,22 @@
 /** Reads a collection's members in pages, and builds the requests that change one member. */
 import { jsonOf, withQuery, type ApiClient, type ApiFailure, type ApiRequest } from "../request.ts";
-import { pathOf, type KeyRef } from "./key-state.ts";
+import { deadlineOf, pathOf, secondsUntil, type KeyRef } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
 
-export const PAGE_MEMBERS = 50;
-
-/** A search reads more members per request, because few of them may match. */
-const SEARCH_MEMBERS = 1_000;
+const PAGE_MEMBERS = 50;
 
 /** A member as /v1/collections sends and accepts it. The type of the key decides which fields it has. */
-export interface Member {
+interface WireMember {
   readonly name?: string | undefined;
   readonly value?: string | undefined;
   readonly score?: number | string | undefined;
   readonly id?: string | undefined;
   readonly fields?: readonly string[] | undefined;
   readonly expiresIn?: number | undefined;
+}
+
+export interface Member extends Omit<WireMember, "expiresIn"> {
+  readonly expiresAtMs?: number | undefined;
 }
 
 export interface MemberQuery {
@@ -25,24 +26,27 @@ export interface MemberQuery {
   readonly cursor: string | undefined;
 }
 
-export interface MemberPage {
-  readonly members: readonly Member[];
+export interface MemberPage<One = Member> {
+  readonly members: readonly One[];
+  /** How many members a search has compared with its pattern. */
+  readonly examined: number;
   readonly cursor?: string | undefined;
 }
 
-export function pageRequestOf(ref: KeyRef, { match, reverse, cursor }: MemberQuery): ApiRequest {
-  const query = { limit: match === "" ? PAGE_MEMBERS : SEARCH_MEMBERS, match: match || undefined, reverse: reverse || undefined, cursor };
+export function pageRequestOf(ref: KeyRef, { match, reverse, cursor }: MemberQuery, limit = PAGE_MEMBERS): ApiRequest {
+  const query = { limit, match: match || undefined, reverse: reverse || undefined, cursor };
   return { method: "GET", path: withQuery(pathOf(ref, "collections"), query) };
 }
 
 /** Yields the page as it grows. A search goes on until the page is full, or until the caller stops it. */
 export async function* readPage(client: ApiClient, ref: KeyRef, query: MemberQuery): AsyncGenerator<MemberPage | ApiFailure, void, void> {
-  let page: MemberPage = { members: [], cursor: query.cursor };
+  let page: MemberPage = { members: [], examined: 0, cursor: query.cursor };
   do {
-    const reply = await client.send(pageRequestOf(ref, { ...query, cursor: page.cursor }));
+    const reply = await client.send(pageRequestOf(ref, { ...query, cursor: page.cursor }, PAGE_MEMBERS - page.members.length));
     if (!reply.ok) return yield reply;
-    const { members, cursor } = jsonOf(reply) as MemberPage;
-    page = { members: [...page.members, ...members], cursor };
+    const { members = [], examined = 0, cursor } = jsonOf(reply) as Partial<MemberPage<WireMember>>;
+    const found = members.map(({ expiresIn, ...member }) => ({ ...member, expiresAtMs: deadlineOf(expiresIn) }));
+    page = { members: [...page.members, ...found], examined: page.examined + examined, cursor };
     yield page;
   } while (isSearching(page, query));
 }
@@ -96,9 +100,9 @@ export interface MemberChange {
   readonly end?: "left" | undefined;
 }
 
-/** The request names the type, so the node refuses it if the key has another type by now. A changed field keeps its time to live. */
+/** The request names the type, so the node refuses it if the key has another type by now. A changed field keeps its deadline. */
 export function changeOf(ref: KeyRef, type: CollectionType, { before, texts, end }: MemberChange): ApiRequest {
-  const after = texts && { ...before, ...SHAPES[type].memberOf(texts) };
+  const after: WireMember | undefined = texts && { id: before?.id, ...SHAPES[type].memberOf(texts), expiresIn: secondsUntil(before?.expiresAtMs) };
   const isRemoved = before !== undefined && (after === undefined || idOf(after) !== idOf(before));
   const body = { type, set: after && [after], remove: isRemoved ? [idOf(before)] : undefined, end };
   return { method: "POST", path: pathOf(ref, "collections"), body: JSON.stringify(body) };

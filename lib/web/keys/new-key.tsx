@@ -4,8 +4,10 @@ import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
 import { ErrorMessage } from "../components.tsx";
 import { Editor } from "./editor.tsx";
-import { putOf } from "./key-state.ts";
+import { hasPath, putOf } from "./key-state.ts";
 import { KEY_TYPES, type KeyType } from "./key-types.ts";
+
+const UNNAMED: ApiFailure = { ok: false, code: "refused", status: 0, message: 'enter a key. A URL cannot name "." or "..".' };
 
 export interface NewKeyProps {
   readonly client: ApiClient;
@@ -18,7 +20,7 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
   const [keyType, setKeyType] = useState<KeyType>("string");
   const [error, setError] = useState<ApiFailure>();
   const send = async (request: ApiRequest): Promise<void> => {
-    const reply = await client.send(request);
+    const reply = hasPath({ key, db }) ? await client.send(request) : UNNAMED;
     if (reply.ok) onDone(key);
     else setError(reply);
   };
@@ -55,7 +57,7 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
         client={client}
         button="Write"
         buildRequest={(content) => putOf({ key, db }, content)}
-        onSend={(request) => void (key === "" ? undefined : send(request))}
+        onSend={(request) => void send(request)}
       />
       <ErrorMessage of={error} />
     </section>

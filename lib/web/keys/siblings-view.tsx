@@ -4,7 +4,7 @@ import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../components.tsx";
 import { clockTime } from "../format.ts";
 import { differencesIn, type Piece } from "./difference.ts";
-import { JSON_TYPE, putOf, type KeyState, type Value } from "./key-state.ts";
+import { JSON_TYPE, putOf, secondsUntil, type KeyState, type Value } from "./key-state.ts";
 import { prettyPrint } from "./json-format.ts";
 import { ValueView } from "./value-view.tsx";
 
@@ -27,13 +27,10 @@ export function SiblingsView({ client, held, rule, onSend }: SiblingsViewProps) 
   const values = isMerged ? [held.shown, ...held.siblings] : held.siblings;
   const hasSeveralTypes = values.some(({ keyType }) => keyType !== held.shown.keyType);
   const [hovered, setHovered] = useState(0);
-  const texts = values.map(({ type, text = "" }) => (type === JSON_TYPE ? prettyPrint(text) : text));
   const isCompared = values.every(({ text }) => text !== undefined && text.length <= COMPARED_CHARS_MAX);
-  const pieces = isCompared ? differencesIn(texts) : undefined;
-  const keepRequest = (value: Value): ApiRequest => {
-    const ttlSeconds = value.expiresAtMs === undefined ? undefined : Math.max(1, Math.round((value.expiresAtMs - Date.now()) / 1_000));
-    return putOf(held, { type: value.type, body: value.text ?? new Blob([value.bytes]), ttlSeconds }, held);
-  };
+  const pieces = isCompared ? differencesIn(values.map(({ type, text = "" }) => (type === JSON_TYPE ? prettyPrint(text) : text))) : undefined;
+  const keepRequest = (value: Value): ApiRequest =>
+    putOf(held, { type: value.type, body: value.text ?? new Blob([value.bytes]), ttlSeconds: secondsUntil(value.expiresAtMs) }, held);
   return (
     <>
       <ul class="siblings" aria-label="The values">

@@ -43,6 +43,8 @@ export interface PageRequest {
 interface Members {
   readonly count: number;
   readonly members: readonly MemberFields[];
+  /** How many members a search has compared with its pattern. */
+  readonly examined?: number | undefined;
   /** The type, a space, and the sort key of the last member that was examined. */
   readonly next?: string;
 }
@@ -70,8 +72,8 @@ export interface ChangeResult {
   readonly ids?: readonly string[];
 }
 
-/** A page ends once it has examined this much, even if nothing matched. */
-const EXAMINED_MAX = 10_000;
+/** A page ends once it has examined this much, even if nothing matched, because the node serves nobody else meanwhile. */
+const EXAMINED_MAX = 2_000;
 const PAGE_BYTES_MAX = 1024 * 1024;
 
 /** Replies with a MemberPage, or null for a missing key. */
@@ -115,14 +117,14 @@ function membersOf(collection: Collection, request: PageRequest, nowMs: number):
   let [examined, bytes, last] = [0, 0, ""];
   for (const member of sourceIn(collection).walk(span)) {
     if (members.length >= request.limit || examined >= EXAMINED_MAX || bytes >= PAGE_BYTES_MAX)
-      return { count, members, next: `${type} ${last}` };
+      return { count, members, examined: glob && examined, next: `${type} ${last}` };
     const fields = fieldsOf(type, member, nowMs);
     if (glob?.matches(fields.name ?? fields.value ?? fields.id!) !== false) members.push(fields);
     examined++;
     bytes += bytesOfMember(member);
     last = sortKey(span.by, member);
   }
-  return { count, members };
+  return { count, members, examined: glob && examined };
 }
 
 function spanOf(type: CollectionType, { after, reverse }: PageRequest, glob: Glob | undefined): Span {

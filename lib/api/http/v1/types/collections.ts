@@ -70,6 +70,7 @@ const page = v.object({
     v.array(v.partial(v.object({ name: text, id: text, value: text, score, fields, expiresIn: seconds }))),
     v.description("A hash has name and value, a set name, a zset name and score, a list id and value, and a stream id and fields."),
   ),
+  examined: v.optional(v.pipe(v.number(), v.description("With match: how many members this request has compared with it."))),
   cursor: v.optional(v.pipe(v.string(), v.description("Requests the next page, from any node; absent on the last one."))),
   etag: v.string(),
   token: v.string(),
@@ -113,9 +114,9 @@ export function createReadMembers({ commands }: OperationDeps): Operation {
       const request: PageRequest = { limit, reverse, match, after: query.cursor && decodeCursor(query.cursor, scope) };
       const found = await run<MemberPage | null>(commands, READ_MEMBERS, stored, request);
       if (found === null) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
-      const { type, count, members, next, tag, token, siblings } = found;
+      const { type, count, members, examined, next, tag, token, siblings } = found;
       const about = { etag: etagOf(tag), token, siblings: siblings > 1 ? siblings : undefined, expiresIn: expiresIn(found) };
-      return json(c, { key, type, count, members, cursor: next && encodeCursor(next, scope), ...about });
+      return json(c, { key, type, count, members, examined, cursor: next && encodeCursor(next, scope), ...about });
     },
   });
 }
