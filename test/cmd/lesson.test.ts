@@ -80,7 +80,11 @@ const MISSING: readonly (readonly [Exercise, ClusterView, string])[] = [
     "cherry only has values from node1 and node2: each node must write before it sees the other writes",
   ],
   [SEE_IT[1]!, viewWith({ pear: { writes: [writeAt("node1")] } }), "pear still exists: stop a node, and delete pear at another one"],
-  [SEE_IT[1]!, viewWith({ pear: { gone } }), "pear is gone, but no stopped node still had it: write it, stop a node, and only then delete it"],
+  [
+    SEE_IT[1]!,
+    viewWith({ pear: { gone } }),
+    "pear is gone, but no stopped node still had it: write it, stop a node, and only then delete it",
+  ],
   [THREE_NODES[0]!, viewWith({ me: { writes: [writeAt("node1")] } }), "me was written at node1"],
   [
     THREE_NODES[0]!,
@@ -88,7 +92,11 @@ const MISSING: readonly (readonly [Exercise, ClusterView, string])[] = [
     "node2 cannot be reached: join the cut links and start the stopped nodes first",
   ],
   [THREE_NODES[1]!, viewWith({}), "user never existed: write it, then delete it"],
-  [A_NODE_DIES[0]!, viewWith({ alone: { writes: [writeAt("node1")] } }), "no node was down when alone was written: stop two, wait until the third notices, and write it again"],
+  [
+    A_NODE_DIES[0]!,
+    viewWith({ alone: { writes: [writeAt("node1")] } }),
+    "no node was down when alone was written: stop two, wait until the third notices, and write it again",
+  ],
   [WRITTEN_APART[0]!, viewWith({}), "size does not exist: write it again, then cut the link before you delete and change it"],
   [
     WRITTEN_APART[1]!,

@@ -102,6 +102,22 @@ test.serial("one member of each type is added, changed and removed, and members 
   t.deepEqual(faults, []);
 });
 
+test.serial("an edit keeps line ends and binary names", async (t) => {
+  const { page, faults, node } = await openKeys(t, [], "#keys/h");
+  const url = `${node.url}/v1/collections/h`;
+  const name = "\uFDD0base64:/wA=";
+  await fetch(url, { method: "POST", body: JSON.stringify({ type: "hash", set: [{ name, value: "a\r\nb" }] }) });
+  await memberRow(page, "‹base64› /wA=").getByRole("button", { name: "Edit" }).click();
+  // The form takes the focus when it opens.
+  await page.locator(".member-form textarea:focus").waitFor();
+  await page.getByRole("textbox", { name: "Value" }).press("Control+Home");
+  await page.keyboard.type("xy");
+  await button(page, "Save").click();
+  await page.locator(".member-form").waitFor({ state: "detached" });
+  t.like(await (await fetch(url)).json(), { count: 1, members: [{ name, value: "xya\r\nb" }] });
+  t.deepEqual(faults, []);
+});
+
 test.serial("each type can be created, and an edit never changes a type", async (t) => {
   const { page, faults, redis } = await openKeys(t, ["SELECT 2"], "#keys@2");
   await page.getByRole("link", { name: "New" }).click();

@@ -71,7 +71,7 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
           rows={Math.min(16, Math.max(3, text.split("\n").length + 1))}
           spellcheck={false}
           value={text}
-          onInput={({ currentTarget }) => setText(currentTarget.value)}
+          onInput={({ currentTarget }) => setText(withLineEndsOf(text, currentTarget.value))}
         />
       )}
       <p class="small warn" role="status">
@@ -90,6 +90,11 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
       {isReady && <Curl client={client} request={request} />}
     </form>
   );
+}
+
+/** A textarea reports every line end as "\n". */
+export function withLineEndsOf(before: string, edited: string): string {
+  return before.includes("\r\n") ? edited.replaceAll("\n", "\r\n") : edited;
 }
 
 function initialText(value: Value): string {

@@ -51,10 +51,12 @@ export function drawingOf(why: Why): Drawing {
       order: time === undefined ? undefined : `${time}~`,
       is: "deletion" as const,
     })),
-    ...writes.map((write, at) => ({
-      ...pointOf(write),
-      is: at === 0 || write.member !== undefined ? ("shown" as const) : ("held" as const),
-    })).reverse(),
+    ...writes
+      .map((write, at) => ({
+        ...pointOf(write),
+        is: at === 0 || write.member !== undefined ? ("shown" as const) : ("held" as const),
+      }))
+      .reverse(),
   ].sort(compareByTime);
   const columns = [...new Set(all.map(({ dot }) => nodeOf(dot)))].sort();
   const drawn = new Map<string, DrawnWrite>(

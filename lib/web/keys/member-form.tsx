@@ -2,6 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Curl } from "../components.tsx";
 import type { ApiClient, ApiRequest } from "../request.ts";
+import { withLineEndsOf } from "./editor.tsx";
 import type { KeyRef } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
 import { changeOf, SHAPES, type Member } from "./members.ts";
@@ -38,7 +39,7 @@ export function MemberForm({ client, of, type, before, onSend, onCancel }: Membe
               rows={Math.min(8, text.split("\n").length + Math.floor(text.length / 40))}
               spellcheck={false}
               value={text}
-              onInput={({ currentTarget }) => setTexts(texts.with(at, currentTarget.value))}
+              onInput={({ currentTarget }) => setTexts(texts.with(at, withLineEndsOf(text, currentTarget.value)))}
             />
           </label>
         ))}

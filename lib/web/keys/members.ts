@@ -102,7 +102,11 @@ export interface MemberChange {
 
 /** The request names the type, so the node refuses it if the key has another type by now. A changed field keeps its deadline. */
 export function changeOf(ref: KeyRef, type: CollectionType, { before, texts, end }: MemberChange): ApiRequest {
-  const after: WireMember | undefined = texts && { id: before?.id, ...SHAPES[type].memberOf(texts), expiresIn: secondsUntil(before?.expiresAtMs) };
+  const after: WireMember | undefined = texts && {
+    id: before?.id,
+    ...SHAPES[type].memberOf(texts),
+    expiresIn: secondsUntil(before?.expiresAtMs),
+  };
   const isRemoved = before !== undefined && (after === undefined || idOf(after) !== idOf(before));
   const body = { type, set: after && [after], remove: isRemoved ? [idOf(before)] : undefined, end };
   return { method: "POST", path: pathOf(ref, "collections"), body: JSON.stringify(body) };

@@ -28,7 +28,9 @@ export function SiblingsView({ client, held, rule, onSend }: SiblingsViewProps) 
   const hasSeveralTypes = values.some(({ keyType }) => keyType !== held.shown.keyType);
   const [hovered, setHovered] = useState(0);
   const isCompared = values.every(({ text }) => text !== undefined && text.length <= COMPARED_CHARS_MAX);
-  const pieces = isCompared ? differencesIn(values.map(({ type, text = "" }) => (type === JSON_TYPE ? prettyPrint(text) : text))) : undefined;
+  const pieces = isCompared
+    ? differencesIn(values.map(({ type, text = "" }) => (type === JSON_TYPE ? prettyPrint(text) : text)))
+    : undefined;
   const keepRequest = (value: Value): ApiRequest =>
     putOf(held, { type: value.type, body: value.text ?? new Blob([value.bytes]), ttlSeconds: secondsUntil(value.expiresAtMs) }, held);
   return (
