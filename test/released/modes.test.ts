@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { isDeepStrictEqual, promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
-import { mayStop } from "../../cmd/commands/may-stop.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { why } from "../../cmd/commands/why.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
@@ -144,27 +143,3 @@ test.serial("6f2023e, ring: types and databases work through an older holder, or
   t.like(await runCommand(why, [String(tag), `--node=${old.url}`]), { exitCode: 0 });
   await t.throwsAsync(direct.database(3).get("k"), { message: /"db" is unknown.*upgrade it/ });
 });
-
-for (const mode of ["unpartitioned", "ring"] as const)
-  test.serial(`6f2023e, ${mode}: may-stop says yes beside it under steady writes`, async (t) => {
-    const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 2);
-    const program = await releasedProgram(t, "6f2023e");
-    await cluster.start(program);
-    await cluster.start(undefined, [0]);
-    const [today, old] = cluster.nodes as [NodeProcess, NodeProcess];
-    const store = connect({ nodes: [today.url], direct: false });
-    // No push carries this write.
-    await old.end("SIGTERM");
-    await store.put("missed", 1);
-    let isWriting = true;
-    const writing = (async () => {
-      for (let round = 0; isWriting; round++) await store.putMany(Array.from({ length: 32 }, (_, at) => ({ key: `k${at}`, value: round })));
-    })();
-    await cluster.start(program, [1]);
-    const answer = await runCommand(mayStop, [`--node=${today.url}`, "--wait=120"]);
-    isWriting = false;
-    await writing;
-    t.like(answer, { exitCode: 0, stdout: "yes\n" });
-    await today.end("SIGTERM");
-    t.is((await send(cluster.nodes[1]!.url, "GET", "/v1/kv/missed")).json, 1);
-  });

@@ -107,11 +107,6 @@ export class Pull {
     return this.#last?.answer.extras?.mark;
   }
 
-  /** The peer's context when it sent the last page. */
-  get theirs(): Context | undefined {
-    return this.#last?.theirs;
-  }
-
   /** True if there is local work to do. The caller should then call `advance`. */
   get isBusy(): boolean {
     return this.hasLastPage || this.#pages.length > 0 || this.#requests.waitsForTable;

@@ -10,7 +10,6 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { faultOf } from "../../core/wire/fault.ts";
 import { sameSummary, type RepairAnswer, type Summary, type RepairRequest } from "../../core/wire/message.ts";
-import type { Context } from "../../core/data/context.ts";
 import type { Output, RepairProgress, RepairReceipt } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
@@ -28,8 +27,6 @@ export interface PullerOptions extends PullOptions {
   readonly jitterMs: number;
   /** Returns false while it is another copy's turn to repair. */
   readonly mayStart?: () => boolean;
-  /** Gets the peer's context when a repair ends that has received it. */
-  readonly onContext?: (peer: string, context: Context) => void;
 }
 
 /** The repair is aborted after this many attempts for one page. */
@@ -354,7 +351,6 @@ export class Puller {
 
   #end(result: RepairReceipt["result"], now: Now, why?: string): Output[] {
     const { peer, pull, startedMs, mark, gap } = this.#session!;
-    if (pull.theirs !== undefined) this.#options.onContext?.(peer, pull.theirs);
     pull.stop();
     if (result === "joined") this.receipts.onJoined(peer, mark, pull.mark);
     if (result === "joined") this.#gaps.onJoined(peer, gap, gap);

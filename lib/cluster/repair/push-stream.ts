@@ -6,12 +6,7 @@
  *
  * Changes that the peer will not get by a push leave a gap: it was down, lagged too far, or refused them. The stream continues after the
  * gap, but proves nothing about earlier changes until the peer has repaired from this node or has shown an equal summary.
- *
- * An older peer sends no receipt for a gap, and under load its summary is never equal. It gets a probe instead: a dot that belongs to no
- * entry. Pushes carry only the dots of entries, so the peer can learn it only by a join, after a repair has verified that nothing is missing.
  */
-import type { Context } from "../../core/data/context.ts";
-import type { Dot } from "../../core/data/dot.ts";
 import type { PushAck } from "../../core/wire/message.ts";
 import type { Batch } from "./push.ts";
 
@@ -39,9 +34,6 @@ export class PushStream {
   needsFullValues = false;
   readonly #nextGap: () => number;
   #instance: string | undefined;
-  /** False if the peer's last accepted push was acknowledged by a version that ignores gaps. */
-  #sendsReceipts = true;
-  #probe: { readonly gap: number; readonly dot: Dot } | undefined;
   #start: number;
   /** The end of the log when the peer last had an equal summary. */
   #equalAt = 0;
@@ -115,7 +107,6 @@ export class PushStream {
     if (push?.exchange !== exchange) return;
     this.#inFlight = undefined;
     this.#isRepeating = false;
-    if (accepted) this.#sendsReceipts = extras?.instance !== undefined;
     this.#roundTripMs = accepted ? monotonicMs - this.#sentMs : Infinity;
     this.onInstance(extras?.instance, this.#sentMs);
     this.needsFullValues = !accepted && push.hasDeltas;
@@ -151,18 +142,6 @@ export class PushStream {
     if (instance === undefined || instance === this.#instance) return;
     this.#instance = instance;
     this.skipTo(this.acknowledged, lostMs);
-  }
-
-  /** Returns whether the open gap needs a probe, and issues one if it has none. */
-  probe(issueDot: () => Dot): boolean {
-    if (this.#sendsReceipts || this.gap === undefined) return false;
-    if (this.#probe?.gap !== this.gap) this.#probe = { gap: this.gap, dot: issueDot() };
-    return true;
-  }
-
-  /** The peer has shown its own context. */
-  onContext(context: Context): void {
-    if (this.#probe !== undefined && this.#probe.gap === this.gap && context.has(this.#probe.dot)) this.gap = undefined;
   }
 
   /** The peer holds exactly what this node holds at `position`. */

@@ -7,14 +7,12 @@
  * Under load, a push waits a few milliseconds to collect more changes. A client that waits for one more copy hurries only the push for the
  * fastest peer. If that peer stalls, the push for the next one follows after the usual pause.
  */
-import type { Context } from "../../core/data/context.ts";
 import type { Dot, Incarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import type { PushAck } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import { hasIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
 import { damageFound } from "./puller.ts";
 import { PushStream } from "./push-stream.ts";
@@ -240,16 +238,6 @@ export class Pusher {
     const stream = this.#streams.get(address);
     stream?.onInstance(instance, this.#changedMs);
     if (isEqual) stream?.onEqual(this.position);
-  }
-
-  /** Returns true if someone waits for an older peer's gap, which only that peer's context can close (push-stream.ts). */
-  probe(peer: string, { monotonicMs, wallMs }: Now): boolean {
-    const isWanted = monotonicMs < this.#asksUntilMs && hasIncarnationCapacity(this.#store);
-    return isWanted && this.#streams.get(peer)?.probe(() => this.#store.issueUnusedDot(wallMs)) === true;
-  }
-
-  onContext(peer: string, context: Context): void {
-    this.#streams.get(peer)?.onContext(context);
   }
 
   onPeerDown(peer: string): void {

@@ -5,7 +5,7 @@ import type { Now, Random } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { RemovalLimits } from "../../core/store/guards.ts";
 import type { Store } from "../../core/store/store.ts";
-import type { CopyMessage, Push, PushAck } from "../../core/wire/message.ts";
+import type { CopyMessage, Push } from "../../core/wire/message.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Comparer } from "../repair/comparer.ts";
@@ -76,8 +76,7 @@ export class Copy {
     this.sketches = new Sketches(store);
     this.#sketchBuilder = new SketchBuilder(this.sketches);
     this.scrubber = new Scrubber(store, this.sketches, now);
-    const onContext = (peer: string, context: Context): void => this.pusher.onContext(peer, context);
-    this.puller = new Puller(store, { ...options, onContext }, random, nextExchange, this.sketches);
+    this.puller = new Puller(store, options, random, nextExchange, this.sketches);
     this.postponement = new Postponement(store, options.pingEveryMs, () => membership.members().every(({ isUp }) => isUp));
     this.comparer = new Comparer(store, this.sketches, options, nextExchange);
     this.#ownDots = new OwnDotsCheck(store);
@@ -141,7 +140,7 @@ export class Copy {
       case "push":
         return this.#onPush(from, message, now);
       case "push-ack":
-        return this.#onAck(from, message, now);
+        return this.pusher.onAck(from, message, now);
       case "repair-request":
         return this.#repairs.onRequest(from, message, now);
       case "repair-answer":
@@ -215,15 +214,6 @@ export class Copy {
     if (gap !== undefined) outputs.push(...this.puller.onTick(now));
     const extras = { instance: this.#instance, ...(isRepaired && { gap }) };
     outputs.push({ type: "reply", message: { kind: "push-ack", exchange, accepted, extras } });
-    return outputs;
-  }
-
-  #onAck(from: string, ack: PushAck, now: Now): Output[] {
-    const outputs = this.pusher.onAck(from, ack, now);
-    // A peer of the base protocol has no summary, and no context.
-    const mayProbe = !this.isFrozen && this.#membership.find(from)?.summary !== undefined;
-    // The request shows the peer that it lacks the probe, and the response shows whether it has joined since.
-    if (mayProbe && this.pusher.probe(from, now)) this.puller.schedule(from, false, now);
     return outputs;
   }
 

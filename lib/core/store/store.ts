@@ -278,11 +278,6 @@ export class Store {
     return changes;
   }
 
-  /** Issues a dot that belongs to no entry. To peers it looks like a write that has been replaced. */
-  issueUnusedDot(nowMs: number): Dot {
-    return this.#issueDot([], nowMs);
-  }
-
   /** Makes the next write use a new incarnation, because the current one may no longer be unique. */
   rotateIncarnation(): void {
     this.#dots.rotate();

@@ -2,7 +2,7 @@
  * Answers whether this node may be stopped, or its disk replaced.
  *
  * The proof that the peers hold its data is the one that a primary asks of its followers (cluster/repair/push-stream.ts): the node opens a
- * gap in its pushes, and each peer closes it with a repair, or with an equal digest and context. That covers deletions, and
+ * gap in its pushes, and each peer closes it with the receipt of a repair, or with an equal digest and context. That covers deletions, and
  * the writes of other nodes. The proof ends at a position in the log of changes, so later writes do not hold it up.
  */
 import { setTimeout as pause } from "node:timers/promises";

@@ -1,7 +1,6 @@
 /** Pushing to all peers, and write quorums: a client gets its reply when enough peers hold the whole write, or at the timeout. */
 import test from "ava";
 import fc from "fast-check";
-import type { Context } from "../../../lib/core/data/context.ts";
 import type { Message, Push, PushAck } from "../../../lib/core/wire/message.ts";
 import type { Output } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
@@ -151,44 +150,6 @@ test("a lost push is repeated once with the later changes, and then leaves a gap
   write(3, ["m"], 1);
   t.deepEqual(keysAt(2 * pushTimeoutMs), ["m"]);
   t.is(pusher.confirmedBy("b"), -1);
-});
-
-test("an older peer closes a gap only with a context that has the probe for that gap, which no push carries", async (t) => {
-  const { store, pusher, peers, write } = await createBench();
-  const { store: older } = await openTestStore("b");
-  peers.pop();
-  const exchange = (ms: number, extras?: PushAck["extras"]): void => {
-    write(ms, ["k"], 1);
-    const [push] = pushes(pusher.flush(at(ms)));
-    for (const entry of push!.entries) older.merge(entry, push!.context, at(ms).wallMs);
-    pusher.onAck("b", { ...ack(push!.exchange), extras }, at(ms));
-  };
-  const confirms = (context: Context): boolean => {
-    pusher.onContext("b", context);
-    return pusher.confirmedBy("b") === pusher.position;
-  };
-  pusher.requireRepair();
-  exchange(0);
-  t.false(pusher.probe("b", at(0)), "nobody waits");
-  t.false(confirms(store.context));
-
-  pusher.hurry(1, at(0));
-  t.true(pusher.probe("b", at(0)));
-  const withFirstProbe = store.context.clone();
-  pusher.requireRepair();
-  t.false(confirms(withFirstProbe));
-  t.true(pusher.probe("b", at(0)));
-  t.false(confirms(withFirstProbe));
-
-  const withProbe = store.context.clone();
-  exchange(100);
-  t.true(pusher.probe("b", at(100)));
-  t.false(confirms(older.context), "it has merged every push, but has not joined");
-  t.true(confirms(withProbe));
-
-  pusher.requireRepair();
-  exchange(200, { instance: "12345678" });
-  t.false(pusher.probe("b", at(200)), "a current peer sends receipts");
 });
 
 test("after a gap a peer confirms nothing until it returns the receipt for that gap", async (t) => {
