@@ -3,9 +3,14 @@ import { stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { open } from "lmdb";
+import { ConcordError } from "../../lib/core/errors.ts";
+import { Overlay } from "../../lib/core/rows/overlay.ts";
 import { spaceOf } from "../../lib/storage/disk-space.ts";
 import { pageBytesOf } from "../../lib/storage/lmdb/free-pages.ts";
 import { checkFreeSpace, createAdmission, estimateGrowth, hasFreeSpace } from "../../lib/storage/lmdb/free-space.ts";
+import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { WAL_FILE, walFile } from "../../lib/storage/wal/wal-file.ts";
+import { openWalStorage } from "../../lib/storage/wal/wal-storage.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
 test("when the disk is gone, checkFreeSpace throws and hasFreeSpace does not", async (t) => {
@@ -55,6 +60,28 @@ test("a reading admits little, because another program may have filled the disk 
     while (hasSpace(valueBytes, 0)) admitted += valueBytes;
     t.true(admitted <= 64 * 1024, `${admitted} bytes in values of ${valueBytes}`);
   }
+});
+
+test("the values of one batch count once each, so that a large batch rarely reads the free space", async (t) => {
+  const folder = await temporaryFolder(t);
+  const file = join(folder, "data.mdb");
+  await writeFile(file, new Uint8Array(65_536));
+  let asked = 0;
+  const askFree = () => (asked++, 2_000_000);
+  const storage = await openWalStorage({
+    below: createMemoryStorage(),
+    medium: walFile(join(folder, WAL_FILE)),
+    hasSpaceFor: createAdmission(file, 200, askFree, () => 0),
+    salt: [1, 1],
+    damaged: (detail) => new ConcordError("damaged", detail),
+    failed: (cause) => new ConcordError("storage-failed", String(cause)),
+  });
+  const batch = new Overlay(storage);
+  let admitted = 0;
+  for (; admitted < 10_000 && batch.hasSpace(1_000); admitted++) batch.set(`key${admitted}`, new Uint8Array(1_000));
+  await storage.close();
+  t.true(admitted > 900 && admitted <= 1_000, `the pending values take space too: ${admitted} were admitted`);
+  t.true(asked < 40, `${asked} readings`);
 });
 
 test("blocks are counted in frsize where Node.js reports it", (t) => {

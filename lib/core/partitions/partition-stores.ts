@@ -95,7 +95,7 @@ export class PartitionStores {
     this.reader = {
       get: (key) => storage.get(key),
       range: (from, to, limit) => storage.range(from, to, limit),
-      hasSpace: (valueBytes) => hasDiskSpace(storage, this.#pendingBytes + valueBytes),
+      hasSpace: (valueBytes) => hasDiskSpace(storage, valueBytes, this.#pendingBytes),
     };
     this.#partitions = partitions;
     this.#table = table;

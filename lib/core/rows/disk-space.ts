@@ -8,17 +8,20 @@ import type { StorageReader } from "../ports.ts";
 
 /** A storage with limited capacity. */
 export interface Bounded {
-  /** Whether this many more bytes fit, leaving a reserve for later deletions. */
-  hasSpace(valueBytes: number): boolean;
+  /**
+   * Whether a new value fits, leaving a reserve for later deletions. `pendingBytes` were admitted before and are not written yet. They are
+   * passed apart, because the storage reads the free space again after a certain amount of new bytes.
+   */
+  hasSpace(valueBytes: number, pendingBytes?: number): boolean;
 }
 
-export function hasDiskSpace(storage: StorageReader | (StorageReader & Bounded), valueBytes: number): boolean {
-  return "hasSpace" in storage ? storage.hasSpace(valueBytes) : true;
+export function hasDiskSpace(storage: StorageReader | (StorageReader & Bounded), valueBytes: number, pendingBytes = 0): boolean {
+  return "hasSpace" in storage ? storage.hasSpace(valueBytes, pendingBytes) : true;
 }
 
 /** Throws `overloaded` if a peer's value does not fit. Deletions are always accepted. */
-export function checkDiskSpace(storage: StorageReader, { record }: WireEntry): void {
-  if (record.length === 0 || hasDiskSpace(storage, record.length)) return;
+export function checkDiskSpace(storage: StorageReader, { key, record }: WireEntry): void {
+  if (record.length === 0 || hasDiskSpace(storage, key.length + record.length)) return;
   throw new ConcordError("overloaded", "this node's disk is full: it accepts only deletions until space is freed");
 }
 

@@ -38,8 +38,8 @@ export class Overlay implements StorageReader {
   }
 
   /** Whether this many bytes fit on disk in addition to the pending changes. */
-  hasSpace(valueBytes: number): boolean {
-    return hasDiskSpace(this.#below, this.#pending.bytes + valueBytes);
+  hasSpace(valueBytes: number, pendingBytes = 0): boolean {
+    return hasDiskSpace(this.#below, valueBytes, this.#pending.bytes + pendingBytes);
   }
 
   get(key: StorageKey): Uint8Array | undefined {

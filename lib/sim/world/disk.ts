@@ -231,7 +231,7 @@ export class Disk {
       },
       range: (from, to, limit) => this.#range(from, to, limit),
       rangeBack: (from, to, limit) => this.#rangeBack(from, to, limit),
-      hasSpace: (bytes) => bytes < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs,
+      hasSpace: (bytes, pendingBytes = 0) => bytes + pendingBytes < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs,
       write: (batch) =>
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;

@@ -155,8 +155,9 @@ class LoggedStorage implements WalStorage {
   }
 
   /** If the value does not fit, starts a checkpoint, because pending deletions may free space. The caller may ask again after the next write. */
-  hasSpace(valueBytes: number): boolean {
-    const hasSpace = this.#target.hasSpaceFor?.(valueBytes, this.#segment.bytes + this.#olderBytes + this.#waitingBytes) ?? true;
+  hasSpace(valueBytes: number, pendingBytes = 0): boolean {
+    const waitingBytes = this.#segment.bytes + this.#olderBytes + this.#waitingBytes + pendingBytes;
+    const hasSpace = this.#target.hasSpaceFor?.(valueBytes, waitingBytes) ?? true;
     if (!hasSpace) this.#request(() => (this.#mustReclaim = true));
     return hasSpace;
   }
