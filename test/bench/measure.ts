@@ -26,6 +26,8 @@ export function perSecondText(rate: number): string {
 
 /** JavaScript's heap and array buffers after a collection, in MB. Needs --expose-gc. */
 export function heapMb(): number {
+  // Array buffers are freed in the background, and the second collection waits for that.
+  globalThis.gc?.();
   globalThis.gc?.();
   const { heapUsed, arrayBuffers } = process.memoryUsage();
   return (heapUsed + arrayBuffers) / 1e6;
