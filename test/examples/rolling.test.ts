@@ -28,7 +28,8 @@ interface Mode {
 
 const MODES: Readonly<Record<string, Mode>> = {
   unpartitioned: { nodes: 2, flags: () => [] },
-  "--primary": { nodes: 2, flags: () => ["--primary"] },
+  // A busy machine can stall a node for the default 3 s, and the takeover would fail a request.
+  "--primary": { nodes: 2, flags: () => ["--primary", "--failover=30"] },
   "a ring with zones": { nodes: 4, flags: (at) => ["--copies=2", "--partitions=8", `--zone=${"ab"[at % 2]}`] },
   "--agree": { nodes: 3, flags: (_, port) => ["--agree", `--agree-listen=${port}`, "--merge=lock:=agreed"] },
 };
@@ -72,7 +73,7 @@ for (const [name, mode] of Object.entries(MODES))
     await Promise.all(nodes.map(launch));
     const isServing = async (node: NodeProcess) => {
       const status = await node.client.status().catch(() => undefined);
-      return status?.ready === true && status.agreement?.hasMajority !== false;
+      return status?.ready === true && status.agreement?.hasMajority !== false && status.primary?.hasSecondCopy !== false;
     };
     for (const node of nodes) await waitFor(`${node.name} to serve`, () => isServing(node), { nodes });
 

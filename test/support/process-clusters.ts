@@ -123,5 +123,5 @@ export function pairs(prefix: string, count: number, value: (i: number) => unkno
 
 export async function putAll(node: NodeProcess, entries: readonly { readonly key: string; readonly value: unknown }[]): Promise<void> {
   const response = await fetch(`${node.url}/store`, { method: "POST", body: JSON.stringify(entries) });
-  if (response.status !== 200) throw new Error(`${node.name} refused: ${await response.text()}`);
+  if (response.status !== 200) throw new Error(`${node.name} refused: ${await response.text()}\n${node.lines.join("\n")}`);
 }
