@@ -45,7 +45,8 @@ await typed.add("list", [1]);
 await typed.patch("user", { town: "London" });
 `;
 
-test("/client.d.ts compiles on its own", async (t) => {
+// Serial, because the compiler blocks the event loop, and the requests of other tests would time out.
+test.serial("/client.d.ts compiles on its own", async (t) => {
   const node = await startTestNode(t);
   const answer = await fetch(`${node.url}/client.d.ts`);
   const folder = await temporaryFolder(t);
