@@ -49,6 +49,10 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
     await Promise.all(names.map((name, i) => c.put(`cart/${name}`, ["milk", "bread", "tea"], { token: tokens[i] })));
     cluster.heal();
     return async () => {
+      // The store hash does not cover TTLs, so wait for the renewals themselves.
+      const renewals = () => Promise.all([a, c].flatMap((node) => names.map((name) => node.read(`new/${name}`))));
+      await waitFor("the renewals", async () => (await renewals()).every((found) => (found?.expiresInMs ?? 0) > 60_000), { nodes });
+      await sameHash(nodes);
       for (const name of names) {
         for (const node of [a, c]) {
           t.is(await node.get(`out/${name}`), undefined, `out/${name}`);
@@ -62,16 +66,6 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
   };
   for (const mode of ["connected", "apart"]) {
     const check = await writeConcurrently(mode);
-    const isSettled = async (): Promise<boolean> => {
-      const shown = await Promise.all([a, c].flatMap((node) => [node.get(`out/${mode}/9`), node.read(`new/${mode}/9`)]));
-      return (
-        shown[0] === undefined &&
-        shown[2] === undefined &&
-        [shown[1], shown[3]].every((found) => (found as { siblings: number }).siblings === 1)
-      );
-    };
-    await waitFor("the last keys to converge", isSettled, { nodes });
-    await sameHash(nodes);
     await check();
   }
 });
@@ -115,8 +109,6 @@ test("doctor reports only the concurrent writes that a client must resolve, in a
     cluster.heal();
     await allUp(nodes);
     await sameHash(nodes);
-    // The hash changes before the write is durable, and a later write is durable after it.
-    await nodes[0]!.client.store.put("mark", "1");
     // A slow count ends after the response, and is then reused for a while.
     const counted = async () => (JSON.parse((await nodes[0]!.client.request("GET", "/v1/cluster")).text) as Cluster).conflicts;
     await waitFor(`${conflicts} conflicts`, async () => (await counted()) === conflicts);

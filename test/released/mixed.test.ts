@@ -29,8 +29,16 @@ async function pair(t: ExecutionContext, release: string) {
   return { old, today, nodes: [old, today], gates };
 }
 
+async function expiringKeys(url: string): Promise<string> {
+  const { entries } = (await send(url, "GET", "/v1/kv?limit=1000")).json as { entries: { key: string; expiresIn?: number }[] };
+  return entries.flatMap(({ key, expiresIn }) => (expiresIn === undefined ? [] : [key])).join();
+}
+
 async function agree(t: ExecutionContext, nodes: readonly NodeProcess[]): Promise<void> {
   await sameHash(nodes);
+  // The hash does not cover TTLs, so a touch may still be on its way.
+  const lists = () => Promise.all(nodes.map(({ url }) => expiringKeys(url)));
+  await waitFor("the same keys to have a TTL", async () => new Set(await lists()).size === 1, { nodes });
   const [one, other] = await Promise.all(nodes.map((node) => readData(node.url)));
   t.deepEqual(one, other);
 }

@@ -1,19 +1,22 @@
 /** Released nodes can read and store the touches that current nodes write. */
 import test from "ava";
-import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
+import type { Connection } from "../../lib/client/sdk/connect.ts";
+import { connect } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { allUp, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
-import { waitFor } from "../support/wait.ts";
 import { releasedProgram, releases } from "./releases.ts";
+
+/** A touch does not change the store hash, so `sameHash` does not wait for it. */
+const BOTH = { copies: 2 };
 
 for (const release of releases)
   test(`${release} and today: touched values and lists with removed items are the same on both`, async (t) => {
     const program = await releasedProgram(t, release);
     const [first = 0, second = 0] = await freePorts(2);
     const urls = [first, second].map((port) => `http://127.0.0.1:${port}`) as [string, string];
-    const old = new NodeProcess(t, first, { name: "old", peers: [urls[1]], program });
-    const today = new NodeProcess(t, second, { name: "today", peers: [urls[0]] });
+    const old = new NodeProcess(t, first, { name: "old", peers: [urls[1]], timeout: 60, program });
+    const today = new NodeProcess(t, second, { name: "today", peers: [urls[0]], timeout: 60 });
     const nodes = [old, today];
     await Promise.all(nodes.map((node) => node.start({ extra: ["--merge=cart/=union"] })));
     await allUp(nodes);
@@ -30,17 +33,15 @@ for (const release of releases)
     await there.put("cart/1", ["milk", "tea"], { token: (await there.read("cart/1"))!.token });
     await there.put("cart/1", ["milk", "tea", "eggs"], { token });
     // The current node resolves these concurrent operations in a form that the released node understands.
-    await Promise.all([here.delete("plain"), there.touch("plain", 3_600_000)]);
-    await Promise.all([there.put("session", "new", { ttlMs: 60_000 }), here.touch("session", 7_200_000)]);
+    await Promise.all([here.delete("plain", BOTH), there.touch("plain", 3_600_000, BOTH)]);
+    await Promise.all([there.put("session", "new", { ttlMs: 60_000, ...BOTH }), here.touch("session", 7_200_000, BOTH)]);
     await sameHash(nodes);
-    await waitFor("the released node to have the new value", async () => (await there.get("session")) === "new", { nodes });
     for (const node of [there, here]) {
       t.is(await node.get("session"), "new");
       t.true(((await node.get("cart/1")) as string[]).includes("eggs"));
     }
     t.deepEqual(await there.get("plain"), await here.get("plain"));
-    await here.touch("session", undefined);
-    await sameHash(nodes);
+    await here.touch("session", undefined, BOTH);
     t.deepEqual([await there.get("session"), (await there.read("session"))!.expiresInMs], ["new", undefined]);
     t.true(await there.delete("session"));
     await sameHash(nodes);

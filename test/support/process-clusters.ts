@@ -87,7 +87,6 @@ export async function sameData(nodes: readonly NodeProcess[], keys: number): Pro
     async () => {
       const results = await statuses(nodes);
       if (!results.every((status) => status?.keys === keys && status.hash === results[0]?.hash)) return undefined;
-      // The hash reflects the in-memory state. Reads show a change a few milliseconds later, when it is on disk.
       const [first = {}, ...others] = await Promise.all(nodes.map(contentOf));
       return others.every((other) => isDeepStrictEqual(other, first)) && Object.keys(first).length === keys ? first : undefined;
     },
@@ -95,7 +94,7 @@ export async function sameData(nodes: readonly NodeProcess[], keys: number): Pro
   );
 }
 
-/** Resolves when all nodes report the same hash. */
+/** Resolves when all nodes report the same hash. It covers keys and values, so this does not wait for a change of a TTL. */
 export async function sameHash(nodes: readonly NodeProcess[], withinMs = PATIENCE_MS): Promise<void> {
   const hashes = () => Promise.all(nodes.map((node) => node.client.hash().catch(() => undefined)));
   const agree = async (): Promise<boolean> => {

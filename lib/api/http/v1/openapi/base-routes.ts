@@ -77,7 +77,7 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
     },
   ),
   "GET /store/hash": describe("A hash of all data", "localhost:8001/store/hash", {
-    description: "Equal on all nodes that hold the same data.",
+    description: "Equal on all nodes that hold the same keys and values. Their TTLs may still differ.",
     schema: v.object({ hash: v.string() }),
   }),
   "POST /replicate": describe(
