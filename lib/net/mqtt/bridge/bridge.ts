@@ -92,6 +92,8 @@ export class Bridge {
   #arrivalNs = 0n;
   /** For each key, the last message that is still being handled. */
   readonly #lastMessage = new Map<string, Promise<void>>();
+  /** The wait until the active bridge is known. All messages share it, so that none overtakes those that the broker had queued. */
+  #pause: Promise<void> | undefined;
   readonly #unwatch: () => void;
 
   constructor(deps: BridgeDeps) {
@@ -134,7 +136,8 @@ export class Bridge {
     const text = unquoteJson(version.valueText);
     const received = receivedVersionOf(text, version.clock, version.writtenNs);
     if (version.writer === OWN_NAME) return this.#onPublished(key, received);
-    while (this.#deps.isActiveBridge() === undefined && !this.#isClosed) await pause(RETRY_MS / 10);
+    while (this.#pause !== undefined || (this.#deps.isActiveBridge() === undefined && !this.#isClosed))
+      await (this.#pause ??= pause(RETRY_MS / 10).then(() => (this.#pause = undefined)));
     if (this.#isClosed) return NEVER;
     const isActive = this.#deps.isActiveBridge() === true;
     // The broker repeats a retained message on each connect. Without a date, it is only safe to apply to a key that is new here.

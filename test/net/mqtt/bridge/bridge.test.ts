@@ -86,7 +86,7 @@ class ModelStore {
 }
 
 /** `aheadMs`: how far the clock of the active bridge is ahead of the writing node's. */
-async function createWorld(aheadMs: number, afterWrite?: () => Promise<void>) {
+async function createWorld(aheadMs: number, afterWrite?: () => Promise<void>, isActiveBridge = (): boolean | undefined => true) {
   const topic = new Topic();
   const storage = createMemoryStorage();
   const node = await createNode({ storage, log: { silent: true }, createTicker: () => ({ stop: () => undefined }) });
@@ -103,7 +103,7 @@ async function createWorld(aheadMs: number, afterWrite?: () => Promise<void>) {
       digestKey: DEFAULT_DIGEST_KEY,
       nowMs,
     }),
-    ...{ isActiveBridge: () => true, canPublish: () => true, onRejected: (problem) => assert.fail(problem) },
+    ...{ isActiveBridge, canPublish: () => true, onRejected: (problem) => assert.fail(problem) },
     publish: async (text) => topic.publish(text),
   });
   topic.read((text) => bridge.receive(Buffer.from(text)));
@@ -168,4 +168,19 @@ test("an external write with an unknown outcome is not repeated over a later del
   await world.settle();
   t.deepEqual([writes, world.node.kv.get("job")], [1, undefined]);
   await world.close();
+});
+
+test("a message that arrives after discovery does not overtake those that waited for it", async (t) => {
+  let isDiscovered = false;
+  const { topic, node, stores, close } = await createWorld(0, undefined, () => isDiscovered || undefined);
+  const stored: string[] = [];
+  node.kv.watch("", ({ key }) => void stored.push(key));
+  const keys = ["first", "second", "later"];
+  for (const key of keys) stores[0]!.put(key, "1");
+  const queued = [topic.deliver(0), topic.deliver(0)];
+  await new Promise((resolve) => setImmediate(resolve));
+  isDiscovered = true;
+  await Promise.all([...queued, topic.deliver(0)]);
+  t.deepEqual(stored, keys);
+  await close();
 });
