@@ -16,7 +16,7 @@ const CONNECTIONS = 50;
 export const SECONDS = 2;
 
 /** Request numbers start here, so that all have seven digits. */
-export const FIRST = 1_000_000;
+const FIRST = 1_000_000;
 
 /** A request template. In request `i`, %d is replaced by `FIRST + (i * stride) % of`. */
 export interface Calls {

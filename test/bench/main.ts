@@ -9,20 +9,9 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   failover: () => import("./failover/main.ts"),
   bullmq: () => import("./bullmq.ts"),
   collections: () => import("./collections/main.ts"),
-  core: () => import("./core.ts"),
-  http: () => import("./http.ts"),
-  expiry: () => import("./expiry.ts"),
-  overload: () => import("./overload.ts"),
   repair: () => import("./repair.ts"),
-  join: () => import("./join.ts"),
-  sketch: () => import("./sketch-cells.ts"),
   wire: () => import("./wire.ts"),
-  redis: () => import("./redis.ts"),
-  agree: () => import("./agree.ts"),
-  files: () => import("./files.ts"),
   ring: () => import("./ring/ring.ts"),
-  members: () => import("./members.ts"),
-  serf: () => import("./beside-serf.ts"),
 };
 
 const name = process.argv[2];

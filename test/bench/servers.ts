@@ -31,8 +31,6 @@ export interface StartOptions {
   readonly port?: number;
   /** The path to poll until the server responds. */
   readonly path?: string;
-  /** Modules that are loaded before the program. */
-  readonly imports?: readonly string[];
 }
 
 export function startNode(peerPorts: readonly number[], flags: readonly string[], options: StartOptions = {}): Promise<Server> {
@@ -42,21 +40,9 @@ export function startNode(peerPorts: readonly number[], flags: readonly string[]
   return launch(script, { ...options, port });
 }
 
-/** A script that takes its port as the first argument. */
-export function start(script: readonly string[], more: readonly string[] = []): Promise<Server> {
-  const port = takePort();
-  return launch([...script, String(port), ...more], { port });
-}
-
 /** Runs a script with Node.js, and resolves when it responds on its port. */
-export async function launch(
-  script: readonly string[],
-  { port, path = "/store/key?key=none", imports = [] }: StartOptions,
-): Promise<Server> {
-  // Nodes run the compiled program, as in production. Only TypeScript files need tsx.
-  const needsTsx = imports.length > 0 || script[0]!.endsWith(".ts");
-  const flags = [...(needsTsx ? ["tsx"] : []), ...imports].map((module) => `--import=${module}`);
-  const child = spawn(process.execPath, [...flags, ...script], { stdio: ["ignore", "ignore", "inherit", "ipc"] });
+export async function launch(script: readonly string[], { port, path = "/store/key?key=none" }: StartOptions): Promise<Server> {
+  const child = spawn(process.execPath, script, { stdio: ["ignore", "ignore", "inherit"] });
   keep(child);
   const url = `http://127.0.0.1:${port}`;
   await waitFor(`${script.join(" ")} to listen`, async () => (await text(`${url}${path}`).catch(() => undefined)) !== undefined);

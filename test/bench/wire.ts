@@ -1,42 +1,33 @@
 /**
- * `npm run bench -- wire [keys]`: the traffic between two real nodes during repairs, with a million keys by default, and each node's event
- * loop stalls (turns.ts). Runs on disk, and some cases also in memory.
+ * `npm run bench -- wire [keys]`: the traffic between two real nodes during repairs, with a million keys by default.
  *
  * Protocol bytes are frame bytes without the entries. HTTP headers are shown separately.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { NodeProcess } from "../support/processes.ts";
 import { PINGS, sumOf } from "../support/reading-proxy.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { Wire, type Counted } from "../support/wire.ts";
-import { healTogether } from "../support/wire-many.ts";
-import type { EventLoopFigures } from "./turns.ts";
 
 const KEYS = 1_000_000;
 
 /** A tenth of the keys is written twice, so that a rebuilt context is large. */
 const AGAIN_SHARE = 0.1;
 
-/** Makes the nodes measure their event loop stalls. */
-const WRAP = ["env", "NODE_OPTIONS=--import=tsx --import=./test/bench/turns.ts"];
-
 export async function run(): Promise<void> {
   const keys = Number(process.argv[3] ?? KEYS);
   const scope = createScope();
   try {
-    const wire = await Wire.create(scope, keys, { again: Math.round(AGAIN_SHARE * keys), wrap: WRAP });
+    const wire = await Wire.create(scope, keys, { again: Math.round(AGAIN_SHARE * keys) });
     await warm(wire);
     console.log(`${keys} keys on both nodes, ${(await wire.stays.client.status()).incarnations} incarnations; bytes of both directions\n`);
     console.log(columns(["case", "strategy", "requests", "protocol", "+ headers", "entries", "everything", "seconds"]));
     await inSync(wire);
     for (const changed of [10, 1_000, 10_000, 100_000])
       await print(
-        wire,
         `split, ${changed} keys written`,
         wire.split(() => wire.write(500, changed)),
       );
     await print(
-      wire,
       "restart, 10 keys written",
       wire.outage(() => wire.write(300, 10)),
     );
@@ -45,7 +36,7 @@ export async function run(): Promise<void> {
         await wire.loseContext();
         await wire.write(0, differences / 2, (i) => 150_000 + 13 * i);
       });
-      await print(wire, `context lost, ${differences} differ`, lost);
+      await print(`context lost, ${differences} differ`, lost);
     }
     let from = 0;
     for (const deleted of [1, 48, 1_000, 10_000]) {
@@ -55,34 +46,17 @@ export async function run(): Promise<void> {
         await wire.remove(deleted, (i) => 20_000 + first + 7 * i);
         await wire.forgetDeletions();
       });
-      await print(wire, `split, ${deleted} forgotten deletions`, forgotten);
+      await print(`split, ${deleted} forgotten deletions`, forgotten);
     }
     const bothLost = wire.outage(async () => {
       await wire.write(0, 5_000, (i) => 150_000 + 13 * i);
       await wire.loseBothContexts();
     });
-    await print(wire, "both contexts lost, 10000 differ", bothLost);
+    await print("both contexts lost, 10000 differ", bothLost);
     await print(
-      wire,
       "one side empty",
       wire.outage(() => wire.empty()),
     );
-  } finally {
-    await scope.end();
-  }
-  await inMemory(keys);
-  await together();
-}
-
-async function inMemory(keys: number): Promise<void> {
-  const scope = createScope();
-  try {
-    const wire = await Wire.create(scope, keys, { memory: true, wrap: WRAP });
-    console.log("\nthe same in memory");
-    const written = wire.split(() => wire.write(500, 100_000));
-    await print(wire, "split, 100000 keys written", written);
-    const empty = wire.outage(() => Promise.resolve());
-    await print(wire, "one side empty", empty);
   } finally {
     await scope.end();
   }
@@ -102,51 +76,15 @@ async function inSync(wire: Wire): Promise<void> {
   console.log(columns(["in sync, one ping or pong", "", "", each(protocolBytes), each(protocolBytes + headerBytes), "", "", ""]));
 }
 
-async function print(wire: Wire, what: string, scenario: Promise<Counted>): Promise<void> {
-  const counted = await scenario;
-  printCounted(what, counted);
-  for (const node of [wire.stays, wire.returns]) printTurns(node.name, await turnsOf(node));
-}
-
-function printCounted(what: string, { allBytes, repair, receipt, took }: Counted): void {
+async function print(what: string, scenario: Promise<Counted>): Promise<void> {
+  const { allBytes, repair, receipt, took } = await scenario;
   const figures = [receipt.requests, repair.protocolBytes, repair.protocolBytes + repair.headerBytes, repair.entryBytes, allBytes];
   console.log(columns([what, receipt.kind, ...figures.map(String), (took / 1000).toFixed(1)]));
-}
-
-function printTurns(name: string, { ownP999Ms, ownMaxMs, over20, allMaxMs, gcMaxMs }: EventLoopFigures): void {
-  const own = `p99.9 ${ownP999Ms.toFixed(1)} ms, longest ${ownMaxMs.toFixed(1)}, over 20: ${over20}`;
-  console.log(`    ${name}: ${own}; with GC ${allMaxMs.toFixed(1)}, longest GC ${gcMaxMs.toFixed(1)}`);
-}
-
-async function turnsOf(node: NodeProcess): Promise<EventLoopFigures> {
-  const lastReport = (): string | undefined => node.lines.findLast((line) => line.startsWith("turns "));
-  const before = lastReport();
-  process.kill(node.pid, "SIGUSR2");
-  for (let tries = 0; tries < 500 && lastReport() === before; tries++) await sleep(20);
-  return JSON.parse(lastReport()?.slice("turns ".length) ?? "{}") as EventLoopFigures;
 }
 
 function columns(cells: readonly string[]): string {
   const widths = [32, 8, 9, 9, 10, 11, 11, 8];
   return cells.map((cell, i) => (i === 0 ? cell.padEnd(widths[0]!) : cell.padStart(widths[i]!))).join(" ");
-}
-
-async function together(): Promise<void> {
-  console.log("\nnodes restart together after 1,000 writes: entries sent per entry needed");
-  for (const [nodes, away] of [
-    [3, 1],
-    [3, 2],
-    [5, 2],
-    [5, 3],
-  ] as const) {
-    const scope = createScope();
-    try {
-      const { entries, needed } = await healTogether(scope, { nodes, away, keys: 10_000, changed: 1_000 });
-      console.log(`${nodes} nodes, ${away} restarted`.padEnd(32), (entries / needed).toFixed(2));
-    } finally {
-      await scope.end();
-    }
-  }
 }
 
 interface EndingScope extends Teardown {

@@ -38,10 +38,6 @@ const CONCURRENT_DELETES = 32;
 export interface WireOptions {
   /** The number of keys that are written twice. */
   readonly again?: number;
-  /** Uses memory storage, so a restarted node is empty. */
-  readonly memory?: boolean;
-  /** The prefix for the nodes' command line. */
-  readonly wrap?: readonly string[];
   /** The node implementation. Default: child processes. */
   readonly Node?: typeof NodeProcess;
 }
@@ -58,27 +54,16 @@ export class Wire {
   readonly toStays: ReadingProxy;
   readonly toReturns: ReadingProxy;
   readonly #home: string;
-  readonly #wrap: readonly string[];
   #writes = 0;
 
-  private constructor(
-    nodes: readonly [NodeProcess, NodeProcess],
-    proxies: readonly [ReadingProxy, ReadingProxy],
-    home: string,
-    wrap: readonly string[],
-  ) {
+  private constructor(nodes: readonly [NodeProcess, NodeProcess], proxies: readonly [ReadingProxy, ReadingProxy], home: string) {
     [this.stays, this.returns] = nodes;
     [this.toStays, this.toReturns] = proxies;
     this.#home = home;
-    this.#wrap = wrap;
   }
 
   /** Starts two nodes with the same `keys` keys. */
-  static async create(
-    t: Teardown,
-    keys: number,
-    { again = 0, memory = false, wrap = [], Node = NodeProcess }: WireOptions = {},
-  ): Promise<Wire> {
+  static async create(t: Teardown, keys: number, { again = 0, Node = NodeProcess }: WireOptions = {}): Promise<Wire> {
     const ports = (await freePorts(2)) as [number, number];
     const proxies = [await openReadingProxy(ports[0]), await openReadingProxy(ports[1])] as const;
     for (const proxy of proxies) t.teardown(() => proxy.close());
@@ -86,34 +71,25 @@ export class Wire {
     const node = (i: 0 | 1, name: string): NodeProcess =>
       new Node(t, ports[i], {
         name,
-        folder: memory ? undefined : join(home, name),
+        folder: join(home, name),
         peers: [proxies[1 - i]!.url],
         address: proxies[i].url,
         pingfreq: 10,
         timeout: 15,
       });
-    const wire = new Wire([node(0, "stays"), node(1, "returns")], proxies, home, wrap);
-    await wire.start(wire.stays);
+    const wire = new Wire([node(0, "stays"), node(1, "returns")], proxies, home);
+    await wire.stays.start();
     await wire.write(0, keys);
     for (let n = 0; n < again; n += PAIRS_PER_REQUEST) {
       // Spread over the whole store, so that a context rebuilt from the entries has gaps everywhere.
       await wire.write(0, Math.min(PAIRS_PER_REQUEST, again - n), (i) => Math.floor(((n + i) * keys) / again));
     }
-    if (memory) {
-      await wire.start(wire.returns);
-      await wire.waitForSameHash(600_000);
-      return wire;
-    }
     // Copy the folder, because joining takes half a minute with a million keys.
     await wire.stays.end("SIGTERM");
     await cp(join(home, "stays"), join(home, "returns"), { recursive: true });
-    await wire.start(wire.stays);
-    await wire.start(wire.returns);
+    await wire.stays.start();
+    await wire.returns.start();
     return wire;
-  }
-
-  async start(node: NodeProcess): Promise<void> {
-    await node.start({ wrap: this.#wrap });
   }
 
   /** Writes new values on the node that stays. */
@@ -158,7 +134,7 @@ export class Wire {
     await meanwhile();
     this.reset();
     const startedMs = performance.now();
-    await this.returns.launch({ wrap: this.#wrap });
+    await this.returns.launch();
     await this.waitForSameHash(600_000);
     return this.counted(performance.now() - startedMs);
   }
@@ -204,7 +180,7 @@ export class Wire {
   /** Restarts the node that stays, so that it forgets its recent deletions. */
   async forgetDeletions(): Promise<void> {
     await this.stays.end("SIGTERM");
-    await this.start(this.stays);
+    await this.stays.start();
     await waitFor("its sketch to be built", () => this.stays.status().then((status) => status?.sketchReady === true), {
       withinMs: 120_000,
     });
@@ -220,7 +196,7 @@ export class Wire {
     await this.loseContext();
     await this.stays.end("SIGTERM");
     await this.#loseRecord("stays");
-    await this.start(this.stays);
+    await this.stays.start();
   }
 
   async #loseRecord(of: "returns" | "stays"): Promise<void> {

@@ -6,9 +6,8 @@
  * occupy 3 cells, which quickly yields cells with a single dot. A few dots occupy many cells, which connects the last unsolved cells to
  * solved ones (Rink 2013, "Mixed hypergraphs"; Luby's irregular codes use the same idea).
  *
- * Measured cells per difference at 100, 1,000 and 10,000 differences: 1.40, 1.36 and 1.33 for GitHub's HRIBLT (four cells, plus one of
- * every 32nd), and 1.31, 1.18 and 1.15 for this mixture. A write touches about as many cells in both (5.2 here). test/bench/sketch-cells.ts
- * prints the whole table.
+ * The mixture needs about 1.3, 1.2 and 1.15 cells per difference at 100, 1,000 and 10,000 differences, which
+ * test/cluster/repair/sketch.test.ts checks. A write touches about five cells.
  *
  *     light dots, 6 in 7:  three cells, in three of the four residues modulo 4, so that they never coincide;
  *                          and one of the first 8 cells, whatever the size of the table.

@@ -76,7 +76,7 @@ export function readSketch(frame: Uint8Array, { key, cellsMax }: { readonly key:
 }
 
 /**
- * The number of cells needed for up to `dots` differences, with a failure rate of about 1 % or less (`npm run bench -- sketch`). A result
+ * The number of cells needed for up to `dots` differences, with a failure rate of about 1 % or less (its test checks this). A result
  * above SKETCH_CELLS_MAX means that no sketch is large enough.
  */
 export function cellsFor(dots: number): number {

@@ -1,6 +1,4 @@
-/**
- * Random differences, and how many cells each of them needs: shared by the sketch's tests and by test/bench/sketch-cells.ts.
- */
+/** Random differences, and how many cells each of them needs. */
 import { createSketch, type Sketch, type SketchKey } from "../../../lib/cluster/repair/sketch.ts";
 
 /** A dot's two halves. */

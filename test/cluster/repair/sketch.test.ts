@@ -19,7 +19,7 @@ const key = Uint32Array.of(0x01234567, 0x89abcdef, 0xfedcba98, 0x76543210);
 
 // Cells needed.
 
-/** Differences, trials, and bounds on cells per difference. test/bench/sketch-cells.ts runs a thousand trials of each. */
+/** Differences, trials, and bounds on cells per difference. */
 const needs = [
   { dots: 1, trials: 1000, mean: 3.3, p99: 7 },
   { dots: 2, trials: 1000, mean: 2.6, p99: 6 },
