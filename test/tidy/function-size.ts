@@ -1,6 +1,6 @@
 /** The limit on the size of functions. The linter's rule would charge a factory for its methods. */
 import ts from "typescript";
-import { lineOf, visit, type Finding, type Source } from "./source.ts";
+import { parse, visit } from "./source.ts";
 
 const LINES_MAX = 70;
 
@@ -8,31 +8,28 @@ const LINES_MAX = 70;
  * Finds functions that are too long. A named inner function is counted separately, so a factory is not charged for its methods. An
  * anonymous callback counts towards the enclosing function.
  */
-export function checkFunctionSize(source: Source): Finding[] {
-  const findings: Finding[] = [];
-  visit(source.tree, (node) => {
+export function longFunctionsIn(path: string): string[] {
+  const found: string[] = [];
+  visit(parse(path), (node) => {
     if (!ts.isFunctionLike(node) || !("body" in node) || node.body === undefined) return;
-    const lines = ownLines(source, node);
-    if (lines <= LINES_MAX) return;
-    const message = `${nameOf(node) ?? "a function"} has ${lines} lines; the limit is ${LINES_MAX}: extract functions`;
-    findings.push({ path: source.path, line: lineOf(source, node), message });
+    const lines = ownLines(node);
+    if (lines > LINES_MAX) found.push(`${path}: ${nameOf(node) ?? "a function"} has ${lines} lines, and the limit is ${LINES_MAX}`);
   });
-  return findings;
+  return found;
 }
 
-function ownLines(source: Source, outer: ts.Node): number {
-  let lines = spanOf(source, outer);
+function ownLines(outer: ts.Node): number {
+  let lines = linesOf(outer);
   const subtract = (node: ts.Node): void => {
-    if (ts.isFunctionLike(node) && nameOf(node) !== undefined) lines -= spanOf(source, node);
+    if (ts.isFunctionLike(node) && nameOf(node) !== undefined) lines -= linesOf(node);
     else ts.forEachChild(node, subtract);
   };
   ts.forEachChild(outer, subtract);
   return lines;
 }
 
-function spanOf(source: Source, node: ts.Node): number {
-  const end = source.tree.getLineAndCharacterOfPosition(node.end).line;
-  return end - lineOf(source, node) + 2;
+function linesOf(node: ts.Node): number {
+  return node.getText().split("\n").length;
 }
 
 /** The function's own name, or the name of the constant or property that holds it. */

@@ -1,15 +1,6 @@
-/** Reads the project's files for the rules. */
+/** Reads the project's files. Paths are relative to its root, with forward slashes. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { ROOT as root } from "../support/launch.ts";
-import { createSource, type Source } from "./source.ts";
-
-/** All TypeScript files under these folders, sorted by path. A missing folder counts as empty. */
-export function readSources(folders: readonly string[]): Source[] {
-  return folders
-    .flatMap((folder) => listFiles(folder))
-    .filter((path) => /\.tsx?$/.test(path))
-    .map((path) => createSource(path, readText(path)));
-}
 
 export function readText(path: string): string {
   return readFileSync(`${root}/${path}`, "utf8");

@@ -1,52 +1,36 @@
 /** The client must run in browsers, so its import graph may contain no Node.js module, package or Node.js global. */
 import test from "ava";
 import ts from "typescript";
-import { createSource, importsOf, visit, type Source } from "../../tidy/source.ts";
-import { readText } from "../../tidy/tree.ts";
+import { importsOf, parse, visit } from "../../tidy/source.ts";
 
 /** Globals that exist in Node.js but not in browsers. */
 const OF_NODE = new Set(["Buffer", "process", "global", "require", "setImmediate", "clearImmediate", "__dirname", "__filename"]);
 
-function graphOf(root: string): Source[] {
-  const sources = new Map<string, Source>();
-  const walk = (path: string): void => {
-    if (sources.has(path)) return;
-    const source = createSource(path, readText(path));
-    sources.set(path, source);
-    for (const { path: next } of importsOf(source)) if (next !== undefined) walk(next);
-  };
-  walk(root);
-  return [...sources.values()];
+/** The files and modules that `root` imports, directly or not. */
+function graphOf(root: string): string[] {
+  const graph = new Set([root]);
+  for (const path of graph) if (path.startsWith("lib/")) for (const next of importsOf(path)) graph.add(next);
+  return [...graph];
 }
 
-function globalsIn(source: Source): string[] {
-  const names: string[] = [];
-  visit(source.tree, (node) => {
+function globalsIn(path: string): string[] {
+  const found: string[] = [];
+  visit(parse(path), (node) => {
     if (!ts.isIdentifier(node) || !OF_NODE.has(node.text)) return;
-    const { parent } = node;
-    if (ts.isPropertyAccessExpression(parent) && parent.name === node) return;
-    names.push(node.text);
+    if (!ts.isPropertyAccessExpression(node.parent) || node.parent.name !== node) found.push(`${path}: ${node.text}`);
   });
-  return names;
+  return found;
 }
 
 test("the client's modules import only each other, and use no Node.js globals", (t) => {
   const graph = graphOf("lib/client/sdk/connect.ts");
   t.true(graph.length > 8);
-  const foreign = graph.flatMap((source) =>
-    importsOf(source)
-      .filter(({ path }) => path === undefined)
-      .map(({ specifier }) => `${source.path}: ${specifier}`),
-  );
+  const foreign = graph.filter((path) => !path.startsWith("lib/"));
   t.deepEqual(foreign, []);
-  t.deepEqual(
-    graph.flatMap((source) => globalsIn(source).map((name) => `${source.path}: ${name}`)),
-    [],
-  );
+  t.deepEqual(graph.flatMap(globalsIn), []);
 });
 
 test("the check detects Node.js imports and globals", (t) => {
-  const server = graphOf("lib/client/sdk/client.ts");
-  t.true(server.some((source) => importsOf(source).some(({ specifier }) => specifier === "node:http")));
-  t.deepEqual(globalsIn(createSource("a.ts", 'const a = Buffer.from("a"); x.process; // require\n')), ["Buffer"]);
+  t.true(graphOf("lib/client/sdk/client.ts").includes("node:http"));
+  t.true(globalsIn("cmd/main.ts").includes("cmd/main.ts: process"));
 });

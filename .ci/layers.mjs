@@ -1,0 +1,200 @@
+/**
+ * The architecture, as a configuration of the linter: `oxlint -c .ci/layers.mjs lib cmd`. Core depends on nothing, and only the composition
+ * roots (server, sim, cmd) combine many layers. Type-only imports count as dependencies too.
+ *
+ * `no-restricted-imports` matches an import as it is written, so each file gets its own list of relative paths. That needs a script, which
+ * .oxlintrc.json cannot extend. A JavaScript plugin would crash the linter on machines with little memory.
+ */
+import assert from "node:assert";
+import { readdirSync, readFileSync } from "node:fs";
+import { dirname, relative } from "node:path/posix";
+
+const PURE = ["core", "cluster/repair", "cluster/membership", "cluster/primary", "cluster/replica", "cluster/ring", "cluster/node"];
+
+/**
+ * A layer is a folder or file of lib/, or cmd. Besides its own files it may import:
+ * - `from`: these layers, or single files;
+ * - `typesFrom`: only types from these layers;
+ * - `node`: all of Node's built-in modules, or the listed ones in the listed files.
+ */
+const layers = {
+  core: {
+    from: [],
+    node: {
+      "lib/core/collections/ids.ts": ["node:crypto"],
+      "lib/core/data/digest.ts": ["node:crypto"],
+      "lib/core/rows/row-table.ts": ["node:crypto"],
+      "lib/core/wire/frame.ts": ["node:zlib"],
+    },
+  },
+  "cluster/repair": { from: ["core"] },
+  "cluster/membership": { from: ["core"] },
+  "cluster/primary": { from: ["core", "cluster/repair", "cluster/membership"] },
+  "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership", "cluster/primary"] },
+  "cluster/ring": { from: ["core", "cluster/repair", "cluster/membership", "cluster/replica"] },
+  "cluster/node": { from: ["core", "cluster/replica"], typesFrom: ["cluster/primary"] },
+  "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
+  agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
+  storage: { from: ["core"], node: true },
+  runtime: { from: ["core"], node: true },
+  "net/auth": { from: ["core", "lib/storage/atomic-file.ts"], node: true },
+  "net/transport": { from: ["core", "net/auth"], node: true },
+  "net/listener": { from: ["core", "net/auth", "api/http"], node: true },
+  "net/mqtt": {
+    from: ["core", "net/auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts", "lib/storage/atomic-file.ts"],
+    node: true,
+  },
+  "api/http": { from: ["core", "api/commands", "net/auth", "net/listener"], node: true },
+  "api/commands": { from: ["core", "lib/runtime/install-command.ts"], node: true },
+  "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts"], node: true },
+  "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },
+  // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
+  "client/sdk": {
+    from: [
+      "lib/net/auth/tls-reason.ts",
+      "lib/core/errors.ts",
+      "lib/core/json/json.ts",
+      "lib/core/json/text.ts",
+      "lib/core/partitions/hash-slot.ts",
+    ],
+    typesFrom: ["core"],
+    node: { "lib/client/sdk/http.ts": ["node:http", "node:https"] },
+  },
+  "client/adapters": { from: ["client/sdk"] },
+  // Text in, text out.
+  "client/formats": {
+    from: ["lib/core/json/json.ts", "lib/core/json/json-parts.ts"],
+    node: {
+      "lib/client/formats/encoding.ts": ["node:buffer"],
+      "lib/client/formats/other-stores.ts": ["node:buffer"],
+      "lib/client/formats/native-format.ts": ["node:crypto"],
+      "lib/client/formats/values.ts": ["node:buffer"],
+    },
+  },
+  // Runs only in browsers, and uses only the node's HTTP API.
+  web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"] },
+  server: {
+    from: [
+      ...[...PURE, "cluster/config", "storage", "runtime", "client/sdk", "agree"],
+      ...["net/auth", "net/transport", "net/listener", "net/mqtt", "api/http", "api/commands", "api/redis", "api/grpc"],
+    ],
+    node: true,
+  },
+  sim: {
+    from: ["core", "cluster/replica", "cluster/ring", "cluster/node", "cluster/config"],
+    typesFrom: ["cluster/repair", "cluster/membership", "cluster/primary"],
+  },
+  index: {
+    from: [...PURE, "cluster/config", "storage", "runtime", "net/transport", "net/listener", "api/http", "client/sdk", "server"],
+  },
+  cmd: {
+    from: [
+      ...["server", "api/http", "net/listener", "net/auth", "client/sdk", "client/formats", "cluster/config", "sim"],
+      ...["lib/core/errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
+      ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
+      ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
+      ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
+      // Backup files are read and written on the machine that runs the command.
+      ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
+      // Settings are checked against the data folder and the installed etcd before a node starts.
+      ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
+      // The page and `concord doctor` share their findings.
+      ...["lib/web/run/findings.ts", "lib/web/run/primary.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
+      "lib/web/run/layout-findings.ts",
+    ],
+    node: true,
+  },
+};
+
+/**
+ * Where each library may be imported. A single file means that replacing the library changes only that file. A folder is for libraries that
+ * shape all of its files (routes, commands). Unlisted libraries may not be imported by lib or cmd.
+ */
+const libraries = {
+  "@hono/node-server": "lib/net/listener/adapter.ts",
+  "@peculiar/x509": "lib/net/auth/certificates.ts",
+  "@valibot/to-json-schema": "lib/api/http/v1/openapi/openapi.ts",
+  citty: "cmd/",
+  consola: "lib/runtime/log.ts",
+  hono: "lib/api/http/",
+  lmdb: "lib/storage/lmdb/lmdb.ts",
+  "lua-redis-wasm": "lib/api/commands/scripting/worker.ts",
+  luaparse: "lib/api/commands/scripting/source.ts",
+  "node-cron": "lib/runtime/cron.ts",
+  "object-hash": "lib/core/data/digest.ts",
+  undici: ["lib/net/transport/", "lib/agree/client/endpoint.ts"],
+  ws: ["lib/net/transport/stream.ts", "lib/net/listener/peer-streams.ts"],
+  valibot: ["lib/api/http/v1/", "lib/server/forwarding/schemas.ts"],
+  "@bufbuild/protobuf": "lib/api/grpc/",
+  "@connectrpc/connect": "lib/api/grpc/",
+  "@connectrpc/connect-node": "lib/api/grpc/server.ts",
+  papaparse: "lib/client/formats/csv/rows.ts",
+  "prom-client": "lib/runtime/metrics.ts",
+};
+
+/** Libraries that users install themselves for optional features. They are loaded on demand. */
+const optionalLibraries = {
+  aedes: "lib/net/mqtt/packages.ts",
+  mqtt: "lib/net/mqtt/packages.ts",
+  redis: "cmd/commands/files/redis.ts",
+};
+
+/** Libraries that are bundled into the web page, so users do not install them. */
+const pageLibraries = { preact: "lib/web/" };
+
+const { dependencies } = JSON.parse(readFileSync(new URL("../package.json", import.meta.url), "utf8"));
+// The build bundles the Lua engine, so it is not a dependency.
+assert.deepStrictEqual([...Object.keys(dependencies), "lua-redis-wasm"].sort(), Object.keys(libraries).sort());
+
+const files = ["cmd", "lib"]
+  .flatMap((root) => readdirSync(root, { recursive: true }).map((name) => `${root}/${name.replaceAll("\\", "/")}`))
+  .filter((path) => /\.tsx?$/.test(path));
+
+function layerOf(path) {
+  const name = Object.keys(layers).find((layer) =>
+    [`${layer}/`, `lib/${layer}/`, `lib/${layer}.ts`].some((start) => path.startsWith(start)),
+  );
+  if (name === undefined) throw new Error(`${path} belongs to no layer: add it to .ci/layers.mjs`);
+  return name;
+}
+
+const filesOf = new Map(Object.keys(layers).map((name) => [name, []]));
+for (const path of files) filesOf.get(layerOf(path)).push(path);
+
+/** The globs of a layer or file. They name each folder, because `../**` would also match `../../other-layer/`. */
+function globsOf(place) {
+  return [...new Set(filesOf.get(place)?.map((path) => (path === `lib/${place}.ts` ? path : `${dirname(path)}/*`)) ?? [place])];
+}
+
+function packagesOf(path) {
+  const owned = Object.entries({ ...libraries, ...optionalLibraries, ...pageLibraries });
+  return owned.filter(([, owners]) => [owners].flat().some((owner) => path.startsWith(owner))).map(([name]) => `{${name},${name}/**}`);
+}
+
+function overrideOf(path) {
+  const name = layerOf(path);
+  const { from, typesFrom = [], node = {} } = layers[name];
+  const builtins = node === true ? ["node:*", "node:*/*"] : (node[path] ?? []);
+  const spell = (target) => relative(dirname(path), target).replace(/^(?!\.)/, "./");
+  const places = [name, ...from, ...typesFrom].flatMap(globsOf);
+  const allowed = [...places.map(spell), ...builtins, ...packagesOf(path)];
+  const patterns = [{ group: ["**", ...allowed.map((glob) => `!${glob}`)], message: `Not allowed in ${name}: see .ci/layers.mjs.` }];
+  // These cannot be a second pattern, because a `!` in one pattern exempts an import from all patterns.
+  const paths = typesFrom
+    .flatMap((layer) => filesOf.get(layer))
+    .filter((target) => !from.includes(target))
+    .map((target) => ({ name: spell(target), allowTypeImports: true, message: `Only its types are allowed in ${name}.` }));
+  return { files: [`**/${path}`], rules: { "no-restricted-imports": ["error", { paths, patterns }] } };
+}
+
+export default {
+  plugins: ["typescript", "unicorn"],
+  categories: { correctness: "off" },
+  // These forbid the spellings that get past `no-restricted-imports`: `import("x").T`, `import { type T }` and `export {} from`.
+  rules: {
+    "typescript/consistent-type-imports": "error",
+    "typescript/no-import-type-side-effects": "error",
+    "unicorn/require-module-specifiers": "error",
+  },
+  overrides: files.map(overrideOf),
+};
