@@ -1,7 +1,7 @@
 /** Failover, timeouts and cancellation. Reads move to the next node; writes do so only if they certainly were not applied. */
 import type { RequestListener } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import { ClientError } from "../../../lib/client/sdk/connect.ts";
 import { createNodes } from "../../../lib/client/sdk/nodes.ts";
 import { startWithPrimary } from "../../server/primary/support.ts";
@@ -23,6 +23,12 @@ const fine: RequestListener = (incoming, outgoing) => {
   outgoing.writeHead(200, { "content-type": "application/json", "concord-token": "abc" });
   outgoing.end(incoming.method === "GET" ? "1" : '{"key":"k","copies":1,"token":"abc","etag":"x","results":[]}');
 };
+
+/** Two stubs that count their requests. The first answers with `listener`, and the second works. */
+async function startPair(t: ExecutionContext, listener: RequestListener) {
+  const [first, second] = [{ requests: 0 }, { requests: 0 }];
+  return { first, second, nodes: [await startStub(t, counting(first, listener)), await startStub(t, counting(second, fine))] };
+}
 
 test("when a node is down, reads and writes move to the next node and stay there", async (t) => {
   const second = await startTestNode(t);
@@ -54,8 +60,7 @@ const failures: [name: string, listener: RequestListener, isWriteRepeated: boole
 
 for (const [name, listener, isWriteRepeated] of failures) {
   test(`a node that ${name}: a read fails over, and a write ${isWriteRepeated ? "does too" : "does not"}`, async (t) => {
-    const [first, second] = [{ requests: 0 }, { requests: 0 }];
-    const nodes = [await startStub(t, counting(first, listener)), await startStub(t, counting(second, fine))];
+    const { nodes, second } = await startPair(t, listener);
     const connected = () => connect({ nodes, timeoutMs: name === "says nothing" ? 2_000 : 20_000 });
     if (name !== "is no node") t.is(await connected().get("k"), 1);
     const earlier = { ...second };
@@ -75,14 +80,7 @@ for (const [name, listener, isWriteRepeated] of failures) {
 }
 
 test("a delete with a token is retried, because it is idempotent", async (t) => {
-  const [first, second] = [{ requests: 0 }, { requests: 0 }];
-  const nodes = [
-    await startStub(
-      t,
-      counting(first, (incoming) => incoming.socket.destroy()),
-    ),
-    await startStub(t, counting(second, fine)),
-  ];
+  const { nodes, first, second } = await startPair(t, (incoming) => incoming.socket.destroy());
   t.true(await connect({ nodes }).delete("k", { token: "abc" }));
   t.deepEqual([first.requests, second.requests], [1, 1]);
   await t.throwsAsync(connect({ nodes }).delete("k"), { code: "unreachable" });
@@ -91,22 +89,14 @@ test("a delete with a token is retried, because it is idempotent", async (t) => 
 });
 
 test("errors that every node would return do not cause a failover", async (t) => {
-  const [first, second] = [{ requests: 0 }, { requests: 0 }];
   const refuse: RequestListener = (_, outgoing) => void outgoing.writeHead(412).end(problem("condition-failed", 412));
-  const nodes = [await startStub(t, counting(first, refuse)), await startStub(t, counting(second, fine))];
+  const { nodes, first, second } = await startPair(t, refuse);
   await t.throwsAsync(connect({ nodes }).get("k"), { code: "condition-failed" });
   t.deepEqual([first.requests, second.requests], [1, 0]);
 });
 
 test("after a failed write, the next call starts on another node", async (t) => {
-  const [first, second] = [{ requests: 0 }, { requests: 0 }];
-  const nodes = [
-    await startStub(
-      t,
-      counting(first, (incoming) => incoming.socket.destroy()),
-    ),
-    await startStub(t, counting(second, fine)),
-  ];
+  const { nodes, first, second } = await startPair(t, (incoming) => incoming.socket.destroy());
   const store = connect({ nodes });
   await t.throwsAsync(store.put("k", 1), { code: "unreachable" });
   await store.put("k", 1);

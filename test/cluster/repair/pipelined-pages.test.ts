@@ -115,12 +115,10 @@ test("both sides converge for any timing of pages and of writes between slices",
       }
       while (result === undefined) step(pull.isBusy ? "advance" : "answer");
       assert.notEqual(result, "differs");
-      for (let round = 0; round < 3; round++)
-        for (const [by, from] of [
-          [a, b],
-          [b, a],
-        ] as const)
-          pullToEnd(by, from);
+      for (let round = 0; round < 3; round++) {
+        pullToEnd(a, b);
+        pullToEnd(b, a);
+      }
       assert.deepEqual(inconsistencies(a), []);
       assert.deepEqual(stateOf(a), stateOf(b));
     }),

@@ -193,12 +193,10 @@ test("both sides converge whatever happens between the pages", async (t) => {
     assert.notEqual(result, "differs");
     unasked += line.unasked;
     frames += line.frames;
-    for (let round = 0; round < 3; round++)
-      for (const [by, from] of [
-        [a, b],
-        [b, a],
-      ] as const)
-        pullToEnd(by, from);
+    for (let round = 0; round < 3; round++) {
+      pullToEnd(a, b);
+      pullToEnd(b, a);
+    }
     assert.deepEqual(inconsistencies(a), []);
     assert.deepEqual(stateOf(a), stateOf(b));
   };

@@ -6,7 +6,7 @@ import { ClusterTime } from "../../../lib/core/time/cluster-time.ts";
 import type { BootReading, Now } from "../../../lib/core/ports.ts";
 import { decodeSavedTime, encodeSavedTime } from "../../../lib/core/time/time-report.ts";
 
-export const WORLD_MS = 1_800_000_000_000;
+const WORLD_MS = 1_800_000_000_000;
 
 export class TestMachine {
   readonly name: string;
