@@ -270,6 +270,18 @@ test.serial("up: its page stops, pauses, wipes and starts nodes, cuts links, and
   t.is((await send(url, "GET", "/node1")).headers.location, "node1/");
   t.true((await send(url, "GET", "/")).text.includes(`curl -N ${url}/up/events`));
   t.is((await send(url, "POST", "/up/nodes/node1/burn")).status, 404);
+
+  // A write that follows the response to a cut must not cross the link, so the response waits for a node that is slow.
+  const slow = Number(readFileSync(join(data, "node1/concord-pid"), "utf8"));
+  process.kill(slow, "SIGSTOP");
+  let earlyStatus: number | undefined;
+  const cutting = send(url, "POST", "/up/wires/node1-node2/cut").then(({ status }) => (earlyStatus = status));
+  await waitFor("the page to show the cut", async () => (await fetchView()).wires["node1-node2"]!.cut);
+  await fetchView();
+  t.not(earlyStatus, 200);
+  process.kill(slow, "SIGCONT");
+  t.true([200, 202].includes(await cutting));
+
   await act("nodes/node2/pause");
   up.child.kill("SIGINT");
   t.deepEqual(await up.exited, { code: 0, signal: null }, up.lines.join("\n"));

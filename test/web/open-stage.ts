@@ -46,7 +46,7 @@ export async function openStage(
       ended: new Promise((resolve) => ends.set(plan.name, () => resolve({ exitCode: 0, signal: null }))),
       hasEnded: false,
       kill: () => false,
-      cut: (cutPorts) => void cuts.set(plan.name, cutPorts),
+      cut: async (cutPorts) => void cuts.set(plan.name, cutPorts),
     }),
     stop: ({ plan }) => nodes[plans.indexOf(plan)]!.stop().then(ends.get(plan.name)),
     onLost: () => undefined,

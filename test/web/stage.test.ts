@@ -123,7 +123,7 @@ test.serial("links that have no button of their own are cut by a click or from a
 
   // Overflow the step history. The view jumps to the end and continues step by step from there.
   const toggleLink = (times: number): void => {
-    for (let i = 0; i < times; i++) supervisor.setWire("node1-node2", i % 2 === 0 ? "cut" : "join");
+    for (let i = 0; i < times; i++) void supervisor.setWire("node1-node2", i % 2 === 0 ? "cut" : "join");
   };
   toggleLink(600);
   await page.locator('input[max="499"]').waitFor();

@@ -26,8 +26,8 @@ export interface ChildNode {
   readonly hasEnded: boolean;
   /** Returns false if the platform does not support the signal. */
   kill(signal: NodeJS.Signals): boolean;
-  /** Blocks the node's connections to these ports. Replaces the previous list. */
-  cut(ports: readonly number[]): void;
+  /** Blocks the node's connections to these ports. Replaces the previous list. Resolves when the node has applied it, or has ended. */
+  cut(ports: readonly number[]): Promise<void>;
 }
 
 export type LineWriter = (line: string) => void;
@@ -48,9 +48,12 @@ export function startChild(plan: NodePlan, program: Program, env: Environment, w
   let hasEnded = false;
   let acceptsCuts = false;
   let cutPorts: readonly number[] = [];
-  const sendCuts = (): void => {
-    const message: CutPorts = { cutPorts };
-    if (acceptsCuts && child.connected) child.send(message, () => undefined);
+  // The node confirms the lists in order.
+  const unconfirmed: (() => void)[] = [];
+  const sendCuts = async (): Promise<void> => {
+    if (!acceptsCuts || !child.connected) return;
+    child.send({ cutPorts } satisfies CutPorts, () => undefined);
+    await Promise.race([new Promise<void>((resolve) => unconfirmed.push(resolve)), ended]);
   };
   const ended = waitForExit(child).then(async (end) => {
     await Promise.all(forwarded);
@@ -58,11 +61,12 @@ export function startChild(plan: NodePlan, program: Program, env: Environment, w
     return end;
   });
   const listening = new Promise<void>((resolve) => {
-    child.on("message", (message: { readonly listening?: number; readonly acceptsCuts?: true }) => {
+    child.on("message", (message: { readonly listening?: number; readonly acceptsCuts?: true; readonly appliedCuts?: true }) => {
       if (message.listening !== undefined) resolve();
+      if (message.appliedCuts === true) unconfirmed.shift()?.();
       if (message.acceptsCuts !== true) return;
       acceptsCuts = true;
-      sendCuts();
+      void sendCuts();
     });
   });
   return {
@@ -84,7 +88,7 @@ export function startChild(plan: NodePlan, program: Program, env: Environment, w
     },
     cut(ports) {
       cutPorts = ports;
-      sendCuts();
+      return sendCuts();
     },
   };
 }

@@ -102,17 +102,13 @@ function createRoutes(
     return view(c, outcome === "late" ? 202 : 200);
   };
 
-  const setWire = (c: HttpContext, action: (typeof WIRE_ACTIONS)[number]): Promise<Response> => {
-    supervisor.setWire(keyOf(c), action);
-    return view(c);
-  };
   return [
     ["GET", "/", page],
     ["GET", "/up", (c) => view(c)],
     ["GET", "/up/events", events],
     ["POST", "/up/nodes", (c) => act(c, supervisor.add())],
     ...NODE_ACTIONS.map((action): Route => ["POST", `/up/nodes/:key/${action}`, (c) => act(c, supervisor.do(keyOf(c), action))]),
-    ...WIRE_ACTIONS.map((action): Route => ["POST", `/up/wires/:key/${action}`, (c) => setWire(c, action)]),
+    ...WIRE_ACTIONS.map((action): Route => ["POST", `/up/wires/:key/${action}`, (c) => act(c, supervisor.setWire(keyOf(c), action))]),
   ];
 }
 

@@ -35,8 +35,8 @@ export interface Supervisor {
   do(name: string, action: (typeof NODE_ACTIONS)[number]): Promise<void>;
   /** Starts one more node, which joins the others. Resolves when it listens. Rejects with an HttpError. */
   add(): Promise<void>;
-  /** `wire` is a name such as node1-node2. Throws an HttpError. */
-  setWire(wire: string, action: (typeof WIRE_ACTIONS)[number]): void;
+  /** `wire` is a name such as node1-node2. Resolves when the running nodes at its ends have applied the change. Rejects with an HttpError. */
+  setWire(wire: string, action: (typeof WIRE_ACTIONS)[number]): Promise<void>;
   /** Wires that are cut. */
   readonly cuts: ReadonlySet<string>;
 }
@@ -77,7 +77,7 @@ export function createSupervisor({ plans: first, planNext, start, onLost, stop }
   };
   const monitor = (slot: Slot): void => {
     const { child } = slot;
-    sendCuts(slot);
+    void sendCuts(slot);
     void child.listening.then(() => slot.child === child && slot.state === "starting" && setState(slot, "up"));
     void child.ended.then((end) => {
       if (slot.child !== child || slot.state === "stopped") return;
@@ -86,7 +86,7 @@ export function createSupervisor({ plans: first, planNext, start, onLost, stop }
       if (!wasRequested) onLost(child, end);
     });
   };
-  const sendCuts = ({ plan, child }: Slot): void =>
+  const sendCuts = ({ plan, child }: Slot): Promise<void> =>
     child.cut(plans.filter((other) => cuts.has(wireOf(plan, other))).map(({ port }) => port));
   const restart = async (slot: Slot): Promise<void> => {
     const { name, port } = slot.plan;
@@ -172,7 +172,7 @@ export function createSupervisor({ plans: first, planNext, start, onLost, stop }
       listeners?.onAdded(plan);
       await untilListening(slot);
     },
-    setWire(wire, action) {
+    async setWire(wire, action) {
       const ends = [...slots.values()].filter(({ plan }) => wire.split("-").includes(plan.name));
       if (ends.length !== 2 || wire !== wireOf(ends[0]!.plan, ends[1]!.plan))
         throw new HttpError(404, `there is no wire ${JSON.stringify(wire)} here`);
@@ -180,8 +180,10 @@ export function createSupervisor({ plans: first, planNext, start, onLost, stop }
       if (cuts.has(wire) === isCut) throw new HttpError(409, `the wire ${wire} is already ${isCut ? "cut" : "joined"}`);
       if (isCut) cuts.add(wire);
       else cuts.delete(wire);
-      for (const slot of ends) sendCuts(slot);
+      const confirmations = ends.map(sendCuts);
       listeners?.onWire(wire, isCut);
+      // A paused node applies the change when it resumes.
+      await Promise.all(confirmations.filter((_, at) => ends[at]!.state !== "paused"));
     },
   };
 }

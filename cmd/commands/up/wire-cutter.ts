@@ -30,6 +30,7 @@ process.on("message", (message: Partial<CutPorts>) => {
   if (message.cutPorts === undefined) return;
   cutPorts = new Set(message.cutPorts);
   for (const socket of sockets) if (cutPorts.has(socket.remotePort ?? 0)) destroySocket(socket);
+  process.send?.({ appliedCuts: true }, () => undefined);
 });
 // The channel must not keep the process alive.
 process.channel?.unref();

@@ -82,11 +82,11 @@ export class TortureRing {
   /** Cuts the links between these nodes and all others. */
   cutOff(nodes: readonly NodePlan[]): void {
     for (const other of this.members.filter((member) => !nodes.includes(member)))
-      for (const node of nodes) this.#supervisor.setWire(wireOf(node, other), "cut");
+      for (const node of nodes) void this.#supervisor.setWire(wireOf(node, other), "cut");
   }
 
   heal(): void {
-    for (const wire of Array.from(this.#supervisor.cuts)) this.#supervisor.setWire(wire, "join");
+    for (const wire of Array.from(this.#supervisor.cuts)) void this.#supervisor.setWire(wire, "join");
   }
 
   /** Repeats the request, because a node stays while a holder that it needs is down. */
