@@ -5,8 +5,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { loadBullMq, PACKAGES, type BullMq } from "../interop/bullmq/library.ts";
-import { prepare } from "../interop/section.ts";
+import { Queue, Worker } from "bullmq";
 import { waitFor } from "../support/wait.ts";
 import { findRedis, remove, settle, startConcord, startReplicated, type System } from "./cluster/systems.ts";
 import { cpuUs } from "./cluster/usage.ts";
@@ -32,8 +31,6 @@ type Round = Record<(typeof PHASES)[number], Figures>;
 export async function run(): Promise<void> {
   const redis = findRedis();
   if (redis === undefined) throw new Error("neither valkey-server nor redis-server was found; VALKEY_SERVER can name the program");
-  await prepare({ debian: {}, npm: PACKAGES });
-  const bullmq = await loadBullMq(6);
   const folder = await mkdtemp(join(tmpdir(), "concord-bench-"));
   build();
   try {
@@ -42,8 +39,7 @@ export async function run(): Promise<void> {
       await withPrimaryFirst(await startConcord(["dist/cmd/main.js"], folder, 3, ["--primary"])),
     ];
     const rounds = systems.map((): Round[] => []);
-    for (let round = 0; round <= ROUNDS; round++)
-      for (const [at, system] of systems.entries()) rounds[at]!.push(await measure(bullmq, system));
+    for (let round = 0; round <= ROUNDS; round++) for (const [at, system] of systems.entries()) rounds[at]!.push(await measure(system));
     // The first round is for the JIT.
     for (const some of rounds) some.shift();
     report(systems, rounds);
@@ -63,7 +59,7 @@ async function withPrimaryFirst(system: System): Promise<System> {
   return { ...system, servers: [primary, ...system.servers.filter((server) => server !== primary)] };
 }
 
-async function measure({ Queue, Worker }: BullMq, system: System): Promise<Round> {
+async function measure(system: System): Promise<Round> {
   const options = { connection: { host: "127.0.0.1", port: Number(new URL(system.servers[0]!.url).port) } };
   const queue = new Queue("bench", options);
   await queue.waitUntilReady();

@@ -6,12 +6,12 @@ import type { RunningNode, ServeOptions } from "../../lib/server/serve.ts";
 import { freePorts } from "../support/ports.ts";
 import { startRing } from "../support/rings.ts";
 import { waitFor } from "../support/wait.ts";
+import { PYTHON } from "../torture/tools.ts";
 import { useMastodonTrends, useSidekiqMetrics } from "./applications/counters.ts";
 import { useBeeQueue, useSocketIo } from "./applications/libraries.ts";
 import {
   installNewPython,
   NEW_PYTHON,
-  PYTHON,
   useChannels,
   useClusterCheck,
   useClusterClient,

@@ -1,45 +1,12 @@
 /** BullMQ, unchanged, on three nodes with `--primary`: its features, then the death of the primary under load, then its features again. */
-import assert from "node:assert/strict";
+import test, { type ExecutionContext } from "ava";
+import * as bullmq6 from "bullmq";
+import * as bullmq5 from "bullmq5";
 import { withTeardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { FEATURES, Rig } from "./bullmq/features.ts";
-import { loadBullMq, PACKAGES, VERSIONS, type BullMq, type Closable, type Version } from "./bullmq/library.ts";
+import { FEATURES, Rig, type BullMq, type Closable } from "./bullmq/features.ts";
 import { startPrimaryCluster, type PrimaryCluster } from "./failover/cluster.ts";
 import { keepSending, throughFailover, type Queue } from "./failover/scenario.ts";
-import { runChecks, type Check, type Section } from "./section.ts";
-
-export const section: Section = {
-  what: "BullMQ on three nodes with --primary, before, during and after a failover",
-  debian: {},
-  npm: PACKAGES,
-  async run(print) {
-    let isFine = true;
-    for (const version of VERSIONS) {
-      const bullmq = await loadBullMq(version);
-      const hasPassed = await withTeardown(async (t) => {
-        const checks = checksOf(bullmq, await startPrimaryCluster(t), ROUTES[version]);
-        return runChecks(
-          checks.map(({ name, run }) => ({ name: `BullMQ ${version}: ${name}`, run })),
-          print,
-        );
-      });
-      isFine &&= hasPassed;
-    }
-    return isFine;
-  },
-};
-
-interface Route {
-  readonly name: string;
-  /** Resolves with the options for ioredis. */
-  connect(cluster: PrimaryCluster): Promise<object>;
-}
-
-/** A cluster loses its primary once, so each version reaches it in another way. */
-const ROUTES: Readonly<Record<Version, Route>> = {
-  5: { name: "through a follower", connect: async ({ sentinels }) => (await nodesAnswering(sentinels, "/primary", 503))[0]! },
-  6: { name: "with Sentinels", connect: async ({ name, sentinels }) => ({ name, sentinels }) },
-};
 
 type Nodes = PrimaryCluster["sentinels"];
 
@@ -48,32 +15,43 @@ async function nodesAnswering(nodes: Nodes, path: string, status: number): Promi
   return nodes.filter((_, at) => responses[at]?.status === status);
 }
 
-function checksOf(bullmq: BullMq, cluster: PrimaryCluster, route: Route): Check[] {
-  const use = (name: string, nodes: Nodes): Promise<void> =>
-    withTeardown(async (t) => {
-      const rig = new Rig(t, bullmq, nodes, `${name} on ${new Set(nodes).size}`.replaceAll(" ", "-"));
-      await FEATURES[name]!(rig);
-      assert.deepEqual(rig.errors, []);
-    });
-  const useAllOnSurvivors = async (): Promise<void> => {
+/** Resolves with the options for ioredis. */
+type Route = (cluster: PrimaryCluster) => Promise<object>;
+
+const throughFollower: Route = async ({ sentinels }) => (await nodesAnswering(sentinels, "/primary", 503))[0]!;
+const withSentinels: Route = async ({ name, sentinels }) => ({ name, sentinels });
+
+// A cluster loses its primary once, so each version reaches it in another way.
+const VERSIONS = [
+  ["BullMQ 5, through a follower", bullmq5 as unknown as BullMq, throughFollower],
+  ["BullMQ 6, with Sentinels", bullmq6, withSentinels],
+] as const;
+
+for (const [name, bullmq, route] of VERSIONS)
+  test.serial(`${name}: every acknowledged job runs when the primary is killed, and all features work before and after`, async (t) => {
+    const cluster = await startPrimaryCluster(t);
+    await useAllFeatures(t, bullmq, cluster.sentinels);
+    await throughFailover(t, mixedJobs(bullmq, route), cluster);
     const survivors = await nodesAnswering(cluster.sentinels, "/livez", 200);
-    assert.equal(survivors.length, 2);
-    for (const name of Object.keys(FEATURES)) await use(name, [...survivors, survivors[0]!]);
-  };
-  return [
-    ...Object.keys(FEATURES).map((name) => ({ name, run: () => use(name, cluster.sentinels) })),
-    {
-      name: `${route.name}, every acknowledged job runs when the primary is killed`,
-      run: () => throughFailover(mixedJobs(bullmq, route), async () => cluster),
-    },
-    { name: "all features on the two nodes that are left", run: useAllOnSurvivors },
-  ];
+    t.is(survivors.length, 2);
+    await useAllFeatures(t, bullmq, [...survivors, survivors[0]!]);
+  });
+
+async function useAllFeatures(t: ExecutionContext, bullmq: BullMq, nodes: Nodes): Promise<void> {
+  for (const [feature, use] of Object.entries(FEATURES)) {
+    const name = `${feature} on ${new Set(nodes).size} nodes`;
+    await withTeardown(async (each) => {
+      const rig = new Rig(each, bullmq, nodes, name.replaceAll(" ", "-"));
+      await t.notThrowsAsync(use(rig), name);
+      t.deepEqual(rig.errors, [], name);
+    });
+  }
 }
 
 /** Jobs of four kinds. One counts as done when the listener has received its event. */
 function mixedJobs({ Queue, Worker, QueueEvents, FlowProducer }: BullMq, route: Route): Queue {
   return async (t, cluster, ledger) => {
-    const options = { connection: await route.connect(cluster) };
+    const options = { connection: await route(cluster) };
     const keep = <Part extends Closable>(part: Part): Part => {
       t.teardown(() => part.close(true));
       return part.on("error", ledger.note);

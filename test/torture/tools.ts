@@ -1,6 +1,6 @@
 /**
- * External programs that tests need. A missing one is installed with apt-get when running as root. `npm test` looks for `needTool` with a
- * literal name in all modules of a test file, and skips the file if the program stays missing.
+ * External programs that tests need. A missing one is installed with apt-get when running as root. .ci/tiers.mjs looks for `needTool` with a
+ * literal name in all modules of a test file, and the file is skipped if the program stays missing.
  */
 import { spawnSync } from "node:child_process";
 
@@ -8,20 +8,33 @@ import { spawnSync } from "node:child_process";
 const PACKAGES: Readonly<Record<string, string>> = {
   browser: "chromium",
   etcd: "etcd-server",
+  ip: "iproute2",
   mosquitto_pub: "mosquitto-clients",
   promtool: "prometheus",
   ps: "procps",
   script: "bsdutils",
+  sidekiq: "ruby-sidekiq",
 };
+
+/** Debian's modules are installed for this interpreter only. */
+export const PYTHON = "/usr/bin/python3";
 
 /** The headless shell runs fastest. */
 const BROWSERS = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
-/** Returns the path of a program, or of any Chromium for "browser". Throws if it is missing and cannot be installed. */
+/**
+ * Returns the path of a program, of any Chromium for "browser", or of a Python that has the module for "python3-MODULE". Throws if it is
+ * missing and cannot be installed.
+ */
 export function needTool(tool: string): string {
-  const find = () => (tool === "browser" ? (process.env["TEST_BROWSER"] ?? pathOf(...BROWSERS)) : pathOf(tool));
-  needPackage(PACKAGES[tool] ?? tool, () => find() !== undefined);
-  return find()!;
+  needPackage(PACKAGES[tool] ?? tool, () => find(tool) !== undefined);
+  return find(tool)!;
+}
+
+function find(tool: string): string | undefined {
+  if (tool === "browser") return process.env["TEST_BROWSER"] ?? pathOf(...BROWSERS);
+  if (!tool.startsWith("python3-")) return pathOf(tool);
+  return spawnSync(PYTHON, ["-c", `import ${tool.slice("python3-".length)}`]).status === 0 ? PYTHON : undefined;
 }
 
 /** Like `needTool`, for any package. `isThere` checks whether it is installed. */

@@ -1,11 +1,17 @@
 /** BullMQ's features, one check each. The producer, the worker and the listener for events each use another node. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { once, type EventEmitter } from "node:events";
+import type * as bullmq6 from "bullmq";
+import type { FlowJob, FlowProducer, Job, JobType, Processor, Queue, QueueEvents, Worker } from "bullmq";
 import { Redis } from "ioredis";
 import type { Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import type { PrimaryCluster } from "../failover/cluster.ts";
-import type { BullMq, Closable, FlowProducer, Job, Processor, Queue, Worker } from "./library.ts";
+
+/** Version 5 has the same interface for what is used here. */
+export type BullMq = typeof bullmq6;
+
+export type Closable = EventEmitter & { close(force?: boolean): Promise<void> };
 
 /** Opens the parts of one queue, and closes them at the teardown. */
 export class Rig {
@@ -21,7 +27,7 @@ export class Rig {
     this.#t = t;
     this.#bullmq = bullmq;
     this.#nodes = nodes;
-    this.queue = this.#keep(new bullmq.Queue(name, { connection: nodes[0] }));
+    this.queue = this.#keep(new bullmq.Queue(name, { connection: nodes[0]! }));
   }
 
   get numbers(): number[] {
@@ -30,21 +36,21 @@ export class Rig {
 
   worker(process: Processor = () => Promise.resolve(), options: object = {}): Worker {
     const processor: Processor = (job) => (this.started.push(job), process(job));
-    return this.#keep(new this.#bullmq.Worker(this.queue.name, processor, { connection: this.#nodes[1], ...options }));
+    return this.#keep(new this.#bullmq.Worker(this.queue.name, processor, { connection: this.#nodes[1]!, ...options }));
   }
 
   /** Takes jobs only on request, and never renews their locks. */
   manualWorker(lockDuration: number): Worker {
-    return this.#keep(new this.#bullmq.Worker(this.queue.name, null, { connection: this.#nodes[1], lockDuration }));
+    return this.#keep(new this.#bullmq.Worker(this.queue.name, null, { connection: this.#nodes[1]!, lockDuration }));
   }
 
   /** Reports the events from the first one on. */
-  events(): Closable {
-    return this.#keep(new this.#bullmq.QueueEvents(this.queue.name, { connection: this.#nodes[2], lastEventId: "0-0" }));
+  events(): QueueEvents {
+    return this.#keep(new this.#bullmq.QueueEvents(this.queue.name, { connection: this.#nodes[2]!, lastEventId: "0-0" }));
   }
 
   flows(): FlowProducer {
-    return this.#keep(new this.#bullmq.FlowProducer({ connection: this.#nodes[0] }));
+    return this.#keep(new this.#bullmq.FlowProducer({ connection: this.#nodes[0]! }));
   }
 
   async keys(): Promise<string[]> {
@@ -52,7 +58,7 @@ export class Rig {
     return redis.keys(`bull:${this.queue.name}:*`).finally(() => redis.disconnect());
   }
 
-  async until(type: string, count: number): Promise<void> {
+  async until(type: JobType, count: number): Promise<void> {
     await waitFor(`${count} ${type} jobs`, async () => this.errors.length > 0 || (await this.queue.getJobCountByTypes(type)) >= count);
     assert.deepEqual(this.errors, []);
   }
@@ -79,7 +85,7 @@ export const FEATURES: Readonly<Record<string, (rig: Rig) => Promise<void>>> = {
     await rig.queue.add("job", { n: 1 }, { delay: 500 });
     await rig.until("completed", 1);
     assert.deepEqual([rig.numbers, await rig.queue.getJobCountByTypes("delayed")], [[1], 1]);
-    assert.ok(rig.started[0]!.processedOn >= rig.started[0]!.timestamp + 500);
+    assert.ok(rig.started[0]!.processedOn! >= rig.started[0]!.timestamp + 500);
   },
 
   async retries(rig) {
@@ -88,7 +94,7 @@ export const FEATURES: Readonly<Record<string, (rig: Rig) => Promise<void>>> = {
     rig.worker(({ data, attemptsMade }) => (data.n === 0 && attemptsMade === 2 ? Promise.resolve() : Promise.reject(new Error("not now"))));
     await Promise.all([rig.until("completed", 1), rig.until("failed", 1)]);
     assert.deepEqual(rig.numbers.toSorted(), [0, 0, 0, 1, 1, 1]);
-    assert.equal((await rig.queue.getJob(hopeless!.id))?.failedReason, "not now");
+    assert.equal((await rig.queue.getJob(hopeless!.id!))?.failedReason, "not now");
   },
 
   async "rate limits"(rig) {
@@ -122,7 +128,7 @@ export const FEATURES: Readonly<Record<string, (rig: Rig) => Promise<void>>> = {
   },
 
   async flows(rig) {
-    const node = (n: number, ...children: object[]) => ({ name: "job", queueName: rig.queue.name, data: { n }, children });
+    const node = (n: number, ...children: FlowJob[]) => ({ name: "job", queueName: rig.queue.name, data: { n }, children });
     const { job } = await rig.flows().add(node(1, node(10, node(100), node(200)), node(20)));
     assert.equal(await job.getState(), "waiting-children");
     rig.worker(async (one) => Object.values(await one.getChildrenValues()).reduce((sum, n) => sum + n, one.data.n), { concurrency: 3 });
@@ -131,13 +137,13 @@ export const FEATURES: Readonly<Record<string, (rig: Rig) => Promise<void>>> = {
 
   async events(rig) {
     const [events, seen] = [rig.events(), [] as string[]];
-    for (const name of ["added", "waiting", "active", "progress", "completed"]) events.on(name, () => seen.push(name));
+    for (const name of ["added", "waiting", "active", "progress", "completed"] as const) events.on(name, () => seen.push(name));
     const completed = once(events, "completed");
     rig.worker(async (job) => (await Promise.all([job.updateProgress(50), job.log("half")]), "done"));
     const { id } = await rig.queue.add("job", { n: 0 });
     assert.deepEqual((await completed)[0], { jobId: id, returnvalue: "done", prev: "active" });
     assert.deepEqual(seen, ["added", "waiting", "active", "progress", "completed"]);
-    assert.deepEqual((await rig.queue.getJobLogs(id)).logs, ["half"]);
+    assert.deepEqual((await rig.queue.getJobLogs(id!)).logs, ["half"]);
   },
 
   async "stalled jobs"(rig) {

@@ -1,5 +1,6 @@
 /** The scenario that every queue runs: the primary is killed while a producer sends numbered jobs, and each acknowledged job must run. */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ExecutionContext } from "ava";
 import { withTeardown, type Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { startPrimaryCluster, type PrimaryCluster } from "./cluster.ts";
@@ -16,7 +17,7 @@ export class Ledger {
 export interface Hooks {
   /** Resolves when the primary may be killed. */
   beforeKill(): Promise<unknown>;
-  afterKill(): Promise<unknown>;
+  afterKill?(): Promise<unknown>;
 }
 
 /** Starts a producer and a worker. */
@@ -25,24 +26,26 @@ export type Queue = (t: Teardown, cluster: PrimaryCluster, ledger: Ledger) => Pr
 /** Jobs are acknowledged before the kill, and as many after it. */
 const JOBS = 100;
 
-export function throughFailover(queue: Queue, startCluster = startPrimaryCluster): Promise<void> {
-  return withTeardown(async (t) => {
-    const ledger = new Ledger();
-    const { acknowledged, done, lines } = ledger;
-    const options = { nodes: [{ name: "the clients", port: 0, lines }], withinMs: 120_000 };
-    const cluster = await startCluster(t);
-    const hooks = await queue(t, cluster, ledger);
-    await waitFor("the first jobs", () => acknowledged.length >= JOBS && done.size > 0, options);
-    await hooks?.beforeKill();
-    await cluster.killPrimary();
-    await hooks?.afterKill();
-    const enough = acknowledged.length + JOBS;
-    await waitFor("jobs to be acknowledged after the kill", () => acknowledged.length >= enough, options);
-    const missing = () => acknowledged.slice(0, enough).filter((job) => !done.has(job));
-    await waitFor("all acknowledged jobs to run", () => missing().length === 0, options).catch((cause: Error) => {
-      throw new Error(`these acknowledged jobs never ran: ${missing().join(" ")}\n${cause.message}`, { cause });
-    });
-  });
+/** The clients have stopped when this resolves. */
+export async function throughFailover(t: ExecutionContext, queue: Queue, running?: PrimaryCluster): Promise<void> {
+  const cluster = running ?? (await startPrimaryCluster(t));
+  await withTeardown((clients) => play(t, clients, queue, cluster));
+}
+
+async function play(t: ExecutionContext, clients: Teardown, queue: Queue, cluster: PrimaryCluster): Promise<void> {
+  const ledger = new Ledger();
+  const { acknowledged, done, lines } = ledger;
+  const options = { nodes: [{ name: "the clients", port: 0, lines }] };
+  const hooks = await queue(clients, cluster, ledger);
+  await waitFor("the first jobs", () => acknowledged.length >= JOBS && done.size > 0, options);
+  await hooks?.beforeKill();
+  await cluster.killPrimary();
+  await hooks?.afterKill?.();
+  const enough = acknowledged.length + JOBS;
+  await waitFor("jobs to be acknowledged after the kill", () => acknowledged.length >= enough, options);
+  const missing = () => acknowledged.slice(0, enough).filter((job) => !done.has(job));
+  await waitFor("all acknowledged jobs to run", () => missing().length === 0, options).catch((error: Error) => t.log(error.message));
+  t.deepEqual(missing(), [], "these acknowledged jobs never ran");
 }
 
 /** Repeats `step` until the teardown. An error is noted, and the next step follows as it would in an application. */
