@@ -1,31 +1,44 @@
 /**
- * `npm test`: runs every check and ends with "N passed, N failed". Each ava test counts as one, and so does each other step.
- * `npm test -- PATH... [--FLAG...]` runs only the test files whose path starts with a PATH, and passes the flags to ava.
+ * `npm test` runs the quick tier, and `npm run test:full` (--full) the other one: test/README.md. Both end with "N passed, N failed", where
+ * each ava test counts as one, and so does each other step.
+ * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
  */
 import { spawn, spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, rmSync } from "node:fs";
-import { constants, getPriority, setPriority } from "node:os";
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { availableParallelism, constants, getPriority, setPriority, tmpdir } from "node:os";
+import { join } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { bundleCommand, bundleTests } from "./bundle.mjs";
+import { TestFiles } from "./tiers.mjs";
 
-const AVA = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js"];
+/** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
+const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
+const FILES_MAX = Math.min(availableParallelism() + 1, 6);
 
-// Node parses these certificates at every start, and the tests only talk to loopback.
-delete process.env.NODE_EXTRA_CA_CERTS;
-process.env.SEED ??= String(seedOfCommit());
-console.log(`SEED=${process.env.SEED} replays the random cases of this run`);
+const words = process.argv.slice(2);
+const isFull = words.includes("--full");
+const avaFlags = words.filter((word) => word.startsWith("-") && word !== "--full");
+const paths = words.filter((word) => !word.startsWith("-"));
+
+// Node parses these certificates at every start, and the tests only talk to loopback. Installations need them.
+const { NODE_EXTRA_CA_CERTS: _, ...env } = process.env;
+env.SEED ??= String(isFull ? seedOfCommit() : 1);
+env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
+console.log(`SEED=${env.SEED} replays the random cases of this run`);
 const total = { passed: 0, failed: 0, skipped: 0 };
-
-const avaFlags = process.argv.slice(2).filter((word) => word.startsWith("-"));
-const paths = process.argv.slice(2).filter((word) => !word.startsWith("-"));
-const files = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
 
 // A partial run leaves old bundles in place, because another run may be using them.
 if (paths.length === 0) for (const folder of ["cmd", "scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
-const [, modules] = await Promise.all([bundleCommand(), bundleTests(files)]);
-const available = await skipUnavailableSuites();
-await Promise.all([runAva(available), paths.length === 0 && runOtherChecks()]);
-console.log(`\n${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`);
+const named = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
+const [, modules] = await Promise.all([bundleCommand(), bundleTests(named)]);
+const files = new TestFiles(modules);
+if (paths.length > 0) await runFiles(named);
+else if (isFull) await Promise.all([runFiles(named.filter((file) => !files.isQuick(file) || files.usesSeed(file))), runFullSteps()]);
+else await Promise.all([runFiles(named.filter((file) => files.isQuick(file))), runQuickSteps()]);
+
+printSlowestFiles();
+const summary = `${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`;
+console.log(`\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.\n${summary}`);
 process.exitCode = total.failed === 0 ? 0 : 1;
 
 /** Each commit tries new random cases, and CI tries the same ones as the commit's author. Outside a git checkout the seed is random. */
@@ -42,44 +55,25 @@ function testFilesAt(prefix) {
   process.exit(2);
 }
 
-async function runOtherChecks() {
+async function runQuickSteps() {
   await step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]);
-  // The lint rules need type information, so the linter also reports type errors, in the sources and the tests (.oxlintrc.json).
+  // The lint rules need type information, so the linter also reports type errors, in the sources and the tests.
   await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
+  await simulate(1, { "": 50, "--ring": 5, "--zones": 5, "--primary": 10 });
+}
+
+async function runFullSteps() {
   await step("planted bugs", ["dist/scripts/test/sim/mutants.js"]);
   // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened.
-  await step("simulation", ["dist/cmd/main.js", "simulate", "--seeds=500"]);
-  await step("simulation of rings", ["dist/cmd/main.js", "simulate", "--ring", "--seeds=40"]);
-  await step("simulation of zones", ["dist/cmd/main.js", "simulate", "--zones", "--seeds=20"]);
-  await step("simulation of a primary", ["dist/cmd/main.js", "simulate", "--primary", "--seeds=60"]);
+  await simulate(1, { "": 500, "--ring": 40, "--zones": 20, "--primary": 60 });
+  await simulate(Number(env.SEED), { "": 100, "--ring": 10, "--zones": 10, "--primary": 20 });
 }
 
-/** Installs the system programs that tests need. Returns the test files that have all their programs. */
-async function skipUnavailableSuites() {
-  const { needTool } = await import("../dist/scripts/test/torture/tools.js");
-  const needs = new Map(files.map((file) => [file, toolsOf(file)]));
-  const isFailure = process.env.CI === "true";
-  for (const tool of new Set([...needs.values()].flat())) {
-    try {
-      needTool(tool);
-    } catch (error) {
-      for (const [file, tools] of needs) {
-        if (!tools.includes(tool)) continue;
-        console.log(`${isFailure ? "✘ cannot run" : "- skipped"} ${file}: ${error.message}`);
-        total[isFailure ? "failed" : "skipped"]++;
-        needs.delete(file);
-      }
-    }
+async function simulate(from, seedsByMode) {
+  for (const [mode, seeds] of Object.entries(seedsByMode)) {
+    const args = ["simulate", mode, `--from=${from}`, `--seeds=${seeds}`].filter(Boolean);
+    await step(args.join(" "), ["dist/cmd/main.js", ...args]);
   }
-  return [...needs.keys()];
-}
-
-/** The programs that a test file asks for with `needTool`, itself or in the fixtures that it imports. */
-function toolsOf(file) {
-  const reached = new Set([file]);
-  for (const module of reached) for (const { path } of modules[module].imports) if (path.startsWith("test/")) reached.add(path);
-  const texts = [...reached].map((path) => readFileSync(path, "utf8"));
-  return texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
 }
 
 /** Prints one line on success, and the whole output on failure. A step has no deadline, so it leaves the CPU to the tests. */
@@ -88,25 +82,65 @@ async function step(name, args) {
   total[code === 0 ? "passed" : "failed"]++;
   const lastLine = output.trim().split("\n").at(-1);
   console.log(code === 0 ? `✔ ${name} (${seconds} s) ${lastLine}` : `✘ ${name} (exit code ${code})\n${output}`);
-  return code === 0;
 }
 
-async function runAva(sources) {
-  if (sources.length === 0) return;
+/** Quick files share one ava. Each other file gets its own, which runs one test at a time, and so one cluster. */
+async function runFiles(chosen) {
+  const available = await withoutMissingTools(chosen);
+  const quick = available.filter((file) => files.isQuick(file));
+  if (quick.length > 0) await runAva(quick, `--concurrency=${FILES_MAX}`, process.stdout);
+  const queue = files.longestFirst(available.filter((file) => !files.isQuick(file)));
+  const work = async () => {
+    while (queue.length > 0) console.log(await runAva([queue.shift()], "--serial"));
+  };
+  await Promise.all(Array.from({ length: CLUSTERS_MAX }, work));
+}
+
+/** Installs the programs that the files need. Returns the files that have all of theirs. */
+async function withoutMissingTools(chosen) {
+  const { needTool } = await import("../dist/scripts/test/torture/tools.js");
+  const isFailure = env.CI === "true";
+  let available = chosen;
+  for (const tool of new Set(chosen.flatMap((file) => files.toolsOf(file)))) {
+    try {
+      needTool(tool);
+    } catch (error) {
+      const lost = available.filter((file) => files.toolsOf(file).includes(tool));
+      for (const file of lost) console.log(`${isFailure ? "✘ cannot run" : "- skipped"} ${file}: ${error.message}`);
+      total[isFailure ? "failed" : "skipped"] += lost.length;
+      available = available.filter((file) => !lost.includes(file));
+    }
+  }
+  return available;
+}
+
+/** Adds the results to the total. Returns the output. */
+async function runAva(sources, flag, echo) {
   const bundles = sources.map((file) => `dist/${file.replace(/\.ts$/, ".js")}`);
-  const { code, output, seconds } = await node([...AVA, ...avaFlags, ...bundles], { echo: process.stdout });
+  const ava = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js", flag, ...avaFlags];
+  const { code, output } = await node([...ava, ...bundles], { echo });
+  // With --match, some of the named files may have no such test.
+  if (output.includes("find any matching tests") && named.length > sources.length) return `- no matching test in ${sources[0]}`;
   const lines = stripVTControlCharacters(output).split("\n");
   const sum = (pattern) => lines.reduce((count, line) => count + Number(pattern.exec(line)?.[1] ?? 0), 0);
   // After a failure ava does not print how many tests passed.
   total.passed += sum(/^ *(\d+) tests? passed *$/) || lines.filter((line) => /^ {2}[✔√] /u.test(line)).length;
   total.skipped += sum(/^ *(\d+) tests? skipped *$/);
-  if (code !== 0) total.failed += Math.max(1, sum(/^ *(\d+) (?:(?:tests?|hooks?) failed|uncaught exceptions?|unhandled rejections?) *$/));
-  console.log(`${code === 0 ? "✔" : "✘"} tests (${seconds} s)`);
+  if (code === 0) return `✔ ${sources[0]}\n${lines.filter((line) => /^ +[✔√ℹ-] /u.test(line)).join("\n")}`;
+  total.failed += Math.max(1, sum(/^ *(\d+) (?:(?:tests?|hooks?) failed|uncaught exceptions?|unhandled rejections?) *$/));
+  return `✘ ${sources[0]}${output}`;
+}
+
+function printSlowestFiles() {
+  const rows = readFileSync(env.TEST_TIMES, { encoding: "utf8", flag: "a+" }).split("\n").filter(Boolean);
+  rmSync(join(env.TEST_TIMES, ".."), { recursive: true });
+  console.log("\nThe slowest files:");
+  for (const row of rows.sort((a, b) => parseInt(b) - parseInt(a)).slice(0, 10)) console.log(row);
 }
 
 function node(args, { echo, priority }) {
   const startedMs = performance.now();
-  const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "pipe"] });
   if (priority !== undefined) setPriority(child.pid, Math.max(priority, getPriority()));
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {

@@ -10,8 +10,8 @@ export interface StorageEngine {
   open(t: ExecutionContext): Promise<OpenedStorage>;
   /** Fills a small disk using `fill`, and states the error expected from that kind of disk. */
   fillDisk(t: ExecutionContext): Promise<{ readonly report: FullDiskReport; readonly code: ErrorCode }>;
-  /** Whether `fillDisk` mounts a real disk. */
-  readonly mountsDisk?: boolean;
+  /** Declares the test of `fillDisk`, if that needs something of the machine. */
+  readonly testFullDisk?: (title: string, run: (t: ExecutionContext) => Promise<void>) => void;
   /** The number of model-check runs. A disk engine needs a low number, because each step waits for the disk. */
   readonly modelRuns: number;
 }

@@ -4,7 +4,6 @@ import { ConcordError } from "../../lib/core/errors.ts";
 import type { StorageReader } from "../../lib/core/ports.ts";
 import { RowPack } from "../../lib/core/rows/row-pack.ts";
 import { STORAGE_KEY_BYTES_MAX } from "../../lib/storage/lmdb/record.ts";
-import { testWithSmallDisk } from "../support/conditions.ts";
 import { bytes, codeOf, put, rejection, remove, rowsOf, text, type StorageEngine } from "./storage-engine.ts";
 import { testModel } from "./storage-model.ts";
 
@@ -15,7 +14,7 @@ export function testStorage(engine: StorageEngine): void {
   testClosing(engine);
   testModel(engine);
 
-  const declare: typeof testWithSmallDisk = engine.mountsDisk === true ? testWithSmallDisk : test;
+  const declare: typeof engine.testFullDisk = engine.testFullDisk ?? test;
   declare(`${engine.name}: a full disk rejects the whole batch and all later ones, but reads still work`, async (t) => {
     const { report, code } = await engine.fillDisk(t);
     t.like(report, { code, codeAfter: code, lost: 0, stray: 0 });

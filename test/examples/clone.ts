@@ -11,7 +11,6 @@ import { stripVTControlCharacters } from "node:util";
 import { IS_COMPILED, ROOT } from "../support/launch.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
 import { listenOn } from "../support/ports.ts";
-import { needTool } from "../torture/tools.ts";
 import { PORTS } from "./compare.ts";
 
 /** Four digits, so that columns are as wide as in the lessons, and below the ephemeral range. */
@@ -42,7 +41,6 @@ export interface Clone {
 
 /** With `compiles`, commands run exactly as written, through npm and tsx. */
 export async function makeClone({ compiles }: { readonly compiles: boolean }): Promise<Clone> {
-  needTool("curl");
   const folder = mkdtempSync(join(tmpdir(), "concord-lesson-"));
   const names = readdirSync(ROOT).filter((name) => !/^(\.git|data|.*\.log)$/.test(name));
   for (const name of names) symlinkSync(join(ROOT, name), join(folder, name));
@@ -77,7 +75,7 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   };
 }
 
-/** Under `npm test`, the lessons run the compiled program: tsx would add a second to each of their two hundred commands. */
+/** When the tests are bundled, the lessons run the compiled program: tsx would add a second to each of their two hundred commands. */
 function withCompiledProgram(command: string): string {
   if (!IS_COMPILED) return command;
   return command.replace(/^npm start( --)?/, "exec node dist/cmd/main.js up").replaceAll("--import=tsx cmd/main.ts", "dist/cmd/main.js");

@@ -8,6 +8,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import test, { type ExecutionContext } from "ava";
 import { ROOT } from "../support/launch.ts";
+import { needTool } from "../torture/tools.ts";
 import { makeClone, type Clone } from "./clone.ts";
 import { plain } from "./compare.ts";
 import { parseLesson, replaceOutputs, type Step } from "./lesson.ts";
@@ -92,6 +93,7 @@ function compare(t: ExecutionContext, path: string, { kind, terminal, lines, exp
 }
 
 export async function cloneFor(t: ExecutionContext, { compiles }: { readonly compiles: boolean }): Promise<Clone> {
+  needTool("curl");
   const clone = await makeClone({ compiles });
   t.teardown(() => clone.remove());
   return clone;

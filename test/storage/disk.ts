@@ -9,7 +9,7 @@ import type { ErrorCode } from "../../lib/core/errors.ts";
 import type { Storage } from "../../lib/core/ports.ts";
 import type { FullDiskReport } from "../contract/full-disk.ts";
 import type { StorageEngine } from "../contract/storage-engine.ts";
-import { withSmallDisk } from "../support/conditions.ts";
+import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
 import { scriptOf } from "../support/launch.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { OPEN, type ChildLine, type DiskEngine } from "./child.ts";
@@ -41,7 +41,7 @@ export function folderEngine(name: string, engine: DiskEngine): StorageEngine {
         },
       };
     },
-    mountsDisk: true,
+    testFullDisk: testWithSmallDisk,
     fillDisk: (t) => fillSmallDisk(t, engine),
   };
 }

@@ -1,0 +1,45 @@
+/** What a test file needs, and so its tier. Both follow from the modules of test/ that it imports, so there is no list to keep. */
+import { readFileSync } from "node:fs";
+
+/** The few tests with real processes that `npm test` runs. */
+const SMOKE = /^test\/smoke\//;
+
+/** These belong to the full tier although they start no process. */
+const SLOW = /^test\/(e2e\/|released\/|api\/redis\/large-collections)/;
+
+/** Started last, one of these would run alone at the end. */
+const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
+
+export class TestFiles {
+  #modules;
+
+  /** `modules`: the inputs of esbuild's metafile. */
+  constructor(modules) {
+    this.#modules = modules;
+  }
+
+  isQuick(file) {
+    const startsProcesses = (module) => this.#modules[module].imports.some(({ path }) => path === "node:child_process");
+    return SMOKE.test(file) || !(SLOW.test(file) || this.#reachedFrom(file).some(startsProcesses));
+  }
+
+  usesSeed(file) {
+    return this.#reachedFrom(file).includes("test/support/property.ts");
+  }
+
+  /** The programs that the file asks for with `needTool`. */
+  toolsOf(file) {
+    const texts = this.#reachedFrom(file).map((path) => readFileSync(path, "utf8"));
+    return texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
+  }
+
+  longestFirst(files) {
+    return files.toSorted((a, b) => LONGEST.test(b) - LONGEST.test(a) || b.localeCompare(a));
+  }
+
+  #reachedFrom(file) {
+    const reached = new Set([file]);
+    for (const module of reached) for (const { path } of this.#modules[module].imports) if (path.startsWith("test/")) reached.add(path);
+    return [...reached];
+  }
+}
