@@ -4,7 +4,7 @@
  * Protocol bytes are frame bytes without the entries. HTTP headers are shown separately.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { PINGS, sumOf } from "../support/reading-proxy.ts";
+import { PINGS, sumOf } from "../support/wire-tap.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { Wire, type Counted } from "../support/wire.ts";
 

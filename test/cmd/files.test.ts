@@ -2,7 +2,6 @@
 import { execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 import test, { type ExecutionContext } from "ava";
@@ -14,7 +13,7 @@ import { MEMBER_CHANGES_MAX } from "../../lib/core/interface/collections.ts";
 import { send } from "../support/http.ts";
 import { entryAt } from "../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
-import { serveDuring } from "../support/ports.ts";
+import { openProxy } from "../support/proxy.ts";
 import { damage } from "../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -242,37 +241,14 @@ test.serial("import and export continue on the next node when one stops", async 
   t.deepEqual(exported.bytes.toString().split("\n").slice(1, -2), lines(count).trimEnd().split("\n"));
 });
 
-/** A proxy that closes a connection after `bytesMax` bytes of responses, at most `times` times. */
-async function breakingProxy(
-  t: ExecutionContext,
-  port: number,
-  bytesMax: number,
-  times = Infinity,
-): Promise<{ readonly url: string; readonly broken: () => number }> {
-  let broken = 0;
-  const server = createServer((caller) => {
-    const node = connect({ port, host: "127.0.0.1" });
-    let bytes = 0;
-    caller.pipe(node);
-    node.on("data", (chunk: Buffer) => {
-      bytes += chunk.length;
-      if (bytes < bytesMax || broken >= times) return void caller.write(chunk);
-      if (!caller.destroyed) broken++;
-      caller.destroy();
-    });
-    for (const socket of [caller, node]) socket.on("error", () => undefined).on("close", () => void (caller.destroy(), node.destroy()));
-  });
-  return { url: `http://127.0.0.1:${await serveDuring(t, server)}`, broken: () => broken };
-}
-
 test("an export resumes after a broken connection, even after a key that a URL cannot hold", async (t) => {
   const { node } = await start(t);
   const keys = Array.from({ length: 3_000 }, (_, i) => `${i % 2 === 0 ? "k" : "k\n"}${String(i).padStart(5, "0")}`);
   await node.kv.write(keys.map((key) => ({ key, value: Buffer.from(`"${"x".repeat(1_000)}"`) })));
-  const line = await breakingProxy(t, node.port, 1_000_000);
+  const line = await openProxy(t, node.port, { fault: { kind: "close midway", bytes: 1_000_000 } });
   const { exitCode, bytes, stderr, failure } = await runAt(line.url)(["export"]);
   t.is(exitCode, 0, failure);
-  t.true(line.broken() >= 2, "it broke");
+  t.true(line.counts.broken >= 2, "it broke");
   t.is(stderr, "", "the retry is silent");
   const got = bytes
     .toString()
@@ -286,9 +262,9 @@ test("ls --values resumes after a broken connection", async (t) => {
   const { node } = await start(t);
   const keys = Array.from({ length: 3_000 }, (_, i) => `k${String(i).padStart(5, "0")}`);
   await node.kv.write(keys.map((key) => ({ key, value: Buffer.from(`"${"x".repeat(1_000)}"`) })));
-  const line = await breakingProxy(t, node.port, 1_000_000, 1);
+  const line = await openProxy(t, node.port, { fault: { kind: "close midway", bytes: 1_000_000, times: 1 } });
   const { exitCode, bytes, failure } = await runAt(line.url)(["ls", "--values", "--json"]);
-  t.deepEqual([exitCode, line.broken()], [0, 1], failure);
+  t.deepEqual([exitCode, line.counts.broken], [0, 1], failure);
   t.deepEqual(
     bytes
       .toString()

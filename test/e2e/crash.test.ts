@@ -39,16 +39,16 @@ test.serial("every acknowledged write survives kill -9 during writes", async (t)
 });
 
 test.serial("a peer that accepts connections but never responds is marked down after the timeout", async (t) => {
-  const { nodes, gates } = await startGatedCluster(t, { count: 2, memory: true, timeout: 2 });
+  const { nodes, proxies } = await startGatedCluster(t, { count: 2, memory: true, timeout: 2 });
   const [node, silent] = nodes as [NodeProcess, NodeProcess];
-  gates[1]!.hang();
+  proxies[1]!.begin({ kind: "hang" });
   await node.client.put("written", 1);
   const findDead = async () => (await node.client.status()).peers.find(({ status }) => status === "dead");
   const peer = await waitFor("the silent peer to be down", findDead, { nodes });
   t.is(peer.name, "node2");
-  await waitFor("the log line", () => node.lines.some((line) => line.includes(`Peer ${gates[1]!.url} is down: `)), { nodes: [node] });
+  await waitFor("the log line", () => node.lines.some((line) => line.includes(`Peer ${proxies[1]!.url} is down: `)), { nodes: [node] });
 
-  gates[1]!.pass();
+  proxies[1]!.end();
   await allUp(nodes);
   await sameData(nodes, 1);
   t.is(await silent.client.get("written"), 1);
@@ -56,32 +56,32 @@ test.serial("a peer that accepts connections but never responds is marked down a
 
 test.serial("a peer that never responds delays neither a write nor the shutdown", async (t) => {
   // Whatever waited for this timeout would outlast the test.
-  const { nodes, gates } = await startGatedCluster(t, { count: 2, memory: true, timeout: 3_600 });
+  const { nodes, proxies } = await startGatedCluster(t, { count: 2, memory: true, timeout: 3_600 });
   const node = nodes[0]!;
-  gates[1]!.hang();
+  proxies[1]!.begin({ kind: "hang" });
   for (let i = 0; i < 20; i++) await node.client.put("written", i);
   t.is(await node.client.get("written"), 19);
   t.deepEqual(await node.end("SIGTERM"), { code: 0, signal: null });
 });
 
 test.serial("a peer dies during a full repair: neither side loses data, and the repair completes later", async (t) => {
-  const { nodes, gates } = await createGatedCluster(t, { count: 2 });
+  const { nodes, proxies } = await createGatedCluster(t, { count: 2 });
   const [full, empty] = nodes as [NodeProcess, NodeProcess];
   await full.start();
   const entries = pairs("k", 3_000, (i) => `${i} ${"x".repeat(1_000)}`);
   for (let i = 0; i < entries.length; i += 1_000) await putAll(full, entries.slice(i, i + 1_000));
 
   // Let the first page and part of the second through, then hang.
-  gates[0]!.hangAfter(1_600_000);
+  proxies[0]!.begin({ kind: "hang after", bytes: 1_600_000 });
   await empty.start();
-  await waitFor("the middle of the push", () => gates[0]!.isHanging, { nodes });
+  await waitFor("the middle of the push", () => proxies[0]!.isHanging, { nodes });
   await full.end("SIGKILL");
   const held = await waitFor("the first pages", async () => (await empty.status())?.keys || undefined, { nodes });
   t.true(held < 3_000, `${held} keys have arrived`);
 
   // Kill the receiving node too, while it has only part of the data.
   await empty.end("SIGKILL");
-  gates[0]!.pass();
+  proxies[0]!.end();
   await Promise.all([full.start(), empty.start()]);
   const content = await sameData(nodes, 3_000);
   t.deepEqual(

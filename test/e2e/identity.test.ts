@@ -1,6 +1,5 @@
 /** Cluster identity with real nodes, sockets and folders: the mistakes that operators make, and what the nodes report about them. */
 import { cp, rm } from "node:fs/promises";
-import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { doctor } from "../../cmd/commands/doctor.ts";
@@ -10,7 +9,7 @@ import type { ServeOptions } from "../../lib/server/serve.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { send } from "../support/http.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
-import { openGate } from "../support/gate.ts";
+import { openProxy } from "../support/proxy.ts";
 import { freePorts } from "../support/ports.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
@@ -108,31 +107,14 @@ test.serial("naming a cluster node by node: listed peers stay connected, and joi
   await site.together("k", "l", "m");
 });
 
-/** A TCP load balancer. Each new connection goes to the current value of `port`. */
-async function openBalancer(t: ExecutionContext, port: number) {
-  const sockets: Socket[] = [];
-  const server = createServer((caller) => {
-    const node = connect({ port: balancer.port, host: "127.0.0.1" });
-    for (const socket of [caller, node]) sockets.push(socket.on("error", () => undefined));
-    caller.pipe(node).pipe(caller);
-  });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  t.teardown(() => {
-    server.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  const balancer = { port, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
-  return balancer;
-}
-
 test.serial("--join through a balancer that leads to the node itself: it reports that, and keeps trying", async (t) => {
   const site = await createSite(t, "a", "b");
   await write(await site.start("a"), "k");
-  const balancer = await openBalancer(t, site.portOf("b"));
-  const b = await site.start("b", { join: [balancer.url] });
+  const balancer = await openProxy(t, site.portOf("b"));
+  const b = await site.start("b", { join: [`http://127.0.0.1:${balancer.port}`] });
   await site.reports(b, /has not reached any peer.*led to this node itself/);
   await expectReported(t, b, ALONE);
-  balancer.port = site.portOf("a");
+  balancer.targetPort = site.portOf("a");
   await site.together("k");
 });
 
@@ -156,14 +138,12 @@ test.serial("an empty node at a dead member's address takes its cluster from its
   await site.wipe("dead");
   const y = await site.start("y");
   await write(y, "of-y");
-  const slow = await openGate(t, y.port);
-  slow.hang();
+  const slow = await openProxy(t, y.port, { fault: { kind: "hang" } });
   const node = await site.start("dead", { join: [slow.url], timeoutMs: 2_000 });
   await site.wait("x is rejected", () => x.kv.status().peers[0]?.why?.includes("--join target"));
   await site.reports(node, ALONE);
   t.deepEqual([keysOf(node), await clusterIdOf(node)], [[], undefined]);
-  slow.refuse();
-  slow.pass();
+  slow.end();
   await site.wait("it has joined y", () => keysOf(node).length > 0);
   await site.reports(x, REFUSES);
   t.deepEqual([node, x, y].map(keysOf), [["of-y"], ["of-x"], ["of-y"]]);

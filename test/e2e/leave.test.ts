@@ -7,7 +7,7 @@ import { BEFORE_COLLECTIONS, releasedProgram } from "../released/releases.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { allUp, contentOf, pairs, putAll, sameData, sameHash, startGatedCluster } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
-import { openSlowLink } from "../support/slow-link.ts";
+import { openProxy } from "../support/proxy.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -22,7 +22,8 @@ const seesUp = async (node: NodeProcess) => (await node.status())?.peers.filter(
 /** Both hold 9,000 keys. `change` is applied to `a` while `b` is stopped; `a` leaves as soon as `b` is back behind a slow link. */
 async function leaveBehindSlowLink(t: ExecutionContext, bytesPerSecond: number, change: (a: NodeProcess) => Promise<void>) {
   const [folder, [portA = 0, portB = 0]] = await Promise.all([temporaryFolder(t), freePorts(2)]);
-  const address = `http://127.0.0.1:${await openSlowLink(t, portA, bytesPerSecond)}`;
+  const link = await openProxy(t, portA, { fault: { kind: "bandwidth", bytesPerSecond } });
+  const address = `http://127.0.0.1:${link.port}`;
   const b = new NodeProcess(t, portB, { name: "b", folder: join(folder, "b"), peers: [address], timeout: TIMEOUT });
   const a = new NodeProcess(t, portA, { name: "a", folder: join(folder, "a"), peers: [b.url], address, timeout: TIMEOUT });
   await Promise.all([a.start(), b.start()]);

@@ -32,8 +32,8 @@ function untilReady(...nodes: NodeProcess[]): Promise<true> {
 
 for (const [mode, extra] of Object.entries(MODES))
   test.serial(`${mode}: an emptied node is not ready and its source must stay until it holds its share`, async (t) => {
-    const { nodes, gates } = await createGatedCluster(t, { count: 2, timeout: 60 });
-    const [source, emptied, gate] = [nodes[0]!, nodes[1]!, gates[0]!];
+    const { nodes, proxies } = await createGatedCluster(t, { count: 2, timeout: 60 });
+    const [source, emptied, proxy] = [nodes[0]!, nodes[1]!, proxies[0]!];
     await Promise.all(nodes.map((node) => node.start({ extra })));
     await untilReady(...nodes);
     const value = () => randomBytes(15_000).toString("base64");
@@ -44,15 +44,15 @@ for (const [mode, extra] of Object.entries(MODES))
 
     // The second start finds a part of the data in the folder.
     for (const bytes of [2_500_000, 100_000]) {
-      gate.hangAfter(bytes);
+      proxy.begin({ kind: "hang after", bytes });
       await emptied.start({ extra });
-      await waitFor("the fill to hang", async () => gate.isHanging && (await readinessOf(emptied)).includes("still copying"), { nodes });
+      await waitFor("the fill to hang", async () => proxy.isHanging && (await readinessOf(emptied)).includes("still copying"), { nodes });
       t.true((await emptied.client.status()).keysHere! < 300);
       t.is(await readinessOf(source), "ready");
       t.like(await ask(source), { exitCode: 1 });
       await emptied.end("SIGKILL");
     }
-    gate.pass();
+    proxy.end();
     await emptied.start({ extra });
     await untilReady(emptied);
     await waitFor("the last page to be durable", async () => (await emptied.client.status()).keysHere === 300, { nodes });
@@ -79,7 +79,7 @@ for (const [mode, flags] of Object.entries(MODES))
   });
 
 test.serial("may-stop says no while changes are on one node only, although a peer has as many keys", async (t) => {
-  const { nodes, gates } = await createGatedCluster(t, { count: 2, timeout: 600, Node: InProcessNode });
+  const { nodes, proxies } = await createGatedCluster(t, { count: 2, timeout: 600, Node: InProcessNode });
   const node = nodes[0]!;
   await node.start();
   t.like(await ask(node), { exitCode: 1, stdout: "no: no other node that is up has a copy of its data\n" });
@@ -88,14 +88,14 @@ test.serial("may-stop says no while changes are on one node only, although a pee
   await putAll(node, pairs("key", 3));
   t.regex((await ask(node, WAIT)).stdout, /^yes\n$/m);
 
-  for (const gate of gates) gate.hang();
+  for (const proxy of proxies) proxy.begin({ kind: "hang" });
   await node.client.store.delete("key0");
   await putAll(node, pairs("other", 1));
   const { exitCode, stdout } = await ask(node, "--wait=0");
   t.is(exitCode, 1);
   t.regex(stdout, /^no: (node2 has not confirmed yet that it holds all of this node's data|no other node that is up has .*)\n$/);
   t.like(await send(node.url, "GET", "/v1/may-stop"), { status: 409, json: { title: "The node must not be stopped now" } });
-  for (const gate of gates) gate.pass();
+  for (const proxy of proxies) proxy.end();
   t.is((await ask(node, "--wait")).exitCode, 0);
   t.deepEqual([await nodes[1]!.client.get("key0"), await nodes[1]!.client.get("other0")], [undefined, 0]);
 

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { clusterKeyFile } from "../support/secrets.ts";
-import { openGate, type Gate } from "../support/gate.ts";
+import { openProxy, type TcpProxy } from "../support/proxy.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { freePorts } from "../support/ports.ts";
 import { pairs, putAll, sameData } from "../support/process-clusters.ts";
@@ -10,12 +10,12 @@ import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 
-/** The office cannot reach home: nothing listens at home's address. Home reaches the office, through `gate` if one is given. */
-async function officeAndHome(t: ExecutionContext, Node: typeof NodeProcess, gate?: (port: number) => Promise<string>) {
+/** The office cannot reach home: nothing listens at home's address. Home reaches the office, through `proxy` if one is given. */
+async function officeAndHome(t: ExecutionContext, Node: typeof NodeProcess, proxy?: (port: number) => Promise<string>) {
   const folder = await temporaryFolder(t);
   const [officePort, homePort, unusedPort] = (await freePorts(3)) as [number, number, number];
   const address = `http://localhost:${unusedPort}`;
-  const officeUrl = (await gate?.(officePort)) ?? `http://localhost:${officePort}`;
+  const officeUrl = (await proxy?.(officePort)) ?? `http://localhost:${officePort}`;
   const office = new Node(t, officePort, { name: "office", folder: join(folder, "office"), peers: [address], address: officeUrl });
   const home = new Node(t, homePort, { name: "home", folder: join(folder, "home"), peers: [officeUrl], address });
   return { office, home };
@@ -51,12 +51,13 @@ for (const isSigned of [false, true]) {
 }
 
 test("a laptop that slept and lost its connections catches up", async (t) => {
-  let gate: Gate | undefined;
-  const { office, home } = await officeAndHome(t, NodeProcess, async (port) => (gate = await openGate(t, port)).url);
+  let proxy: TcpProxy | undefined;
+  const { office, home } = await officeAndHome(t, NodeProcess, async (port) => (proxy = await openProxy(t, port)).url);
   await Promise.all([office.start(), home.start()]);
   await waitForReversePoll(office, home);
   process.kill(home.pid, "SIGSTOP");
-  gate!.forget();
+  // Like a router that has lost its NAT table: only new connections work.
+  for (const connection of proxy!.connections) connection.fault = { kind: "silent" };
   await putAll(office, pairs("missed", 50));
   await waitFor("the office to see home as down", async () => (await office.status())?.peers[0]?.status === "dead", { nodes: [office] });
   process.kill(home.pid, "SIGCONT");

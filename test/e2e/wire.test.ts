@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
-import { PINGS } from "../support/reading-proxy.ts";
+import { PINGS } from "../support/wire-tap.ts";
 import { healTogether } from "../support/wire-many.ts";
 import { Wire, type Counted } from "../support/wire.ts";
 import { InProcessNode } from "../support/in-process-node.ts";

@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
-import { openGate } from "../support/gate.ts";
+import { openProxy } from "../support/proxy.ts";
 import { send } from "../support/http.ts";
 import { freePorts } from "../support/ports.ts";
 import { allDown, allUp, sameHash } from "../support/process-clusters.ts";
@@ -15,18 +15,18 @@ import { releasedProgram, releases } from "./releases.ts";
 
 const extra = [`--merge=${MERGE}`];
 
-/** A released node and a current node, connected through gates. */
+/** A released node and a current node, connected through proxies. */
 async function pair(t: ExecutionContext, release: string) {
   const program = await releasedProgram(t, release);
   const ports = await freePorts(2);
-  const gates = await Promise.all(ports.map((port) => openGate(t, port)));
+  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
   const home = await temporaryFolder(t);
   const [old, today] = ports.map((port, i) => {
     const name = i === 0 ? "old" : "today";
-    const options = { name, folder: join(home, name), address: gates[i]!.url, peers: [gates[1 - i]!.url] };
+    const options = { name, folder: join(home, name), address: proxies[i]!.url, peers: [proxies[1 - i]!.url] };
     return new NodeProcess(t, port, i === 0 ? { ...options, program } : options);
   }) as [NodeProcess, NodeProcess];
-  return { old, today, nodes: [old, today], gates };
+  return { old, today, nodes: [old, today], proxies };
 }
 
 async function expiringKeys(url: string): Promise<string> {
@@ -45,18 +45,18 @@ async function agree(t: ExecutionContext, nodes: readonly NodeProcess[]): Promis
 
 for (const release of releases) {
   test(`${release} and today: both write, delete and merge during a partition, and converge afterwards`, async (t) => {
-    const { old, today, nodes, gates } = await pair(t, release);
+    const { old, today, nodes, proxies } = await pair(t, release);
     await Promise.all(nodes.map((node) => node.start({ extra })));
     await allUp(nodes);
     await writeData(old.url, "a");
     await writeData(today.url, "b");
     await agree(t, nodes);
 
-    for (const gate of gates) gate.refuse();
+    for (const proxy of proxies) proxy.begin({ kind: "refuse" });
     await allDown(nodes);
     await writeData(old.url, "c", "b");
     await writeData(today.url, "d", "a");
-    for (const gate of gates) gate.pass();
+    for (const proxy of proxies) proxy.end();
     await agree(t, nodes);
 
     // The released node cannot sum counters inside an object, but must preserve them when it writes other fields.

@@ -3,18 +3,18 @@ import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { ExecutionContext } from "ava";
 import type { NodeStatus } from "../../lib/client/sdk/client.ts";
-import { openGate, type Gate } from "./gate.ts";
+import { openProxy, type TcpProxy } from "./proxy.ts";
 import { PATIENCE_MS } from "./patience.ts";
 import { freePorts } from "./ports.ts";
 import { NodeProcess } from "./processes.ts";
 import { temporaryFolder } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
 
-/** Nodes that reach each other through gates: each node is known to the others under the address of its gate. */
+/** Nodes that reach each other through proxies: each node is known to the others under the address of its proxy. */
 export interface GatedCluster {
   readonly nodes: readonly NodeProcess[];
-  readonly gates: readonly Gate[];
-  /** `cut` closes all gates, and `heal` opens them. */
+  readonly proxies: readonly TcpProxy[];
+  /** `cut` makes all proxies refuse connections, until `heal`. */
   cut(): void;
   heal(): void;
 }
@@ -34,26 +34,26 @@ export async function createGatedCluster(
   { count, memory = false, pingfreq, timeout, Node = NodeProcess }: ClusterOptions,
 ): Promise<GatedCluster> {
   const ports = await freePorts(count);
-  const gates = await Promise.all(ports.map((port) => openGate(t, port)));
+  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
   const home = memory ? undefined : await temporaryFolder(t);
   const nodes = ports.map((port, i) => {
     const name = `node${i + 1}`;
-    const peers = gates.filter((_, other) => other !== i).map((gate) => gate.url);
+    const peers = proxies.filter((_, other) => other !== i).map((proxy) => proxy.url);
     const folder = home === undefined ? undefined : join(home, name);
     return new Node(t, port, {
       name,
       folder,
       peers,
-      address: gates[i]?.url ?? "",
+      address: proxies[i]?.url ?? "",
       ...(pingfreq && { pingfreq }),
       ...(timeout && { timeout }),
     });
   });
   return {
     nodes,
-    gates,
-    cut: () => gates.forEach((gate) => gate.refuse()),
-    heal: () => gates.forEach((gate) => gate.pass()),
+    proxies,
+    cut: () => proxies.forEach((proxy) => proxy.begin({ kind: "refuse" })),
+    heal: () => proxies.forEach((proxy) => proxy.end()),
   };
 }
 

@@ -3,9 +3,10 @@ import { join } from "node:path";
 import { freePorts } from "./ports.ts";
 import { allUp, putAll, sameHash } from "./process-clusters.ts";
 import { NodeProcess } from "./processes.ts";
-import { openReadingProxy, sumOf, type ReadingProxy } from "./reading-proxy.ts";
+import { openProxy } from "./proxy.ts";
 import { temporaryFolder, type Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
+import { recordInto, sumOf, type WireMessage } from "./wire-tap.ts";
 
 export interface ManyOptions {
   readonly nodes: number;
@@ -27,9 +28,8 @@ export interface Streamed {
 
 export async function healTogether(t: Teardown, { nodes: count, away, keys, changed, Node = NodeProcess }: ManyOptions): Promise<Streamed> {
   const ports = await freePorts(count);
-  const proxies: ReadingProxy[] = [];
-  for (const port of ports) proxies.push(await openReadingProxy(port));
-  for (const proxy of proxies) t.teardown(() => proxy.close());
+  const messages: WireMessage[] = [];
+  const proxies = await Promise.all(ports.map((port) => openProxy(t, port, { tap: recordInto(messages) })));
   const home = await temporaryFolder(t);
   const nodes = ports.map((port, i) => {
     const peers = proxies.filter((_, other) => other !== i).map(({ url }) => url);
@@ -58,11 +58,11 @@ export async function healTogether(t: Teardown, { nodes: count, away, keys, chan
     return repairingWith === undefined && peers.every(({ status, inSync }) => status === "dead" || inSync === true);
   };
   await waitFor("the remaining nodes to be idle", async () => (await Promise.all(kept.map(isQuiet))).every(Boolean), { nodes: kept });
-  for (const proxy of proxies) proxy.reset();
+  for (const proxy of proxies) proxy.resetCounts();
+  messages.length = 0;
   await Promise.all(gone.map((node) => node.launch()));
   await sameHash(nodes);
-  const crossings = proxies.flatMap((proxy) => proxy.messages);
-  const { entries } = sumOf(crossings, ["repair-answer", "push"]);
+  const { entries } = sumOf(messages, ["repair-answer", "push"]);
   return { entries, needed: away * changed, allBytes: proxies.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 

@@ -10,9 +10,10 @@ import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { freePorts } from "./ports.ts";
 import { allUp, putAll, sameHash } from "./process-clusters.ts";
 import { NodeProcess } from "./processes.ts";
-import { openReadingProxy, PINGS, REPAIR, sumOf, type ReadingProxy, type WireMessage, type Sums } from "./reading-proxy.ts";
+import { openProxy, type TcpProxy } from "./proxy.ts";
 import { temporaryFolder, type Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
+import { PINGS, recordInto, REPAIR, sumOf, type Sums, type WireMessage } from "./wire-tap.ts";
 
 export interface Counted {
   /** All bytes in both directions, from reconnection until the hashes match. */
@@ -48,36 +49,46 @@ async function alone(node: NodeProcess): Promise<void> {
   });
 }
 
+/** The proxy in front of one node, and the messages that it has forwarded. */
+interface Link {
+  readonly proxy: TcpProxy;
+  readonly messages: WireMessage[];
+}
+
+async function openLink(t: Teardown, port: number): Promise<Link> {
+  const messages: WireMessage[] = [];
+  return { proxy: await openProxy(t, port, { tap: recordInto(messages) }), messages };
+}
+
 export class Wire {
   readonly stays: NodeProcess;
   readonly returns: NodeProcess;
-  readonly toStays: ReadingProxy;
-  readonly toReturns: ReadingProxy;
+  readonly toStays: Link;
+  readonly toReturns: Link;
   readonly #home: string;
   #writes = 0;
 
-  private constructor(nodes: readonly [NodeProcess, NodeProcess], proxies: readonly [ReadingProxy, ReadingProxy], home: string) {
+  private constructor(nodes: readonly [NodeProcess, NodeProcess], links: readonly [Link, Link], home: string) {
     [this.stays, this.returns] = nodes;
-    [this.toStays, this.toReturns] = proxies;
+    [this.toStays, this.toReturns] = links;
     this.#home = home;
   }
 
   /** Starts two nodes with the same `keys` keys. */
   static async create(t: Teardown, keys: number, { again = 0, Node = NodeProcess }: WireOptions = {}): Promise<Wire> {
     const ports = (await freePorts(2)) as [number, number];
-    const proxies = [await openReadingProxy(ports[0]), await openReadingProxy(ports[1])] as const;
-    for (const proxy of proxies) t.teardown(() => proxy.close());
+    const links = [await openLink(t, ports[0]), await openLink(t, ports[1])] as const;
     const home = await temporaryFolder(t);
     const node = (i: 0 | 1, name: string): NodeProcess =>
       new Node(t, ports[i], {
         name,
         folder: join(home, name),
-        peers: [proxies[1 - i]!.url],
-        address: proxies[i].url,
+        peers: [links[1 - i]!.proxy.url],
+        address: links[i].proxy.url,
         pingfreq: 10,
         timeout: 15,
       });
-    const wire = new Wire([node(0, "stays"), node(1, "returns")], proxies, home);
+    const wire = new Wire([node(0, "stays"), node(1, "returns")], links, home);
     await wire.stays.start();
     await wire.write(0, keys);
     for (let n = 0; n < again; n += PAIRS_PER_REQUEST) {
@@ -113,14 +124,14 @@ export class Wire {
   /** Like `outage`, but with a network partition instead of a restart. */
   async split(meanwhile: () => Promise<void>): Promise<Counted> {
     const links = [this.toStays, this.toReturns];
-    await Promise.all(links.map((link) => link.cut()));
+    await Promise.all(links.map(({ proxy }) => proxy.close()));
     await alone(this.returns);
     const since = (await this.returns.client.status()).lastRepair?.endedMs ?? 0;
     await meanwhile();
     await alone(this.stays);
     this.reset();
     const startedMs = performance.now();
-    await Promise.all(links.map((link) => link.heal()));
+    await Promise.all(links.map(({ proxy }) => proxy.listen()));
     await this.waitForSameHash(600_000);
     return this.counted(performance.now() - startedMs, since);
   }
@@ -140,8 +151,10 @@ export class Wire {
   }
 
   reset(): void {
-    this.toStays.reset();
-    this.toReturns.reset();
+    for (const { proxy, messages } of [this.toStays, this.toReturns]) {
+      proxy.resetCounts();
+      messages.length = 0;
+    }
   }
 
   async waitForSameHash(withinMs = 60_000): Promise<void> {
@@ -162,7 +175,7 @@ export class Wire {
   /** `since`: the end time of the previous repair. */
   async counted(took: number, since = 0): Promise<Counted> {
     const crossings: readonly WireMessage[] = [...this.toStays.messages, ...this.toReturns.messages];
-    const allBytes = this.toStays.bytes + this.toReturns.bytes;
+    const allBytes = this.toStays.proxy.bytes + this.toReturns.proxy.bytes;
     const [pings, repair, repairBack] = [
       sumOf(crossings, PINGS),
       sumOf(this.toStays.messages, REPAIR),

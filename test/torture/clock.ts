@@ -83,7 +83,7 @@ async function play(
   });
   await scenario.inject(clocks);
   // A short partition, so that only pings can detect the differences.
-  for (const proxy of cluster.proxies) proxy.begin({ kind: "reset" });
+  for (const proxy of cluster.proxies) proxy.begin({ kind: "refuse" });
   await sleep(500);
   await clients.stop();
   for (const proxy of cluster.proxies) proxy.end();
@@ -102,8 +102,8 @@ async function play(
 /** The clients have stopped, so all remaining traffic is pings. */
 async function seePings({ proxies, nodes }: TortureCluster): Promise<void> {
   for (let ping = 0; ping < PINGS_SEEN; ping++) {
-    const before = proxies.map(({ bytesIn }) => bytesIn);
-    await waitFor("each node to be pinged", () => proxies.every(({ bytesIn }, i) => bytesIn > before[i]!), { nodes });
+    const before = proxies.map(({ counts }) => counts.up);
+    await waitFor("each node to be pinged", () => proxies.every(({ counts }, i) => counts.up > before[i]!), { nodes });
   }
 }
 

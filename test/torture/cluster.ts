@@ -5,14 +5,14 @@ import { isDeepStrictEqual } from "node:util";
 import { PATIENCE_MS } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
+import { openProxy, type TcpProxy } from "../support/proxy.ts";
 import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readKey, type Shown } from "./clients.ts";
-import { openFaultyProxy, type FaultyProxy } from "./faulty-proxy.ts";
 
 export interface TortureCluster {
   readonly nodes: readonly NodeProcess[];
-  readonly proxies: readonly FaultyProxy[];
+  readonly proxies: readonly TcpProxy[];
   /** The URLs for clients. They bypass the proxies, so that faults only affect replication. */
   readonly urls: readonly string[];
 }
@@ -22,7 +22,7 @@ const READ_TRIES = 10;
 export async function startTortureCluster(t: Teardown, wrap: (node: number) => readonly string[] = () => []): Promise<TortureCluster> {
   const ports = await freePorts(3);
   const home = await temporaryFolder(t);
-  const proxies = await Promise.all(ports.map((port) => openFaultyProxy(t, port)));
+  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
   const nodes = ports.map((port, i) => {
     const peers = proxies.filter((_, other) => other !== i).map(({ url }) => url);
     return new NodeProcess(t, port, { name: `node${i}`, folder: join(home, `node${i}`), peers, address: proxies[i]!.url });

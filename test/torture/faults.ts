@@ -1,8 +1,8 @@
 /** Derives one cluster fault from a seed. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../lib/sim/prng.ts";
+import type { NetworkFault } from "../support/proxy.ts";
 import type { TortureCluster } from "./cluster.ts";
-import type { NetworkFault } from "./faulty-proxy.ts";
 
 export type FaultKind = "kill" | "pause" | "network";
 
@@ -89,6 +89,6 @@ function networkFault(prng: Prng): NetworkFault {
     case 5:
       return { kind: "reset midway", bytes: prng.between(50, 20_000) };
     default:
-      return { kind: "reset" };
+      return { kind: "refuse" };
   }
 }

@@ -6,7 +6,7 @@ import type { Page, Route } from "playwright-core";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { connectLines, connectResp } from "../api/redis/resp-client.ts";
 import { openPage } from "../support/browser.ts";
-import { openGate } from "../support/gate.ts";
+import { openProxy } from "../support/proxy.ts";
 import { startTestNode, until } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { button, keyRow } from "./open-stage.ts";
@@ -160,15 +160,15 @@ test.serial("each type can be created, and an edit never changes a type", async 
 
 test.serial("replacing values of two types keeps the type that is shown", async (t) => {
   const ports = await freePorts(2);
-  const gates = await Promise.all(ports.map((port) => openGate(t, port)));
-  for (const gate of gates) gate.refuse();
-  const peers = gates.map(({ url }) => url);
+  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
+  for (const proxy of proxies) proxy.begin({ kind: "refuse" });
+  const peers = proxies.map(({ url }) => url);
   const optionsOf = (at: number) => ({ port: ports[at]!, address: peers[at]!, peers, timeoutMs: 60_000 });
   const { page, faults, redis, holds, node } = await openKeys(t, ["ZADD z 1 a"], "#keys/z", optionsOf(0));
   const other = await startTestNode(t, optionsOf(1));
   const otherRedis = await connectLines(t, other.port);
   t.is(await otherRedis("RPUSH z b"), ":1");
-  for (const gate of gates) gate.pass();
+  for (const proxy of proxies) proxy.end();
   await until("both values are shown", () => page.locator(".siblings").isVisible(), [node, other]);
   await button(page, "Replace all with a new value").click();
   await page.getByRole("textbox", { name: "Value" }).fill('{"a":"quoted"}');

@@ -105,7 +105,7 @@ test("on a node that is cut off, doctor reports a partition instead of a recover
   // The members talk to each other directly, so a pause stands for the cut of their links.
   const etcd = (await first.view())!.pid!;
   process.kill(etcd, "SIGSTOP");
-  for (const gate of cluster.gates) gate.refusePeers();
+  for (const proxy of cluster.proxies) proxy.begin({ kind: "refuse requests", matching: /^\w+ \/(?:peer|ping)\b/ });
   await waitFor("the node to miss its peers", async () => (await first.attention()).includes("--agree-recover"), { nodes });
   await waitFor("the majority to serve", async () => (await others[0].send("PUT", "/v1/kv/lock:second", 1)).status < 300, { nodes });
   await allDown([first]);

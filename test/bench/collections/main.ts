@@ -5,6 +5,7 @@ import { WAL_LIMITS } from "../../../lib/storage/wal/wal-segment.ts";
 import { versionOf } from "../cluster/systems.ts";
 import { untilQuiet } from "../cluster/usage.ts";
 import { positive, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, sizesIn, type Program } from "../harness.ts";
+import { withTeardown } from "../../support/teardown.ts";
 import { startNodes, startPrimaryAndReplica, type Pair, type Usage } from "./pairs.ts";
 
 const USAGE = `Usage: npm run bench -- collections [flags]
@@ -60,8 +61,10 @@ type Costs = Map<string, Usage>;
 
 export function run(): Promise<void> {
   return runBenchmark(USAGE, readPlan, async (plan, folder) => {
-    const redis = await measureSizes("Redis", await startPrimaryAndReplica(folder), plan, 0);
-    const concord = await measureSizes("Concord", await startNodes(plan.program, folder), plan, WAL_LIMITS.burst.forMs);
+    const redis = await withTeardown(async (t) => measureSizes("Redis", await startPrimaryAndReplica(t, folder), plan, 0));
+    const concord = await withTeardown(async (t) =>
+      measureSizes("Concord", await startNodes(t, plan.program, folder), plan, WAL_LIMITS.burst.forMs),
+    );
     report(plan, concord, redis);
   });
 }

@@ -2,7 +2,8 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Redis } from "ioredis";
-import { startCountingProxy, type CountingProxy } from "../../support/counting-proxy.ts";
+import { openProxy, type TcpProxy } from "../../support/proxy.ts";
+import type { Teardown } from "../../support/teardown.ts";
 import { freePorts } from "../../support/ports.ts";
 import { waitFor } from "../../support/wait.ts";
 import { infoField, startRedis } from "../cluster/redis-programs.ts";
@@ -19,9 +20,9 @@ export class Pair {
   readonly servers: readonly Server[];
   /** Connected to the first server. */
   readonly client: Redis;
-  readonly #proxies: readonly CountingProxy[];
+  readonly #proxies: readonly TcpProxy[];
 
-  constructor(servers: readonly Server[], proxies: readonly CountingProxy[]) {
+  constructor(servers: readonly Server[], proxies: readonly TcpProxy[]) {
     this.servers = servers;
     this.client = new Redis(Number(new URL(servers[0]!.url).port), "127.0.0.1");
     this.#proxies = proxies;
@@ -43,21 +44,20 @@ export class Pair {
     // Unlike /proc/PID/stat, schedstat counts nanoseconds.
     for (const tasks of this.servers.map(({ child }) => `/proc/${child.pid}/task`))
       for (const task of readdirSync(tasks)) cpuUs += parseInt(readFileSync(`${tasks}/${task}/schedstat`, "latin1")) / 1000;
-    for (const proxy of this.#proxies) bytes += proxy.bytes().up + proxy.bytes().down;
+    for (const proxy of this.#proxies) bytes += proxy.bytes;
     return { cpuUs, bytes };
   }
 
   async stop(): Promise<void> {
     this.client.disconnect();
     await stop(...this.servers);
-    for (const proxy of this.#proxies) await proxy.close();
   }
 }
 
 /** `program`: the arguments for Node.js that run the command line. */
-export async function startNodes(program: readonly string[], folder: string): Promise<Pair> {
+export async function startNodes(t: Teardown, program: readonly string[], folder: string): Promise<Pair> {
   const ports = await freePorts(2);
-  const proxies = await Promise.all(ports.map((port) => startCountingProxy(`http://127.0.0.1:${port}`)));
+  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
   const servers = await Promise.all(
     ports.map((port, i) => {
       const cluster = [`--address=${proxies[i]!.url}`, `--peers=${proxies[1 - i]!.url}`];
@@ -69,10 +69,10 @@ export async function startNodes(program: readonly string[], folder: string): Pr
   return new Pair(servers, proxies);
 }
 
-export async function startPrimaryAndReplica(folder: string): Promise<Pair> {
+export async function startPrimaryAndReplica(t: Teardown, folder: string): Promise<Pair> {
   const [first, second] = await freePorts(2);
   const primary = await startRedis("redis-server", first!, join(folder, "primary"), ["--repl-diskless-sync-delay", "0"]);
-  const proxy = await startCountingProxy(primary.url);
+  const proxy = await openProxy(t, first!);
   const replica = await startRedis("redis-server", second!, join(folder, "replica"), ["--replicaof", "127.0.0.1", String(proxy.port)]);
   await waitFor("the replica to connect", async () => (await infoField(replica.url, "master_link_status")) === "up");
   return new Pair([primary, replica], [proxy]);

@@ -1,4 +1,5 @@
 /** One cell of the results table: loads a system, changes both sides during a partition, reconciles them, and checks every key. */
+import { withTeardown, type Teardown } from "../../support/teardown.ts";
 import { createConcord } from "./concord.ts";
 import { createFullPush } from "./full-push.ts";
 import type { CreateSystem, Measured } from "./system.ts";
@@ -38,9 +39,13 @@ async function creatorOf(system: SystemName, keys: number): Promise<CreateSystem
   }
 }
 
-export async function runCell(task: CellTask, send: (report: CellReport) => void): Promise<void> {
+export function runCell(task: CellTask, send: (report: CellReport) => void): Promise<void> {
+  return withTeardown((t) => measure(t, task, send));
+}
+
+async function measure(t: Teardown, task: CellTask, send: (report: CellReport) => void): Promise<void> {
   const workload = createWorkload(task);
-  const system = await (await creatorOf(task.system, task.keys))();
+  const system = await (await creatorOf(task.system, task.keys))(t);
   await system.load(workload.before);
   for (const side of ["a", "b"] as const) for (const changes of workload.rounds[side]) await system.change(side, changes);
   send("ready");

@@ -9,7 +9,8 @@
  */
 import { subscribe } from "node:diagnostics_channel";
 import { startNode, type RunningNode } from "../../../lib/server/serve.ts";
-import { startCountingProxy, type CountingProxy } from "../../support/counting-proxy.ts";
+import { openProxy } from "../../support/proxy.ts";
+import type { Teardown } from "../../support/teardown.ts";
 import { freePorts } from "../../support/ports.ts";
 import { parts, pollUntil, startWatch, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
@@ -22,11 +23,11 @@ const WRITES = 1_000;
 const LIST_LIMIT = 1_000;
 const silent = { write: () => undefined };
 
-export async function createConcord(): Promise<System> {
+export async function createConcord(t: Teardown): Promise<System> {
   let requests = 0;
   subscribe("http.server.request.start", () => requests++);
   const [portA = 0, portB = 0] = await freePorts(2);
-  let links = await openLinks(portA, portB);
+  const links = [await openProxy(t, portA), await openProxy(t, portB)] as const;
   const [linkA, linkB] = [links[0].port, links[1].port];
   const start = (name: string, port: number, link: number, peer: number): Promise<RunningNode> =>
     startNode({
@@ -41,7 +42,7 @@ export async function createConcord(): Promise<System> {
     });
   const a = await start("a", portA, linkA, linkB);
   let b: RunningNode;
-  const bytes = (): number => links.reduce((sum, link) => sum + link.bytes().up + link.bytes().down, 0);
+  const bytes = (): number => links.reduce((sum, link) => sum + link.bytes, 0);
   const isEqual = (): boolean => a.kv.hash() === b.kv.hash();
   const isDone = (): boolean => isEqual() && [a, b].every((node) => node.kv.status().repairingWith === undefined);
 
@@ -62,7 +63,8 @@ export async function createConcord(): Promise<System> {
     },
     async reconcile(): Promise<Measured> {
       requests = 0;
-      links = await openLinks(portA, portB, linkA, linkB);
+      for (const link of links) link.resetCounts();
+      await Promise.all(links.map((link) => link.listen()));
       await pollUntil(() => bytes() > 0);
       const watch = startWatch();
       await pollUntil(isEqual);
@@ -73,15 +75,9 @@ export async function createConcord(): Promise<System> {
     },
     contents: async (side: Side) => contentsOf(side === "a" ? a : b),
     async close() {
-      await Promise.all(links.map((link) => link.close()));
       await Promise.all([a.stop(), b.stop()]);
     },
   };
-}
-
-/** Returns the proxies in front of node a and node b. */
-async function openLinks(portA: number, portB: number, linkA = 0, linkB = 0): Promise<readonly [CountingProxy, CountingProxy]> {
-  return [await startCountingProxy(`http://127.0.0.1:${portA}`, linkA), await startCountingProxy(`http://127.0.0.1:${portB}`, linkB)];
 }
 
 async function write(node: RunningNode, changes: readonly Change[]): Promise<void> {

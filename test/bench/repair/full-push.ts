@@ -12,7 +12,8 @@ import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
-import { startCountingProxy } from "../../support/counting-proxy.ts";
+import { openProxy } from "../../support/proxy.ts";
+import type { Teardown } from "../../support/teardown.ts";
 import { json, openTestStore, rowsOf, type TestStore } from "../../support/stores.ts";
 import { parts, startWatch, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
@@ -21,7 +22,7 @@ const WRITES = 1_000;
 const HEADERS = { "content-type": "application/octet-stream" };
 
 /** The benchmark's keys are ASCII, so they need no conversion to byte strings. */
-export async function createFullPush(): Promise<System> {
+export async function createFullPush(t: Teardown): Promise<System> {
   const sides: Readonly<Record<Side, TestStore>> = { a: await openTestStore("a"), b: await openTestStore("b") };
   let requests = 0;
   const serve = async ({ store }: TestStore) => {
@@ -40,11 +41,9 @@ export async function createFullPush(): Promise<System> {
     return server;
   };
   const servers = [await serve(sides.a), await serve(sides.b)];
-  const links = await Promise.all(
-    servers.map((server) => startCountingProxy(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)),
-  );
+  const links = await Promise.all(servers.map((server) => openProxy(t, (server.address() as AddressInfo).port)));
   const transports = links.map(({ url }) => createHttpTransport({ address: url, timeoutMs: 60_000 }));
-  const bytes = (): number => links.reduce((sum, link) => sum + link.bytes().up + link.bytes().down, 0);
+  const bytes = (): number => links.reduce((sum, link) => sum + link.bytes, 0);
   /** Repairs the store from the peer behind this link. */
   const pull = (initiator: TestStore, link: number): Promise<PullResult> => pullAll(initiator, links[link]!.url, transports[1 - link]!);
 
@@ -53,7 +52,7 @@ export async function createFullPush(): Promise<System> {
       const changes = [...before].map(([key, value]) => ({ key, value }));
       for (const some of parts(changes, WRITES)) await write(sides.a, some);
       await pull(sides.b, 0);
-      links.forEach((link) => link.reset());
+      links.forEach((link) => link.resetCounts());
     },
     async change(side, changes) {
       for (const some of parts(changes, WRITES)) await write(sides[side], some);
@@ -70,7 +69,6 @@ export async function createFullPush(): Promise<System> {
     contents: async (side) => contentsOf(sides[side]),
     async close() {
       await Promise.all(transports.map((transport) => transport.close()));
-      await Promise.all(links.map((link) => link.close()));
       for (const server of servers) server.close();
     },
   };

@@ -14,7 +14,8 @@ import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 import { sync, type Key, type Node, type SyncSource } from "@canvas-js/okra";
 import { Tree } from "@canvas-js/okra-memory";
-import { startCountingProxy } from "../../support/counting-proxy.ts";
+import { openProxy } from "../../support/proxy.ts";
+import type { Teardown } from "../../support/teardown.ts";
 import { FrameReader, readNode, readNodes, readRecords, writeNode, writeNodes, writeRecords, type OkraRecord } from "./okra-frames.ts";
 import { startWatch, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
@@ -27,15 +28,15 @@ interface OkraSide {
 const REQUEST = { root: 0, children: 1, values: 2, take: 3 } as const;
 const NO_KEY = new Uint8Array();
 
-export async function createOkra(): Promise<System> {
+export async function createOkra(t: Teardown): Promise<System> {
   const sides: Readonly<Record<Side, OkraSide>> = { a: newSide(), b: newSide() };
   let clock = 1;
   let messages = 0;
   const server = createServer((socket) => serve(socket, sides.a, () => messages++));
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
-  const link = await startCountingProxy(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
-  const bytes = (): number => link.bytes().up + link.bytes().down;
+  const link = await openProxy(t, (server.address() as AddressInfo).port);
+  const bytes = (): number => link.bytes;
 
   return {
     async load(before) {
@@ -68,7 +69,6 @@ export async function createOkra(): Promise<System> {
     contents: async (side) => sides[side].values,
     async close() {
       server.close();
-      await link.close();
     },
   };
 }

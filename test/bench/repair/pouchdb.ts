@@ -9,7 +9,8 @@ import HttpAdapter from "pouchdb-adapter-http";
 import MemoryAdapter from "pouchdb-adapter-memory";
 import PouchDB, { type Database } from "pouchdb-core";
 import replication from "pouchdb-replication";
-import { startCountingProxy } from "../../support/counting-proxy.ts";
+import { openProxy } from "../../support/proxy.ts";
+import type { Teardown } from "../../support/teardown.ts";
 import { startPouchServer } from "./pouchdb-server.ts";
 import { parts, startWatch, untilQuiet, type Measured, type System } from "./system.ts";
 import type { Change } from "./workload.ts";
@@ -18,11 +19,11 @@ const WRITES = 1_000;
 
 PouchDB.plugin(MemoryAdapter).plugin(HttpAdapter).plugin(replication);
 
-export async function createPouchdb(): Promise<System> {
+export async function createPouchdb(t: Teardown): Promise<System> {
   const sides = { a: new PouchDB("a", { adapter: "memory" }), b: new PouchDB("b", { adapter: "memory" }) };
   const server = await startPouchServer(sides.b, "b");
-  const link = await startCountingProxy(`http://127.0.0.1:${server.port}`);
-  const bytes = (): number => link.bytes().up + link.bytes().down;
+  const link = await openProxy(t, server.port);
+  const bytes = (): number => link.bytes;
   const sync = async (options: { readonly batch_size?: number }): Promise<void> => {
     const remote = new PouchDB(`http://localhost:${link.port}/b`, { adapter: "http" });
     const { push, pull } = await sides.a.sync(remote, options);
@@ -43,7 +44,7 @@ export async function createPouchdb(): Promise<System> {
       await write(sides[side], changes);
     },
     async reconcile(): Promise<Measured> {
-      link.reset();
+      link.resetCounts();
       const before = server.requests();
       const watch = startWatch();
       await sync({});
@@ -57,7 +58,6 @@ export async function createPouchdb(): Promise<System> {
     },
     async close() {
       await server.close();
-      await link.close();
       await Promise.all([sides.a.close(), sides.b.close()]);
     },
   };

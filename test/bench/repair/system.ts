@@ -1,5 +1,6 @@
 /** The interface of a benchmarked system: two sides that reconcile over a counting link, without being given the differences. */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { Teardown } from "../../support/teardown.ts";
 import type { Change, Side } from "./workload.ts";
 
 export interface Measured {
@@ -24,7 +25,7 @@ export interface System {
   close(): Promise<void>;
 }
 
-export type CreateSystem = () => Promise<System>;
+export type CreateSystem = (t: Teardown) => Promise<System>;
 
 /** The link counts as idle after this long without traffic. */
 const QUIET_MS = 100;

@@ -11,9 +11,10 @@ import { createMergeableStore, type MergeableStore } from "tinybase";
 import { createWsSynchronizer, type WsSynchronizer } from "tinybase/synchronizers/synchronizer-ws-client";
 import { createWsServer } from "tinybase/synchronizers/synchronizer-ws-server";
 import { WebSocket, WebSocketServer } from "ws";
-import { startCountingProxy } from "../../support/counting-proxy.ts";
+import { openProxy } from "../../support/proxy.ts";
+import type { Teardown } from "../../support/teardown.ts";
 import { freePort } from "../../support/ports.ts";
-import { pollUntil, startWatch, untilQuiet, type Measured, type System } from "./system.ts";
+import { pollUntil, startWatch, untilQuiet, type CreateSystem, type Measured, type System } from "./system.ts";
 import type { Change, Side } from "./workload.ts";
 
 /** The default of 1 s is too short for a large table on a slow machine. */
@@ -24,20 +25,20 @@ const CELL = "value";
 /** Maps a key to its table. */
 type TableOf = (key: string) => string;
 
-export function createTinybase(tables: number): () => Promise<System> {
+export function createTinybase(tables: number): CreateSystem {
   const tableOf: TableOf = tables === 1 ? () => "store" : (key) => `t${Number(key.slice(3, 11)) % tables}`;
-  return () => createSystem(tableOf);
+  return (t) => createSystem(t, tableOf);
 }
 
-async function createSystem(tableOf: TableOf): Promise<System> {
+async function createSystem(t: Teardown, tableOf: TableOf): Promise<System> {
   const stores: Readonly<Record<Side, MergeableStore>> = { a: createMergeableStore("a"), b: createMergeableStore("b") };
   const port = await freePort();
   const server = createWsServer(new WebSocketServer({ port, host: "127.0.0.1", perMessageDeflate: false }));
-  const link = await startCountingProxy(`http://127.0.0.1:${port}`);
+  const link = await openProxy(t, port);
   const synchronizers: WsSynchronizer<WebSocket>[] = [];
   let messages = 0;
   const count = (): void => void messages++;
-  const bytes = (): number => link.bytes().up + link.bytes().down;
+  const bytes = (): number => link.bytes;
   const connect = async (side: Side, url: string): Promise<WsSynchronizer<WebSocket>> => {
     const counted = side === "a" ? count : undefined;
     const socket = new WebSocket(url, { perMessageDeflate: false });
@@ -79,7 +80,6 @@ async function createSystem(tableOf: TableOf): Promise<System> {
     async close() {
       for (const synchronizer of synchronizers) await synchronizer.destroy();
       await server.destroy();
-      await link.close();
     },
   };
 }

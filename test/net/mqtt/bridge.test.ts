@@ -3,7 +3,7 @@ import test from "ava";
 import { primary } from "../../../cmd/commands/primary.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { primaryFirst, startBehindProxies } from "../../server/primary/support.ts";
-import { openGate } from "../../support/gate.ts";
+import { openProxy } from "../../support/proxy.ts";
 import { until } from "../../support/nodes.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
@@ -254,7 +254,7 @@ test("a primary publishes a write only when a follower has confirmed it", async 
   const nodes = await startBehindProxies(
     t,
     2,
-    (port) => openGate(t, port),
+    (port) => openProxy(t, port),
     (at) => (at === 0 ? { mqtt: url } : {}),
   );
   if (nodes[0].name !== "node1") t.is((await runCommand(primary, ["node1", `--node=${nodes[0].url}`])).exitCode, 0);
@@ -262,14 +262,14 @@ test("a primary publishes a write only when a follower has confirmed it", async 
   await first.command("SET job confirmed");
   await other.receives("job", "confirmed");
 
-  for (const { proxy } of [first, follower]) proxy.hang();
+  for (const { proxy } of [first, follower]) proxy.begin({ kind: "hang" });
   const reply = first.command("SET job pending");
   await until("the write to be stored", () => Buffer.from(first.kv.get("job")!.value).includes("pending"));
   // A round trip through the broker gives a message that was published too early the time to arrive.
   await other.publish("not an entry");
   await waitFor("the refusal", async () => (await countsOf(first))["refused"] === 1);
   t.notRegex(JSON.stringify(other.received), /pending/);
-  for (const { proxy } of [first, follower]) proxy.pass();
+  for (const { proxy } of [first, follower]) proxy.end();
   t.is(await reply, "OK");
   await other.receives("job", "pending");
 });

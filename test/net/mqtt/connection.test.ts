@@ -9,7 +9,7 @@ import { readBrokerAddress } from "../../../lib/net/mqtt/broker-address.ts";
 import { Exchanges, type ExchangesDeps } from "../../../lib/net/mqtt/exchanges.ts";
 import { PIECE_BYTES, piecesOf, Reassembler } from "../../../lib/net/mqtt/pieces.ts";
 import { checkNodeOptions } from "../../../lib/server/options.ts";
-import { openGate } from "../../support/gate.ts";
+import { openProxy } from "../../support/proxy.ts";
 import { LOADER, moduleUrl, ROOT } from "../../support/launch.ts";
 import { freePort, freePorts } from "../../support/ports.ts";
 import { certificatesFor } from "../../support/secrets.ts";
@@ -171,15 +171,15 @@ test("a value over the broker's limit is not bridged, but reaches other nodes in
 test("nodes fail over to the broker when their direct connection breaks", async (t) => {
   const { url } = await openBroker(t);
   const ports = (await freePorts(2)) as [number, number];
-  const gates = await Promise.all(ports.map((port) => openGate(t, port)));
-  const start = (i: 0 | 1) => startAt(t, url, { port: ports[i], address: gates[i]!.url, peers: [gates[1 - i]!.url] });
+  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
+  const start = (i: 0 | 1) => startAt(t, url, { port: ports[i], address: proxies[i]!.url, peers: [proxies[1 - i]!.url] });
   const nodes = await Promise.all([start(0), start(1)]);
   await put(nodes[0], "before", 1);
   await allHold(nodes, { before: 1 });
   await waitFor("each to be one peer", () =>
     nodes.every(({ kv }) => kv.status().peers.length === 1 && kv.status().peers[0]!.address.startsWith("http")),
   );
-  for (const gate of gates) gate.refuse();
+  for (const proxy of proxies) proxy.begin({ kind: "refuse" });
   await put(nodes[0], "a", 1);
   await put(nodes[1], "b", 1);
   await allHold(nodes, { before: 1, a: 1, b: 1 });

@@ -2,7 +2,7 @@
 import test from "ava";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { freePort } from "../../support/ports.ts";
-import { openSlowLink } from "../../support/slow-link.ts";
+import { openProxy } from "../../support/proxy.ts";
 
 /**
  * Timeouts that are much shorter than the transfer of the large value. They cannot be shorter still: the transport reports progress twice a
@@ -14,7 +14,7 @@ const LARGE_BYTES = 300_000;
 
 test("a value whose transfer outlasts several timeouts arrives, after the small ones", async (t) => {
   const port = await freePort();
-  const line = `http://localhost:${await openSlowLink(t, port, BYTES_PER_SECOND)}`;
+  const { url: line } = await openProxy(t, port, { fault: { kind: "bandwidth", bytesPerSecond: BYTES_PER_SECOND } });
   const far = await startTestNode(t, { port, address: line, ...TIMES });
   const large = Buffer.from(JSON.stringify("x".repeat(LARGE_BYTES)));
   await far.kv.write([{ key: "large", value: large }]);

@@ -1,8 +1,6 @@
 /** The lasting connection: pushes use it where they can, and travel as requests wherever it fails. */
-import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import { createServer, request } from "node:http";
-import { connect, createServer as createTcpServer, type Socket } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { Agent, request as get } from "undici";
 import { WebSocket } from "ws";
@@ -15,8 +13,8 @@ import { SigningSession } from "../../../lib/net/auth/signing-session.ts";
 import { createHttpTransport } from "../../../lib/net/transport/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { freePort, serveDuring } from "../../support/ports.ts";
+import { openProxy, type Connection, type NetworkFault, type Tap } from "../../support/proxy.ts";
 import { certificatesFor, clusterKeyFile } from "../../support/secrets.ts";
-import { openFaultyProxy } from "../../torture/faulty-proxy.ts";
 
 const FROM = "http://localhost:1";
 
@@ -27,30 +25,17 @@ const pushOf = (exchange: number, bytes = 0): Message => ({
   entries: Array.from({ length: bytes / 1_000 }, (_, n) => ({ key: String(n).padEnd(1_000, "k"), record: new Uint8Array(), gone: [] })),
 });
 
-/** A TCP proxy that knows which of its connections are streams. */
-async function openProxy(t: ExecutionContext, port: number) {
-  const streams: { readonly near: Socket; readonly far: Socket }[] = [];
+/** A proxy that knows which of its connections are streams. */
+async function openStreamProxy(t: ExecutionContext, port: number, options: { fault?: NetworkFault }) {
+  const streams: Connection[] = [];
   const counts = { posts: 0, streamed: 0 };
-  const sockets: Socket[] = [];
-  const server = createTcpServer((near) => {
-    const far = connect(port, "127.0.0.1");
-    for (const [one, other] of [[near, far] as const, [far, near] as const]) {
-      sockets.push(one.on("error", () => other.destroy()));
-      one.pipe(other);
-    }
-    let isStream = false;
-    near.on("data", (chunk: Buffer) => {
-      if (isStream) counts.streamed++;
-      else if (chunk.includes("POST /peer")) counts.posts++;
-      else if ((isStream = chunk.includes(STREAM_PATH))) streams.push({ near, far });
-    });
-  });
-  t.teardown(() => {
-    server.close();
-    for (const socket of sockets) socket.destroy();
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return { url: `http://localhost:${(server.address() as { port: number }).port}`, streams, counts };
+  const tap: Tap = (connection) => (chunk, direction) => {
+    if (direction === "down") return;
+    if (streams.includes(connection)) counts.streamed++;
+    else if (chunk.includes("POST /peer")) counts.posts++;
+    else if (chunk.includes(STREAM_PATH)) streams.push(connection);
+  };
+  return { url: (await openProxy(t, port, { ...options, tap })).url, streams, counts };
 }
 
 function createSender(t: ExecutionContext, url: string) {
@@ -74,9 +59,9 @@ function createSender(t: ExecutionContext, url: string) {
   return { acks, events, send, push, pushUntil };
 }
 
-async function startStreaming(t: ExecutionContext) {
+async function startStreaming(t: ExecutionContext, options: { fault?: NetworkFault } = {}) {
   const node = await startTestNode(t);
-  const proxy = await openProxy(t, node.port);
+  const proxy = await openStreamProxy(t, node.port, options);
   const sender = createSender(t, proxy.url);
   await sender.pushUntil("a push has used the stream", () => proxy.counts.streamed > 0);
   return { node, proxy, sender };
@@ -93,11 +78,7 @@ test("pushes share one connection, and only a large one travels as a request", a
 
 test("a push on a connection that breaks is repeated as a request, and the connection is opened again", async (t) => {
   const { proxy, sender } = await startStreaming(t);
-  const { near, far } = proxy.streams[0]!;
-  near
-    .unpipe(far)
-    .resume()
-    .once("data", () => near.resetAndDestroy());
+  proxy.streams[0]!.fault = { kind: "refuse requests", matching: /^/ };
   await sender.push();
   t.deepEqual(sender.events, ["hung up"]);
   await sender.pushUntil("a new stream is open", () => proxy.streams.length === 2);
@@ -105,8 +86,7 @@ test("a push on a connection that breaks is repeated as a request, and the conne
 
 test("a connection that a proxy has dropped without notice is avoided", async (t) => {
   const { proxy, sender } = await startStreaming(t);
-  const { near, far } = proxy.streams[0]!;
-  near.unpipe(far);
+  proxy.streams[0]!.fault = { kind: "drop requests" };
   const lost = sender.send();
   const before = sender.acks.size;
   await until("a later push is acknowledged", () => sender.acks.size > before || (sender.send(), false));
@@ -127,12 +107,7 @@ test("a peer that stops is reported without a further message, and its port then
 });
 
 test("a frame on a slow link reports its progress", async (t) => {
-  const node = await startTestNode(t);
-  const link = await openFaultyProxy(t, node.port);
-  link.begin({ kind: "trickle", bytesPerInterval: 1_200 });
-  const proxy = await openProxy(t, Number(new URL(link.url).port));
-  const sender = createSender(t, proxy.url);
-  await sender.pushUntil("a push has used the stream", () => proxy.counts.streamed > 0);
+  const { proxy, sender } = await startStreaming(t, { fault: { kind: "trickle", bytesPerInterval: 1_200 } });
   const { posts } = proxy.counts;
   await sender.push(150_000);
   t.deepEqual([proxy.counts.posts, [...new Set(sender.events)]], [posts, ["moving"]]);

@@ -240,17 +240,17 @@ test.serial("after a pause and a kill of the primary, reads go on, and no number
 });
 
 test.serial("a deposed primary reports an unknown outcome for a write that no follower has", async (t) => {
-  const { nodes, gates } = await createGatedCluster(t, { count: 2, memory: true, timeout: 60 });
+  const { nodes, proxies } = await createGatedCluster(t, { count: 2, memory: true, timeout: 60 });
   await Promise.all(nodes.map((node) => node.start({ extra: ["--primary", "--failover=8"] })));
   const [deposed, successor] = await primaryFirst(nodes);
   const [writer, other] = [await connectLines(t, deposed.port), await connectLines(t, successor.port)];
-  for (const gate of gates) gate.hang();
+  for (const proxy of proxies) proxy.begin({ kind: "hang" });
   const written = writer("INCR n");
   await until("the primary to store the write", async () => (await deposed.status())?.keys === 1);
   process.kill(deposed.pid, "SIGSTOP");
   await until("the takeover", async () => (await send(successor.url, "GET", "/primary")).status === 200);
   t.is(await other("INCR n"), ":1");
-  for (const gate of gates) gate.pass();
+  for (const proxy of proxies) proxy.end();
   process.kill(deposed.pid, "SIGCONT");
   t.regex(await written, /^-UNKNOWN this node is no longer the primary/);
   await until("the write to take effect after all", async () => (await writer("GET n")) === "$2");

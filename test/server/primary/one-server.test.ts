@@ -12,7 +12,7 @@ import { anyProgram } from "../../api/redis/random-commands.ts";
 import { connectLines, connectResp } from "../../api/redis/resp-client.ts";
 import { useEveryRoute } from "../../api/routing/every-route.ts";
 import { entry, externalStore, openBroker } from "../../net/mqtt/support.ts";
-import { startCountingProxy } from "../../support/counting-proxy.ts";
+import { openProxy } from "../../support/proxy.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -131,23 +131,19 @@ test.serial("scripts, transactions, cursors, WAIT and notifications work across 
 });
 
 test.serial("a pipeline travels as one call, and a script by its SHA", async (t) => {
-  const [primary, follower] = await startBehindProxies(t, 2, async (port) => {
-    const proxy = await startCountingProxy(`http://127.0.0.1:${port}`);
-    t.teardown(() => proxy.close());
-    return proxy;
-  });
+  const [primary, follower] = await startBehindProxies(t, 2, (port) => openProxy(t, port));
   const client = await connectLines(t, follower.port);
   const script = `return(redis.call('incr',KEYS[1]))--${"x".repeat(50_000)}`;
   const sha = (await client(`SCRIPT LOAD ${script}`)).slice(1);
   const requests = await requestsTo([primary], FORWARD_PATH);
-  primary.proxy.reset();
+  primary.proxy.resetCounts();
   const lines = range(50).flatMap((at) => [`EVALSHA ${sha} 1 n`, `SET k ${at}`, "GET k"]);
   t.deepEqual(
     await Promise.all(lines.map(client)),
     range(50).flatMap((at) => [`:${at + 1}`, "+OK", `$${at}`]),
   );
   t.true((await requestsTo([primary], FORWARD_PATH)) - requests < 50);
-  t.true(primary.proxy.bytes().up < 10 * script.length);
+  t.true(primary.proxy.counts.up < 10 * script.length);
 
   const mixed = await Promise.all(["SET k 1", "GET \xff", "LPOP k", "GET k"].map(client));
   t.regex(mixed.join("\n"), /^\+OK\n-ERR .*\n-WRONGTYPE .*\n\$1$/, "an error concerns only its command");

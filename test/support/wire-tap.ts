@@ -1,11 +1,8 @@
-/**
- * A counting proxy that parses the traffic between nodes, and splits its bytes into HTTP headers, protocol overhead and entries. Bytes that
- * it cannot parse still count towards the total.
- */
+/** A tap for the proxy that parses the traffic between nodes, and splits its bytes into HTTP headers, protocol overhead and entries. */
 import { decodeEntriesSteps, decodeFrame, encodeFrame, finished } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead } from "../../lib/core/wire/pages.ts";
-import { startCountingProxy, type CountingProxy } from "./counting-proxy.ts";
+import type { Tap } from "./proxy.ts";
 
 /** One request, response, or page of a response. */
 export interface WireMessage {
@@ -17,57 +14,12 @@ export interface WireMessage {
   readonly entries: number;
 }
 
-export interface ReadingProxy {
-  readonly url: string;
-  readonly port: number;
-  /** All bytes, both directions. */
-  readonly bytes: number;
-  readonly messages: readonly WireMessage[];
-  /** Resets the counts. */
-  reset(): void;
-  /** Refuses all connections until `heal` is called. */
-  cut(): Promise<void>;
-  heal(): Promise<void>;
-  close(): Promise<void>;
-}
-
-export async function openReadingProxy(targetPort: number): Promise<ReadingProxy> {
-  const readers = new Map<string, HttpReader>();
-  let crossings: WireMessage[] = [];
-  const open = (port: number): Promise<CountingProxy> => {
-    readers.clear();
-    return startCountingProxy(`http://127.0.0.1:${targetPort}`, port, (chunk, connection, direction) => {
-      const name = `${connection} ${direction}`;
-      let reader = readers.get(name);
-      if (reader === undefined) readers.set(name, (reader = new HttpReader((crossing) => crossings.push(crossing))));
-      reader.push(chunk);
-    });
-  };
-  let proxy = await open(0);
-  let isCut = false;
-  return {
-    url: proxy.url,
-    port: proxy.port,
-    async cut() {
-      isCut = true;
-      await proxy.close();
-    },
-    async heal() {
-      proxy = await open(proxy.port);
-      isCut = false;
-    },
-    get bytes() {
-      const { up, down } = proxy.bytes();
-      return up + down;
-    },
-    get messages() {
-      return crossings;
-    },
-    reset() {
-      proxy.reset();
-      crossings = [];
-    },
-    close: async () => (isCut ? undefined : proxy.close()),
+/** Appends each message to `messages`. */
+export function recordInto(messages: WireMessage[]): Tap {
+  const record = (message: WireMessage): void => void messages.push(message);
+  return () => {
+    const readers = { up: new HttpReader(record), down: new HttpReader(record) };
+    return (chunk, direction) => readers[direction].push(chunk);
   };
 }
 
