@@ -4,7 +4,7 @@ import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
 import { requestAll, hasClusterId } from "./answers.ts";
 import { unintended } from "./intended-changes.ts";
-import { readRecorded, releases } from "./releases.ts";
+import { readRecorded, releases, releasesWith } from "./releases.ts";
 import { losses } from "./seen.ts";
 
 test("HTTP responses are compatible with those of every release", async (t) => {
@@ -17,15 +17,19 @@ test("HTTP responses are compatible with those of every release", async (t) => {
   const lost = releases.flatMap((release) => losses(readRecorded(release, "answers.json"), seen));
   t.deepEqual(unintended(lost, "."), []);
 
-  // The JSON about keys gains no fields either.
-  const latest = readRecorded<typeof seen>("6f2023e", "answers.json");
-  const onKeys = Object.keys(latest).filter((request) => / \/v1\/(kv|read|batch|count|conflicts|watch|why)\b/.test(request));
-  const gained = onKeys.flatMap((request) => losses(seen[request]!.body, latest[request]!.body, request));
-  t.true(onKeys.length > 30);
-  t.deepEqual(
-    gained.filter((difference) => difference.includes(" is missing")),
-    [],
-  );
+  // Since 0.3.0, the JSON about keys gains no fields either.
+  for (const release of releasesWith("modes.json")) {
+    const recorded = readRecorded<typeof seen>(release, "answers.json");
+    const onKeys = Object.keys(recorded).filter((request) =>
+      / \/v1\/(kv|collections|read|batch|count|conflicts|watch|why)\b/.test(request),
+    );
+    const gained = onKeys.flatMap((request) => losses(seen[request]!.body, recorded[request]!.body, request));
+    t.true(onKeys.length > 30);
+    t.deepEqual(
+      gained.filter((difference) => difference.includes(" is missing")),
+      [],
+    );
+  }
 });
 
 test("losses reports missing, changed, shortened and retyped fields, but not new ones", (t) => {

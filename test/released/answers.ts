@@ -54,6 +54,7 @@ export async function requestAll({ alone, guarded, paired, peer }: NodeUrls): Pr
   await requestGuarded(requesterFor(guarded, "with tokens:"));
   await requestPaired(requesterFor(paired, "with a peer:"), peer);
   await requestSecondRelease(request, requesterFor(paired, "with a peer:"));
+  await requestFourthRelease(request, requesterFor(paired, "with a peer:"));
   return seen;
 }
 
@@ -260,4 +261,37 @@ async function requestSecondRelease(request: Requester, requestWithPeer: Request
   await request("POST", "/v1/members/forget?name=nobody");
   await requestWithPeer("GET", "/v1/members");
   await requestWithPeer("GET", "/v1/cluster");
+}
+
+/** Routes and parameters added in 0.4.0. */
+async function requestFourthRelease(request: Requester, requestWithPeer: Requester): Promise<void> {
+  const sendJson = (method: string, path: string, body: unknown) =>
+    request(method, path, { body: JSON.stringify(body), headers: JSON_TYPE });
+  const values = {
+    counter: 5.5,
+    hash: { a: "x" },
+    list: ["b", "a"],
+    set: ["a"],
+    zset: { a: 1, b: 2 },
+    stream: [{ id: "1-1", fields: ["a", "b"] }],
+  };
+  for (const [type, value] of Object.entries(values)) {
+    await sendJson("PUT", `/v1/kv/t/${type}?type=${type}&db=3`, value);
+    await request("GET", `/v1/kv/t/${type}?db=3`);
+    await request("GET", `/v1/collections/t/${type}?db=3&limit=1&reverse`);
+  }
+  await sendJson("POST", "/v1/collections/t/zset?db=3", { type: "zset", set: [{ name: "c", score: "inf" }], remove: ["a"] });
+  await sendJson("POST", "/v1/collections/t/stream?db=3", { type: "stream", set: [{ id: "2-1", fields: ["c", "d"] }] });
+  await sendJson("POST", "/v1/collections/t/hash?db=3", { type: "set", set: [{ name: "a" }] });
+  await request("GET", "/v1/collections/t/zset?db=3&match=c*");
+  await request("GET", "/v1/collections/t/nothing");
+  await request("GET", "/v1/kv?db=3&types");
+  await request("GET", "/v1/kv?db=3&match=t/*set&type=zset");
+  await request("GET", "/v1/kv?db=16");
+  await request("GET", "/v1/count?prefix=t/&db=all");
+  await request("GET", "/v1/conflicts?db=all&types");
+  await request("GET", "/v1/may-stop");
+  await request("GET", "/primary");
+  await request("POST", "/v1/primary");
+  await requestWithPeer("GET", "/v1/preview?leave=");
 }

@@ -165,3 +165,32 @@ export async function runThirdRelease(store: Connection): Promise<unknown[]> {
   const fence: number = lock.fence;
   return [fence, lock.signal.aborted, await lock.release()];
 }
+
+/** Added in 0.4.0. */
+export async function runFourthRelease(): Promise<unknown[]> {
+  const store: Connection = connect({ ...connectOptions, database: 3 }).database(4);
+  const types: Sdk.KeyType[] = ["string", "counter", "hash", "list", "set", "zset", "stream"];
+  await store.put("k", { a: 1 }, { type: "zset" });
+  const partial: Sdk.PartialOptions = { onUnavailable: (why: string) => void why };
+  const everywhere: Sdk.DatabasesOptions = { ...call, allDatabases: true };
+  const counting: Sdk.CountOptions = { ...partial, ...everywhere, prefix: "a/" };
+  const { count, databases, isComplete }: Sdk.Counted = await store.count(counting);
+  const results: unknown[] = [count, databases[3], isComplete, (await store.read("k"))?.type, store.conflicts(everywhere)];
+  for await (const { type } of store.list({ ...partial, match: "a*", type: types[0] })) results.push(type);
+
+  const members: Sdk.MemberCalls = store;
+  const walking: Sdk.MembersOptions = { ...call, reverse: true, match: "a*" };
+  const paging: Sdk.MemberPageOptions = { ...walking, limit: 10, cursor: "c" };
+  const page: Sdk.MemberPage | undefined = await members.memberPage("k", paging);
+  if (page !== undefined)
+    results.push(page.type, page.count, page.members, page.cursor, page.etag, page.token, page.siblings, page.expiresInMs);
+  for await (const member of members.members("k", walking)) {
+    const { name, id, value, score, fields, expiresInMs }: Sdk.Member = member;
+    results.push(name, id, value, score, fields, expiresInMs);
+  }
+  const changes: Sdk.MemberChanges = { type: "list", set: [{ value: "a" }], remove: ["id"], end: "left" };
+  const changing: Sdk.ChangeOptions = { ...call, copies: 2 };
+  const changed: Sdk.MembersChanged = await members.changeMembers("k", changes, changing);
+  const newCodes: ClientErrorCode[] = ["wrong-type"];
+  return [...results, changed.count, changed.added, changed.removed, changed.ids, newCodes];
+}

@@ -1,4 +1,4 @@
-/** Data written by 0.2.0 and later still works: hashes and sets, a folder in storage format 3, backups and exports. */
+/** Data written by 0.2.0 and later still works: collections, a folder with a long WAL, backups and exports. */
 import { statSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,8 +7,12 @@ import { readMerge } from "../../cmd/cli/settings.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { scrub } from "../../cmd/commands/scrub.ts";
+import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE } from "../../lib/storage/folder.ts";
+import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
+import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { LOADER, MAIN, moduleUrl } from "../support/launch.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { freePort } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
@@ -17,7 +21,8 @@ import { waitFor } from "../support/wait.ts";
 import { readCollections, writeCollections, type Replies } from "./collections.ts";
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
 import { unintended } from "./intended-changes.ts";
-import { readRecorded, releasesWith, unpacked } from "./releases.ts";
+import { kindsOf, type KindReplies } from "./kinds.ts";
+import { isSinceFourth, readRecorded, releasesWith, storageFormatOf, unpacked } from "./releases.ts";
 import { losses } from "./seen.ts";
 
 async function start(t: ExecutionContext, folder?: string) {
@@ -26,7 +31,9 @@ async function start(t: ExecutionContext, folder?: string) {
   return node;
 }
 
+const hasLogged = ({ lines }: NodeProcess, words: string): boolean => lines.some((line) => line.includes(words));
 const collectionsOf = (release: string) => readRecorded<{ written: Replies; read: Replies }>(release, "collections.json");
+const kindsRead = (release: string) => readRecorded<KindReplies>(release, "kinds.json");
 const dataOf = (release: string) => readRecorded<{ stopped: DataSnapshot }>(release, "data.json").stopped;
 
 test("Redis commands on hashes, sets and counters get the replies that they got from each release", async (t) => {
@@ -38,20 +45,29 @@ test("Redis commands on hashes, sets and counters get the replies that they got 
 
 for (const release of releasesWith("collections.json")) {
   for (const end of ["stopped", "killed"]) {
-    test(`${release}, ${end}: its hashes, sets and counters read the same, and change like new ones`, async (t) => {
+    test(`${release}, ${end}: its collections and counters read the same, and change like new ones`, async (t) => {
       const [old, fresh] = [await start(t, await unpacked(t, release, `${end}.br`)), await start(t)];
       t.deepEqual(await readCollections(old.url, "old"), collectionsOf(release).read);
       await writeCollections(fresh.url, "old");
       t.deepEqual(await writeCollections(old.url, "new", "old"), await writeCollections(fresh.url, "new", "old"));
       t.deepEqual(await readCollections(old.url, "old"), await readCollections(fresh.url, "old"));
+      if (!isSinceFourth(release)) return;
+      const { read, write } = kindsOf(release);
+      t.deepEqual(await read(old.url, "kind"), kindsRead(release));
+      await write(fresh.url, "kind");
+      t.deepEqual(await write(old.url, "later", "kind"), await write(fresh.url, "later", "kind"));
+      t.deepEqual(await read(old.url, "kind"), await read(fresh.url, "kind"));
     });
   }
 }
 
 for (const release of releasesWith("burst.br")) {
-  test(`${release}: a folder in storage format 3 opens with every acknowledged write`, async (t) => {
+  test(`${release}: a folder with the long WAL of a burst opens with every acknowledged write`, async (t) => {
     const folder = await unpacked(t, release, "burst.br");
-    t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 3 });
+    // Before 0.4.0, a folder got the lowest format that its content needed.
+    const format = isSinceFourth(release) ? storageFormatOf(release) : 3;
+    t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format });
+    t.true(statSync(join(folder, WAL_FILE)).size > SHORT_WAL_BYTES);
     const { keys, hash } = (await start(t, folder)).kv.status();
     t.deepEqual({ keys, hash }, readRecorded(release, "burst.json"));
   });
@@ -60,26 +76,34 @@ for (const release of releasesWith("burst.br")) {
 test("a node that is killed while it converts its data file loses nothing, and converts it later", async (t) => {
   const folder = await unpacked(t, "6f2023e", "burst.br");
   const recorded = readRecorded<{ keys: number; hash: string }>("6f2023e", "burst.json");
-  const node = new NodeProcess(t, await freePort(), { folder });
-  const hasLogged = (words: string): boolean => node.lines.some((line) => line.includes(words));
-  const newBytes = (): number => statSync(join(folder, ".concord-compaction/data.mdb"), { throwIfNoEntry: false })?.size ?? 0;
+  const port = await freePort();
+  const logged = (node: NodeProcess, words: string) => waitFor(`"${words}"`, () => hasLogged(node, words), { nodes: [node] });
+  const newFile = join(folder, ".concord-compaction/data.mdb");
+  const program = [...LOADER, `--import=${moduleUrl("test/released/hold-conversion-child.ts")}`, ...MAIN];
   const stages = [1, 2 ** 20];
   for (const bytes of stages) {
-    await node.start();
-    await waitFor("the new file to grow", () => newBytes() >= bytes || hasLogged("compacted the data file"), { nodes: [node] });
-    await node.client.put(`written at ${bytes}`, bytes);
-    await node.end("SIGKILL");
+    const held = new NodeProcess(t, port, { folder, program });
+    await held.start({ wrap: ["env", `HOLD_FILE=${newFile}`, `HOLD_AT_BYTES=${bytes}`] });
+    await logged(held, "the conversion is held");
+    await held.client.put(`written at ${bytes}`, bytes);
+    await held.end("SIGKILL");
+    t.true(statSync(newFile).size >= bytes, "the kill left an unfinished file");
   }
-  await node.start();
-  await waitFor("the conversion to end", () => hasLogged("compacted the data file"), { nodes: [node] });
+  const node = await new NodeProcess(t, port, { folder }).start();
+  await logged(node, "compacted the data file");
   await node.end("SIGKILL");
-  t.true(hasLogged("converting the data file"));
+  t.true(hasLogged(node, "converting the data file"));
 
   await node.start();
   for (const bytes of stages) t.true(await node.client.delete(`written at ${bytes}`));
   t.like(await runCommand(scrub, [`--node=${node.url}`]), { exitCode: 0 });
   const { keys, hash, compaction } = await node.client.status();
   t.deepEqual([{ keys, hash }, compaction?.running, compaction?.last], [recorded, undefined, undefined]);
+  // Another conversion would start only with the node's first tick, so ask the file too.
+  await node.end("SIGKILL");
+  const storage = await openDiskStorage({ folder });
+  t.teardown(() => storage.close());
+  t.false(storage.usage()?.isOld);
 });
 
 for (const release of releasesWith("files.br")) {
@@ -90,6 +114,7 @@ for (const release of releasesWith("files.br")) {
     const { url } = await start(t, folder);
     t.deepEqual(await readData(url), dataOf(release));
     t.deepEqual(await readCollections(url, "old"), collectionsOf(release).read);
+    if (isSinceFourth(release)) t.deepEqual(await kindsOf(release).read(url, "kind"), kindsRead(release));
   });
 
   test(`${release}: its export imports with the same keys and values`, async (t) => {
@@ -102,7 +127,9 @@ for (const release of releasesWith("files.br")) {
     const linesOf = ({ store }: DataSnapshot) => store.filter((line) => !line.includes('"old:fields"'));
     t.deepEqual([today.keys, linesOf(today)], [recorded.keys, linesOf(recorded)]);
     // An export holds remaining lifetimes, so the deadlines depend on when it is imported.
-    const withoutDeadlines = (replies: object) => JSON.parse(JSON.stringify(replies).replace(/\b\d{10}\b/g, "DEADLINE")) as unknown;
+    const withoutDeadlines = (replies: object) => JSON.parse(JSON.stringify(replies).replace(/\b\d{10}\b/g, "0")) as unknown;
     t.deepEqual(withoutDeadlines(await readCollections(url, "old")), withoutDeadlines(collectionsOf(release).read));
+    if (isSinceFourth(release))
+      t.deepEqual(withoutDeadlines(await kindsOf(release).read(url, "kind")), withoutDeadlines(kindsRead(release)));
   });
 }

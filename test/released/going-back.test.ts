@@ -8,6 +8,7 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
+import { STORAGE_FORMAT } from "../../lib/storage/folder.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { send } from "../support/http.ts";
@@ -16,7 +17,7 @@ import { allUp, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { BEFORE_COLLECTIONS, releasedProgram, releases } from "./releases.ts";
+import { BEFORE_COLLECTIONS, releasedProgram, releases, storageFormatOf } from "./releases.ts";
 
 const [, SECOND] = BEFORE_COLLECTIONS;
 const THIRD = "6f2023e";
@@ -48,15 +49,22 @@ async function expectRefusal(t: ExecutionContext, release: string, folder: strin
   await old.launch();
   const isServing = async () => (await old.status()) !== undefined;
   await waitFor("the release to start or to refuse", async () => old.lines.some((line) => line.includes("newer")) || isServing());
-  t.regex(old.lines.join("\n"), /newer Concord \(storage format 5; this one reads \d at most\)/);
+  t.regex(old.lines.join("\n"), new RegExp(`newer Concord \\(storage format ${STORAGE_FORMAT}; this one reads \\d at most\\)`));
 }
 
-test.serial("every release refuses a folder that this version has opened, and leaves its data alone", async (t) => {
+test.serial("a release reads a folder that this version has opened if it has the same format, and else refuses it unchanged", async (t) => {
   const { old, today } = (await machines(t, 1))[0]!;
   t.is(await run(await old.start(), "HINCRBY h n 10"), "(integer) 10");
   await old.end("SIGTERM");
   await (await today.start()).end("SIGTERM");
-  for (const release of releases) await expectRefusal(t, release, old.options.folder!);
+  for (const release of releases) {
+    if (storageFormatOf(release) < STORAGE_FORMAT) await expectRefusal(t, release, old.options.folder!);
+    else {
+      const same = await new NodeProcess(t, old.port, { ...old.options, program: await releasedProgram(t, release) }).start();
+      t.is(await run(same, "HGET h n"), '"10"');
+      await same.end("SIGTERM");
+    }
+  }
   t.is(await run(await today.start(), "HINCRBY h n 5"), "(integer) 15");
 });
 
@@ -159,6 +167,9 @@ test.serial("a member of 0.3.0 prevents streams, and one that joins later gets n
   await waitFor("the older member to be refused", async () => (await attention()).includes("this cluster has streams"));
   await run(a.today, "SET other 1");
   await waitFor("the release to see its peer", async () => (await b.old.client.status()).peers[0]?.status === "alive");
+  // A repair on request has ended when it answers, so the data is not merely late.
+  const repair = await send(b.old.url, "POST", `/repair?peer=http://localhost:${a.today.port}`);
+  t.log(repair.status, repair.text);
   t.is(await run(b.old, "DBSIZE"), "(integer) 0");
   await b.old.end("SIGTERM");
   await sameHash([a.today, await b.today.start()]);

@@ -1,6 +1,7 @@
-/** Lists, sorted sets, databases, transactions, scripts and agreed keys, which were added in 0.3.0. */
+/** Lists, sorted sets, databases, transactions, scripts and agreed keys since 0.3.0; streams, HyperLogLogs, bits and types since 0.4.0. */
 import { Redis } from "ioredis";
 import { send } from "../support/http.ts";
+import { isSinceFourth } from "./releases.ts";
 
 /** Replies by command. */
 export type KindReplies = Readonly<Record<string, unknown>>;
@@ -10,8 +11,24 @@ const DEADLINE = 2_366_841_600;
 /** More than a collection keeps in the order of writing. */
 const MANY = Array.from({ length: 150 }, (_, i) => `m${i}`);
 
-/** Writes under keys that contain `mark`, and changes some of those that contain `before`. `lock:` may be agreed. */
-export async function writeKinds(url: string, mark: string, before?: string): Promise<KindReplies> {
+const JSON_TYPE = { "content-type": "application/json" };
+
+export interface Kinds {
+  /** Writes under keys that contain `mark`, and changes some of those that contain `before`. `lock:` may be agreed. */
+  readonly write: (url: string, mark: string, before?: string) => Promise<KindReplies>;
+  readonly read: (url: string, mark: string) => Promise<KindReplies>;
+}
+
+/** Only the kinds that this release knows. */
+export function kindsOf(release: string): Kinds {
+  if (!isSinceFourth(release)) return { write: writeThird, read: readThird };
+  return {
+    write: async (...args) => ({ ...(await writeThird(...args)), ...(await writeFourth(...args)) }),
+    read: async (...args) => ({ ...(await readThird(...args)), ...(await readFourth(...args)) }),
+  };
+}
+
+async function writeThird(url: string, mark: string, before?: string): Promise<KindReplies> {
   const own = [
     `RPUSH ${mark}:list a b c d`,
     `LPOP ${mark}:list`,
@@ -43,17 +60,16 @@ export async function writeKinds(url: string, mark: string, before?: string): Pr
     ...["SELECT 3", `DEL ${before}:queue`],
   ];
   const replies = await runAll(url, before === undefined ? own : [...own, ...changes]);
-  const json = { "content-type": "application/json" };
   const http = [
-    await send(url, "PUT", `/v1/kv/${mark}:put?ttl=${DEADLINE}`, { body: '{"a":1}', headers: { ...json, "if-none-match": "*" } }),
-    await send(url, "POST", `/v1/kv/${mark}:count/increment`, { body: '{"by":2}', headers: json }),
+    await send(url, "PUT", `/v1/kv/${mark}:put?ttl=${DEADLINE}`, { body: '{"a":1}', headers: { ...JSON_TYPE, "if-none-match": "*" } }),
+    await send(url, "POST", `/v1/kv/${mark}:count/increment`, { body: '{"by":2}', headers: JSON_TYPE }),
     await send(url, "POST", `/v1/kv/${mark}:put/touch?ttl=none`),
     await send(url, "DELETE", `/v1/kv/${before ?? "nobody"}:put`),
   ];
   return { ...replies, http: http.map(({ status }) => status) };
 }
 
-export async function readKinds(url: string, mark: string): Promise<KindReplies> {
+async function readThird(url: string, mark: string): Promise<KindReplies> {
   const replies = await runAll(url, [
     `LRANGE ${mark}:list 0 -1`,
     `EXPIRETIME ${mark}:list`,
@@ -72,6 +88,60 @@ export async function readKinds(url: string, mark: string): Promise<KindReplies>
   ]);
   const listed = (await send(url, "GET", `/v1/kv?prefix=${mark}:`)).json as { entries?: { key: string }[] };
   return { ...replies, keys: listed.entries?.map(({ key }) => key), zset: (await send(url, "GET", `/v1/kv/${mark}:zset`)).json };
+}
+
+async function writeFourth(url: string, mark: string, before?: string): Promise<KindReplies> {
+  const own = [
+    ...[1, 2, 3, 4].map((ms) => `XADD ${mark}:stream ${ms}-1 n ${ms} of ${mark}`),
+    `XDEL ${mark}:stream 3-1`,
+    `XTRIM ${mark}:stream MINID 2`,
+    `XSETID ${mark}:stream 9-0`,
+    `EXPIREAT ${mark}:stream ${DEADLINE}`,
+    // A stream without records still exists, and keeps its last id.
+    `XADD ${mark}:drained MAXLEN 0 5-5 a b`,
+    `PFADD ${mark}:visitors a b c`,
+    `PFADD ${mark}:crowd ${MANY.join(" ")}`,
+    `SETBIT ${mark}:bits 100 1`,
+    `BITFIELD ${mark}:bits SET u8 0 200 INCRBY i5 8 3`,
+    `PFADD lock:${mark}:visitors a b`,
+    ...["SELECT 3", `XADD ${mark}:stream 7-7 in three`, "SELECT 0"],
+  ];
+  const changes = [
+    `XADD ${before}:stream 9-* n 9`,
+    `XDEL ${before}:stream 2-1`,
+    `XADD ${before}:drained 5-* c d`,
+    `PFADD ${before}:visitors c d`,
+    `SETBIT ${before}:bits 100 0`,
+  ];
+  const replies = await runAll(url, before === undefined ? own : [...own, ...changes]);
+  const members = JSON.stringify({ type: "zset", set: [{ name: mark, score: 9 }], remove: ["bob"] });
+  const typed = [
+    await send(url, "PUT", `/v1/kv/${mark}:scores?type=zset&db=5`, { body: '{"ada":7,"bob":3}', headers: JSON_TYPE }),
+    await send(url, "PUT", `/v1/kv/${mark}:total?type=counter`, { body: "5.5", headers: JSON_TYPE }),
+    await send(url, "POST", `/v1/collections/${before ?? mark}:scores?db=5`, { body: members, headers: JSON_TYPE }),
+  ];
+  return { ...replies, typed: typed.map(({ status }) => status) };
+}
+
+async function readFourth(url: string, mark: string): Promise<KindReplies> {
+  const replies = await runAll(url, [
+    `XRANGE ${mark}:stream - +`,
+    `XINFO STREAM ${mark}:stream`,
+    `EXPIRETIME ${mark}:stream`,
+    `XINFO STREAM ${mark}:drained`,
+    `PFCOUNT ${mark}:visitors`,
+    `PFCOUNT ${mark}:crowd`,
+    `BITFIELD_RO ${mark}:bits GET u8 0 GET i5 8 GET u1 100`,
+    `PFCOUNT lock:${mark}:visitors`,
+    `GET ${mark}:total`,
+    ...["SELECT 3", `XREVRANGE ${mark}:stream + -`],
+  ]);
+  const listed = (await send(url, "GET", `/v1/kv?prefix=${mark}:&types`)).json as { entries?: { key: string; type: string }[] };
+  return {
+    ...replies,
+    types: listed.entries?.map(({ key, type }) => `${key} ${type}`),
+    scores: (await send(url, "GET", `/v1/collections/${mark}:scores?db=5`)).json.members,
+  };
 }
 
 async function runAll(url: string, commands: readonly string[]): Promise<KindReplies> {

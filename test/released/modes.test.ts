@@ -8,6 +8,7 @@ import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { why } from "../../cmd/commands/why.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
+import { STORAGE_FORMAT } from "../../lib/storage/folder.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { send } from "../support/http.ts";
@@ -16,23 +17,28 @@ import { connect } from "../support/patience.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { readKinds, writeKinds, type KindReplies } from "./kinds.ts";
-import { ModeCluster, MODES, RECORDED_NODES, type Mode } from "./modes.ts";
-import { readRecorded, releasedProgram, releasesWith, unpacked } from "./releases.ts";
+import { kindsOf, type KindReplies } from "./kinds.ts";
+import { ModeCluster, modesOf, RECORDED_NODES, type Mode } from "./modes.ts";
+import { readRecorded, releasedProgram, releasesWith, storageFormatOf, unpacked } from "./releases.ts";
 
 type Recorded = Record<Mode, { readonly ports: readonly number[]; readonly read: KindReplies }>;
 
-/** Waits for replication. A lasting difference fails the assertion, which shows it. */
-async function expectKinds(t: ExecutionContext, nodes: readonly NodeProcess[], mark: string, expected: KindReplies): Promise<void> {
-  for (const { url, name } of nodes) {
-    const isEqual = async () => isDeepStrictEqual(await readKinds(url, mark).catch(() => undefined), expected);
-    await waitFor(`${mark} to reach ${name}`, isEqual).catch(() => undefined);
-    t.deepEqual(await readKinds(url, mark), expected, `${mark} at ${name}`);
+function helpersFor(release: string) {
+  const { read: readKinds, write: writeKinds } = kindsOf(release);
+  /** Waits for replication. A lasting difference fails the assertion, which shows it. */
+  async function expectKinds(t: ExecutionContext, nodes: readonly NodeProcess[], mark: string, expected: KindReplies): Promise<void> {
+    for (const { url, name } of nodes) {
+      const isEqual = async () => isDeepStrictEqual(await readKinds(url, mark).catch(() => undefined), expected);
+      await waitFor(`${mark} to reach ${name}`, isEqual).catch(() => undefined);
+      t.deepEqual(await readKinds(url, mark), expected, `${mark} at ${name}`);
+    }
   }
+  return { readKinds, writeKinds, expectKinds };
 }
 
 for (const release of releasesWith("modes.json")) {
-  for (const mode of MODES) {
+  const { readKinds, writeKinds, expectKinds } = helpersFor(release);
+  for (const mode of modesOf(release)) {
     const recorded = readRecorded<Recorded>(release, "modes.json")[mode];
 
     test.serial(`${release}, ${mode}: its folders open whole, their keys can be changed, and a backup takes them back`, async (t) => {
@@ -69,35 +75,37 @@ for (const release of releasesWith("modes.json")) {
       await expectKinds(t, cluster.nodes, "old", recorded.read);
     });
 
-    test.serial(
-      `${release}, ${mode}: each node serves every kind of key while one is upgraded, and after it goes back on an empty folder`,
-      async (t) => {
-        const program = await releasedProgram(t, release);
-        const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);
-        const model = await startTestNode(t);
-        let before: string | undefined;
-        const writeAt = async (at: number, mark: string): Promise<void> => {
-          t.deepEqual(await writeKinds(cluster.nodes[at]!.url, mark, before), await writeKinds(model.url, mark, before));
-          for (const written of [mark, before ?? mark]) await expectKinds(t, cluster.nodes, written, await readKinds(model.url, written));
-          before = mark;
-        };
-        await cluster.start(program);
-        await writeAt(0, "released");
-        await cluster.start(undefined, [1]);
-        await writeAt(1, "upgraded");
-        await cluster.start(undefined, [2]);
-        await writeAt(0, "last");
-        await cluster.discardFolder(1);
-        await cluster.start(program, [1]);
-        await writeAt(1, "back");
-      },
-    );
+    test.serial(`${release}, ${mode}: each node serves every kind of key while one is upgraded, and after it goes back`, async (t) => {
+      const program = await releasedProgram(t, release);
+      const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);
+      const model = await startTestNode(t);
+      let before: string | undefined;
+      const writeAt = async (at: number, mark: string): Promise<void> => {
+        t.deepEqual(await writeKinds(cluster.nodes[at]!.url, mark, before), await writeKinds(model.url, mark, before));
+        for (const written of [mark, before ?? mark]) await expectKinds(t, cluster.nodes, written, await readKinds(model.url, written));
+        before = mark;
+      };
+      await cluster.start(program);
+      await writeAt(0, "released");
+      await cluster.start(undefined, [1]);
+      await writeAt(1, "upgraded");
+      await cluster.start(undefined, [2]);
+      await writeAt(0, "last");
+      await cluster.discardFolder(1);
+      await cluster.start(program, [1]);
+      await writeAt(1, "back");
+      if (storageFormatOf(release) < STORAGE_FORMAT) return;
+      // A release with today's format can also go back on the folder that today's version has used.
+      await cluster.start(program, [2]);
+      await writeAt(2, "kept");
+    });
   }
 }
 
 for (const release of releasesWith("modes.json"))
-  for (const mode of ["unpartitioned", "ring"] as const)
+  for (const mode of modesOf(release).filter((one) => one !== "agreed" && one !== "primary"))
     test.serial(`${release}, ${mode}: nodes with --primary work beside it, also with pipelines and scripts`, async (t) => {
+      const { readKinds, writeKinds, expectKinds } = helpersFor(release);
       const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);
       const [program, model] = [await releasedProgram(t, release), await startTestNode(t)];
       await cluster.start(program);

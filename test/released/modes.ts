@@ -1,4 +1,4 @@
-/** Clusters in the three modes, whose nodes run a release or the current version. */
+/** Clusters in each mode, whose nodes run a release or the current version. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { MemberView } from "../../lib/index.ts";
@@ -8,12 +8,17 @@ import { freePorts } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { isSinceFourth } from "./releases.ts";
 
-export const MODES = ["unpartitioned", "ring", "agreed"] as const;
-export type Mode = (typeof MODES)[number];
+export type Mode = "unpartitioned" | "ring" | "zones" | "agreed" | "primary";
 
-/** The nodes whose folders are recorded. On the ring, no node holds all keys. */
-export const RECORDED_NODES: Readonly<Record<Mode, number>> = { unpartitioned: 1, ring: 3, agreed: 1 };
+/** The modes that are recorded. To save time, a release has only one kind of ring. */
+export function modesOf(release: string): readonly Mode[] {
+  return isSinceFourth(release) ? ["unpartitioned", "zones", "agreed", "primary"] : ["unpartitioned", "ring", "agreed"];
+}
+
+/** The nodes whose folders are recorded. On a ring, the first node does not hold all keys. */
+export const RECORDED_NODES: Readonly<Record<Mode, number>> = { unpartitioned: 1, ring: 3, zones: 3, agreed: 1, primary: 1 };
 
 export class ModeCluster {
   readonly nodes: NodeProcess[] = [];
@@ -67,9 +72,12 @@ export class ModeCluster {
       program === undefined ? new InProcessNode(this.#t, port, options) : new NodeProcess(this.#t, port, { ...options, program });
     this.nodes[at] = node;
     this.#t.teardown(() => node.end("SIGTERM").then(() => undefined));
+    const ring = ["--copies=2", "--partitions=8"];
     const flags = {
       unpartitioned: [],
-      ring: ["--copies=2", "--partitions=8"],
+      ring,
+      zones: [...ring, `--zone=${at < 2 ? "east" : "west"}`],
+      primary: ["--primary", "--failover=10"],
       agreed: ["--agree", `--agree-listen=${this.#etcdPorts[at]}`, "--merge=lock:=agreed"],
     };
     await node.start({ extra: [...flags[this.#mode], ...extra] });
@@ -78,9 +86,11 @@ export class ModeCluster {
   async #isSettled(): Promise<boolean> {
     const count = this.nodes.length;
     const statuses = await Promise.all(this.nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
-    return statuses.every(({ ready, peers, partitions, moves, agreement }) => {
+    return statuses.every(({ ready, peers, partitions, moves, agreement, primary }) => {
       if (ready !== true || (peers as MemberView[]).filter(({ status }) => status === "alive").length < count - 1) return false;
-      if (this.#mode === "ring") return partitions.nodes === count && partitions.short.length + moves.length === 0;
+      if (this.#mode === "primary") return primary.primary !== undefined && (count === 1 || primary.hasSecondCopy === true);
+      if (this.#mode === "ring" || this.#mode === "zones")
+        return partitions.nodes === count && partitions.short.length + moves.length === 0;
       return this.#mode === "unpartitioned" || (agreement.hasMajority === true && agreement.voters === count);
     });
   }

@@ -258,3 +258,10 @@ export async function runThirdRelease(agree: AgreeOptions): Promise<unknown[]> {
   const newCodes: ErrorCode[] = ["elsewhere", "unavailable", "unknown-outcome", "cross-slot"];
   return [values, siblings, copies, receipt.values, receipt.collections, listed, explained, newCodes];
 }
+
+/** Added in 0.4.0. */
+export async function runFourthRelease(agree: AgreeOptions): Promise<unknown[]> {
+  const ring = { copies: 3, zone: "east", scan: "slots", agree: { ...agree, quotaBytes: 2 ** 30 } } as const;
+  const node = await startNode({ ...serveOptions, ...ring, primary: "mymaster", failoverMs: 5_000 });
+  return [node, await createNode({ ...embedOptions, ...ring, primary: true })];
+}

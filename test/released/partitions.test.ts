@@ -3,7 +3,7 @@ import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
 import { readMerge } from "../../cmd/cli/settings.ts";
-import { MARKER_FILE } from "../../lib/storage/folder.ts";
+import { MARKER_FILE, STORAGE_FORMAT } from "../../lib/storage/folder.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { hashAt } from "../support/rings.ts";
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
@@ -24,7 +24,7 @@ for (const release of releases) {
         t.deepEqual({ ...(await readData(node.url)), ...unhashed }, { ...recorded, ...unhashed });
         t.is(await hashAt(node), node.kv.hash());
         await node.stop();
-        t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: 5 });
+        t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format: STORAGE_FORMAT });
       }
     });
   }

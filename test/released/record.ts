@@ -11,7 +11,6 @@ import { basename, join, relative } from "node:path";
 import { build } from "esbuild";
 import { format } from "oxfmt";
 import { BALLAST_FILE } from "../../lib/storage/ballast.ts";
-import { MARKER_FILE } from "../../lib/storage/folder.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { NodeProcess, plainEnvironment, type ProcessOptions } from "../support/processes.ts";
@@ -25,14 +24,17 @@ import { requestAll, hasClusterId } from "./answers.ts";
 import { readCollections, writeCollections } from "./collections.ts";
 import { MERGE, readData, writeData } from "./data.ts";
 import { parseHelp, type Commands } from "./flags.ts";
-import { readKinds, writeKinds } from "./kinds.ts";
-import { ModeCluster, MODES, RECORDED_NODES, type Mode } from "./modes.ts";
+import { kindsOf, type Kinds } from "./kinds.ts";
+import { ModeCluster, modesOf, RECORDED_NODES, type Mode } from "./modes.ts";
 import { pack, writeFiles, type Files } from "./pack.ts";
 import { asProgram, RELEASED } from "./releases.ts";
 import { common, type RecordedResponse } from "./seen.ts";
 
 /** A node detects a burst with `performance.now()`. Slowing that timer lets a burst start on a busy machine too. */
 const SLOW_TIMER = "--import=data:text/javascript,const now = performance.now.bind(performance); performance.now = () => now() / 100;";
+
+/** Batches of 1,000 keys. A burst needs 16,000 rows in one segment, and the first segments are smaller (wal-segment.ts). */
+const BURST_BATCHES = 20;
 
 /** Teardown steps, run in reverse order. */
 const undo: (() => unknown)[] = [];
@@ -50,13 +52,14 @@ async function record(commit: string): Promise<void> {
   await writeFiles(unpacked, files);
   const program = await asProgram(unpacked);
   await writeJson(join(folder, "flags.json"), commandsOf(program));
+  const kinds = kindsOf(commit);
   await writeJson(join(folder, "data.json"), {
-    stopped: await recordFolder(program, "stopped", folder),
-    killed: await recordFolder(program, "killed", folder),
+    stopped: await recordFolder(program, kinds, "stopped", folder),
+    killed: await recordFolder(program, kinds, "killed", folder),
   });
   await recordBurst(program, folder);
   const modes: Record<string, unknown> = {};
-  for (const mode of MODES) modes[mode] = await recordMode(program, mode, folder);
+  for (const mode of modesOf(commit)) modes[mode] = await recordMode(program, kinds, mode, folder);
   await writeJson(join(folder, "modes.json"), modes);
   await writeJson(join(folder, "answers.json"), common(await responsesOf(program, "one"), await responsesOf(program, "two")));
 }
@@ -112,17 +115,25 @@ async function packFolder(folder: string, to: string): Promise<void> {
   const paths = entries
     .filter((entry) => entry.isFile() && entry.name !== BALLAST_FILE)
     .map(({ parentPath, name }) => join(parentPath, name));
-  const files = await Promise.all(paths.map(async (path) => [relative(folder, path), await readFile(path)] as const));
+  const files = await Promise.all(paths.map(async (path) => [relative(folder, path), await portableContent(path, folder)] as const));
   await writeFile(to, pack(new Map(files)));
 }
 
+/** A node saves its command line, which names its folder on the recording machine. */
+async function portableContent(path: string, folder: string): Promise<Buffer> {
+  const content = await readFile(path);
+  return basename(path) === "concord-command" ? Buffer.from(content.toString().replaceAll(folder, ".")) : content;
+}
+
 /** Records a data folder, and returns the data as read before the node ended. */
-async function recordFolder(program: readonly string[], end: "stopped" | "killed", into: string): Promise<unknown> {
+async function recordFolder(program: readonly string[], kinds: Kinds, end: "stopped" | "killed", into: string): Promise<unknown> {
   const { node, folder } = await startOnNewFolder(program);
   await writeData(node.url, "old");
   const written = await writeCollections(node.url, "old");
+  await kinds.write(node.url, "kind");
   const data = await readData(node.url);
   if (end === "stopped") {
+    await writeJson(join(into, "kinds.json"), await kinds.read(node.url, "kind"));
     await writeJson(join(into, "collections.json"), { written, read: await readCollections(node.url, "old") });
     const files = await temporary();
     run(program, "backup", join(files, "backup"), `--node=${node.url}`);
@@ -138,26 +149,25 @@ async function recordFolder(program: readonly string[], end: "stopped" | "killed
 }
 
 /** Records the folders and a backup of a cluster. Returns its ports and its data. */
-async function recordMode(program: readonly string[], mode: Mode, into: string): Promise<unknown> {
+async function recordMode(program: readonly string[], kinds: Kinds, mode: Mode, into: string): Promise<unknown> {
   const home = await temporary();
   const cluster = await ModeCluster.create(t, mode, home, RECORDED_NODES[mode]);
   await cluster.start(program);
   const { url } = cluster.nodes[0]!;
-  await writeKinds(url, "old");
+  await kinds.write(url, "old");
   await sameHash(cluster.nodes);
-  const read = await readKinds(url, "old");
+  const read = await kinds.read(url, "old");
   run(program, "backup", join(home, "backup"), `--node=${url}`);
   await cluster.stop();
   await packFolder(home, join(into, `${mode}.br`));
   return { ports: cluster.ports, read };
 }
 
-/** Writes until the write-ahead log is longer than format 2 allows, and kills the node. */
+/** Writes until the write-ahead log is longer than it can be without a burst, and kills the node. */
 async function recordBurst(program: readonly string[], into: string): Promise<void> {
   const { node, folder } = await startOnNewFolder([SLOW_TIMER, ...program]);
   // Many small rows start a burst; a few large ones then fill the log and compress well.
-  const formatOf = async () => (JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")) as { format: number }).format;
-  for (let batch = 0; batch < 100 && (await formatOf()) < 3; batch++) await putAll(node, pairs(`${batch}/`, 1_000));
+  for (let batch = 0; batch < BURST_BATCHES; batch++) await putAll(node, pairs(`${batch}/`, 1_000));
   for (const pair of pairs("large/", 5, () => "x".repeat(1_000_000))) await putAll(node, [pair]);
   const { size } = await stat(join(folder, WAL_FILE));
   if (size <= SHORT_WAL_BYTES) throw new Error("the writes did not start a burst");
@@ -197,7 +207,7 @@ async function responsesOf(program: readonly string[], name: string): Promise<Re
 
 function commandsOf(program: readonly string[]): Commands {
   const [, list = ""] = /^(?:Commands\n|COMMANDS\n\n)([^]*?)\n\n/m.exec(run(program, "--help")) ?? [];
-  const names = Array.from(list.matchAll(/^ {2}(\w+)/gm), ([, name = ""]) => name);
+  const names = Array.from(list.matchAll(/^ {2}([\w-]+)/gm), ([, name = ""]) => name);
   return Object.fromEntries(names.map((name) => [name, parseHelp(run(program, name, "--help"))]));
 }
 

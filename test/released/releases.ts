@@ -12,16 +12,21 @@
  *
  *   collections.json  its replies to Redis commands on hashes, sets and counters (collections.ts); the folders hold those keys too
  *   files.br          a backup and an export of the data in stopped.br
- *   burst.br          a folder in storage format 3, left by SIGKILL during a burst of writes; burst.json has its key count and hash
+ *   burst.br          a folder with a long WAL, left by SIGKILL during a burst of writes; burst.json has its key count and hash
  *
  * Since 0.3.0 also, for each mode (modes.ts):
  *
  *   MODE.br           the folders and a backup of a cluster with lists, sorted sets, databases and locks (kinds.ts)
  *   modes.json        the data read from those clusters, and their ports
+ *
+ * Since 0.4.0 the ring has zones, a primary is a fourth mode, and kinds.ts also writes streams, HyperLogLogs and bits. There is also:
+ *
+ *   kinds.json        the replies to the reads of kinds.ts; stopped.br, killed.br and files.br hold those keys too
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
 import { join } from "node:path";
+import { MARKER_FILE } from "../../lib/storage/folder.ts";
 import { ROOT } from "../support/launch.ts";
 import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { unpack, writeFiles } from "./pack.ts";
@@ -36,6 +41,17 @@ export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes
 
 /** 0.1.0 and 0.2.0. They also have no ring, and give no receipt to a node that leaves. */
 export const BEFORE_COLLECTIONS = ["17e3524", "6da7df4"] as const;
+
+/** Releases since 0.4.0 have streams, HyperLogLogs, bit commands, types in /v1, zones and a primary. */
+export function isSinceFourth(commit: string): boolean {
+  return ![...BEFORE_COLLECTIONS, "6f2023e"].includes(commit);
+}
+
+/** The storage format of the release's recorded folder. */
+export function storageFormatOf(commit: string): number {
+  const marker = unpack(readFileSync(join(RELEASED, commit, "stopped.br"))).get(MARKER_FILE)!;
+  return (JSON.parse(Buffer.from(marker).toString()) as { format: number }).format;
+}
 
 /** The releases for which this file was recorded. */
 export function releasesWith(name: string): readonly string[] {

@@ -22,7 +22,7 @@ for (const release of releases)
     await allUp(nodes);
     const [there, here] = urls.map((url) => connect(url)) as [Connection, Connection];
 
-    await here.put("session", "s", { ttlMs: 60_000 });
+    await here.put("session", "s", { ttlMs: 1_800_000 });
     await here.put("plain", "p");
     await here.put("cart/1", ["milk", "bread"]);
     await sameHash(nodes);
@@ -34,7 +34,7 @@ for (const release of releases)
     await there.put("cart/1", ["milk", "tea", "eggs"], { token });
     // The current node resolves these concurrent operations in a form that the released node understands.
     await Promise.all([here.delete("plain", BOTH), there.touch("plain", 3_600_000, BOTH)]);
-    await Promise.all([there.put("session", "new", { ttlMs: 60_000, ...BOTH }), here.touch("session", 7_200_000, BOTH)]);
+    await Promise.all([there.put("session", "new", { ttlMs: 1_800_000, ...BOTH }), here.touch("session", 7_200_000, BOTH)]);
     await sameHash(nodes);
     for (const node of [there, here]) {
       t.is(await node.get("session"), "new");
