@@ -14,7 +14,7 @@ export interface FileWatch {
 const POLL_EVERY_MS = 2_000;
 
 /** Call this before reading the files, so that no change is missed. `onChange` must not throw. */
-export function watchFiles(paths: readonly string[], onChange: () => void): FileWatch {
+export function watchFiles(paths: readonly string[], onChange: () => void, everyMs = POLL_EVERY_MS): FileWatch {
   let reported = fingerprintAll(paths);
   let last = reported;
   const timer = setInterval(() => {
@@ -24,7 +24,7 @@ export function watchFiles(paths: readonly string[], onChange: () => void): File
     if (!isUnchanged || current === reported) return;
     reported = current;
     onChange();
-  }, POLL_EVERY_MS);
+  }, everyMs);
   timer.unref();
   return { stop: () => clearInterval(timer) };
 }

@@ -25,6 +25,7 @@ export interface NodeAccessOptions {
   readonly insecure?: boolean | undefined;
   /** The URL under which the peers know this node. */
   readonly address?: string | undefined;
+  readonly reloadEveryMs?: number | undefined;
 }
 
 export interface NodeAccess {
@@ -48,10 +49,11 @@ export interface NodeAccess {
 }
 
 /** Throws `invalid` if a file is missing or malformed. */
-export function openAccess({ clusterKeyFile, tokenFile, tls: tlsPaths, insecure = false, address }: NodeAccessOptions): NodeAccess {
-  const keys = clusterKeyFile === undefined ? undefined : reloadableKeys(clusterKeyFile);
-  const tokens = tokenFile === undefined ? undefined : reloadableTokens(tokenFile, () => keys?.value ?? []);
-  const tls = tlsPaths === undefined ? undefined : openCertificate(tlsPaths);
+export function openAccess(options: NodeAccessOptions): NodeAccess {
+  const { clusterKeyFile, tokenFile, tls: tlsPaths, insecure = false, address, reloadEveryMs } = options;
+  const keys = clusterKeyFile === undefined ? undefined : reloadableKeys(clusterKeyFile, reloadEveryMs);
+  const tokens = tokenFile === undefined ? undefined : reloadableTokens(tokenFile, () => keys?.value ?? [], reloadEveryMs);
+  const tls = tlsPaths === undefined ? undefined : openCertificate(tlsPaths, reloadEveryMs);
   const clients = tokens !== undefined ? "token" : insecure ? "anybody" : "this machine";
   const ownMachine = { names: new Set(address !== undefined && URL.canParse(address) ? [new URL(address).hostname] : []) };
   const denials = createDenials();
@@ -123,12 +125,12 @@ const LOCAL_CLIENTS_ONLY =
 const KEY = "the cluster key file";
 const TOKENS = "the token file";
 
-function reloadableKeys(path: string): Reloadable<ClusterKeys> {
-  return new Reloadable({ what: "the cluster key", paths: [path], read: () => readClusterKeys(path) });
+function reloadableKeys(path: string, everyMs?: number): Reloadable<ClusterKeys> {
+  return new Reloadable({ what: "the cluster key", paths: [path], read: () => readClusterKeys(path), everyMs });
 }
 
 /** The cluster key grants peer rights, so it must not also be used as a client token. */
-function reloadableTokens(path: string, keys: () => ClusterKeys): Reloadable<Tokens> {
+function reloadableTokens(path: string, keys: () => ClusterKeys, everyMs?: number): Reloadable<Tokens> {
   const read = (): Tokens => {
     const tokens = readTokens(path);
     const isShared = keys().some((key) => tokens.roleOf(key.export().toString("utf8")) !== undefined);
@@ -138,5 +140,5 @@ function reloadableTokens(path: string, keys: () => ClusterKeys): Reloadable<Tok
       );
     return tokens;
   };
-  return new Reloadable({ what: TOKENS, paths: [path], read });
+  return new Reloadable({ what: TOKENS, paths: [path], read, everyMs });
 }

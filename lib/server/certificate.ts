@@ -26,14 +26,14 @@ const HOUR_MS = 3_600_000;
 const WARN_DAYS = [30, 7, 1] as const;
 
 /** Throws `invalid` if the TLS files cannot be loaded. */
-export function openCertificate(paths: TlsPaths): Certificate {
+export function openCertificate(paths: TlsPaths, everyMs?: number): Certificate {
   const read = (before?: TlsIdentity): TlsIdentity => {
     const renewed = readTlsFiles(paths);
     const why = certificateProblem(renewed, Date.now());
     if (why === undefined || before === undefined || certificateProblem(before, Date.now()) !== undefined) return renewed;
     throw invalid(`peers would reject the certificate in ${paths.cert}: ${why}`);
   };
-  const current = new Reloadable({ what: "the certificate", paths: [paths.cert, paths.key, paths.ca], read });
+  const current = new Reloadable({ what: "the certificate", paths: [paths.cert, paths.key, paths.ca], read, everyMs });
   const daysLeft = (): number => (current.value.untilMs - Date.now()) / DAY_MS;
   let timer: NodeJS.Timeout | undefined;
   return {

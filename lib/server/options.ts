@@ -31,6 +31,9 @@ export interface ServeOptions extends NodeOptions {
   readonly peerHostname?: string | undefined;
   /** How long an idle connection stays open; 75 s by default. Clients and proxies should use a shorter keep-alive time. */
   readonly idleMs?: number | undefined;
+  /** For tests: how long the headers of a request may take, and how often the files of keys, tokens and certificates are checked. */
+  readonly headersMs?: number | undefined;
+  readonly reloadEveryMs?: number | undefined;
 }
 
 /** The options that standalone and embedded nodes share. */

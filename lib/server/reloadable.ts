@@ -9,6 +9,7 @@ export interface ReloadableOptions<T> {
   /** The name for log lines, such as "the cluster key". */
   readonly what: string;
   readonly paths: readonly string[];
+  readonly everyMs: number | undefined;
   /** Throws if the files are invalid. `before` is the current value, or undefined at startup. */
   read(before?: T): T;
 }
@@ -25,7 +26,7 @@ export class Reloadable<T> {
   constructor(options: ReloadableOptions<T>) {
     this.#options = options;
     // Start watching before the first read, so that no change is missed.
-    this.#files = watchFiles(options.paths, () => this.#onChange());
+    this.#files = watchFiles(options.paths, () => this.#onChange(), options.everyMs);
     try {
       this.value = options.read();
     } catch (error) {

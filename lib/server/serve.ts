@@ -58,10 +58,10 @@ export function peersOf(options: Pick<NodeOptions, "peers" | "join" | "tls">): s
 
 /** Binds one address for all traffic, or one for clients and one for peers. */
 async function listen(
-  { port, idleMs, hostname = DEFAULT_HOSTNAME, peerPort, peerHostname }: ServeOptions,
+  { port, idleMs, headersMs, hostname = DEFAULT_HOSTNAME, peerPort, peerHostname }: ServeOptions,
   tls: NodeAccess["tls"],
 ): Promise<{ readonly server: HttpServer; readonly peerPort: number }> {
-  const server = await listenHttp({ hostname, port, idleMs, tls });
+  const server = await listenHttp({ hostname, port, idleMs, headersMs, tls });
   if (peerPort === undefined && peerHostname === undefined) return { server, peerPort: server.port };
   try {
     const peers = await listenHttp({ hostname: peerHostname ?? hostname, port: peerPort ?? server.port, idleMs, tls, meter: server.meter });

@@ -8,6 +8,7 @@ import { doctor } from "../../cmd/commands/doctor.ts";
 import { keygen } from "../../cmd/commands/keygen.ts";
 import { del, get, ls, put } from "../../cmd/commands/keys/kv.ts";
 import { status } from "../../cmd/commands/status.ts";
+import { send } from "../support/http.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { clusterKeyFile, secretFile, secretFolder, TOKEN_LINES } from "../support/secrets.ts";
 import { runWithStreams, runCommand } from "./terminal.ts";
@@ -85,15 +86,21 @@ test("doctor warns when workers pop from one list on several nodes", async (t) =
     await node!.command(command);
   };
   const examine = async () => (await runCommand(doctor, [`--node=${one!.url}`])).stdout.replaceAll(/\s+/g, " ");
+  const poppedAt = async (node: typeof one) => (await send(node!.url, "GET", "/status?history=true")).json.history.popped;
   await pop(one, "LPOP jobs");
   t.notRegex(await examine(), /Workers pop/);
   await pop(two, `EVAL "return redis.call('RPOPLPUSH', KEYS[1], KEYS[2])" 2 jobs active`);
-  await pop(one, "LPOP jobs");
+  // The periods of the pops must overlap in cluster time, of which each node has its own estimate.
+  const [{ fromMs }] = await poppedAt(two);
+  await until(
+    "the first node to pop after the second",
+    async () => (await pop(one, "LPOP jobs"), (await poppedAt(one))[0].untilMs >= fromMs),
+  );
   t.regex(await examine(), new RegExp(`- Workers pop from one queue on several nodes jobs on ${one!.name} and ${two!.name}\\. `));
 
   for (let i = 0; i < 100; i++) await one!.command(`RPUSH list${i} job`).then(() => one!.command(`RPOP list${i}`));
-  const { history } = (await (await fetch(`${one!.url}/status?history=true`)).json()) as { history: { popped: { key: string }[] } };
-  t.deepEqual([history.popped.length, history.popped.at(-1)!.key], [64, "list99"]);
+  const popped = await poppedAt(one);
+  t.deepEqual([popped.length, popped[63].key], [64, "list99"]);
 });
 
 test("keygen overwrites nothing", async (t) => {

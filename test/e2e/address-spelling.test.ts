@@ -4,7 +4,6 @@
  */
 import { cp } from "node:fs/promises";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import { freePorts } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
@@ -60,7 +59,10 @@ test("a node with several address spellings counts once; writes replicate immedi
   await waitFor("one of the two to change its identity", () => renewed() > 0, { nodes: both });
   await readableEverywhere([...nodes, copy], copy, "from-the-copy");
   await readableEverywhere([...nodes, copy], original, "from-the-original");
-  await sleep(1_000);
-  t.is(renewed(), 1);
   t.deepEqual(await peersOf(original), ["b alive", "c alive", "d alive"]);
+  // Once each has heard the other's identity again, and both logs are complete, no second change can be missed.
+  await original.client.repair(`http://localhost:${d}`);
+  await copy.client.repair(`http://localhost:${a}`);
+  await Promise.all(both.map((node) => node.end("SIGTERM")));
+  t.is(renewed(), 1);
 });

@@ -167,9 +167,9 @@ test.serial("a member of 0.3.0 prevents streams, and one that joins later gets n
   await waitFor("the older member to be refused", async () => (await attention()).includes("this cluster has streams"));
   await run(a.today, "SET other 1");
   await waitFor("the release to see its peer", async () => (await b.old.client.status()).peers[0]?.status === "alive");
-  // A repair on request has ended when it answers, so the data is not merely late.
-  const repair = await send(b.old.url, "POST", `/repair?peer=http://localhost:${a.today.port}`);
-  t.log(repair.status, repair.text);
+  // After a repair has ended, the data is not merely late.
+  await send(b.old.url, "POST", `/repair?peer=http://localhost:${a.today.port}`);
+  await waitFor("a repair to end", async () => (await b.old.client.status()).lastRepair, { nodes: [b.old] });
   t.is(await run(b.old, "DBSIZE"), "(integer) 0");
   await b.old.end("SIGTERM");
   await sameHash([a.today, await b.today.start()]);

@@ -14,7 +14,7 @@ import { BALLAST_FILE } from "../../lib/storage/ballast.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
 import { SHORT_WAL_BYTES } from "../../lib/storage/wal/wal-segment.ts";
 import { NodeProcess, plainEnvironment, type ProcessOptions } from "../support/processes.ts";
-import { ROOT } from "../support/launch.ts";
+import { ROOT, slowTimer } from "../support/launch.ts";
 import { freePort } from "../support/ports.ts";
 import { allUp, pairs, putAll, sameHash } from "../support/process-clusters.ts";
 import { clusterKeyFile, tokenFile } from "../support/secrets.ts";
@@ -31,7 +31,7 @@ import { asProgram, RELEASED } from "./releases.ts";
 import { common, type RecordedResponse } from "./seen.ts";
 
 /** A node detects a burst with `performance.now()`. Slowing that timer lets a burst start on a busy machine too. */
-const SLOW_TIMER = "--import=data:text/javascript,const now = performance.now.bind(performance); performance.now = () => now() / 100;";
+const SLOW_TIMER = slowTimer(100);
 
 /** Batches of 1,000 keys. A burst needs 16,000 rows in one segment, and the first segments are smaller (wal-segment.ts). */
 const BURST_BATCHES = 20;

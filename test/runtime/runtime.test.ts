@@ -42,9 +42,6 @@ function countTicks(t: ExecutionContext, start: (tick: () => void) => { stop(): 
   };
 }
 
-/** Longer than the interval between ticks. */
-const SILENCE_MS = 2_200;
-
 test("cron: node-cron fires the ticks, not only the watchdog", async (t) => {
   let fired = 0;
   const counted = countTicks(t, (tick) =>
@@ -66,7 +63,7 @@ test("cron: ticks about once a second until it is stopped", async (t) => {
   t.true(performance.now() - firstMs > 900, `three more in ${performance.now() - firstMs} ms`);
   counted.stop();
   const stoppedAt = counted.ticks;
-  await sleep(SILENCE_MS);
+  await countTicks(t, createCronTicker).more(3);
   t.is(counted.ticks, stoppedAt);
 });
 
@@ -179,6 +176,6 @@ test("cron schedule: fires at the scheduled times until it is stopped", async (t
   await counted.more(2);
   counted.stop();
   const stoppedAt = counted.ticks;
-  await sleep(SILENCE_MS);
+  await countTicks(t, createCronTicker).more(3);
   t.is(counted.ticks, stoppedAt);
 });

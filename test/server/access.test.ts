@@ -1,8 +1,8 @@
 /** Complete nodes with keys and tokens: who is admitted, reloading at run time, and that secrets never leak. */
-import { appendFile, chmod, readFile, writeFile } from "node:fs/promises";
+import { writeFileSync } from "node:fs";
+import { appendFile, chmod, readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
@@ -14,13 +14,11 @@ import { freePorts } from "../support/ports.ts";
 import { clusterKeyFile, READ_TOKEN, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 
 /** A long timeout, because these tests check the contents of responses and a busy machine can take seconds. */
-const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) => startNode(t, { timeoutMs: 20_000, ...options });
+const startTestNode = (t: ExecutionContext, options: Partial<ServeOptions> = {}) =>
+  startNode(t, { timeoutMs: 20_000, reloadEveryMs: 50, ...options });
 
 const allUp = (nodes: readonly TestNode[]) => () => nodes.every(({ lines }) => lines.includes("All peers are up"));
-const logged = (node: TestNode, line: RegExp) => async () => {
-  await sleep(200);
-  return node.lines.some((each) => line.test(each));
-};
+const logged = (node: TestNode, line: RegExp) => () => node.lines.some((each) => line.test(each));
 
 test("three nodes with the same key replicate a write, also with ?w=3", async (t) => {
   const options = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) };
@@ -99,9 +97,9 @@ test("the key can be rotated while the nodes run", async (t) => {
   const nodes = await Promise.all(ports.map((port, i) => startTestNode(t, { port, peers, clusterKeyFile: files[i] })));
   await until("both are up", allUp(nodes), nodes);
   for (const [i, text] of [`${old}\n${young}\n`, `${young}\n${old}\n`, `${young}\n`].entries()) {
-    for (const file of files) await writeFile(file, text);
+    for (const file of files) writeFileSync(file, text);
     const hasReloaded = (node: TestNode) => node.lines.filter((line) => line === "the cluster key has changed and was reloaded").length > i;
-    await until("the key is reloaded", async () => (await sleep(200), nodes.every(hasReloaded)), nodes);
+    await until("the key is reloaded", () => nodes.every(hasReloaded), nodes);
   }
   // On a busy machine, a node may time out for an unrelated reason.
   t.deepEqual(
@@ -113,8 +111,8 @@ test("the key can be rotated while the nodes run", async (t) => {
 });
 
 test("tokens are reloaded at run time, and an invalid file is logged once and ignored", async (t) => {
-  const file = await tokenFile(t);
-  const node = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: file });
+  const [keys, file] = [await clusterKeyFile(t), await tokenFile(t)];
+  const node = await startTestNode(t, { clusterKeyFile: keys, tokenFile: file });
   const statusFor = async (token: string) =>
     (await send(node.url, "GET", "/store", { headers: { authorization: `Bearer ${token}` } })).status;
   t.is(await statusFor("a-token-of-tomorrow"), 401);
@@ -126,7 +124,9 @@ test("tokens are reloaded at run time, and an invalid file is logged once and ig
   const { json } = await send(node.url, "GET", "/status", { headers: { authorization: `Bearer ${READ_TOKEN}` } });
   t.regex(json.attention[0], /the token file was not reloaded$/);
   t.is(await statusFor("a-token-of-tomorrow"), 200);
-  await sleep(5_000);
+  // Both files are polled at the same rate, and a reload takes two polls.
+  await appendFile(keys, `${createClusterKey()}\n`);
+  await until("later polls", logged(node, /^the cluster key has changed and was reloaded$/));
   t.is(node.lines.filter((line) => line.includes("was not reloaded")).length, 1);
 });
 
@@ -148,13 +148,13 @@ test("revoking a token also closes its open streams and subscriptions", async (t
   let received = "";
   redis.on("data", (chunk: Buffer) => (received += chunk.toString()));
   redis.write(`*2\r\n$4\r\nAUTH\r\n$${READ_TOKEN.length}\r\n${READ_TOKEN}\r\n*2\r\n$9\r\nSUBSCRIBE\r\n$4\r\nnews\r\n`);
-  await until("the client is subscribed", async () => (await sleep(50), received.includes("subscribe")));
-  await writeFile(file, `rw ${WRITE_TOKEN}\n`);
-  await until("the reader is rejected", async () => (await sleep(100), !reader.isOpen && redis.closed));
+  await until("the client is subscribed", () => received.includes("subscribe"));
+  writeFileSync(file, `rw ${WRITE_TOKEN}\n`);
+  await until("the reader is rejected", () => !reader.isOpen && redis.closed);
   t.regex(received, /-NOAUTH the token has been revoked\r\n$/);
   t.true(writer.isOpen);
-  await writeFile(file, "none\n");
-  await until("the writer is rejected", async () => (await sleep(100), !writer.isOpen));
+  writeFileSync(file, "none\n");
+  await until("the writer is rejected", () => !writer.isOpen);
 });
 
 test("the cluster key cannot be used as a client token", async (t) => {

@@ -1,9 +1,9 @@
 /** TLS authentication over real sockets, with valid credentials and each kind of invalid ones. */
 import { readFileSync } from "node:fs";
-import { copyFile, writeFile } from "node:fs/promises";
+import { copyFileSync, writeFileSync } from "node:fs";
+import { copyFile } from "node:fs/promises";
 import { createServer, request, type RequestOptions } from "node:https";
 import { connect as connectPlain, type AddressInfo } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type TLSSocket } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { readTlsFiles } from "../../lib/net/auth/tls-files.ts";
@@ -203,8 +203,8 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
   const renewed = await certificatesFor(t, ["localhost"], { ca: good, days: 300 });
   const paths = good.paths("localhost");
   const port = await freePort();
-  const node = await startTestNode(t, { tls: paths, port });
-  const peer = await startTestNode(t, { tls: paths, peers: [`https://localhost:${port}`] });
+  const node = await startTestNode(t, { tls: paths, port, reloadEveryMs: 50 });
+  const peer = await startTestNode(t, { tls: paths, peers: [`https://localhost:${port}`], reloadEveryMs: 50 });
   t.true(node.lines.includes("this node's certificate expires in 4 days; renew it with concord certs"));
   const serialOf = (): Promise<string> =>
     new Promise((resolve, reject) => {
@@ -216,11 +216,13 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
     });
   const before = await serialOf();
 
-  await writeFile(paths.cert, "no certificate\n");
-  const logged = (line: RegExp) => async () => {
-    await sleep(300);
-    return node.lines.some((each) => line.test(each));
+  // The files change synchronously, so that no poll sees half a change.
+  const install = ({ cert, key }: typeof paths): void => {
+    copyFileSync(cert, paths.cert);
+    copyFileSync(key, paths.key);
   };
+  writeFileSync(paths.cert, "no certificate\n");
+  const logged = (line: RegExp) => () => node.lines.some((each) => line.test(each));
   await until(
     "the invalid files are logged",
     logged(/are not a matching certificate and key in PEM format: .*; the certificate was not reloaded/),
@@ -231,8 +233,7 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
     [await expired(t, good), /it expired on/],
     [await certificatesFor(t, ["localhost"]), /not signed by the CA/],
   ] as const) {
-    const { cert, key } = bad.paths("localhost");
-    await Promise.all([copyFile(cert, paths.cert), copyFile(key, paths.key)]);
+    install(bad.paths("localhost"));
     await until(
       "it says so",
       logged(new RegExp(`^peers would reject the certificate in .*: .*${why.source}.*; the certificate was not reloaded$`)),
@@ -240,8 +241,7 @@ test("renewed certificates are reloaded at run time, and invalid ones are ignore
     t.is(await serialOf(), before);
   }
 
-  await copyFile(renewed.paths("localhost").cert, paths.cert);
-  await copyFile(renewed.paths("localhost").key, paths.key);
+  install(renewed.paths("localhost"));
   await until("the certificate is reloaded", logged(/^the certificate has changed and was reloaded$/));
   t.not(await serialOf(), before);
   t.is(node.lines.filter((line) => line.includes("was not reloaded")).length, 3, "logged once per change, not on every poll");

@@ -1,6 +1,6 @@
 /** A low-level HTTP client. It sends the path unchanged, and allows a body with GET. */
 import { request, type IncomingHttpHeaders } from "node:http";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 
 export interface TestResponse {
   readonly status: number;
@@ -52,4 +52,10 @@ export function sendRaw(url: string, text: string): Promise<{ readonly text: str
     socket.on("error", reject);
     socket.on("close", () => resolve({ text: received }));
   });
+}
+
+/** Resolves when the node has ended a request whose headers never end. Any older connection is then past the same deadline. */
+export async function untilHeadersTimeOut(socket: Socket): Promise<void> {
+  socket.on("error", () => undefined).write("GET /ping HTTP/1.1\r\nhost: localhost\r\n");
+  await new Promise((resolve) => socket.resume().once("close", resolve));
 }

@@ -27,3 +27,8 @@ export function scriptOf(path: string): string[] {
 function fileOf(path: string): string {
   return join(ROOT, IS_COMPILED ? `dist/scripts/${path.replace(/\.ts$/, ".js")}` : path);
 }
+
+/** An argument for Node.js under which `performance.now()` runs this many times slower. */
+export function slowTimer(factor: number): string {
+  return `--import=data:text/javascript,const now = performance.now.bind(performance); performance.now = () => now() / ${factor};`;
+}

@@ -39,6 +39,8 @@ export interface HttpServerOptions {
   readonly tls?: TlsTexts | undefined;
   /** Idle timeout of a connection. */
   readonly idleMs?: number | undefined;
+  /** How long the headers of a request may take. */
+  readonly headersMs?: number | undefined;
   /** To share request metrics with another server. */
   readonly meter?: Meter | undefined;
   /** For tests: how many connections are served, and how many are accepted. */
@@ -107,7 +109,6 @@ class Http1Response extends MeteredResponse {
 const LIMITS = {
   ServerResponse: Http1Response,
   maxHeaderSize: HEADERS_BYTES_MAX,
-  headersTimeout: HEADERS_TIMEOUT_MS,
   requestTimeout: REQUEST_TIMEOUT_MS,
   connectionsCheckingInterval: 1_000,
 } as const;
@@ -135,7 +136,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
     connectionsMax === connectionsWanted ? Infinity : connectionsMax * SERVED_SHARE,
   );
   const handlers = createHandlers();
-  const servers = createServers(handlers, meter, servedMax, options.idleMs);
+  const servers = createServers(handlers, meter, servedMax, options);
   const { http1, http2, streams, connections, deadlines, detector } = servers;
   const listener = createListener(tls, connectionsMax, servers, () => {
     meter.droppedConnections++;
@@ -216,7 +217,8 @@ function createHandlers() {
 type Servers = ReturnType<typeof createServers>;
 
 /** The HTTP/1.1 and HTTP/2 servers. Neither listens itself: the detector hands them their connections. */
-function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter, servedMax: number, idleMs: number | undefined) {
+function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter, servedMax: number, options: HttpServerOptions) {
+  const { idleMs = IDLE_MS, headersMs = HEADERS_TIMEOUT_MS } = options;
   const slices = createSlices<() => void>((work) => work());
   const enqueue = (work: () => void): void => slices.take(work);
   const served = (): number => connections.open.size + http2.connections;
@@ -224,7 +226,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
   const excess = new WeakSet<Socket>();
   const isOverLimit = (socket: Socket): boolean => served() > servedMax && excess.has(socket);
 
-  const http1 = createHttpServer({ ...LIMITS, keepAliveTimeout: idleMs ?? IDLE_MS }, (incoming, outgoing) => {
+  const http1 = createHttpServer({ ...LIMITS, headersTimeout: headersMs, keepAliveTimeout: idleMs }, (incoming, outgoing) => {
     connections.watch(outgoing);
     meter.watch(outgoing);
     handleRequest(handlers.app, {
@@ -257,11 +259,11 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     },
   });
 
-  const streams = new PeerStreams({ app: () => handlers.app, meter, openingMsMax: HEADERS_TIMEOUT_MS, idleMs: idleMs ?? IDLE_MS });
+  const streams = new PeerStreams({ app: () => handlers.app, meter, openingMsMax: headersMs, idleMs });
 
   const detector = createDetector({
-    silentMsMax: idleMs ?? SILENT_MS,
-    firstLineMsMax: HEADERS_TIMEOUT_MS,
+    silentMsMax: options.idleMs ?? SILENT_MS,
+    firstLineMsMax: headersMs,
     onTooSlow: (socket) => timeOut(http1, socket),
     onDetected(first, socket) {
       if (served() >= servedMax) excess.add(socket);

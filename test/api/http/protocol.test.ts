@@ -6,7 +6,7 @@ import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { json } from "../../../lib/api/http/exchange/response.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
-import { send, sendRaw } from "../../support/http.ts";
+import { send, sendRaw, untilHeadersTimeOut } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
@@ -28,13 +28,14 @@ async function readAll(socket: Socket): Promise<string> {
 }
 
 for (const isTls of [false, true]) {
-  const start = async (t: ExecutionContext) =>
-    startTestNode(t, isTls ? { tls: (await certificatesFor(t, ["localhost"])).paths("localhost") } : {});
+  const start = async (t: ExecutionContext, headersMs?: number) =>
+    startTestNode(t, { headersMs, ...(isTls && { tls: (await certificatesFor(t, ["localhost"])).paths("localhost") }) });
   const over = isTls ? "TLS" : "TCP";
 
   test(`a Redis client that is silent for longer than the HTTP header timeout is served, over ${over}`, async (t) => {
-    const socket = await open(t, (await start(t)).port, isTls);
-    await sleep(12_000);
+    const { port } = await start(t, 1_000);
+    const socket = await open(t, port, isTls);
+    await untilHeadersTimeOut(await open(t, port, isTls));
     socket.write(PING);
     t.is(await readAll(socket), "+PONG\r\n+OK\r\n");
   });

@@ -189,9 +189,10 @@ test.serial("unread replies stop the node from reading more commands", async (t)
   socket.pause();
   const before = process.memoryUsage().arrayBuffers;
   socket.write("GET large\r\n".repeat(1_000));
-  await sleep(500);
+  await once(socket, "readable");
+  // Each round trip gives the node turns in which it could run more of the commands.
+  for (let i = 0; i < 20; i++) t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
   t.true(process.memoryUsage().arrayBuffers - before < 100_000_000);
-  t.is((await sendRaw(`http://127.0.0.1:${port}`, "PING\r\nQUIT\r\n")).text, "+PONG\r\n+OK\r\n");
 });
 
 test.serial("a subscriber that does not read is disconnected, and the others get every message", async (t) => {

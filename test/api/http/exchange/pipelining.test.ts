@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { getRequestListener } from "@hono/node-server";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
@@ -13,7 +12,7 @@ import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import type { Storage } from "../../../../lib/core/ports.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
-import { send } from "../../../support/http.ts";
+import { send, untilHeadersTimeOut } from "../../../support/http.ts";
 import { startTestNode, until } from "../../../support/nodes.ts";
 import { holdsAsync } from "../../../support/property.ts";
 import { appResponding } from "../apps.ts";
@@ -205,12 +204,14 @@ test("pipelined writes share a group commit, on every route", async (t) => {
 
 test("requests wait behind a slow write, for longer than headers may take to arrive, and all get a response", async (t) => {
   const { storage, watched } = watchedStorage(true);
-  const { port } = await startTestNode(t, { storage });
+  const { port } = await startTestNode(t, { storage, headersMs: 1_000 });
   const write = bytesOf({ method: "POST", path: "/store", body: '{"key":"a","value":1}' }, "declared");
   const read = bytesOf({ method: "GET", path: "/store/key?key=a" }, "declared");
+  const before = watched.batches;
   let isReleased = false;
   const answers = exchange(port, [write + read.repeat(2_500)], 2_501).finally(() => t.true(isReleased));
-  await sleep(6_500);
+  await until("the write to wait", () => watched.batches > before);
+  await untilHeadersTimeOut(connect(port, "127.0.0.1"));
   isReleased = true;
   watched.release();
   t.deepEqual(new Set((await answers).slice(1)), new Set(['200 {"value":1}']));
