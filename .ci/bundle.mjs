@@ -27,6 +27,7 @@ const TEST_SCRIPTS = [
   "test/**/*-child.ts",
   "test/sim/mutants.ts",
   "test/torture/agree/plants.ts",
+  "test/torture/main.ts",
   "test/torture/tools.ts",
 ];
 

@@ -59,6 +59,7 @@ async function runQuickSteps() {
   await step("format", ["node_modules/oxfmt/bin/oxfmt", "--check"]);
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests.
   await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
+  await step("layers", ["node_modules/oxlint/bin/oxlint", "-c", ".ci/layers.mjs", "lib", "cmd"]);
   await simulate(1, { "": 50, "--ring": 5, "--zones": 5, "--primary": 10 });
 }
 

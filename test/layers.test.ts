@@ -11,11 +11,6 @@ function lint(cwd: string) {
   return spawnSync(process.execPath, args, { cwd, encoding: "utf8" });
 }
 
-test("every import in lib and cmd is allowed by the tables of layers and libraries", (t) => {
-  const { status, stdout, stderr } = lint(ROOT);
-  t.is(status, 0, stdout + stderr);
-});
-
 test("the linter rejects a higher layer, a built-in module, a library out of place, and a value where only types are allowed", async (t) => {
   const planted = {
     "cmd/a.ts": 'await import("../lib/core/a.ts");',

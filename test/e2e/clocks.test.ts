@@ -3,7 +3,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { TIME_FILE } from "../../lib/server/node-time.ts";
-import { createGatedCluster } from "../support/process-clusters.ts";
+import { createProcessCluster } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -16,7 +16,7 @@ const LOCK_S = 8;
 const ERROR_S = 5;
 
 test("TTLs stay correct when a node restarts with a clock that is off by an hour", async (t) => {
-  const [clock, { nodes }] = [await setClock(t), await createGatedCluster(t, { count: 2 })];
+  const [clock, { nodes }] = [await setClock(t), await createProcessCluster(t, { count: 2 })];
   const [first, second] = nodes as [NodeProcess, NodeProcess];
   await Promise.all([first.start({ wrap: clock.wrap }), second.start()]);
   const session = await put(first, "session", SESSION_S);

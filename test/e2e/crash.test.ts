@@ -1,45 +1,11 @@
-/** Crashes and unresponsive peers: kill -9 during writes, a peer that never responds, and a peer that dies during a full repair. */
+/** A peer that never responds, and a peer that dies during a full repair. */
 import test from "ava";
-import { freePort } from "../support/ports.ts";
-import { allUp, contentOf, createGatedCluster, pairs, putAll, sameData, startGatedCluster } from "../support/process-clusters.ts";
-import { NodeProcess } from "../support/processes.ts";
-import { temporaryFolder } from "../support/teardown.ts";
+import { allUp, createProcessCluster, pairs, putAll, sameData, startProcessCluster } from "../support/process-clusters.ts";
+import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 
-test.serial("every acknowledged write survives kill -9 during writes", async (t) => {
-  const port = await freePort();
-  const node = await new NodeProcess(t, port, { folder: await temporaryFolder(t) }).start();
-  const acknowledged = new Map<string, number>();
-  for (let run = 0; run < 3; run++) {
-    let writes = 0;
-    const writers = Array.from({ length: 8 }, async (_, writer) => {
-      for (let i = 0; ; i++) {
-        const key = `${writer}-${i % 40}`;
-        const value = run * 1_000_000 + i;
-        // An unacknowledged write may or may not be stored, so its key is not checked.
-        acknowledged.delete(key);
-        try {
-          await node.client.put(key, value);
-        } catch {
-          return;
-        }
-        acknowledged.set(key, value);
-        writes++;
-      }
-    });
-    await waitFor("200 writes", () => writes > 200, { nodes: [node] });
-    await node.end("SIGKILL");
-    await Promise.all(writers);
-    await node.start();
-    const content = await contentOf(node);
-    t.true(acknowledged.size > 50);
-    const lost = [...acknowledged].filter(([key, value]) => content[key] !== value);
-    t.deepEqual(lost, [], `run ${run}`);
-  }
-});
-
 test.serial("a peer that accepts connections but never responds is marked down after the timeout", async (t) => {
-  const { nodes, proxies } = await startGatedCluster(t, { count: 2, memory: true, timeout: 2 });
+  const { nodes, proxies } = await startProcessCluster(t, { count: 2, proxied: true, memory: true, timeout: 2 });
   const [node, silent] = nodes as [NodeProcess, NodeProcess];
   proxies[1]!.begin({ kind: "hang" });
   await node.client.put("written", 1);
@@ -56,7 +22,7 @@ test.serial("a peer that accepts connections but never responds is marked down a
 
 test.serial("a peer that never responds delays neither a write nor the shutdown", async (t) => {
   // Whatever waited for this timeout would outlast the test.
-  const { nodes, proxies } = await startGatedCluster(t, { count: 2, memory: true, timeout: 3_600 });
+  const { nodes, proxies } = await startProcessCluster(t, { count: 2, proxied: true, memory: true, timeout: 3_600 });
   const node = nodes[0]!;
   proxies[1]!.begin({ kind: "hang" });
   for (let i = 0; i < 20; i++) await node.client.put("written", i);
@@ -65,7 +31,7 @@ test.serial("a peer that never responds delays neither a write nor the shutdown"
 });
 
 test.serial("a peer dies during a full repair: neither side loses data, and the repair completes later", async (t) => {
-  const { nodes, proxies } = await createGatedCluster(t, { count: 2 });
+  const { nodes, proxies } = await createProcessCluster(t, { count: 2, proxied: true });
   const [full, empty] = nodes as [NodeProcess, NodeProcess];
   await full.start();
   const entries = pairs("k", 3_000, (i) => `${i} ${"x".repeat(1_000)}`);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
 import { MAIN, ROOT } from "../support/launch.ts";
-import { createGatedCluster, type GatedCluster } from "../support/process-clusters.ts";
+import { createProcessCluster, type ProcessCluster } from "../support/process-clusters.ts";
 import { plainEnvironment, type NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 
@@ -44,8 +44,8 @@ function countQuarantined(lines: readonly string[]): number {
 }
 
 /** Creates two nodes with the same data, stops the first, and flips a bit in some of its values. */
-async function createDamaged(t: ExecutionContext): Promise<GatedCluster> {
-  const cluster = await createGatedCluster(t, { count: 2, timeout: TIMEOUT_S });
+async function createDamaged(t: ExecutionContext): Promise<ProcessCluster> {
+  const cluster = await createProcessCluster(t, { count: 2, timeout: TIMEOUT_S });
   const [node, peer] = cluster.nodes as [NodeProcess, NodeProcess];
   await Promise.all(cluster.nodes.map((each) => each.start()));
   for (let i = 0; i < KEYS; i++) await node.client.put(nameOf(i), valueOf(i));
@@ -82,7 +82,7 @@ test("corrupt values are detected, never served, and restored from the peer", as
 });
 
 test("the scheduled scrub finds and restores values that are corrupted while the node runs, without any read", async (t) => {
-  const { nodes } = await createGatedCluster(t, { count: 2, timeout: TIMEOUT_S });
+  const { nodes } = await createProcessCluster(t, { count: 2, timeout: TIMEOUT_S });
   const [node, peer] = nodes as [NodeProcess, NodeProcess];
   await Promise.all([node.start(), peer.start()]);
   for (let i = 0; i < KEYS; i++) await node.client.put(nameOf(i), valueOf(i));

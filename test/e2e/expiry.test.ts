@@ -1,14 +1,14 @@
 /** Many values that expire together are removed on all nodes. test/cluster/replica/sweeping.test.ts checks that one tick is enough. */
 import test from "ava";
 import { InProcessNode } from "../support/in-process-node.ts";
-import { allUp, contentOf, createGatedCluster } from "../support/process-clusters.ts";
+import { allUp, contentOf, createProcessCluster } from "../support/process-clusters.ts";
 import { waitFor } from "../support/wait.ts";
 
 const COUNT = 20_000;
 const PAIRS = 1_000;
 
 test.serial("20,000 sessions that expire together are gone from both nodes, and from the storage", async (t) => {
-  const { nodes } = await createGatedCluster(t, { count: 2, memory: true, Node: InProcessNode });
+  const { nodes } = await createProcessCluster(t, { count: 2, memory: true, Node: InProcessNode });
   await Promise.all(nodes.map((node) => node.start()));
   await allUp(nodes);
   const [first] = nodes;

@@ -13,15 +13,14 @@ import { runCommand } from "../cmd/terminal.ts";
 import { releasedProgram } from "../released/releases.ts";
 import { testWithSmallDisk, unshareFlag, withSmallDisk } from "../support/conditions.ts";
 import { send } from "../support/http.ts";
-import { MAIN, ROOT } from "../support/launch.ts";
+import { MAIN, ROOT, slowTimer } from "../support/launch.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { freePort, freePorts } from "../support/ports.ts";
-import { pairs, putAll } from "../support/process-clusters.ts";
+import { pairs, putAll, startProcessCluster } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { isRingSettled, ringReport } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { withSlowClock } from "../torture/clock-wrap.ts";
 
 const MIB = 1024 * 1024;
 const SMALL_BYTES = 60_000;
@@ -117,10 +116,9 @@ testWithSmallDisk(
   "large values that arrive just after another program has filled the disk are refused, and the node goes on",
   async (t) => {
     const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
-    // With a slow clock, the node's last reading of the free space stays recent for a second.
-    const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data") }).start({
-      wrap: [...wrap, ...withSlowClock(20)],
-    });
+    // The node's last reading of the free space is valid for 50 ms, which this timer stretches beyond the test's end.
+    const program = [slowTimer(100_000), ...MAIN];
+    const node = await new NodeProcess(t, await freePort(), { folder: join(folder, "data"), program }).start({ wrap });
     const put = async (key: string, bytes: number): Promise<number> =>
       (await fetch(`${node.url}/v1/kv/${key}`, { method: "PUT", body: Buffer.alloc(bytes, key) })).status;
     t.true((await put("small", 10)) < 300);
@@ -170,12 +168,9 @@ testWithSmallDisk(
 
 testWithSmallDisk("on a ring, a holder with a full disk is used last and counts as short, until it has caught up", async (t) => {
   const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
-  const ports = await freePorts(4);
-  const peers = ports.map((port) => `http://localhost:${port}`);
-  const folders = [join(folder, "data")];
-  const nodes = ports.map((port, at) => new NodeProcess(t, port, { name: `n${at + 1}`, peers, folder: folders[at], timeout: 60 }));
+  const each = (at: number) => ({ name: `n${at + 1}`, ...(at === 0 && { folder: join(folder, "data"), wrap }) });
+  const { nodes } = await startProcessCluster(t, { count: 4, memory: true, timeout: 60, flags: ["--copies=3", "--partitions=8"], each });
   const [full, other] = [nodes[0]!, nodes[1]!];
-  await Promise.all(nodes.map((node) => node.start({ extra: ["--copies=3", "--partitions=8"], wrap: node === full ? wrap : [] })));
   const statuses = () => Promise.all(nodes.map(async ({ url }) => (await send(url, "GET", "/status")).json));
   await waitFor("the ring", async () => isRingSettled(await statuses()), { nodes });
   const { here } = (await full.client.status()).partitions!;
@@ -235,11 +230,9 @@ testWithSmallDisk("moves to a node with a full disk say why they wait, and resum
 
 testWithSmallDisk("a write that only a full node can store fails with that node's name", async (t) => {
   const { folder, wrap, takeFreeSpace } = await mountLastingDisk(t);
-  const [first, second] = await freePorts(2);
-  const extra = ["--copies=1", "--partitions=2"];
-  const full = new NodeProcess(t, first!, { name: "n1", folder: join(folder, "data"), peers: [`http://localhost:${second}`], timeout: 60 });
-  const other = new NodeProcess(t, second!, { name: "n2", peers: [`http://localhost:${first}`], timeout: 60 });
-  await Promise.all([full.start({ extra, wrap }), other.start({ extra })]);
+  const each = (at: number) => ({ name: `n${at + 1}`, ...(at === 0 && { folder: join(folder, "data"), wrap }) });
+  const { nodes } = await startProcessCluster(t, { count: 2, memory: true, timeout: 60, flags: ["--copies=1", "--partitions=2"], each });
+  const [full, other] = [nodes[0]!, nodes[1]!];
   const statuses = () => Promise.all([full, other].map(async ({ url }) => (await send(url, "GET", "/status")).json));
   await waitFor("the ring", async () => isRingSettled(await statuses()));
   await takeFreeSpace();

@@ -5,7 +5,7 @@ import { leave } from "../../cmd/commands/members.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { BEFORE_COLLECTIONS, releasedProgram } from "../released/releases.ts";
 import { freePort, freePorts } from "../support/ports.ts";
-import { allUp, contentOf, pairs, putAll, sameData, sameHash, startGatedCluster } from "../support/process-clusters.ts";
+import { allUp, contentOf, pairs, putAll, sameData, sameHash, startProcessCluster } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { openProxy } from "../support/proxy.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -68,7 +68,7 @@ test.serial("a node waits for a peer that still holds 3,000 deleted keys", async
 });
 
 test.serial("of the last two live nodes that leave at the same moment, one stays and keeps the write", async (t) => {
-  const { nodes } = await startGatedCluster(t, { count: 3, timeout: TIMEOUT });
+  const { nodes } = await startProcessCluster(t, { count: 3, timeout: TIMEOUT });
   const [a, b, c] = nodes as [NodeProcess, NodeProcess, NodeProcess];
   await c.end("SIGKILL");
   await waitFor("both to see the third as down", async () => (await seesUp(a)) === 1 && (await seesUp(b)) === 1, { nodes });
@@ -82,7 +82,7 @@ test.serial("of the last two live nodes that leave at the same moment, one stays
 });
 
 test.serial("a node joins and leaves under writes and deletions, and exactly what was acknowledged remains", async (t) => {
-  const [a, b] = (await startGatedCluster(t, { count: 2, timeout: TIMEOUT })).nodes as [NodeProcess, NodeProcess];
+  const [a, b] = (await startProcessCluster(t, { count: 2, timeout: TIMEOUT })).nodes as [NodeProcess, NodeProcess];
   const c = new NodeProcess(t, await freePort(), { name: "c", folder: await temporaryFolder(t), timeout: TIMEOUT });
   const expected: Record<string, number> = {};
   const acknowledged = new Map<NodeProcess, number>();

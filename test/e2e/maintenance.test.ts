@@ -11,7 +11,7 @@ import { send } from "../support/http.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
-import { allUp, createGatedCluster, pairs, putAll, sameData } from "../support/process-clusters.ts";
+import { allUp, createProcessCluster, pairs, putAll, sameData } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -32,7 +32,7 @@ function untilReady(...nodes: NodeProcess[]): Promise<true> {
 
 for (const [mode, extra] of Object.entries(MODES))
   test.serial(`${mode}: an emptied node is not ready and its source must stay until it holds its share`, async (t) => {
-    const { nodes, proxies } = await createGatedCluster(t, { count: 2, timeout: 60 });
+    const { nodes, proxies } = await createProcessCluster(t, { count: 2, proxied: true, timeout: 60 });
     const [source, emptied, proxy] = [nodes[0]!, nodes[1]!, proxies[0]!];
     await Promise.all(nodes.map((node) => node.start({ extra })));
     await untilReady(...nodes);
@@ -79,7 +79,7 @@ for (const [mode, flags] of Object.entries(MODES))
   });
 
 test.serial("may-stop says no while changes are on one node only, although a peer has as many keys", async (t) => {
-  const { nodes, proxies } = await createGatedCluster(t, { count: 2, timeout: 600, Node: InProcessNode });
+  const { nodes, proxies } = await createProcessCluster(t, { count: 2, proxied: true, timeout: 600, Node: InProcessNode });
   const node = nodes[0]!;
   await node.start();
   t.like(await ask(node), { exitCode: 1, stdout: "no: no other node that is up has a copy of its data\n" });
@@ -105,7 +105,7 @@ test.serial("may-stop says no while changes are on one node only, although a pee
 });
 
 test.serial("may-stop says no while a partition has no other complete copy", async (t) => {
-  const { nodes } = await createGatedCluster(t, { count: 3, timeout: 60, memory: true, Node: InProcessNode });
+  const { nodes } = await createProcessCluster(t, { count: 3, timeout: 60, memory: true, Node: InProcessNode });
   await Promise.all(nodes.map((node) => node.start({ extra: MODES.ring })));
   await untilReady(...nodes);
   t.is((await ask(nodes[0]!, WAIT)).exitCode, 0);

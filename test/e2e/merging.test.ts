@@ -7,13 +7,13 @@ import { connectLines } from "../api/redis/resp-client.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { connect } from "../support/patience.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
-import { allUp, createGatedCluster, sameHash } from "../support/process-clusters.ts";
+import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { waitFor } from "../support/wait.ts";
 
 const HOUR_MS = 3_600_000;
 
 test("concurrent renewals, deletions, overwrites and set changes merge the same way with and without a partition", async (t) => {
-  const cluster = await createGatedCluster(t, { count: 2, Node: InProcessNode });
+  const cluster = await createProcessCluster(t, { count: 2, proxied: true, Node: InProcessNode });
   const { nodes } = cluster;
   const extra = ["--merge=cart/=union"];
   await Promise.all(nodes.map((node) => node.start({ extra })));
@@ -71,7 +71,7 @@ test("concurrent renewals, deletions, overwrites and set changes merge the same 
 });
 
 test("a conditional create that got too few copies during a partition succeeds when it is retried", async (t) => {
-  const cluster = await createGatedCluster(t, { count: 2, memory: true, Node: InProcessNode });
+  const cluster = await createProcessCluster(t, { count: 2, proxied: true, memory: true, Node: InProcessNode });
   await Promise.all(cluster.nodes.map((node) => node.start()));
   await allUp(cluster.nodes);
   const store = connect(cluster.nodes[0]!.url);
@@ -97,7 +97,7 @@ test("a conditional create that got too few copies during a partition succeeds w
 });
 
 test("doctor reports only the concurrent writes that a client must resolve, in any database", async (t) => {
-  const cluster = await createGatedCluster(t, { count: 2, timeout: 60 });
+  const cluster = await createProcessCluster(t, { count: 2, proxied: true, timeout: 60 });
   const { nodes } = cluster;
   const extra = ["--merge=max:=max,min:=min,union:=union,fields:=fields"];
   await Promise.all(nodes.map((node) => node.start({ extra })));

@@ -3,11 +3,11 @@ import test from "ava";
 import { Redis } from "ioredis";
 import type { Connection } from "../../lib/client/sdk/connect.ts";
 import { connect } from "../support/patience.ts";
-import { sameHash, startGatedCluster } from "../support/process-clusters.ts";
+import { sameHash, startProcessCluster } from "../support/process-clusters.ts";
 import { waitFor } from "../support/wait.ts";
 
-async function startPair(t: Parameters<typeof startGatedCluster>[0]) {
-  const cluster = await startGatedCluster(t, { count: 2 });
+async function startPair(t: Parameters<typeof startProcessCluster>[0]) {
+  const cluster = await startProcessCluster(t, { count: 2, proxied: true });
   const redis = cluster.nodes.map(({ url }) => new Redis(Number(new URL(url).port), "127.0.0.1")) as [Redis, Redis];
   t.teardown(() => redis.forEach((client) => client.disconnect()));
   /** Waits until the condition holds on both nodes: a merge may be followed by a write that aligns deadlines. */

@@ -4,12 +4,21 @@
  */
 import { rm } from "node:fs/promises";
 import test from "ava";
-import { allDown, allUp, contentOf, createGatedCluster, pairs, putAll, sameData, startGatedCluster } from "../support/process-clusters.ts";
+import {
+  allDown,
+  allUp,
+  contentOf,
+  createProcessCluster,
+  pairs,
+  putAll,
+  sameData,
+  startProcessCluster,
+} from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 
 test.serial("a restart within the ping interval loses nothing, even if the node restarts empty", async (t) => {
-  const { nodes } = await startGatedCluster(t, { count: 2, memory: true, pingfreq: 30, timeout: 30 });
+  const { nodes } = await startProcessCluster(t, { count: 2, memory: true, pingfreq: 30, timeout: 30 });
   const [kept, restarted] = nodes as [NodeProcess, NodeProcess];
   await putAll(kept, pairs("a", 50));
   await putAll(restarted, pairs("b", 50));
@@ -23,7 +32,7 @@ test.serial("a restart within the ping interval loses nothing, even if the node 
 });
 
 test.serial("a node whose data folder was deleted refills from the others, and keeps what is written to it meanwhile", async (t) => {
-  const { nodes } = await startGatedCluster(t, { count: 2 });
+  const { nodes } = await startProcessCluster(t, { count: 2 });
   const [other, emptied] = nodes as [NodeProcess, NodeProcess];
   await putAll(other, pairs("k", 300));
   await sameData(nodes, 300);
@@ -39,7 +48,7 @@ test.serial("a node whose data folder was deleted refills from the others, and k
 });
 
 test.serial("after a partition, both sides' writes and deletions are kept, and both show the same value for a conflict", async (t) => {
-  const cluster = await startGatedCluster(t, { count: 2 });
+  const cluster = await startProcessCluster(t, { count: 2, proxied: true });
   const { nodes } = cluster;
   const [one, two] = nodes as [NodeProcess, NodeProcess];
   await putAll(one, pairs("shared", 20));
@@ -68,7 +77,7 @@ test.serial("after a partition, both sides' writes and deletions are kept, and b
 });
 
 test.serial("three isolated nodes merge all their changes when they reconnect", async (t) => {
-  const cluster = await startGatedCluster(t, { count: 3 });
+  const cluster = await startProcessCluster(t, { count: 3, proxied: true });
   const { nodes } = cluster;
   await putAll(nodes[0]!, pairs("shared", 9));
   await sameData(nodes, 9);
@@ -90,7 +99,7 @@ test.serial("three isolated nodes merge all their changes when they reconnect", 
 });
 
 test.serial("nodes may be started in any order, and written to before the others exist", async (t) => {
-  const { nodes } = await createGatedCluster(t, { count: 3, memory: true });
+  const { nodes } = await createProcessCluster(t, { count: 3, memory: true });
   const [first, second, third] = nodes as [NodeProcess, NodeProcess, NodeProcess];
   await third.start();
   await putAll(third, pairs("of the third", 5));

@@ -8,7 +8,7 @@ import test from "ava";
 import { listenForStop } from "../../cmd/cli/signals.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { freePort, freePorts } from "../support/ports.ts";
-import { contentOf, pairs, putAll, startGatedCluster } from "../support/process-clusters.ts";
+import { contentOf, pairs, putAll, startProcessCluster } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -77,7 +77,7 @@ test.serial("closing its terminal stops a node cleanly; a node without a termina
 });
 
 test.serial("a stopping node finishes requests in progress, and returns 503 for a request whose body arrives later", async (t) => {
-  const { nodes } = await startGatedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
+  const { nodes } = await startProcessCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
   const [node, peer] = nodes as [NodeProcess, NodeProcess];
   // Pause the peer, so that the write waits for its second copy.
   process.kill(peer.pid, "SIGSTOP");
@@ -106,7 +106,7 @@ test.serial("a stopping node finishes requests in progress, and returns 503 for 
 });
 
 test.serial("a second signal, some time after the first, forces an immediate stop", async (t) => {
-  const { nodes } = await startGatedCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
+  const { nodes } = await startProcessCluster(t, { count: 2, memory: true, pingfreq: 10, timeout: 10 });
   const [node, peer] = nodes as [NodeProcess, NodeProcess];
   process.kill(peer.pid, "SIGSTOP");
   const waiting = fetch(`${node.url}/store?w=2`, { method: "POST", body: '{"key":"waits","value":1}' }).catch(() => undefined);

@@ -18,7 +18,7 @@ needTool("redis-server");
 
 /** The commands that no test runs, and why. */
 const NOT_RUN: Readonly<Record<string, string>> = {
-  "sudo apt install etcd-server": "changes the machine; npm test installs the same package",
+  "sudo apt install etcd-server": "changes the machine; npm run test:full installs the same package",
   "npm install mqtt aedes": "needs the registry; both packages are development dependencies",
 };
 

@@ -2,7 +2,6 @@
 import { execFile } from "node:child_process";
 import { rm } from "node:fs/promises";
 import { createServer } from "node:http";
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
@@ -11,9 +10,8 @@ import { runCommand } from "../cmd/terminal.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
 import { freePorts, serveDuring } from "../support/ports.ts";
-import { contentOf, pairs, putAll } from "../support/process-clusters.ts";
-import { NodeProcess, plainEnvironment } from "../support/processes.ts";
-import { temporaryFolder } from "../support/teardown.ts";
+import { contentOf, createProcessCluster, pairs, putAll } from "../support/process-clusters.ts";
+import { plainEnvironment, type NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 
@@ -64,13 +62,15 @@ function startWriter(t: ExecutionContext, nodes: readonly NodeProcess[], expecte
 
 for (const [name, mode] of Object.entries(MODES))
   test.serial(`${name}: a rolling restart and a rolling replacement of all disks lose nothing`, async (t) => {
-    const [home, ports, spare] = [await temporaryFolder(t), await freePorts(mode.nodes), await freePorts(mode.nodes)];
-    const peers = ports.map((port) => `http://localhost:${port}`);
-    const nodes = ports.map((port, at) => new NodeProcess(t, port, { name: `n${at}`, folder: join(home, `n${at}`), peers, timeout: 60 }));
+    const spare = await freePorts(mode.nodes);
+    const { nodes } = await createProcessCluster(t, {
+      count: mode.nodes,
+      timeout: 60,
+      each: (at) => ({ flags: mode.flags(at, spare[at]!) }),
+    });
     // etcd must have ended before its folder is removed.
     t.teardown(async () => void (await Promise.all(nodes.map((node) => node.end("SIGTERM")))));
-    const launch = (node: NodeProcess) => node.launch({ extra: mode.flags(nodes.indexOf(node), spare[nodes.indexOf(node)]!) });
-    await Promise.all(nodes.map(launch));
+    await Promise.all(nodes.map((node) => node.launch()));
     const isServing = async (node: NodeProcess) => {
       const status = await node.client.status().catch(() => undefined);
       return status?.ready === true && status.agreement?.hasMajority !== false && status.primary?.hasSecondCopy !== false;
@@ -84,10 +84,10 @@ for (const [name, mode] of Object.entries(MODES))
     // Stands for the service manager.
     const restart = async (path: string): Promise<void> => {
       const [, drill, port] = /^\/(\w+)\?.*:(\d+)$/.exec(path)!;
-      const node = nodes[ports.indexOf(Number(port))]!;
+      const node = nodes.find((one) => one.port === Number(port))!;
       await node.end("SIGTERM");
       if (drill === "replace") await rm(node.options.folder!, { recursive: true });
-      await launch(node);
+      await node.launch();
     };
     const manager = createServer((request, response) => void restart(request.url!).then(() => response.end()));
     const managerUrl = `http://127.0.0.1:${await serveDuring(t, manager)}`;

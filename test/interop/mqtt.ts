@@ -7,9 +7,9 @@ import assert from "node:assert/strict";
 import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { freePort, freePorts } from "../support/ports.ts";
-import { sameData } from "../support/process-clusters.ts";
-import { keepLines, NodeProcess } from "../support/processes.ts";
+import { freePort } from "../support/ports.ts";
+import { sameData, startProcessCluster } from "../support/process-clusters.ts";
+import { keepLines, type NodeProcess } from "../support/processes.ts";
 import { certificatesFor } from "../support/secrets.ts";
 import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -173,12 +173,9 @@ async function endOf(child: ChildProcess): Promise<void> {
 
 let started = 0;
 
-async function startNodes(t: Teardown, count: number, ...extra: readonly string[]): Promise<NodeProcess[]> {
-  const home = await temporaryFolder(t);
-  const ports = await freePorts(count);
-  const nodes = ports.map((port) => new NodeProcess(t, port, { name: `node${++started}`, folder: join(home, String(port)) }));
-  await Promise.all(nodes.map((node) => node.start({ extra })));
-  return nodes;
+/** The nodes have no peers, so they find each other only through the broker. */
+async function startNodes(t: Teardown, count: number, ...flags: readonly string[]): Promise<readonly NodeProcess[]> {
+  return (await startProcessCluster(t, { count, flags, each: () => ({ name: `node${++started}`, peers: [] }) })).nodes;
 }
 
 /** Resolves with how many checks failed. */

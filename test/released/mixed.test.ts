@@ -1,14 +1,10 @@
 /** Released and current nodes in one cluster replicate and repair in both directions. */
 import { rm } from "node:fs/promises";
-import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
-import { openProxy } from "../support/proxy.ts";
 import { send } from "../support/http.ts";
-import { freePorts } from "../support/ports.ts";
-import { allDown, allUp, sameHash } from "../support/process-clusters.ts";
-import { NodeProcess } from "../support/processes.ts";
-import { temporaryFolder } from "../support/teardown.ts";
+import { allDown, allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
+import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { MERGE, readData, writeData } from "./data.ts";
 import { releasedProgram, releases } from "./releases.ts";
@@ -18,15 +14,10 @@ const extra = [`--merge=${MERGE}`];
 /** A released node and a current node, connected through proxies. */
 async function pair(t: ExecutionContext, release: string) {
   const program = await releasedProgram(t, release);
-  const ports = await freePorts(2);
-  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
-  const home = await temporaryFolder(t);
-  const [old, today] = ports.map((port, i) => {
-    const name = i === 0 ? "old" : "today";
-    const options = { name, folder: join(home, name), address: proxies[i]!.url, peers: [proxies[1 - i]!.url] };
-    return new NodeProcess(t, port, i === 0 ? { ...options, program } : options);
-  }) as [NodeProcess, NodeProcess];
-  return { old, today, nodes: [old, today], proxies };
+  const each = (at: number) => (at === 0 ? { name: "old", program } : { name: "today" });
+  const { nodes, proxies } = await createProcessCluster(t, { count: 2, proxied: true, each });
+  const [old, today] = nodes as [NodeProcess, NodeProcess];
+  return { old, today, nodes, proxies };
 }
 
 async function expiringKeys(url: string): Promise<string> {

@@ -1,7 +1,7 @@
 /** A released node and a current node agree on counters and TTLs. */
 import test from "ava";
 import { connect, type Connection } from "../../lib/client/sdk/connect.ts";
-import { allUp, createGatedCluster, sameHash } from "../support/process-clusters.ts";
+import { allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -15,7 +15,7 @@ for (const release of releases)
         super(teardown, port, options.name === "node1" ? { ...options, program } : options);
       }
     }
-    const cluster = await createGatedCluster(t, { count: 2, Node: FirstReleased });
+    const cluster = await createProcessCluster(t, { count: 2, proxied: true, Node: FirstReleased });
     const { nodes } = cluster;
     await Promise.all(nodes.map((node) => node.start()));
     await allUp(nodes);

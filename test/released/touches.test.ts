@@ -2,9 +2,7 @@
 import test from "ava";
 import type { Connection } from "../../lib/client/sdk/connect.ts";
 import { connect } from "../support/patience.ts";
-import { freePorts } from "../support/ports.ts";
-import { allUp, sameHash } from "../support/process-clusters.ts";
-import { NodeProcess } from "../support/processes.ts";
+import { sameHash, startProcessCluster } from "../support/process-clusters.ts";
 import { releasedProgram, releases } from "./releases.ts";
 
 /** A touch does not change the store hash, so `sameHash` does not wait for it. */
@@ -13,14 +11,9 @@ const BOTH = { copies: 2 };
 for (const release of releases)
   test(`${release} and today: touched values and lists with removed items are the same on both`, async (t) => {
     const program = await releasedProgram(t, release);
-    const [first = 0, second = 0] = await freePorts(2);
-    const urls = [first, second].map((port) => `http://127.0.0.1:${port}`) as [string, string];
-    const old = new NodeProcess(t, first, { name: "old", peers: [urls[1]], timeout: 60, program });
-    const today = new NodeProcess(t, second, { name: "today", peers: [urls[0]], timeout: 60 });
-    const nodes = [old, today];
-    await Promise.all(nodes.map((node) => node.start({ extra: ["--merge=cart/=union"] })));
-    await allUp(nodes);
-    const [there, here] = urls.map((url) => connect(url)) as [Connection, Connection];
+    const each = (at: number) => (at === 0 ? { name: "old", program } : { name: "today" });
+    const { nodes } = await startProcessCluster(t, { count: 2, memory: true, timeout: 60, flags: ["--merge=cart/=union"], each });
+    const [there, here] = nodes.map(({ url }) => connect(url)) as [Connection, Connection];
 
     await here.put("session", "s", { ttlMs: 1_800_000 });
     await here.put("plain", "p");

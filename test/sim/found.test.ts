@@ -1,4 +1,4 @@
-/** Regression seeds: rare schedules found by long simulation runs. The few hundred seeds of `npm test` do not reach them. */
+/** Regression seeds: rare schedules found by long simulation runs. The few hundred seeds of `npm run test:full` do not reach them. */
 import test from "ava";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";

@@ -1,11 +1,11 @@
 /** Real nodes that run their own etcd members, with `lock:` agreed. */
 import { rm } from "node:fs/promises";
-import { join } from "node:path";
 import type { AgreementView } from "../../lib/core/interface/status.ts";
 import { needTool } from "../torture/tools.ts";
-import { freePorts, isFree } from "./ports.ts";
-import { NodeProcess } from "./processes.ts";
-import { temporaryFolder, type Teardown } from "./teardown.ts";
+import { freePort, isFree } from "./ports.ts";
+import { startProcessCluster } from "./process-clusters.ts";
+import { NodeProcess, type LaunchOptions, type ProcessOptions } from "./processes.ts";
+import type { Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
 
 needTool("etcd");
@@ -13,8 +13,21 @@ needTool("etcd");
 export class AgreeNode extends NodeProcess {
   /** The port of its etcd member. */
   etcdPort = 0;
-  /** Used at every start. */
-  moreFlags: readonly string[] = [];
+
+  constructor(t: Teardown, port: number, options: ProcessOptions) {
+    super(t, port, options);
+    // A node that stops cleanly ends its etcd first, which would otherwise write into the folder during its removal.
+    t.teardown(() => this.end("SIGTERM"));
+  }
+
+  override async launch(options?: LaunchOptions): Promise<void> {
+    this.etcdPort ||= await freePort();
+    await super.launch(options);
+  }
+
+  etcdPid(): Promise<number> {
+    return waitFor(`the etcd of ${this.name}`, async () => (await this.view())?.pid, { nodes: [this] });
+  }
 
   get folder(): string {
     return this.options.folder!;
@@ -45,41 +58,33 @@ export class AgreeNode extends NodeProcess {
   }
 
   protected override flags(): string[] {
-    return [...super.flags(), "--agree", `--agree-listen=${this.etcdPort}`, "--merge=lock:=agreed", ...this.moreFlags];
+    return [...super.flags(), "--agree", `--agree-listen=${this.etcdPort}`, "--merge=lock:=agreed"];
   }
 }
 
 export class AgreeGroup {
   readonly #t: Teardown;
-  readonly #home: string;
   readonly #flags: readonly string[];
   #created = 0;
   /** Every key that `write` has stored. */
   readonly #written: string[] = [];
 
-  private constructor(t: Teardown, home: string, flags: readonly string[]) {
+  private constructor(t: Teardown, flags: readonly string[]) {
     this.#t = t;
-    this.#home = home;
     this.#flags = flags;
   }
 
   /** Starts `count` nodes at once. They list each other as peers. */
   static async start(t: Teardown, count: number, flags: readonly string[] = []): Promise<[AgreeGroup, ...AgreeNode[]]> {
-    const group = new AgreeGroup(t, await temporaryFolder(t), flags);
-    const ports = await freePorts(2 * count);
-    const peers = count === 1 ? [] : ports.slice(0, count).map((port) => `http://127.0.0.1:${port}`);
-    const nodes = ports.slice(0, count).map((port, i) => group.#create(port, ports[count + i]!, peers));
-    await Promise.all(nodes.map((node) => node.start()));
+    const group = new AgreeGroup(t, flags);
+    const nodes = await group.#start(count, []);
     await group.settled(nodes);
     return [group, ...nodes];
   }
 
   /** Starts another node, which joins through `via` or else runs alone. */
   async add(via?: AgreeNode): Promise<AgreeNode> {
-    const [port, etcdPort] = await freePorts(2);
-    const node = this.#create(port!, etcdPort!, []);
-    if (via !== undefined) node.moreFlags = [...this.#flags, `--join=${via.url}`];
-    return node.start();
+    return (await this.#start(1, via === undefined ? [] : [`--join=${via.url}`]))[0]!;
   }
 
   /** Waits until all of `nodes` serve one group with this many voters, all of them up. Returns the first node's view. */
@@ -115,11 +120,8 @@ export class AgreeGroup {
     }
   }
 
-  #create(port: number, etcdPort: number, peers: readonly string[]): AgreeNode {
-    const name = `n${++this.#created}`;
-    const node = new AgreeNode(this.#t, port, { name, folder: join(this.#home, name), peers, timeout: 15 });
-    // Otherwise etcd may still be writing while its folder is removed.
-    this.#t.teardown(() => (node.pid === 0 ? undefined : node.kill()));
-    return Object.assign(node, { etcdPort, moreFlags: this.#flags });
+  async #start(count: number, more: readonly string[]): Promise<readonly AgreeNode[]> {
+    const options = { count, Node: AgreeNode, timeout: 15, flags: [...this.#flags, ...more] };
+    return (await startProcessCluster(this.#t, { ...options, each: () => ({ name: `n${++this.#created}` }) })).nodes;
   }
 }

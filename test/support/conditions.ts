@@ -18,6 +18,11 @@ export const testOnLinux = serialTestIf(() => process.platform === "linux", "Lin
 
 export const testWithSmallDisk = serialTestIf(() => unshareFlag() !== undefined, "permission to mount a tmpfs, with unshare");
 
+export const testWithNamespaces = serialTestIf(
+  () => spawnSync("unshare", ["--user", "--map-root-user", "--net", "--mount", "true"]).status === 0,
+  "permission to create user and network namespaces, with unshare",
+);
+
 /** The flag of `unshare` that lets a process mount a disk that only it can see. */
 export function unshareFlag(): string | undefined {
   return ["-m", "-rm"].find((flag) => spawnSync("unshare", [flag, "mount", "-t", "tmpfs", "none", tmpdir()]).status === 0);

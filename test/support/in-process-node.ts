@@ -26,7 +26,7 @@ export class InProcessNode extends NodeProcess {
   }
 
   /** Always shuts down cleanly, whatever the signal. */
-  override async end(): Promise<Exit> {
+  override async end(_signal?: NodeJS.Signals): Promise<Exit> {
     const running = this.#running;
     this.#running = undefined;
     await running?.stop();

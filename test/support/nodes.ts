@@ -43,6 +43,21 @@ export async function startCluster(t: Teardown, count: number, options: Partial<
   return Promise.all(ports.map((port, at) => startTestNode(t, { port, peers, ...optionsOf(at) })));
 }
 
+/** Like `startCluster`, but the nodes reach each other only through the proxies that `open` puts in front of their ports. */
+export async function startProxiedCluster<Proxy extends { readonly url: string }>(
+  t: Teardown,
+  count: number,
+  open: (port: number) => Promise<Proxy>,
+  optionsOf: OptionsOf,
+): Promise<(TestNode & { readonly proxy: Proxy })[]> {
+  const ports = await freePorts(count);
+  const proxies = await Promise.all(ports.map(open));
+  const peers = proxies.map(({ url }) => url);
+  const start = (port: number, at: number) =>
+    startTestNode(t, { name: `node${at + 1}`, port, address: peers[at]!, peers, ...optionsOf(at) });
+  return (await Promise.all(ports.map(start))).map((node, at) => ({ ...node, proxy: proxies[at]! }));
+}
+
 /** Ticks the nodes until the condition is truthy. */
 export async function until(what: string, condition: () => unknown, nodes: readonly Pick<RunningNode, "tick">[] = []): Promise<void> {
   await waitFor(what, async () => {

@@ -1,54 +1,55 @@
-/** Clusters of node processes whose links a test can cut, and waits for the state of any such nodes. */
+/** Clusters of `concord serve` processes, and waits for the state of any such nodes. */
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import type { ExecutionContext } from "ava";
-import type { NodeStatus } from "../../lib/client/sdk/client.ts";
-import { openProxy, type TcpProxy } from "./proxy.ts";
+import type { NodeReport } from "../../lib/client/sdk/client.ts";
+import type { Site } from "../torture/site.ts";
 import { PATIENCE_MS } from "./patience.ts";
 import { freePorts } from "./ports.ts";
-import { NodeProcess } from "./processes.ts";
-import { temporaryFolder } from "./teardown.ts";
+import { NodeProcess, type ProcessOptions } from "./processes.ts";
+import { openProxy, type Tap, type TcpProxy } from "./proxy.ts";
+import { clusterKeyFile } from "./secrets.ts";
+import { temporaryFolder, type Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
 
-/** Nodes that reach each other through proxies: each node is known to the others under the address of its proxy. */
-export interface GatedCluster {
-  readonly nodes: readonly NodeProcess[];
+export interface ClusterOptions<N = NodeProcess> extends Pick<ProcessOptions, "program" | "flags" | "pingfreq" | "timeout"> {
+  readonly count: number;
+  /** The class of the nodes. */
+  readonly Node?: new (t: Teardown, port: number, options: ProcessOptions) => N;
+  readonly memory?: boolean;
+  /** Peers reach each node through a proxy, and clients directly. A function gives each proxy a tap. */
+  readonly proxied?: boolean | ((at: number) => Tap);
+  /** Gives each node a network namespace. */
+  readonly site?: Site | undefined;
+  /** With a cluster key. */
+  readonly isSigned?: boolean;
+  /** What differs for the node at a position. Its flags are added to the common ones. */
+  readonly each?: (at: number) => ProcessOptions | Promise<ProcessOptions>;
+}
+
+export interface ProcessCluster<N = NodeProcess> {
+  readonly nodes: readonly N[];
   readonly proxies: readonly TcpProxy[];
-  /** `cut` makes all proxies refuse connections, until `heal`. */
+  /** Makes all proxies refuse connections, until `heal`. */
   cut(): void;
   heal(): void;
 }
 
-export interface ClusterOptions {
-  readonly count: number;
-  readonly memory?: boolean;
-  readonly pingfreq?: number;
-  readonly timeout?: number;
-  /** The node class. Defaults to separate processes. */
-  readonly Node?: typeof NodeProcess;
-}
-
-/** Does not start the nodes. */
-export async function createGatedCluster(
-  t: ExecutionContext,
-  { count, memory = false, pingfreq, timeout, Node = NodeProcess }: ClusterOptions,
-): Promise<GatedCluster> {
+/** Nodes named node1, node2 and so on, which list each other as peers. Does not start them. */
+export async function createProcessCluster<N = NodeProcess>(t: Teardown, options: ClusterOptions<N>): Promise<ProcessCluster<N>> {
+  const { count, Node = NodeProcess, memory = false, proxied = false, site, isSigned = false, each, flags = [], ...common } = options;
   const ports = await freePorts(count);
-  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
-  const home = memory ? undefined : await temporaryFolder(t);
-  const nodes = ports.map((port, i) => {
-    const name = `node${i + 1}`;
-    const peers = proxies.filter((_, other) => other !== i).map((proxy) => proxy.url);
-    const folder = home === undefined ? undefined : join(home, name);
-    return new Node(t, port, {
-      name,
-      folder,
-      peers,
-      address: proxies[i]?.url ?? "",
-      ...(pingfreq && { pingfreq }),
-      ...(timeout && { timeout }),
-    });
-  });
+  const open = (port: number, at: number) => openProxy(t, port, typeof proxied === "function" ? { tap: proxied(at) } : {});
+  const proxies = proxied === false ? [] : await Promise.all(ports.map(open));
+  const urls = ports.map((port, at) => proxies[at]?.url ?? `http://${site?.machines[at]!.address ?? "127.0.0.1"}:${port}`);
+  const home = await temporaryFolder(t);
+  const key = isSigned ? [`--cluster-key-file=${await clusterKeyFile(t)}`] : [];
+  const nodes: N[] = [];
+  for (const [at, port] of ports.entries()) {
+    const { name = `node${at + 1}`, ...own } = (await each?.(at)) ?? {};
+    const place = { name, folder: memory ? undefined : join(home, name), machine: site?.machines[at] };
+    const links = { address: urls[at]!, peers: urls.toSpliced(at, 1) };
+    nodes.push(new Node(t, port, { ...common, ...place, ...links, ...own, flags: [...key, ...flags, ...(own.flags ?? [])] }) as N);
+  }
   return {
     nodes,
     proxies,
@@ -57,11 +58,27 @@ export async function createGatedCluster(
   };
 }
 
-export async function startGatedCluster(t: ExecutionContext, options: ClusterOptions): Promise<GatedCluster> {
-  const cluster = await createGatedCluster(t, options);
+/** Resolves when the nodes see each other. */
+export async function startProcessCluster<N extends NodeProcess = NodeProcess>(
+  t: Teardown,
+  options: ClusterOptions<N>,
+): Promise<ProcessCluster<N>> {
+  const cluster = await createProcessCluster(t, options);
   await Promise.all(cluster.nodes.map((node) => node.start()));
-  await allUp(cluster.nodes);
+  if (options.count > 1) await allUp(cluster.nodes);
   return cluster;
+}
+
+/** Waits until all these nodes follow one of them, and hold its writes. Resolves with that one. */
+export function primaryOf<N extends NodeProcess>(nodes: readonly N[]): Promise<N> {
+  const find = async () => {
+    const views = (await statuses(nodes)).map((status) => status?.primary);
+    const at = views.findIndex((view) => view?.role === "primary");
+    const primary = nodes[at];
+    const isFollowed = views.every((view) => view?.primary?.name === primary?.name && view?.term === views[at]?.term);
+    return isFollowed && nodes.every((node) => node === primary || views[at]?.copies.includes(node.name)) && primary;
+  };
+  return waitFor("one primary with all its copies", find, { nodes });
 }
 
 export async function allUp(nodes: readonly NodeProcess[]): Promise<void> {
@@ -104,7 +121,7 @@ export async function sameHash(nodes: readonly NodeProcess[], withinMs = PATIENC
   await waitFor("equal hashes", agree, { nodes, withinMs });
 }
 
-function statuses(nodes: readonly NodeProcess[]): Promise<(NodeStatus | undefined)[]> {
+function statuses(nodes: readonly NodeProcess[]): Promise<(NodeReport | undefined)[]> {
   return Promise.all(nodes.map((node) => node.status()));
 }
 

@@ -1,6 +1,7 @@
 /** A node as a `concord serve` process, for tests of signals, exit codes and crashes. The teardown kills it. */
 import { spawn, type ChildProcess } from "node:child_process";
-import type { Client, NodeStatus } from "../../lib/client/sdk/client.ts";
+import type { Client, NodeReport } from "../../lib/client/sdk/client.ts";
+import type { Machine } from "../torture/site.ts";
 import { MAIN, ROOT } from "./launch.ts";
 import { createClient } from "./patience.ts";
 import type { Teardown } from "./teardown.ts";
@@ -19,6 +20,11 @@ export interface ProcessOptions {
   readonly timeout?: number;
   /** The arguments to `node` before the subcommand. Defaults to the current version. */
   readonly program?: readonly string[];
+  /** More flags, and a wrapper command, for every start. */
+  readonly flags?: readonly string[];
+  readonly wrap?: readonly string[];
+  /** The network namespace to run in. */
+  readonly machine?: Machine | undefined;
 }
 
 export interface LaunchOptions {
@@ -54,7 +60,11 @@ export class NodeProcess {
   }
 
   get url(): string {
-    return `http://127.0.0.1:${this.port}`;
+    return `http://${this.machine?.address ?? "127.0.0.1"}:${this.port}`;
+  }
+
+  get machine(): Machine | undefined {
+    return this.options.machine;
   }
 
   /** The last log line and the last line on stderr. They arrive through two pipes, so their order varies. */
@@ -79,7 +89,8 @@ export class NodeProcess {
 
   /** Starts the node without waiting for it to respond. */
   async launch({ extra = [], wrap = [] }: LaunchOptions = {}): Promise<void> {
-    const [command = "", ...argv] = [...wrap, process.execPath, ...(this.options.program ?? MAIN), "serve", ...this.flags(), ...extra];
+    const wrappers = [...(this.machine?.wrap ?? []), ...(this.options.wrap ?? []), ...wrap];
+    const [command = "", ...argv] = [...wrappers, process.execPath, ...(this.options.program ?? MAIN), "serve", ...this.flags(), ...extra];
     const child = spawn(command, argv, { cwd: ROOT, env: plainEnvironment(), stdio: ["ignore", "pipe", "pipe"] });
     this.#child = child;
     for (const stream of [child.stdout, child.stderr]) keepLines(stream, this.lines);
@@ -95,7 +106,7 @@ export class NodeProcess {
     return exit;
   }
 
-  async status(): Promise<NodeStatus | undefined> {
+  async status(): Promise<NodeReport | undefined> {
     return this.client.status().catch(() => undefined);
   }
 
@@ -108,8 +119,8 @@ export class NodeProcess {
     const flags = [`--port=${this.port}`, `--peers=${peers.join(",")}`, `--pingfreq=${pingfreq}`, `--timeout=${timeout}`];
     if (name !== undefined) flags.push(`--id=${name}`);
     if (address !== undefined) flags.push(`--address=${address}`);
-    flags.push(folder === undefined ? "--memory" : `--data=${folder}`);
-    return flags;
+    if (this.machine !== undefined) flags.push(`--host=${this.machine.address}`, "--insecure");
+    return [...flags, folder === undefined ? "--memory" : `--data=${folder}`, ...(this.options.flags ?? [])];
   }
 }
 

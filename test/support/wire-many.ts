@@ -1,10 +1,7 @@
 /** Measures how often each entry is sent when several real nodes restart at the same time. */
-import { join } from "node:path";
-import { freePorts } from "./ports.ts";
-import { allUp, putAll, sameHash } from "./process-clusters.ts";
+import { putAll, sameHash, startProcessCluster } from "./process-clusters.ts";
 import { NodeProcess } from "./processes.ts";
-import { openProxy } from "./proxy.ts";
-import { temporaryFolder, type Teardown } from "./teardown.ts";
+import type { Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
 import { recordInto, sumOf, type WireMessage } from "./wire-tap.ts";
 
@@ -27,23 +24,8 @@ export interface Streamed {
 }
 
 export async function healTogether(t: Teardown, { nodes: count, away, keys, changed, Node = NodeProcess }: ManyOptions): Promise<Streamed> {
-  const ports = await freePorts(count);
   const messages: WireMessage[] = [];
-  const proxies = await Promise.all(ports.map((port) => openProxy(t, port, { tap: recordInto(messages) })));
-  const home = await temporaryFolder(t);
-  const nodes = ports.map((port, i) => {
-    const peers = proxies.filter((_, other) => other !== i).map(({ url }) => url);
-    return new Node(t, port, {
-      name: `n${i + 1}`,
-      folder: join(home, `n${i + 1}`),
-      peers,
-      address: proxies[i]!.url,
-      pingfreq: 2,
-      timeout: 4,
-    });
-  });
-  await Promise.all(nodes.map((node) => node.start()));
-  await allUp(nodes);
+  const { nodes, proxies } = await startProcessCluster(t, { count, Node, proxied: () => recordInto(messages), pingfreq: 2, timeout: 4 });
   await putAll(nodes[0]!, pairs(keys, 0));
   await sameHash(nodes);
 

@@ -3,15 +3,13 @@
  * and test/bench/wire.ts large ones.
  */
 import { cp, rm } from "node:fs/promises";
-import { join } from "node:path";
 import { META } from "../../lib/core/data/layout.ts";
 import type { RepairReceipt } from "../../lib/core/interface/output.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
-import { freePorts } from "./ports.ts";
-import { allUp, putAll, sameHash } from "./process-clusters.ts";
+import { allUp, createProcessCluster, putAll, sameHash, type ProcessCluster } from "./process-clusters.ts";
 import { NodeProcess } from "./processes.ts";
-import { openProxy, type TcpProxy } from "./proxy.ts";
-import { temporaryFolder, type Teardown } from "./teardown.ts";
+import type { TcpProxy } from "./proxy.ts";
+import type { Teardown } from "./teardown.ts";
 import { waitFor } from "./wait.ts";
 import { PINGS, recordInto, REPAIR, sumOf, type Sums, type WireMessage } from "./wire-tap.ts";
 
@@ -55,40 +53,23 @@ interface Link {
   readonly messages: WireMessage[];
 }
 
-async function openLink(t: Teardown, port: number): Promise<Link> {
-  const messages: WireMessage[] = [];
-  return { proxy: await openProxy(t, port, { tap: recordInto(messages) }), messages };
-}
-
 export class Wire {
   readonly stays: NodeProcess;
   readonly returns: NodeProcess;
   readonly toStays: Link;
   readonly toReturns: Link;
-  readonly #home: string;
   #writes = 0;
 
-  private constructor(nodes: readonly [NodeProcess, NodeProcess], links: readonly [Link, Link], home: string) {
-    [this.stays, this.returns] = nodes;
-    [this.toStays, this.toReturns] = links;
-    this.#home = home;
+  private constructor({ nodes, proxies }: ProcessCluster, messages: readonly WireMessage[][]) {
+    [this.stays, this.returns] = nodes as [NodeProcess, NodeProcess];
+    [this.toStays, this.toReturns] = proxies.map((proxy, at) => ({ proxy, messages: messages[at]! })) as [Link, Link];
   }
 
   /** Starts two nodes with the same `keys` keys. */
   static async create(t: Teardown, keys: number, { again = 0, Node = NodeProcess }: WireOptions = {}): Promise<Wire> {
-    const ports = (await freePorts(2)) as [number, number];
-    const links = [await openLink(t, ports[0]), await openLink(t, ports[1])] as const;
-    const home = await temporaryFolder(t);
-    const node = (i: 0 | 1, name: string): NodeProcess =>
-      new Node(t, ports[i], {
-        name,
-        folder: join(home, name),
-        peers: [links[1 - i]!.proxy.url],
-        address: links[i].proxy.url,
-        pingfreq: 10,
-        timeout: 15,
-      });
-    const wire = new Wire([node(0, "stays"), node(1, "returns")], links, home);
+    const messages: WireMessage[][] = [[], []];
+    const [proxied, each] = [(at: number) => recordInto(messages[at]!), (at: number) => ({ name: at === 0 ? "stays" : "returns" })];
+    const wire = new Wire(await createProcessCluster(t, { count: 2, Node, proxied, each, pingfreq: 10, timeout: 15 }), messages);
     await wire.stays.start();
     await wire.write(0, keys);
     for (let n = 0; n < again; n += PAIRS_PER_REQUEST) {
@@ -97,7 +78,7 @@ export class Wire {
     }
     // Copy the folder, because joining takes half a minute with a million keys.
     await wire.stays.end("SIGTERM");
-    await cp(join(home, "stays"), join(home, "returns"), { recursive: true });
+    await cp(wire.stays.options.folder!, wire.returns.options.folder!, { recursive: true });
     await wire.stays.start();
     await wire.returns.start();
     return wire;
@@ -213,13 +194,13 @@ export class Wire {
   }
 
   async #loseRecord(of: "returns" | "stays"): Promise<void> {
-    const storage = await openDiskStorage({ folder: join(this.#home, of) });
+    const storage = await openDiskStorage({ folder: this[of].options.folder! });
     await storage.write([{ key: META, value: undefined }]);
     await storage.close();
   }
 
   /** Deletes the stopped node's data folder. */
   async empty(): Promise<void> {
-    await rm(join(this.#home, "returns"), { recursive: true });
+    await rm(this.returns.options.folder!, { recursive: true });
   }
 }

@@ -1,4 +1,4 @@
-/** The situations in the life of an etcd group that take too long for `npm test`. Each starts its own nodes, and throws on a violation. */
+/** The situations in the life of an etcd group. Each starts its own nodes, and throws on a violation. */
 import assert from "node:assert/strict";
 import { cp, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,9 +10,8 @@ import { freePort } from "../support/ports.ts";
 import { secretFile } from "../support/secrets.ts";
 import { temporaryFolder, withTeardown, type Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { needTool } from "./tools.ts";
+import { playSeeds, type Log, type Seeds, type Verdict } from "./seeds.ts";
 
-type Log = (line: string) => void;
 type Situation = (t: Teardown, log: Log) => Promise<void>;
 
 export const SITUATIONS: Readonly<Record<string, Situation>> = {
@@ -27,19 +26,17 @@ export const SITUATIONS: Readonly<Record<string, Situation>> = {
   "history fills the quota": fillQuota,
 };
 
-/** Runs `count` situations, starting with number `from`, and wraps around. */
-export async function run(from: number, count: number, log: Log): Promise<{ readonly kept: boolean }> {
-  needTool("etcd");
+/** Seeds cycle through the situations. */
+export async function run(seeds: Seeds): Promise<Verdict> {
   const all = Object.entries(SITUATIONS);
-  let kept = true;
-  for (let number = from; number < from + count; number++) {
-    const [name, situation] = all[(number - 1) % all.length]!;
-    const startMs = performance.now();
-    const problem = await withTeardown((t) => situation(t, log)).catch((error: unknown) => String(error));
-    kept &&= problem === undefined;
-    log(`${number}. ${name}: ${problem ?? "ok"} (${Math.round((performance.now() - startMs) / 1_000)} s)`);
-  }
-  return { kept };
+  const play = async (seed: number): Promise<void> => {
+    const [name, situation] = all[(seed - 1) % all.length]!;
+    seeds.log(`${seed}. ${name}`);
+    await withTeardown((t) => situation(t, seeds.log));
+  };
+  const broken = await playSeeds(seeds, play, { areIndependent: true });
+  seeds.log(`${seeds.count} situations of an etcd group; ${broken.length} violations`);
+  return { broken };
 }
 
 async function growToNine(t: Teardown): Promise<void> {

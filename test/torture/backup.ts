@@ -22,17 +22,16 @@ import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder, withTeardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { tryRequest } from "./clients.ts";
-import { progressOf } from "./progress.ts";
+import { playSeeds, type Seeds } from "./seeds.ts";
 
 export interface BackupFigures {
-  kept: boolean;
   backups: number;
   kills: number;
   compactions: number;
   acknowledged: number;
   /** The number of keys checked in all restored folders. */
   checked: number;
-  readonly broken: string[];
+  broken: string[];
 }
 
 const WRITERS = 6;
@@ -49,13 +48,9 @@ interface History {
   acknowledged: number;
 }
 
-export async function run(
-  from: number,
-  count: number,
-  log: (line: string) => void,
-  { thinkMs = 0 }: { readonly thinkMs?: number } = {},
-): Promise<BackupFigures> {
-  const figures: BackupFigures = { kept: true, backups: 0, kills: 0, compactions: 0, acknowledged: 0, checked: 0, broken: [] };
+export async function run(seeds: Seeds, { thinkMs = 0 } = {}): Promise<BackupFigures> {
+  const { from, log } = seeds;
+  const figures: BackupFigures = { backups: 0, kills: 0, compactions: 0, acknowledged: 0, checked: 0, broken: [] };
   let [bytes, ms, largest] = [0, 0, 0];
   await withTeardown(async (t) => {
     const port = await freePort();
@@ -66,24 +61,17 @@ export async function run(
     const state = { stopped: false, bytes: 0 };
     const beganMs = performance.now();
     const writers = Array.from({ length: WRITERS }, (_, i) => write({ node, histories, state, thinkMs, seed: from, name: `w${i}` }));
-    const progress = progressOf(count, log);
-    try {
-      for (let seed = from; seed < from + count && figures.broken.length === 0; seed++) {
-        const broken = await playRound({ node, home, histories, seed, figures });
-        if (broken !== undefined) figures.broken.push(`seed ${seed}: ${broken}`);
-        largest = Math.max(largest, (await stat(join(home, "data", "data.mdb"))).size);
-        progress(seed - from + 1);
-      }
-    } finally {
-      state.stopped = true;
-      await Promise.all(writers);
-      [bytes, ms] = [state.bytes, performance.now() - beganMs];
-    }
+    figures.broken = await playSeeds(seeds, async (seed) => {
+      const problem = await playRound({ node, home, histories, seed, figures });
+      largest = Math.max(largest, (await stat(join(home, "data", "data.mdb"))).size);
+      return problem;
+    });
+    state.stopped = true;
+    await Promise.all(writers);
+    [bytes, ms] = [state.bytes, performance.now() - beganMs];
     figures.acknowledged = [...histories.values()].reduce((sum, { acknowledged }) => sum + acknowledged, 0);
   });
   const { backups, kills, compactions, acknowledged, checked, broken } = figures;
-  figures.kept = broken.length === 0;
-  for (const line of broken) log(line);
   log(
     `${backups} backups from seed ${from} of a node that accepted ${(bytes / MIB / (ms / MS_PER_S)).toFixed(1)} MiB/s, ${acknowledged} acknowledged writes: ` +
       `${checked} restored keys checked; ${compactions} compactions, largest data file ${(largest / MIB).toFixed(0)} MiB; ` +

@@ -1,9 +1,8 @@
 /** Runs a short version of a torture suite as a test. It logs the summary line, or the whole output on a violation. */
 import type { ExecutionContext } from "ava";
+import type { Seeds, Verdict } from "./seeds.ts";
 
-type Run<F> = (from: number, count: number, log: (line: string) => void, clients: typeof CALM) => Promise<F>;
-
-/** Slows the clients down. At full speed they would occupy a core during `npm test`, without finding more in so few faults. */
+/** Slows the clients down. At full speed they would occupy a core, without finding more in so few faults. */
 export const CALM = { thinkMs: 30 } as const;
 
 export interface Bounded<F> {
@@ -12,13 +11,13 @@ export interface Bounded<F> {
   readonly report: string | undefined;
 }
 
-export async function runBounded<F extends { readonly broken: readonly unknown[] }>(
+export async function runBounded<F extends Verdict>(
   t: ExecutionContext,
-  run: Run<F>,
+  run: (seeds: Seeds, clients: typeof CALM) => Promise<F>,
   count: number,
 ): Promise<Bounded<F>> {
   const lines: string[] = [];
-  const figures = await run(1, count, (line) => lines.push(line), CALM);
+  const figures = await run({ from: 1, count, log: (line) => lines.push(line) }, CALM);
   const report = lines.at(-1);
   t.log(report);
   t.deepEqual(figures.broken, [], lines.join("\n"));

@@ -8,21 +8,24 @@ import { agreedContents, contentsAt, startTortureCluster, type TortureCluster } 
 import { startClients, type ClientsOptions } from "./clients.ts";
 import { faultOf, type FaultKind } from "./faults.ts";
 import type { Ledger } from "./ledger.ts";
-import { progressOf } from "./progress.ts";
+import { playSeeds, type Log, type Seeds } from "./seeds.ts";
 import { RecordingLedger } from "./recorded.ts";
 
-export interface CampaignOptions {
-  /** Combined with the seed to initialise the random generators. */
-  readonly name: string;
-  readonly faults: readonly FaultKind[];
-  readonly from: number;
-  readonly count: number;
-  readonly log: (line: string) => void;
-  readonly clients?: Pick<ClientsOptions, "clients" | "deletes" | "thinkMs">;
+/** The faults of each campaign. Its name and the seed initialise the random generators. */
+const FAULTS = {
+  kill: ["kill"],
+  partition: ["network", "network", "pause"],
+  history: ["kill", "network", "pause"],
+} as const satisfies Record<string, readonly FaultKind[]>;
+
+interface Round {
+  readonly name: keyof typeof FAULTS;
+  readonly first: number;
+  readonly end: number;
+  readonly pace: Pick<ClientsOptions, "thinkMs">;
 }
 
 export interface CampaignFigures {
-  kept: boolean;
   faults: number;
   writes: number;
   acknowledged: number;
@@ -31,33 +34,20 @@ export interface CampaignFigures {
   /** Simulated losses that test the checker: values removed from the final contents. */
   planted: number;
   noticed: number;
-  readonly broken: string[];
+  broken: string[];
 }
 
 /** Small enough to keep key histories short, large enough for a fault to hit the effects of earlier ones. */
 const FAULTS_PER_ROUND = 10;
 
-export async function runCampaign(options: CampaignOptions): Promise<CampaignFigures> {
-  const { name, from, count, log } = options;
-  const figures: CampaignFigures = {
-    kept: true,
-    faults: 0,
-    writes: 0,
-    acknowledged: 0,
-    unknown: 0,
-    reads: 0,
-    planted: 0,
-    noticed: 0,
-    broken: [],
-  };
+export async function runCampaign(name: Round["name"], seeds: Seeds, pace: Round["pace"] = {}): Promise<CampaignFigures> {
+  const { from, count, log } = seeds;
+  const figures: CampaignFigures = { faults: 0, writes: 0, acknowledged: 0, unknown: 0, reads: 0, planted: 0, noticed: 0, broken: [] };
   await withTeardown(async (t) => {
     const cluster = await startTortureCluster(t);
-    const progress = progressOf(count, log);
-    for (let first = from; first < from + count && figures.kept; first += FAULTS_PER_ROUND) {
-      const end = Math.min(first + FAULTS_PER_ROUND, from + count);
-      await playRound(cluster, options, figures, { first, end });
-      progress(figures.faults);
-    }
+    const play = (first: number) =>
+      playRound(cluster, { name, first, end: Math.min(first + FAULTS_PER_ROUND, from + count), pace }, figures, log);
+    figures.broken = await playSeeds(seeds, play, { step: FAULTS_PER_ROUND });
   });
   const { faults, writes, acknowledged, unknown, reads, planted, noticed, broken } = figures;
   log(
@@ -70,16 +60,16 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignFig
 /** Starts the clients, injects the faults, waits for convergence and checks the result. */
 async function playRound(
   cluster: TortureCluster,
-  { name, faults, log, clients: clientOptions }: CampaignOptions,
+  { name, first, end, pace }: Round,
   figures: CampaignFigures,
-  { first, end }: { readonly first: number; readonly end: number },
-): Promise<void> {
+  log: Log,
+): Promise<string[]> {
   const ledger = new RecordingLedger();
-  const clients = startClients({ urls: cluster.urls, ledger, seed: `${name} ${first}`, prefix: `${name}${first}/`, ...clientOptions });
+  const clients = startClients({ urls: cluster.urls, ledger, seed: `${name} ${first}`, prefix: `${name}${first}/`, ...pace });
   const played: string[] = [];
   try {
     for (let seed = first; seed < end && ledger.broken.length === 0; seed++) {
-      const fault = faultOf(name, seed, faults);
+      const fault = faultOf(name, seed, FAULTS[name]);
       played.push(`seed ${seed}: ${fault.what}`);
       const killed = await fault.inject(cluster, (node) => ledger.died(node));
       if (killed !== undefined) await readAll(cluster, ledger, killed);
@@ -103,11 +93,8 @@ async function playRound(
   figures.acknowledged += acknowledged;
   figures.unknown += unknown;
   figures.reads += reads;
-  if (ledger.broken.length === 0) return;
-  figures.kept = false;
-  const unique = [...new Set(ledger.broken)];
-  figures.broken.push(...unique);
-  for (const line of [...played, ...unique.slice(0, 20), `to reproduce: npm run torture -- ${name} ${end - first} ${first}`]) log(line);
+  if (ledger.broken.length > 0) log([...played, `to reproduce: npm run torture -- ${name} ${end - first} ${first}`].join("\n"));
+  return [...new Set(ledger.broken)].slice(0, 20);
 }
 
 /** Checks that a restarted node has every write that it acknowledged before. */

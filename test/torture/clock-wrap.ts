@@ -41,9 +41,3 @@ function libraryPath(): string {
     "libfaketimeMT.so.1 was not found in /usr/lib: install the Debian package faketime (apt-get install faketime), then run this again",
   );
 }
-
-/** A wrapper command under which all clocks and timers run this many times slower. */
-export function withSlowClock(factor: number): string[] {
-  needTool("faketime");
-  return ["env", `LD_PRELOAD=${libraryPath()}`, `FAKETIME=+0 x${1 / factor}`];
-}

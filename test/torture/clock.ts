@@ -11,14 +11,13 @@ import { startClients } from "./clients.ts";
 import { createSetClock, type SetClock } from "./clock-wrap.ts";
 import { agreedContents, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { Ledger } from "./ledger.ts";
-import { progressOf } from "./progress.ts";
+import { playSeeds, type Seeds } from "./seeds.ts";
 
 export interface ClockFigures {
-  kept: boolean;
   cases: number;
   acknowledged: number;
   pings: number;
-  readonly broken: string[];
+  broken: string[];
 }
 
 const HOUR_S = 3_600;
@@ -41,24 +40,18 @@ interface Scenario {
   inject(clocks: readonly SetClock[]): Promise<void>;
 }
 
-export async function run(from: number, count: number, log: (line: string) => void): Promise<ClockFigures> {
-  const figures: ClockFigures = { kept: true, cases: 0, acknowledged: 0, pings: 0, broken: [] };
+export async function run(seeds: Seeds): Promise<ClockFigures> {
+  const { from, log } = seeds;
+  const figures: ClockFigures = { cases: 0, acknowledged: 0, pings: 0, broken: [] };
   await withTeardown(async (t) => {
     const home = await temporaryFolder(t);
     const clocks = await Promise.all(ZONES.map((zone, i) => createSetClock(join(home, `clock${i}`), zone)));
     const cluster = await startTortureCluster(t, (node) => clocks[node]!.wrap);
-    const progress = progressOf(count, log);
-    for (let seed = from; seed < from + count && figures.broken.length === 0; seed++) {
+    figures.broken = await playSeeds(seeds, async (seed) => {
       const scenario = scenarioOf(seed);
-      const problems = await play(cluster, clocks, scenario, { seed, figures });
-      progress(figures.cases);
-      for (const problem of problems) {
-        figures.broken.push(`seed ${seed}, ${scenario.what}: ${problem}`);
-        log(figures.broken.at(-1)!);
-      }
-    }
+      return (await play(cluster, clocks, scenario, { seed, figures })).map((problem) => `${scenario.what}: ${problem}`);
+    });
   });
-  figures.kept = figures.broken.length === 0;
   const { cases, acknowledged, pings, broken } = figures;
   log(
     `${cases} clock scenarios from seed ${from}: ${acknowledged} acknowledged writes, ${pings} pings afterwards; ${broken.length} violations`,

@@ -1,12 +1,11 @@
 /** Three real nodes for the torture suites. Peers reach each node through a fault-injecting proxy. */
-import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { PATIENCE_MS } from "../support/patience.ts";
-import { freePorts } from "../support/ports.ts";
-import { NodeProcess } from "../support/processes.ts";
-import { openProxy, type TcpProxy } from "../support/proxy.ts";
-import { temporaryFolder, type Teardown } from "../support/teardown.ts";
+import { startProcessCluster } from "../support/process-clusters.ts";
+import type { NodeProcess } from "../support/processes.ts";
+import type { TcpProxy } from "../support/proxy.ts";
+import type { Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readKey, type Shown } from "./clients.ts";
 
@@ -20,15 +19,12 @@ export interface TortureCluster {
 const READ_TRIES = 10;
 
 export async function startTortureCluster(t: Teardown, wrap: (node: number) => readonly string[] = () => []): Promise<TortureCluster> {
-  const ports = await freePorts(3);
-  const home = await temporaryFolder(t);
-  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
-  const nodes = ports.map((port, i) => {
-    const peers = proxies.filter((_, other) => other !== i).map(({ url }) => url);
-    return new NodeProcess(t, port, { name: `node${i}`, folder: join(home, `node${i}`), peers, address: proxies[i]!.url });
+  const { nodes, proxies } = await startProcessCluster(t, {
+    count: 3,
+    proxied: true,
+    each: (at) => ({ name: `node${at}`, wrap: wrap(at) }),
   });
-  await Promise.all(nodes.map((node, i) => node.start({ wrap: wrap(i) })));
-  return { nodes, proxies, urls: nodes.map(({ url }) => url.replace("localhost", "127.0.0.1")) };
+  return { nodes, proxies, urls: nodes.map(({ url }) => url) };
 }
 
 /** Resolves when all nodes have the same hash and the same values for these keys. */

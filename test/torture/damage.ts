@@ -13,7 +13,7 @@ import { LineChild } from "./child.ts";
 import type { DamageReport, DamageTask } from "./damage-child.ts";
 import { contentsOf, fill } from "./damage-data.ts";
 import { damageFile } from "./damage-plan.ts";
-import { progressOf } from "./progress.ts";
+import { playSeeds, type Seeds } from "./seeds.ts";
 
 type DamageChild = LineChild<DamageTask, DamageReport>;
 
@@ -23,7 +23,6 @@ const LOG = { write: () => undefined };
 const STARTS_MAX = 5;
 
 export interface DamageFigures {
-  kept: boolean;
   /** The damage hit no live data. */
   unaffected: number;
   /** Values were quarantined and then repaired. */
@@ -31,12 +30,13 @@ export interface DamageFigures {
   refused: number;
   /** Crashes of the process, before a later start rejected or repaired the folder. */
   crashes: number;
-  readonly broken: string[];
+  broken: string[];
 }
 
-export async function run(from: number, count: number, log: (line: string) => void): Promise<DamageFigures> {
+export async function run(seeds: Seeds): Promise<DamageFigures> {
+  const { from, count, log } = seeds;
   const home = await mkdtemp(join(tmpdir(), "concord-damage-"));
-  const figures: DamageFigures = { kept: true, unaffected: 0, healed: 0, refused: 0, crashes: 0, broken: [] };
+  const figures: DamageFigures = { unaffected: 0, healed: 0, refused: 0, crashes: 0, broken: [] };
   let peer: RunningNode | undefined;
   // Hide LMDB's messages about a corrupt free list.
   const child: DamageChild = new LineChild(CHILD, "ignore");
@@ -45,26 +45,22 @@ export async function run(from: number, count: number, log: (line: string) => vo
     const expected = [...contentsOf(peer.kv)];
     const hash = peer.kv.hash();
     const original = await readFile(join(home, "original", "data.mdb"));
-    const progress = progressOf(count, log);
-    for (let seed = from; seed < from + count; seed++) {
+    const { address, kv } = peer;
+    figures.broken = await playSeeds(seeds, async (seed) => {
       const folder = join(home, `seed-${seed}`);
       const { kind, file } = damageFile(seed, original);
       await cp(join(home, "original"), folder, { recursive: true });
       await writeFile(join(folder, "data.mdb"), file);
-      const problem = await checkFolder(child, { folder, peer: peer.address, expected }, figures);
-      const changed = peer.kv.hash() === hash ? undefined : "the peer's data has changed";
-      if ((problem ?? changed) !== undefined) figures.broken.push(`seed ${seed}, ${kind}: ${problem ?? changed}`);
-      if ((problem ?? changed) !== undefined) log(figures.broken.at(-1)!);
+      const problem = await checkFolder(child, { folder, peer: address, expected }, figures);
       await rm(folder, { recursive: true, force: true });
-      progress(seed - from + 1);
-      if (changed !== undefined) break;
-    }
+      if (kv.hash() !== hash) return `${kind}: the peer's data has changed`;
+      return problem && `${kind}: ${problem}`;
+    });
   } finally {
     child.end();
     await peer?.stop();
     await rm(home, { recursive: true, force: true });
   }
-  figures.kept = figures.broken.length === 0;
   const { unaffected, healed, refused, crashes, broken } = figures;
   log(
     `${count} damaged files from seed ${from}: ${unaffected} intact, ${healed} repaired from the peer, ${refused} rejected with advice; ` +

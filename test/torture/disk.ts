@@ -18,11 +18,10 @@ import { tryRequest } from "./clients.ts";
 import { LineChild } from "./child.ts";
 import { diskFault, type DiskFault } from "./disk-faults.ts";
 import type { ImageReport, ImageTask } from "./power-child.ts";
-import { progressOf } from "./progress.ts";
+import { playSeeds, type Seeds } from "./seeds.ts";
 import { needTool } from "./tools.ts";
 
 export interface DiskFigures {
-  kept: boolean;
   cases: number;
   /** The node exited with the expected code and message: while running (`stopped`) or at startup (`refused`). */
   stopped: number;
@@ -31,7 +30,7 @@ export interface DiskFigures {
   notReached: number;
   slow: number;
   acknowledged: number;
-  readonly broken: string[];
+  broken: string[];
 }
 
 const CHECKER = "test/torture/power-child.ts";
@@ -43,31 +42,29 @@ const LARGE_EVERY = 5;
 const LAST_LINE =
   /^concord serve: (the node has stopped: )?(the (disk that holds .* is full|storage in .* failed) \(.*\): .* start this node again|the data in .* is damaged)/;
 
-export async function run(from: number, count: number, log: (line: string) => void): Promise<DiskFigures> {
+export async function run(seeds: Seeds): Promise<DiskFigures> {
+  const { from, log } = seeds;
   needTool("strace");
-  const figures: DiskFigures = { kept: true, cases: 0, stopped: 0, refused: 0, notReached: 0, slow: 0, acknowledged: 0, broken: [] };
+  const figures: DiskFigures = { cases: 0, stopped: 0, refused: 0, notReached: 0, slow: 0, acknowledged: 0, broken: [] };
   const checker = new LineChild<ImageTask, ImageReport>(CHECKER);
-  const runCase = async (what: string, body: (t: Teardown) => Promise<string | undefined>): Promise<void> => {
-    const problem = await withTeardown((each) => body(each));
+  const runCase = async (what: string, body: (t: Teardown) => Promise<string | undefined>): Promise<string | undefined> => {
+    const problem = await withTeardown(body);
     figures.cases++;
-    if (problem === undefined) return;
-    figures.broken.push(`${what}: ${problem}`);
-    log(`${what}: ${problem}`);
+    return problem && `${what}: ${problem}`;
   };
   await withTeardown(async (t) => {
     t.teardown(() => checker.end());
-    const progress = progressOf(count, log);
     const fixture: Fixture = { figures, checker, filled: await fillFolder(t) };
-    for (let seed = from; seed < from + count; seed++) {
+    const play = (seed: number): Promise<string | undefined> => {
       const fault = diskFault(seed);
-      await runCase(`seed ${seed}, ${fault.what}`, (each) =>
-        fault.isSlow ? playSlow(each, fault, fixture) : playFailing(each, fault, fixture),
-      );
-      progress(seed - from + 1);
-    }
-    await runCase("a disk that is really full", (each) => playFull(each, fixture, log));
+      return runCase(fault.what, (each) => (fault.isSlow ? playSlow(each, fault, fixture) : playFailing(each, fault, fixture)));
+    };
+    figures.broken = await playSeeds(seeds, play, { areIndependent: true });
+    const problem = await runCase("a disk that is really full", (each) => playFull(each, fixture, log));
+    if (problem === undefined) return;
+    figures.broken.push(problem);
+    log(problem);
   });
-  figures.kept = figures.broken.length === 0;
   const { cases, stopped, refused, notReached, slow, acknowledged, broken } = figures;
   log(
     `${cases} disk faults from seed ${from}: ${stopped} stopped the node, ${refused} prevented its start, ${slow} were slow, ${notReached} were not ` +

@@ -7,13 +7,12 @@ import { scriptOf } from "../support/launch.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
-import { withTeardown } from "../support/teardown.ts";
+import { withTeardown, type Teardown } from "../support/teardown.ts";
 import { tryRequest } from "./clients.ts";
 import { fuzzInput } from "./fuzz-inputs.ts";
-import { progressOf } from "./progress.ts";
+import { playSeeds, type Seeds } from "./seeds.ts";
 
 export interface FuzzFigures {
-  kept: boolean;
   inputs: number;
   /** Rejected inputs that left the hash unchanged. */
   unchanged: number;
@@ -21,7 +20,7 @@ export interface FuzzFigures {
   readonly responses: Record<string, number>;
   /** Inputs that got no response. */
   silent: number;
-  readonly broken: string[];
+  broken: string[];
 }
 
 const PROGRAM = scriptOf("test/torture/fuzz-child.ts");
@@ -32,22 +31,18 @@ const TIMEOUT_MS = 400;
 /** A legitimate response to any request: the node is overloaded, has too few copies, or is behind. */
 const UNAVAILABLE = "503";
 
-export async function run(from: number, count: number, log: (line: string) => void): Promise<FuzzFigures> {
-  const figures: FuzzFigures = { kept: true, inputs: 0, unchanged: 0, responses: {}, silent: 0, broken: [] };
-  let next = from;
-  const progress = progressOf(count, log);
-  const nextSeed = (): number | undefined => {
-    progress(figures.inputs);
-    return next < from + count && figures.broken.length === 0 ? next++ : undefined;
-  };
+export async function run(seeds: Seeds): Promise<FuzzFigures> {
+  const { from, log } = seeds;
+  const figures: FuzzFigures = { inputs: 0, unchanged: 0, responses: {}, silent: 0, broken: [] };
   await withTeardown(async (t) => {
-    const ports = await freePorts(LANES);
-    await Promise.all(
-      ports.map(async (port) => playLane(await new NodeProcess(t, port, { name: "node", program: PROGRAM }).start(), nextSeed, figures)),
-    );
+    const lanes = await Promise.all((await freePorts(LANES)).map((port) => openLane(t, port)));
+    figures.broken = await playSeeds(seeds, (seed, at) => play(lanes[at]!, seed, figures), { lanes: LANES });
+    const errorLines = lanes
+      .flatMap(({ node }) => node.lines)
+      .filter((line) => /unexpected error in a request|failed unexpectedly|has stopped/.test(line));
+    for (const line of errorLines) log(line);
+    figures.broken.push(...errorLines);
   });
-  figures.kept = figures.broken.length === 0;
-  for (const line of figures.broken) log(line);
   const responses = Object.entries(figures.responses).map(([kind, times]) => `${times} × ${kind}`);
   log(
     `${figures.inputs} inputs from seed ${from}: responses ${responses.join(", ")}; ${figures.silent} closed without a response; ` +
@@ -56,29 +51,35 @@ export async function run(from: number, count: number, log: (line: string) => vo
   return figures;
 }
 
-/** A seed reproduces the input, but not the contents of the store at that time. */
-async function playLane(node: NodeProcess, nextSeed: () => number | undefined, figures: FuzzFigures): Promise<void> {
+/** A node, and its hash after the last input. */
+interface Lane {
+  readonly node: NodeProcess;
+  hash: string | undefined;
+}
+
+async function openLane(t: Teardown, port: number): Promise<Lane> {
+  const node = await new NodeProcess(t, port, { name: "node", program: PROGRAM }).start();
   for (const key of ["k0", "k1", "k2"]) await node.client.put(key, `value of ${key}`);
-  let hash = await hashOf(node);
-  for (let seed = nextSeed(); seed !== undefined; seed = nextSeed()) {
-    const { bytes, isSingle, what } = fuzzInput(seed);
-    const statuses = await exchange(node.port, bytes);
-    const now = await hashOf(node);
-    tally(statuses, figures);
-    const violation = (description: string): void =>
-      void figures.broken.push(`seed ${seed}, ${what}: ${description}: ${JSON.stringify(bytes.toString("latin1").slice(0, 300))}`);
-    const fault = statuses.find((status) => status.startsWith("5") && status !== UNAVAILABLE);
-    if (fault !== undefined) violation(`responded with ${fault}`);
-    if (now === undefined) violation(`the node no longer responds: ${node.lines.slice(-5).join(" / ")}`);
-    // With pipelined requests, some may have been applied without a response. After a 503 the outcome is unknown.
-    if (isSingle && statuses.length > 0 && statuses.every((status) => status.startsWith("4"))) {
-      if (now === hash) figures.unchanged++;
-      else violation(`rejected with ${statuses.join(", ")}, but the store has changed`);
-    }
-    hash = now;
+  return { node, hash: await hashOf(node) };
+}
+
+/** A seed reproduces the input, but not the contents of the store at that time. */
+async function play(lane: Lane, seed: number, figures: FuzzFigures): Promise<string[]> {
+  const { node, hash: before } = lane;
+  const { bytes, isSingle, what } = fuzzInput(seed);
+  const statuses = await exchange(node.port, bytes);
+  lane.hash = await hashOf(node);
+  tally(statuses, figures);
+  const problems: string[] = [];
+  const fault = statuses.find((status) => status.startsWith("5") && status !== UNAVAILABLE);
+  if (fault !== undefined) problems.push(`responded with ${fault}`);
+  if (lane.hash === undefined) problems.push(`the node no longer responds: ${node.lines.slice(-5).join(" / ")}`);
+  // With pipelined requests, some may have been applied without a response. After a 503 the outcome is unknown.
+  if (isSingle && statuses.length > 0 && statuses.every((status) => status.startsWith("4"))) {
+    if (lane.hash === before) figures.unchanged++;
+    else problems.push(`rejected with ${statuses.join(", ")}, but the store has changed`);
   }
-  const errorLines = node.lines.filter((line) => /unexpected error in a request|failed unexpectedly|has stopped/.test(line));
-  figures.broken.push(...errorLines.slice(0, 5));
+  return problems.map((problem) => `${what}: ${problem}: ${JSON.stringify(bytes.toString("latin1").slice(0, 300))}`);
 }
 
 function tally(statuses: readonly string[], figures: FuzzFigures): void {

@@ -1,23 +1,26 @@
-/** `npm run torture -- KIND [COUNT] [FROM]`: runs a full suite, which takes minutes or hours. `npm test` runs a bounded version of each. */
+/** `npm run torture -- KIND [COUNT] [FROM]`: runs a full suite, which takes minutes or hours. `npm run test:full` runs each briefly. */
 import { cpus } from "node:os";
+import { runCampaign } from "./campaign.ts";
+import type { Seeds, Verdict } from "./seeds.ts";
 
 interface Torture {
   /** The default number of cases. */
   readonly count: number;
   readonly what: string;
-  load(): Promise<{
-    /** `kept` is true if no violation was found. */
-    run(from: number, count: number, log: (line: string) => void): Promise<{ readonly kept: boolean }>;
-  }>;
+  load(): Promise<{ run(seeds: Seeds): Promise<Verdict> }>;
+}
+
+function withLedger(name: Parameters<typeof runCampaign>[0]): Torture["load"] {
+  return async () => ({ run: (seeds) => runCampaign(name, seeds) });
 }
 
 const kinds: Readonly<Record<string, Torture>> = {
-  kill: { count: 300, what: "kill -9 of one of three nodes under load", load: () => import("./kill.ts") },
-  partition: { count: 200, what: "partitions, slow and one-way networks, paused nodes", load: () => import("./partition.ts") },
+  kill: { count: 300, what: "kill -9 of one of three nodes under load", load: withLedger("kill") },
+  partition: { count: 200, what: "partitions, slow and one-way networks, paused nodes", load: withLedger("partition") },
   history: {
     count: 200,
     what: "kills, pauses and partitions, with every read checked against the history",
-    load: () => import("./history.ts"),
+    load: withLedger("history"),
   },
   power: {
     count: 5_000,
@@ -66,6 +69,6 @@ if (kind === undefined || !isCount(count ?? "1") || !isCount(from)) {
   process.exitCode = 2;
 } else {
   console.log(`machine: ${cpus().length} × ${cpus()[0]?.model ?? "?"}, Node ${process.version}, ${process.platform}`);
-  const { kept } = await (await kind.load()).run(Number(from), Number(count ?? kind.count), (line) => console.log(line));
-  process.exitCode = kept ? 0 : 1;
+  const { broken } = await (await kind.load()).run({ from: Number(from), count: Number(count ?? kind.count), log: console.log });
+  process.exitCode = broken.length === 0 ? 0 : 1;
 }

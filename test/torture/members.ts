@@ -1,83 +1,88 @@
 /**
- * Nine nodes, each in its own network namespace, connected by one bridge. All join through one seed. Then two are partitioned, one changes
- * its address, one leaves, and one is unplugged.
- *
- * Run `npm run build` first. Requires Linux with `ip`, `unshare` and `nsenter`, but no privileges: the namespaces belong to a temporary
- * user namespace.
+ * Nine nodes, each in its own network namespace (site.ts). All join through one seed. Then two are cut from each other, one changes its
+ * address, one leaves, and one is unplugged.
  */
-import { isInsideNamespace, NET, restartInNamespace, Site, type Machine } from "./site.ts";
+import assert from "node:assert/strict";
+import { createProcessCluster } from "../support/process-clusters.ts";
+import { NodeProcess } from "../support/processes.ts";
+import { withTeardown, type Teardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
+import { tryRequest } from "./clients.ts";
+import { playSeeds, type Log, type Seeds, type Verdict } from "./seeds.ts";
+import { isInsideNamespace, NET, restartInNamespace, Site } from "./site.ts";
 
-const NODES = 9;
+interface Row {
+  readonly name: string;
+  readonly id: string;
+  readonly state: string;
+}
 
-export async function run(from: number, count: number, log: (line: string) => void): Promise<{ readonly kept: boolean }> {
+export async function run(seeds: Seeds): Promise<Verdict> {
   if (!isInsideNamespace()) return restartInNamespace();
-  for (let round = from; round < from + count; round++) {
-    const site = await Site.open(NODES);
-    try {
-      await play(site, (line) => log(`round ${round}: ${line}`));
-    } catch (error) {
-      log(`round ${round}: BROKEN: ${(error as Error).message}`);
-      for (const machine of site.machines) log(`${machine.name}: ${machine.lines.slice(-8).join("\n  ")}`);
-      return { kept: false };
-    } finally {
-      await site.close();
-    }
-  }
-  return { kept: true };
+  return { broken: await playSeeds(seeds, () => withTeardown((t) => play(t, seeds.log))) };
 }
 
-async function play(site: Site, log: (line: string) => void): Promise<void> {
-  const [first, ...others] = site.machines as [Machine, ...Machine[]];
-  first.start(["--peers="]);
-  await site.until("the first node responds", () => first.members());
-  for (const machine of others) machine.start([`--join=http://${first.address}:8001`]);
-  const beganMs = performance.now();
-  await site.until("all nodes know each other", () => site.allKnow(NODES));
-  log(`nine nodes know each other ${seconds(beganMs)} s after their start; each was given one seed`);
+async function play(t: Teardown, log: Log): Promise<void> {
+  const site = await Site.open(t, 9);
+  const nodes = [...(await createProcessCluster(t, { count: 9, site, timeout: 3, each: () => ({ peers: [] }) })).nodes];
+  const until = async (what: string, condition: () => Promise<boolean>): Promise<void> => {
+    const beganMs = performance.now();
+    await waitFor(what, condition, { nodes });
+    log(`waited ${((performance.now() - beganMs) / 1_000).toFixed(1)} s for ${what}`);
+  };
+  const [first, third, fifth, leaving, off, last] = [0, 2, 4, 6, 7, 8].map((at) => nodes[at]!) as Six;
+  await first.start();
+  for (const node of nodes.slice(1)) await node.launch({ extra: [`--join=${first.url}`] });
+  await until("nine nodes with one seed to know each other", () => allKnowEachOther(nodes));
 
-  const [third, fifth] = [site.machines[2]!, site.machines[4]!];
-  site.partition(third, fifth);
-  await site.until(
-    "the two nodes report each other as down",
-    async () => (await third.stateOf(fifth)) === "down" && (await fifth.stateOf(third)) === "down",
-  );
-  const writtenMs = performance.now();
-  await third.put("from-three", "3");
-  await site.until("a write arrives through other nodes", () => fifth.get("from-three"));
-  log(`two partitioned nodes: a write arrived through other nodes after ${seconds(writtenMs)} s`);
-  site.join(third, fifth);
-  await site.until("the two nodes reconnect", () => site.allKnow(NODES));
+  const heal = site.cut(third, [fifth]);
+  await until("two nodes to notice their cut", async () => (await isDown(third, fifth)) && isDown(fifth, third));
+  await third.client.put("from-three", 3);
+  await until("a write to cross the cut through other nodes", () => allHave([fifth], "from-three"));
+  heal();
+  await until("the two nodes to reconnect", () => allKnowEachOther(nodes));
 
-  const last = site.machines.at(-1)!;
-  const id = (await first.members())!.find(({ name }) => name === last.name)!.id;
-  await last.stop();
-  last.move(`${NET}.99`);
-  const movedMs = performance.now();
-  last.start([`--join=http://${third.address}:8001`]);
-  await site.until("all nodes know the moved node", () => site.allKnow(NODES));
-  if ((await first.members())!.find(({ name }) => name === last.name)!.id !== id)
-    throw new Error("the moved node has a different member id");
-  log(`a node at a new address is the same member, known to all ${seconds(movedMs)} s after its start`);
+  const { id } = (await rowOf(first, last))!;
+  await last.end("SIGTERM");
+  last.machine!.move(`${NET}.99`);
+  nodes[8] = await new NodeProcess(t, last.port, last.options).start({ extra: [`--join=${third.url}`] });
+  await until("all to know a node at its new address", () => allKnowEachOther(nodes));
+  assert.equal((await rowOf(first, last))!.id, id, "the moved node is the same member");
 
-  const [leaving, off] = [site.machines[6]!, site.machines[7]!];
-  await leaving.put("only-here", "7");
-  if ((await fetch(`http://${first.address}:8001/v1/members/leave?name=${leaving.name}`, { method: "POST" })).status > 202)
-    throw new Error("the leave request failed");
-  if ((await leaving.ended) !== 0) throw new Error("the leaving node did not exit with code 0");
-  await site.until("the leaving node is removed", () => site.allKnow(NODES - 1, [leaving]));
-  off.unplug();
-  await site.until("the unplugged node is down", async () => (await first.stateOf(off)) === "down");
-  await fetch(`http://${first.address}:8001/v1/members/forget?name=${off.name}`, { method: "POST" });
-  await site.until("the unplugged node is removed", () => site.allKnow(NODES - 2, [leaving, off]));
-  await site.until("all nodes have the data of the node that left", async () => {
-    const found = await Promise.all(
-      site.machines.filter((machine) => machine !== leaving && machine !== off).map((machine) => machine.get("only-here")),
-    );
-    return found.every(Boolean);
-  });
-  log("one node has left and one was forgotten; the other seven have all the data");
+  await leaving.client.put("only-here", 7);
+  await first.client.request("POST", `/v1/members/leave?name=${leaving.name}`);
+  assert.equal((await leaving.exited).code, 0, "the exit code of the node that left");
+  await until("a node to leave", () => allKnowEachOther(nodes.filter((node) => node !== leaving)));
+  off.machine!.unplug();
+  await until("an unplugged node to be down", () => isDown(first, off));
+  await first.client.request("POST", `/v1/members/forget?name=${off.name}`);
+  const staying = nodes.filter((node) => node !== leaving && node !== off);
+  await until("that node to be forgotten", () => allKnowEachOther(staying));
+  await until("the other seven to have the data of the node that left", () => allHave(staying, "only-here"));
 }
 
-function seconds(sinceMs: number): string {
-  return ((performance.now() - sinceMs) / 1_000).toFixed(1);
+type Six = [NodeProcess, NodeProcess, NodeProcess, NodeProcess, NodeProcess, NodeProcess];
+
+async function membersAt({ url }: NodeProcess): Promise<readonly Row[]> {
+  const response = await tryRequest(`${url}/v1/members`, "GET", {});
+  return response?.status === 200 ? (JSON.parse(response.text) as { members: Row[] }).members : [];
+}
+
+async function rowOf(observer: NodeProcess, { name }: NodeProcess): Promise<Row | undefined> {
+  return (await membersAt(observer)).find((row) => row.name === name);
+}
+
+async function isDown(observer: NodeProcess, node: NodeProcess): Promise<boolean> {
+  return (await rowOf(observer, node))?.state === "down";
+}
+
+/** Whether each node lists as many members as there are nodes, all of them up. */
+async function allKnowEachOther(nodes: readonly NodeProcess[]): Promise<boolean> {
+  const lists = await Promise.all(nodes.map(membersAt));
+  return lists.every((rows) => rows.length === nodes.length && rows.every(({ state }) => state === "up"));
+}
+
+async function allHave(nodes: readonly NodeProcess[], key: string): Promise<boolean> {
+  const responses = await Promise.all(nodes.map(({ url }) => tryRequest(`${url}/v1/kv/${key}`, "GET", {})));
+  return responses.every((response) => response?.status === 200);
 }

@@ -14,7 +14,7 @@ import type { ImageReport, ImageTask } from "./power-child.ts";
 import { imageAt, type Image } from "./power-image.ts";
 import { writeLoad, type Load } from "./power-load.ts";
 import { readTrace, TRACED, type DiskEvent } from "./power-trace.ts";
-import { progressOf } from "./progress.ts";
+import { playSeeds, type Seeds } from "./seeds.ts";
 import { needTool } from "./tools.ts";
 
 const CHILD = "test/torture/power-child.ts";
@@ -25,41 +25,36 @@ const WRITES_PER_WRITER = 40;
 const EARLY_SHARE = 0.15;
 
 export interface PowerFigures {
-  kept: boolean;
   images: number;
   /** Images that lack some unsynced data. */
   torn: number;
   answers: number;
-  readonly broken: string[];
+  broken: string[];
 }
 
 interface Recording extends Load {
   readonly events: readonly DiskEvent[];
 }
 
-export async function run(from: number, count: number, log: (line: string) => void): Promise<PowerFigures> {
+export async function run(seeds: Seeds): Promise<PowerFigures> {
+  const { from, log } = seeds;
   needTool("strace");
-  const figures: PowerFigures = { kept: true, images: 0, torn: 0, answers: 0, broken: [] };
+  const figures: PowerFigures = { images: 0, torn: 0, answers: 0, broken: [] };
   await withTeardown(async (t) => {
     const child = new LineChild<ImageTask, ImageReport>(CHILD);
     t.teardown(() => child.end());
     const home = await temporaryFolder(t);
     let recording: Recording | undefined;
     let recorded = -1;
-    const progress = progressOf(count, log);
-    for (let seed = from; seed < from + count; seed++) {
+    const play = async (seed: number): Promise<string | undefined> => {
       // Depends only on the seed, so that an image can be reproduced.
       const record = Math.floor(seed / IMAGES_PER_RECORDING);
       if (record !== recorded || recording === undefined) recording = await recordNode(t, record);
       recorded = record;
-      const problem = await checkImage(child, join(home, "image"), recording, seed, figures);
-      progress(seed - from + 1);
-      if (problem === undefined) continue;
-      figures.broken.push(`seed ${seed}: ${problem}`);
-      log(`seed ${seed}: ${problem}`);
-    }
+      return checkImage(child, join(home, "image"), recording, seed, figures);
+    };
+    figures.broken = await playSeeds(seeds, play, { areIndependent: true });
   });
-  figures.kept = figures.broken.length === 0;
   const { images, torn, answers, broken } = figures;
   log(
     `${images} images after a power loss from seed ${from}: ${torn} with some sectors missing, ` +

@@ -8,24 +8,21 @@ import { tryRequest, startClients, type ClientsOptions } from "./clients.ts";
 import { agreedContents, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { faultOf } from "./faults.ts";
 import { Ledger } from "./ledger.ts";
+import { playSeeds, type Seeds } from "./seeds.ts";
 import { lastOf, sampleOf, slopeOf, type Sample } from "./slopes.ts";
 
 export interface SoakOptions {
-  readonly from: number;
-  readonly rounds: number;
   readonly faultsPerRound: number;
   readonly faultEveryMs: number;
   readonly clients?: Pick<ClientsOptions, "thinkMs">;
-  readonly log: (line: string) => void;
 }
 
 export interface SoakFigures {
-  kept: boolean;
   rounds: number;
   faults: number;
   acknowledged: number;
   readonly samples: Sample[];
-  readonly broken: string[];
+  broken: string[];
 }
 
 const SAMPLE_EVERY_MS = 1_000;
@@ -37,14 +34,10 @@ const FILE_BYTES_MAX = 64 * MIB;
 /** Several times the memory of a small Node.js server under load. */
 const MEMORY_BYTES_MAX = 512 * MIB;
 
-/** `count` is minutes. */
-export function run(from: number, count: number, log: (line: string) => void): Promise<SoakFigures> {
-  return runSoak({ from, rounds: count, faultsPerRound: 2, faultEveryMs: 30_000, log });
-}
-
-export async function runSoak(options: SoakOptions): Promise<SoakFigures> {
-  const { from, rounds, log } = options;
-  const figures: SoakFigures = { kept: true, rounds: 0, faults: 0, acknowledged: 0, samples: [], broken: [] };
+/** By default a round takes a minute. */
+export async function run(seeds: Seeds, options: SoakOptions = { faultsPerRound: 2, faultEveryMs: 30_000 }): Promise<SoakFigures> {
+  const { from, log } = seeds;
+  const figures: SoakFigures = { rounds: 0, faults: 0, acknowledged: 0, samples: [], broken: [] };
   await withTeardown(async (t) => {
     const cluster = await startTortureCluster(t);
     const [watched] = cluster.nodes;
@@ -52,17 +45,13 @@ export async function runSoak(options: SoakOptions): Promise<SoakFigures> {
       void sampleOf(watched!.pid, watched!.options.folder!).then((sample) => sample !== undefined && figures.samples.push(sample));
     }, SAMPLE_EVERY_MS);
     t.teardown(() => clearInterval(sampling));
-    for (let round = from; round < from + rounds && figures.broken.length === 0; round++) {
-      await playRound(cluster, options, round, figures);
-      for (const line of figures.broken) log(line);
-    }
+    figures.broken = await playSeeds(seeds, (round) => playRound(cluster, options, round, figures));
   });
   const { samples, faults, acknowledged, broken } = figures;
   const limits = { descriptors: DESCRIPTORS_MAX, fileBytes: FILE_BYTES_MAX, memoryBytes: MEMORY_BYTES_MAX } as const;
   for (const [measure, most] of Object.entries(limits) as [keyof typeof limits, number][]) {
     if (lastOf(samples, measure) > most) broken.push(`${measure} reached ${lastOf(samples, measure)}, the limit is ${most}`);
   }
-  figures.kept = broken.length === 0;
   const mebibytes = (bytes: number): string => (bytes / MIB).toFixed(1);
   log(
     `${figures.rounds} rounds from seed ${from}, ${faults} faults, ${acknowledged} acknowledged writes, ${samples.length} samples of one node: memory ` +
@@ -78,7 +67,7 @@ async function playRound(
   { faultsPerRound, faultEveryMs, clients: clientOptions }: SoakOptions,
   round: number,
   figures: SoakFigures,
-): Promise<void> {
+): Promise<string[]> {
   const ledger = new Ledger();
   const clients = startClients({
     urls: cluster.urls,
@@ -102,10 +91,9 @@ async function playRound(
   await deleteAll(cluster, keys);
   const emptied = await agreedContents(cluster, keys);
   const left = [...emptied].filter(([, values]) => values.length > 0).map(([key]) => key);
-  if (left.length > 0) figures.broken.push(`round ${round}: ${left.length} deleted keys are still present, such as ${left[0]}`);
-  figures.broken.push(...new Set(ledger.broken));
   figures.acknowledged += ledger.counts().acknowledged;
   figures.rounds++;
+  return left.length === 0 ? ledger.broken : [`${left.length} deleted keys are still present, such as ${left[0]}`, ...ledger.broken];
 }
 
 async function deleteAll({ urls }: TortureCluster, keys: readonly string[]): Promise<void> {

@@ -19,7 +19,7 @@ import { runCommand } from "../../cmd/terminal.ts";
 import { AgreeGroup, AgreeNode } from "../../support/agree-group.ts";
 import { MAIN } from "../../support/launch.ts";
 import { freePort } from "../../support/ports.ts";
-import { allDown, createGatedCluster } from "../../support/process-clusters.ts";
+import { allDown, createProcessCluster } from "../../support/process-clusters.ts";
 import { clusterKeyFile, secretFile } from "../../support/secrets.ts";
 import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
@@ -92,7 +92,7 @@ test("a group forms, keeps strangers out, and heals", async (t) => {
 });
 
 test("on a node that is cut off, doctor reports a partition instead of a recovery, and concord lock waits", async (t) => {
-  const cluster = await createGatedCluster(t, { count: 3, timeout: 15, Node: AgreeNode });
+  const cluster = await createProcessCluster(t, { count: 3, proxied: true, timeout: 15, Node: AgreeNode });
   const nodes = cluster.nodes as [AgreeNode, AgreeNode, AgreeNode];
   const [first, ...others] = nodes;
   for (const node of nodes) node.etcdPort = await freePort();
@@ -140,7 +140,7 @@ test("on a node that is cut off, doctor reports a partition instead of a recover
   t.regex(await examine(), /^node2 and node3 are down\. .*--agree-recover=/);
 });
 
-test.serial("the members restart in turn when the cluster key is rotated, and requests wait", async (t) => {
+test.serial("the members restart in turn when the cluster key is rotated, and requests fail only while the leader changes", async (t) => {
   const [old, next] = [createClusterKey(), createClusterKey()];
   const file = await secretFile(t, `${old}\n`);
   const [group, ...nodes] = await AgreeGroup.start(t, 3, [`--cluster-key-file=${file}`, "--agree-election=3000"]);

@@ -46,18 +46,15 @@ export async function startConcord(
   parent: string,
   count: number,
   flags: readonly string[] = [],
+  addressOf = async (port: number) => `http://localhost:${port}`,
 ): Promise<System> {
   const folder = join(parent, "concord");
   const ports = await freePorts(count);
+  const urls = await Promise.all(ports.map(addressOf));
   const servers = await Promise.all(
-    ports.map((port) => {
-      const peers = ports.filter((other) => other !== port).map((other) => `http://localhost:${other}`);
-      return launch(
-        [...program, "serve", `--port=${port}`, `--peers=${peers.join(",")}`, `--data=${join(folder, String(port))}`, ...flags],
-        {
-          port,
-        },
-      );
+    ports.map((port, at) => {
+      const own = [`--port=${port}`, `--address=${urls[at]}`, `--peers=${urls.toSpliced(at, 1).join()}`];
+      return launch([...program, "serve", ...own, `--data=${join(folder, String(port))}`, ...flags], { port });
     }),
   );
   for (const { url } of servers)

@@ -7,7 +7,8 @@ import type { Teardown } from "../../support/teardown.ts";
 import { freePorts } from "../../support/ports.ts";
 import { waitFor } from "../../support/wait.ts";
 import { infoField, startRedis } from "../cluster/redis-programs.ts";
-import { launch, status, stop, type Server } from "../servers.ts";
+import { startConcord } from "../cluster/systems.ts";
+import { stop, type Server } from "../servers.ts";
 
 export interface Usage {
   /** Of all threads of both servers. */
@@ -56,16 +57,12 @@ export class Pair {
 
 /** `program`: the arguments for Node.js that run the command line. */
 export async function startNodes(t: Teardown, program: readonly string[], folder: string): Promise<Pair> {
-  const ports = await freePorts(2);
-  const proxies = await Promise.all(ports.map((port) => openProxy(t, port)));
-  const servers = await Promise.all(
-    ports.map((port, i) => {
-      const cluster = [`--address=${proxies[i]!.url}`, `--peers=${proxies[1 - i]!.url}`];
-      return launch([...program, "serve", `--port=${port}`, ...cluster, `--data=${join(folder, String(port))}`], { port });
-    }),
-  );
-  for (const { url } of servers)
-    await waitFor("the nodes to see each other", async () => (await status(url)).peers.every((peer) => peer.status === "alive"));
+  const proxies: TcpProxy[] = [];
+  const { servers } = await startConcord(program, folder, 2, [], async (port) => {
+    const proxy = await openProxy(t, port);
+    proxies.push(proxy);
+    return proxy.url;
+  });
   return new Pair(servers, proxies);
 }
 

@@ -26,7 +26,7 @@ interface Plan extends Program {
 
 export function run(): Promise<void> {
   return runBenchmark(USAGE, readPlan, async (plan) => {
-    if (!isInsideNamespace()) return void (process.exitCode = (await restartInNamespace()).kept ? 0 : 1);
+    if (!isInsideNamespace()) return void (process.exitCode = (await restartInNamespace()).broken.length);
     for (const section of plan.sections) await (section === "speed" ? compareSpeed(plan) : compareFailure(plan, section));
   });
 }
@@ -43,11 +43,7 @@ function readPlan(args: string[]): Plan {
 }
 
 function withSite<T>(body: (t: Teardown, site: Site) => Promise<T>): Promise<T> {
-  return withTeardown(async (t) => {
-    const site = await Site.open(3);
-    t.teardown(() => site.close());
-    return body(t, site);
-  });
+  return withTeardown(async (t) => body(t, await Site.open(t, 3)));
 }
 
 async function compareFailure({ program, redis, rounds }: Plan, failure: keyof typeof FAILURES): Promise<void> {

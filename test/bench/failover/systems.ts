@@ -5,9 +5,10 @@ import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Redis } from "ioredis";
 import { FAILOVER_MS } from "../../../lib/core/interface/primary.ts";
+import { primaryOf, sameHash } from "../../support/process-clusters.ts";
 import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
-import { converged, settled, startNodes } from "../../torture/primary/cluster.ts";
+import { startNodes } from "../../torture/primary/cluster.ts";
 import type { Machine, Site } from "../../torture/site.ts";
 
 /** What runs on one machine. */
@@ -30,12 +31,12 @@ export interface System {
 }
 
 export async function startConcord(t: Teardown, site: Site, program: readonly string[]): Promise<System> {
-  const nodes = await startNodes(t, { size: 3, site, program, flags: ["--primary"] });
+  const nodes = await startNodes(t, { count: 3, site, program, flags: ["--primary"] });
   const servers = nodes.map((node): Server => ({
     ...{ machine: node.machine!, port: node.port, sentinelPort: node.port },
     ...{ pid: () => node.pid, end: (signal) => node.end(signal), start: () => node.start() },
   }));
-  return { servers, settled: async () => servers[nodes.indexOf(await settled(nodes))]!, converged: () => converged(nodes) };
+  return { servers, settled: async () => servers[nodes.indexOf(await primaryOf(nodes))]!, converged: () => sameHash(nodes) };
 }
 
 const REDIS_PORT = 6379;

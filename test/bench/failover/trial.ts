@@ -26,11 +26,11 @@ export const FAILURES = {
   stop: (victim) => victim.end("SIGTERM").then(() => () => victim.start()),
   kill: (victim) => victim.end("SIGKILL").then(() => () => victim.start()),
   pause: async (victim) => pause(victim.pid()),
-  async split({ machine }, site) {
-    const others = site.machines.filter((other) => other !== machine);
-    for (const other of others) site.partition(machine, other);
-    return () => others.forEach((other) => site.join(machine, other));
-  },
+  split: async (victim, site) =>
+    site.cut(
+      victim,
+      site.machines.filter((other) => other !== victim.machine).map((machine) => ({ machine })),
+    ),
 } satisfies Record<string, Failure>;
 
 const BEFORE_MS = 2_000;

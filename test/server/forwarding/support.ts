@@ -8,8 +8,7 @@ import { partitionOf } from "../../../lib/core/partitions/slots.ts";
 import type { ServeOptions } from "../../../lib/server/serve.ts";
 import { startLossyProxy, type LossyProxy } from "../../agree/keys/support.ts";
 import { send } from "../../support/http.ts";
-import { startTestNode, type TestNode } from "../../support/nodes.ts";
-import { freePorts } from "../../support/ports.ts";
+import { startProxiedCluster, type TestNode } from "../../support/nodes.ts";
 import { RING, settled } from "../../support/rings.ts";
 
 export const put = (key: string, text = "1"): KvOperation => ({ key, value: Buffer.from(text) });
@@ -48,15 +47,8 @@ export interface ProxiedNode extends TestNode {
 }
 
 export async function startProxiedRing(t: ExecutionContext, count: number, options: Partial<ServeOptions> = {}): Promise<ProxiedNode[]> {
-  const ports = await freePorts(count);
-  const proxies = await Promise.all(ports.map((port) => startLossyProxy(t, `http://127.0.0.1:${port}`)));
-  const peers = proxies.map(({ url }) => url);
-  const nodes = await Promise.all(
-    ports.map(async (port, at) => ({
-      ...(await startTestNode(t, { ...RING, ...PATIENT, name: `node${at + 1}`, port, address: peers[at]!, peers, ...options })),
-      proxy: proxies[at]!,
-    })),
-  );
+  const open = (port: number) => startLossyProxy(t, `http://127.0.0.1:${port}`);
+  const nodes = await startProxiedCluster(t, count, open, () => ({ ...RING, ...PATIENT, ...options }));
   await settled(nodes);
   return nodes;
 }

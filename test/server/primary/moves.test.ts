@@ -8,8 +8,7 @@ import { connectLines, type SendLine } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
-import { createGatedCluster } from "../../support/process-clusters.ts";
-import { NodeProcess } from "../../support/processes.ts";
+import { startProcessCluster } from "../../support/process-clusters.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { put, serversOf, watchAt } from "../forwarding/support.ts";
@@ -200,10 +199,7 @@ test.serial("a cluster gains and drops the setting by rolling restarts", async (
 });
 
 test.serial("after a pause and a kill of the primary, reads go on, and no number is given twice", async (t) => {
-  const ports = await freePorts(3);
-  const peers = ports.map((port) => `http://localhost:${port}`);
-  const all = ports.map((port, at) => new NodeProcess(t, port, { name: `node${at + 1}`, peers, timeout: 60 }));
-  await Promise.all(all.map((node) => node.start({ extra: ["--primary", "--failover=5"] })));
+  const { nodes: all } = await startProcessCluster(t, { count: 3, memory: true, timeout: 60, flags: ["--primary", "--failover=5"] });
   const numbers: number[] = [];
   const increment = async (client: SendLine): Promise<string> => {
     const reply = await client("INCR n");
@@ -240,8 +236,8 @@ test.serial("after a pause and a kill of the primary, reads go on, and no number
 });
 
 test.serial("a deposed primary reports an unknown outcome for a write that no follower has", async (t) => {
-  const { nodes, proxies } = await createGatedCluster(t, { count: 2, memory: true, timeout: 60 });
-  await Promise.all(nodes.map((node) => node.start({ extra: ["--primary", "--failover=8"] })));
+  const flags = ["--primary", "--failover=8"];
+  const { nodes, proxies } = await startProcessCluster(t, { count: 2, proxied: true, memory: true, timeout: 60, flags });
   const [deposed, successor] = await primaryFirst(nodes);
   const [writer, other] = [await connectLines(t, deposed.port), await connectLines(t, successor.port)];
   for (const proxy of proxies) proxy.begin({ kind: "hang" });

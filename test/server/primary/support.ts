@@ -2,8 +2,7 @@
 import type { ExecutionContext } from "ava";
 import type { PrimaryStatus } from "../../../lib/core/interface/primary.ts";
 import { send } from "../../support/http.ts";
-import { startCluster, startTestNode, until, type OptionsOf, type TestNode } from "../../support/nodes.ts";
-import { freePorts } from "../../support/ports.ts";
+import { startCluster, startProxiedCluster, until, type OptionsOf, type TestNode } from "../../support/nodes.ts";
 
 /** No node takes over, or goes on alone, because the machine is busy. */
 export const PRIMARY = { primary: true, failoverMs: 30_000, timeoutMs: 60_000 } as const;
@@ -42,14 +41,7 @@ export async function startBehindProxies<Proxy extends { readonly url: string }>
   open: (port: number) => Promise<Proxy>,
   optionsOf: OptionsOf = () => ({}),
 ) {
-  const ports = await freePorts(count);
-  const proxies = await Promise.all(ports.map(open));
-  const peers = proxies.map(({ url }) => url);
-  const start = async (port: number, at: number) => ({
-    ...(await startTestNode(t, { ...PRIMARY, name: `node${at + 1}`, port, address: peers[at]!, peers, ...optionsOf(at) })),
-    proxy: proxies[at]!,
-  });
-  return primaryFirst(await Promise.all(ports.map(start)));
+  return primaryFirst(await startProxiedCluster(t, count, open, (at) => ({ ...PRIMARY, ...optionsOf(at) })));
 }
 
 export function range(count: number): number[] {

@@ -4,21 +4,19 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
+import type { AgreeNode } from "../../support/agree-group.ts";
 import { withTeardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { SITUATIONS } from "../agree-members.ts";
+import { playSeeds, type Seeds, type Verdict } from "../seeds.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
 import { needTool } from "../tools.ts";
 import { CUT, FAULTS, type Fault } from "./faults.ts";
-import { startGroup, type Group, type Host } from "./group.ts";
+import { startGroup, type Group } from "./group.ts";
 import { PLANTS, type Plant } from "./plants.ts";
 import { Workload, type Counts } from "./workload.ts";
 
-type Log = (line: string) => void;
-
 export interface Plan {
-  readonly from: number;
-  readonly count: number;
   readonly faults: readonly Fault[];
   readonly plants: readonly Plant[];
   /** The longest that a fault lasts after the other nodes have written again. */
@@ -37,18 +35,19 @@ const REPLIES_BETWEEN_FAULTS = 100;
 const REPLIES_PER_PLANT = 500;
 const SITUATION_NAMES = ["a removed founder restarts alone", "three join at once, and nodes beyond seven are clients"];
 
-export async function run(from: number, count: number, log: Log): Promise<{ readonly kept: boolean }> {
+export async function run(seeds: Seeds): Promise<Verdict> {
+  const { from, log } = seeds;
   needTool("strace");
   if (!isInsideNamespace()) return restartInNamespace();
-  const plan = { from, count, faults: FAULTS, plants: Object.keys(PLANTS) as Plant[], faultMs: 5_000, thinkMs: 10 };
-  const site = await Site.open(3);
-  const { broken } = await runCampaign(plan, log, site).finally(() => site.close());
+  const plan = { faults: FAULTS, plants: Object.keys(PLANTS) as Plant[], faultMs: 5_000, thinkMs: 10 };
+  const figures = await withTeardown(async (t) => runCampaign(seeds, plan, await Site.open(t, 3)));
   // These change the group's members, and are in `agree-members` too. A replay of later seeds leaves them out.
   if (from === 1) for (const name of SITUATION_NAMES) await withTeardown((t) => SITUATIONS[name]!(t, log)).then(() => log(`${name}: ok`));
-  return { kept: broken.length === 0 };
+  return figures;
 }
 
-export function runCampaign(plan: Plan, log: Log, site?: Site): Promise<Figures> {
+export function runCampaign(seeds: Seeds, plan: Plan, site?: Site): Promise<Figures> {
+  const { count, log } = seeds;
   return withTeardown(async (t) => {
     const group = await startGroup(t, site);
     const startClients = async (name: string): Promise<Workload> => {
@@ -62,24 +61,23 @@ export function runCampaign(plan: Plan, log: Log, site?: Site): Promise<Figures>
       return clients;
     };
     const clients = await startClients("faults");
-    for (let seed = plan.from; seed < plan.from + plan.count; seed++) {
+    const failed = await playSeeds(seeds, async (seed) => {
       const fault = plan.faults[(seed - 1) % plan.faults.length]!;
       try {
         await serve(group, clients, REPLIES_BETWEEN_FAULTS);
-        log(`${seed}. ${await inject(group, fault, seed, plan.faultMs)}`);
+        return log(`${seed}. ${await inject(group, fault, seed, plan.faultMs)}`);
       } catch (error) {
         await clients.stop();
-        const broken = [`${seed}. ${fault.what}: ${String(error)}`, ...clients.violations(), ...clients.errors];
-        broken.forEach((line) => log(line));
-        return { broken, found: [], ...clients.counts };
+        return [`${fault.what}: ${String(error)}`, ...clients.violations(), ...clients.errors];
       }
-    }
+    });
+    if (failed.length > 0) return { broken: failed, found: [], ...clients.counts };
     await serve(group, clients, REPLIES_BETWEEN_FAULTS);
     const figures: Figures = { broken: [...(await clients.check()), ...clients.errors], found: [], ...clients.counts };
     for (const violation of figures.broken) log(violation);
     const { replies, refused, unknown, locks, broken } = figures;
     log(
-      `${plan.count} faults: ${replies} replies, ${refused} refusals, ${unknown} unknown outcomes, ${locks} locks; ${broken.length} violations`,
+      `${count} faults: ${replies} replies, ${refused} refusals, ${unknown} unknown outcomes, ${locks} locks; ${broken.length} violations`,
     );
 
     for (const [at, name] of plan.plants.entries()) {
@@ -133,13 +131,13 @@ async function inject(group: Group, fault: Fault, seed: number, faultMs: number,
 }
 
 /** Each node tries by itself, because one of them may be cut from the leader. */
-async function writeAtAny(nodes: readonly Host[], key: string): Promise<void> {
+async function writeAtAny(nodes: readonly AgreeNode[], key: string): Promise<void> {
   let isWritten = false;
-  const write = async (node: Host) => isWritten || ((await node.send("PUT", `/v1/kv/${key}`, 1)).status === 200 && (isWritten = true));
+  const write = async (node: AgreeNode) => isWritten || ((await node.send("PUT", `/v1/kv/${key}`, 1)).status === 200 && (isWritten = true));
   await Promise.any(nodes.map((node) => waitFor(`a write at ${node.name}`, () => write(node), { nodes })));
 }
 
-async function openWatch({ url }: Host, key: string): Promise<{ hasReported(): boolean; close(): void }> {
+async function openWatch({ url }: AgreeNode, key: string): Promise<{ hasReported(): boolean; close(): void }> {
   const stop = new AbortController();
   const { body } = await fetch(`${url}/v1/watch?prefix=${key}`, { signal: stop.signal });
   let text = "";

@@ -2,12 +2,13 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Prng } from "../../../lib/sim/prng.ts";
+import type { AgreeNode } from "../../support/agree-group.ts";
 import { waitFor } from "../../support/wait.ts";
-import type { Group, Host } from "./group.ts";
+import type { Group } from "./group.ts";
 
 export interface Scene extends Group {
-  readonly victim: Host;
-  readonly others: readonly Host[];
+  readonly victim: AgreeNode;
+  readonly others: readonly AgreeNode[];
   readonly prng: Prng;
 }
 
@@ -27,17 +28,12 @@ export function pause(...pids: number[]): () => void {
   return () => pids.forEach((pid) => process.kill(pid, "SIGCONT"));
 }
 
-async function kill(nodes: readonly Host[]): Promise<() => unknown> {
+async function kill(nodes: readonly AgreeNode[]): Promise<() => unknown> {
   await Promise.all(nodes.map((node) => node.end("SIGKILL")));
   return () => Promise.all(nodes.map((node) => node.start()));
 }
 
-function cut({ site, victim }: Scene, from: readonly Host[]): () => void {
-  for (const { machine } of from) site!.partition(victim.machine!, machine!);
-  return () => from.forEach(({ machine }) => site!.join(victim.machine!, machine!));
-}
-
-export const CUT: Fault = { what: "cut off", begin: async (scene) => cut(scene, scene.others) };
+export const CUT: Fault = { what: "cut off", begin: async ({ site, victim, others }) => site!.cut(victim, others) };
 
 /** These need no namespaces and no further programs. */
 export const PROCESS_FAULTS: readonly Fault[] = [
@@ -59,14 +55,14 @@ export const FAULTS: readonly Fault[] = [
   CUT,
   {
     what: "clocks jump",
-    async begin({ nodes, prng }) {
+    async begin({ clocks, prng }) {
       // The offsets stay for the following faults.
-      for (const { clock } of nodes) await clock!.set(prng.pick([-1, 1]) * prng.pick([5, 3_600, 30 * 86_400]));
+      for (const clock of clocks) await clock.set(prng.pick([-1, 1]) * prng.pick([5, 3_600, 30 * 86_400]));
       return () => undefined;
     },
   },
   { what: "disk stalled", needsLeader: true, begin: async ({ victim }) => stallDisk(await victim.etcdPid()) },
-  { what: "cut from one other node", begin: async (scene) => cut(scene, [scene.prng.pick(scene.others)]) },
+  { what: "cut from one other node", begin: async ({ site, victim, others, prng }) => site!.cut(victim, [prng.pick(others)]) },
   { what: "node and etcd paused", begin: async ({ victim }) => pause(await victim.etcdPid(), victim.pid) },
   { what: "the other two killed", endsMajority: true, begin: ({ others }) => kill(others) },
   { what: "all killed", endsMajority: true, endsNode: true, begin: ({ nodes }) => kill(nodes) },

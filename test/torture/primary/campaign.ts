@@ -4,24 +4,26 @@
  */
 import { join } from "node:path";
 import { Prng } from "../../../lib/sim/prng.ts";
+import { sameHash } from "../../support/process-clusters.ts";
 import { withTeardown, type Teardown } from "../../support/teardown.ts";
+import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
 import { Workload as AgreedWorkload } from "../agree/workload.ts";
 import { createSetClock } from "../clock-wrap.ts";
+import { playSeeds, type Log, type Seeds, type Verdict } from "../seeds.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
 import { needTool } from "../tools.ts";
-import { converged, mountSmallDisk, startNodes, type Host, type Setup } from "./cluster.ts";
+import { mountSmallDisk, startNodes, type Prepare } from "./cluster.ts";
 import * as faults from "./faults.ts";
 import { playRound, serve, type Outcome, type Round } from "./round.ts";
 import { Workload } from "./workload.ts";
 
-type Log = (line: string) => void;
-
-interface Situation extends Pick<Setup, "prepare">, Pick<Round, "faults"> {
+interface Situation extends Pick<Round, "faults"> {
   readonly name: string;
   readonly needsThree?: boolean;
+  readonly prepare?: Prepare;
   /** Starts other clients. Resolves with a function that stops them and returns their violations. */
-  readonly beside?: (nodes: readonly Host[], t: Teardown) => Promise<() => Promise<readonly string[]>>;
+  readonly beside?: (nodes: readonly NodeProcess[], t: Teardown) => Promise<() => Promise<readonly string[]>>;
 }
 
 const PACE = { thinkMs: 10, timeoutMs: 15_000 };
@@ -51,19 +53,21 @@ const SITUATIONS: readonly Situation[] = [
   { name: "mixed failures", faults: [faults.PAUSE, faults.LOST_DISK, faults.STOP, faults.KILL, faults.HANDOVER, faults.QUICK_RESTART] },
 ];
 
-export async function run(from: number, count: number, log: Log): Promise<{ readonly kept: boolean }> {
+export async function run(seeds: Seeds): Promise<Verdict> {
   if (!isInsideNamespace()) return restartInNamespace();
-  const total = { replies: 0, unknown: 0, failed: [] as number[] };
-  for (let seed = from; seed < from + count; seed++) {
+  const { from, count, log } = seeds;
+  const total = { replies: 0, unknown: 0 };
+  const play = async (seed: number): Promise<readonly string[]> => {
     const { broken, counts } = await playSeed(seed, log);
     total.replies += counts.replies;
     total.unknown += counts.unknown;
-    if (broken.length > 0) total.failed.push(seed);
-  }
-  log(`${count} situations: ${total.replies} replies, ${total.unknown} unknown outcomes; failed seeds: ${total.failed.join() || "none"}`);
+    return broken;
+  };
+  const broken = await playSeeds(seeds, play, { areIndependent: true });
   // A replay of later seeds leaves this out.
-  const isCheckAlive = from > 1 || (await failsWithoutPrimary(log));
-  return { kept: total.failed.length === 0 && isCheckAlive };
+  if (from === 1 && !(await failsWithoutPrimary(log))) broken.push("the checks pass without --primary");
+  log(`${count} situations: ${total.replies} replies, ${total.unknown} unknown outcomes; ${broken.length} violations`);
+  return { broken };
 }
 
 function playSeed(seed: number, log: Log): Promise<Outcome> {
@@ -71,9 +75,8 @@ function playSeed(seed: number, log: Log): Promise<Outcome> {
   const size = needsThree === true || Math.floor((seed - 1) / SITUATIONS.length) % 2 === 0 ? 3 : 2;
   log(`${seed}. ${name}, ${size} nodes`);
   return withTeardown(async (t) => {
-    const site = await Site.open(size);
-    t.teardown(() => site.close());
-    const nodes = await startNodes(t, { size, site, flags: ["--primary"], ...(prepare && { prepare }) });
+    const site = await Site.open(t, size);
+    const nodes = await startNodes(t, { count: size, site, flags: ["--primary"] }, prepare);
     const play = async (): Promise<Outcome> => {
       const checkOthers = await beside?.(nodes, t);
       const round = { seed, nodes, site, faults: list, faultMs: [500, 6_000], ...PACE } as const;
@@ -87,23 +90,20 @@ function playSeed(seed: number, log: Log): Promise<Outcome> {
   });
 }
 
-function report({ broken, counts, wasSplit }: Outcome, nodes: readonly Host[], log: Log): void {
+function report({ broken, counts, wasSplit }: Outcome, nodes: readonly NodeProcess[], log: Log): void {
   const verdict = broken.length > 0 ? "BROKEN" : wasSplit ? "two primaries were reported, and nothing is lost" : "the promise held";
   log(`  ${counts.replies} replies, ${counts.refused} refusals, ${counts.unknown} unknown outcomes: ${verdict}`);
   if (broken.length === 0) return;
-  for (const violation of broken) log(violation);
   for (const { name, lines } of nodes) log([`${name}:`, ...lines.filter((line) => !line.includes("store hashes")).slice(-40)].join("\n  "));
 }
 
 function failsWithoutPrimary(log: Log): Promise<boolean> {
   return withTeardown(async (t) => {
-    const site = await Site.open(3);
-    t.teardown(() => site.close());
-    const nodes = await startNodes(t, { size: 3, site, flags: [] });
+    const nodes = await startNodes(t, { count: 3, site: await Site.open(t, 3) });
     const clients = new Workload(nodes, 0, PACE);
     for (let times = 0; times < 10; times++) await serve(clients, nodes);
     await clients.stop();
-    await converged(nodes);
+    await sameHash(nodes);
     const found = clients.findContradictions().map((why) => why.split("\n")[0]!);
     log(`without --primary: ${found.length === 0 ? "NO CONTRADICTION FOUND" : `${found.length} contradictions, such as ${found[0]!}`}`);
     return found.length > 0;
@@ -111,25 +111,25 @@ function failsWithoutPrimary(log: Log): Promise<boolean> {
 }
 
 /** Each clock is wrong by another amount, and jumps every few seconds. */
-async function setWrongClock(node: Host, t: Teardown): Promise<void> {
-  const [clock, prng] = [await createSetClock(join(node.disk, "clock"), "UTC"), new Prng(node.name)];
+async function setWrongClock(t: Teardown, disk: string, at: number): ReturnType<Prepare> {
+  const [clock, prng] = [await createSetClock(join(disk, "clock"), "UTC"), new Prng(`n${at + 1}`)];
   const jump = () => clock.set(prng.pick([-1, 1]) * prng.pick([5, 3_600, 30 * 86_400]));
   await jump();
   const timer = setInterval(() => void jump(), prng.between(3_000, 7_000));
   t.teardown(() => clearInterval(timer));
   // Reading the offset's file at every use of the clock would slow the node down several times.
-  node.wrap.push(...clock.wrap, "FAKETIME_NO_CACHE=0", "FAKETIME_CACHE_DURATION=1");
+  return { wrap: [...clock.wrap, "FAKETIME_NO_CACHE=0", "FAKETIME_CACHE_DURATION=1"] };
 }
 
-async function addAgreement(node: Host, t: Teardown): Promise<void> {
+async function addAgreement(): ReturnType<Prepare> {
   needTool("etcd");
-  node.extra.push("--agree", "--agree-listen=2380", "--merge=lock:=agreed");
-  // A node that stops cleanly ends its etcd first, which would otherwise write into the folder during its removal.
-  t.teardown(() => node.end("SIGTERM"));
+  return { flags: ["--agree", "--agree-listen=2380", "--merge=lock:=agreed"] };
 }
 
 /** Agreed keys must stay linearizable, whichever node is the primary. */
-async function useAgreed(nodes: readonly Host[], t: Teardown): Promise<() => Promise<string[]>> {
+async function useAgreed(nodes: readonly NodeProcess[], t: Teardown): Promise<() => Promise<string[]>> {
+  // A node that stops cleanly ends its etcd first, which would otherwise write into the folder during its removal.
+  for (const node of nodes) t.teardown(() => node.end("SIGTERM"));
   for (const node of nodes)
     await waitFor("an etcd group of three", async () => (await node.client.status()).agreement?.voters === 3, { nodes });
   const clients = new AgreedWorkload(

@@ -3,16 +3,17 @@ import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Prng } from "../../../lib/sim/prng.ts";
+import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
 import { pause } from "../agree/faults.ts";
 import type { Site } from "../site.ts";
-import type { Host } from "./cluster.ts";
+import { diskOf } from "./cluster.ts";
 
 export interface Scene {
   readonly site: Site | undefined;
-  readonly primary: Host;
-  readonly victim: Host;
-  readonly others: readonly Host[];
+  readonly primary: NodeProcess;
+  readonly victim: NodeProcess;
+  readonly others: readonly NodeProcess[];
   readonly prng: Prng;
 }
 
@@ -31,7 +32,7 @@ export interface Fault {
   begin(scene: Scene): Promise<() => unknown>;
 }
 
-async function end(node: Host, signal: NodeJS.Signals): Promise<() => unknown> {
+async function end(node: NodeProcess, signal: NodeJS.Signals): Promise<() => unknown> {
   const { code } = await node.end(signal);
   if (signal === "SIGTERM" && code !== 0) throw new Error(`${node.name} stopped with exit code ${code}`);
   return () => node.start();
@@ -87,18 +88,23 @@ export const FLAPPING_LINK: Fault = {
   what: "cut off again and again",
   maySplit: true,
   async begin(scene) {
-    await flap(scene.prng, () => cut(scene, scene.others));
+    await flap(scene.prng, () => scene.site!.cut(scene.victim, scene.others));
     return () => undefined;
   },
 };
 
-export const SPLIT: Fault = { what: "cut off", maySplit: true, splits: true, begin: async (scene) => cut(scene, scene.others) };
+export const SPLIT: Fault = {
+  what: "cut off",
+  maySplit: true,
+  splits: true,
+  begin: async (scene) => scene.site!.cut(scene.victim, scene.others),
+};
 
 /** With three nodes, the third still reaches both. */
 export const ONE_CUT: Fault = {
   what: "cut from one other node",
   keepsRole: true,
-  begin: async (scene) => cut(scene, [neighbourOf(scene)]),
+  begin: async (scene) => scene.site!.cut(scene.victim, [neighbourOf(scene)]),
 };
 
 export const ONE_WAY: Fault = {
@@ -125,7 +131,7 @@ export const FULL_DISK: Fault = {
   what: "out of disk space",
   movesRole: true,
   async begin({ victim }) {
-    const filler = join(victim.disk, "filler");
+    const filler = join(diskOf(victim), "filler");
     await writeFile(filler, Buffer.alloc(128 * 2 ** 20)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== "ENOSPC") throw error;
     });
@@ -135,7 +141,7 @@ export const FULL_DISK: Fault = {
       await fetch(`${victim.url}/v1/kv/ballast${written++}`, { method: "PUT", body: Buffer.alloc(200_000, written) }).catch(
         () => undefined,
       );
-      return written >= 20 && (await victim.view())?.role !== "primary";
+      return written >= 20 && (await victim.status())?.primary?.role !== "primary";
     };
     await waitFor(`${victim.name} to give up the role`, isFull, { nodes: [victim] });
     return () => rm(filler);
@@ -152,11 +158,6 @@ async function flap(prng: Prng, begin: () => () => void): Promise<void> {
   }
 }
 
-function neighbourOf({ primary, victim, others, prng }: Scene): Host {
+function neighbourOf({ primary, victim, others, prng }: Scene): NodeProcess {
   return victim === primary ? prng.pick(others) : primary;
-}
-
-function cut({ site, victim }: Scene, from: readonly Host[]): () => void {
-  for (const { machine } of from) site!.partition(victim.machine!, machine!);
-  return () => from.forEach(({ machine }) => site!.join(victim.machine!, machine!));
 }

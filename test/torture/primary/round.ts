@@ -1,16 +1,17 @@
 /** One round of the campaign: clients use a new cluster while one fault follows another. Then their histories are checked. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
+import { primaryOf, sameHash } from "../../support/process-clusters.ts";
 import type { Teardown } from "../../support/teardown.ts";
+import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
 import type { Site } from "../site.ts";
-import { converged, settled, type Host } from "./cluster.ts";
 import type { Fault, Scene } from "./faults.ts";
 import { Workload, type Pace } from "./workload.ts";
 
 export interface Round extends Pace {
   readonly seed: number;
-  readonly nodes: readonly Host[];
+  readonly nodes: readonly NodeProcess[];
   readonly site?: Site;
   /** Each fault hits the primary, unless it is marked for a follower. */
   readonly faults: readonly (Fault & { readonly hitsFollower?: boolean })[];
@@ -30,7 +31,7 @@ const REPLIES_PER_NODE = 40;
 export async function playRound(t: Teardown, round: Round, log: (line: string) => void): Promise<Outcome> {
   const { seed, nodes, site, faults } = round;
   const prng = new Prng(`primary ${seed}`);
-  await settled(nodes);
+  await primaryOf(nodes);
   // Nodes that start slowly may each begin alone.
   const splitsAtStart = await splitsIn(nodes);
   if (splitsAtStart.length > 0) log("there were two primaries at the start, before any client");
@@ -39,7 +40,7 @@ export async function playRound(t: Teardown, round: Round, log: (line: string) =
   const broken: string[] = [];
   for (const fault of faults) {
     await serve(clients, nodes);
-    const primary = await settled(nodes);
+    const primary = await primaryOf(nodes);
     const victim = fault.hitsFollower === true ? prng.pick(nodes.filter((node) => node !== primary)) : primary;
     const scene = { site, primary, victim, others: nodes.filter((node) => node !== victim), prng };
     const { pauseMs, problems } = await inject(fault, scene, clients, prng.between(...round.faultMs));
@@ -49,7 +50,7 @@ export async function playRound(t: Teardown, round: Round, log: (line: string) =
   }
   await serve(clients, nodes);
   await clients.stop();
-  await converged(nodes);
+  await sameHash(nodes);
   const wasSplit = await hasSplitSince(splitsAtStart, nodes);
   broken.push(...(await clients.findLosses()));
   const maySplit = faults.some((fault) => fault.maySplit);
@@ -68,14 +69,14 @@ async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: nu
   const endFault = await fault.begin(scene);
   try {
     await sleep(faultMs);
-    if (fault.splits === true) await Promise.all([settled([victim]), settled(others)]);
-    if (fault.movesRole === true && victim === primary) successor = await settled(others);
+    if (fault.splits === true) await Promise.all([primaryOf([victim]), primaryOf(others)]);
+    if (fault.movesRole === true && victim === primary) successor = await primaryOf(others);
     if (fault.keepsRole === true) await serve(clients, [primary]);
     else await serve(clients, fault.splits === true ? nodes : others);
   } finally {
     await endFault();
   }
-  const current = await settled(nodes);
+  const current = await primaryOf(nodes);
   await serve(clients, nodes);
 
   const problems: string[] = [];
@@ -88,18 +89,18 @@ async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: nu
 }
 
 /** The end of each split that the nodes report. */
-async function splitsIn(nodes: readonly Host[]): Promise<number[]> {
-  const views = await Promise.all(nodes.map((node) => node.view()));
+async function splitsIn(nodes: readonly NodeProcess[]): Promise<number[]> {
+  const views = await Promise.all(nodes.map(async (node) => (await node.status())?.primary));
   return views.flatMap((view) => view?.splits ?? []).map(({ untilMs }) => untilMs);
 }
 
-async function hasSplitSince(known: readonly number[], nodes: readonly Host[]): Promise<boolean> {
+async function hasSplitSince(known: readonly number[], nodes: readonly NodeProcess[]): Promise<boolean> {
   return (await splitsIn(nodes)).some((untilMs) => !known.includes(untilMs));
 }
 
 /** A slow machine is no fault, so each reply restarts the deadline. */
-export async function serve(clients: Workload, nodes: readonly Host[]): Promise<void> {
-  const serveAt = async (node: Host): Promise<void> => {
+export async function serve(clients: Workload, nodes: readonly NodeProcess[]): Promise<void> {
+  const serveAt = async (node: NodeProcess): Promise<void> => {
     const seen = clients.at(node);
     const wanted = seen.replies + REPLIES_PER_NODE;
     for (let last = seen.replies; last < wanted; last = seen.replies)

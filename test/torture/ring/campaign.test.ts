@@ -7,11 +7,7 @@ import { RingLoad } from "./load.ts";
 const SITUATIONS = 3;
 
 test("a ring under load loses nothing through a join with kills, a forgotten node and a lost disk", async (t) => {
-  const { figures, report } = await runBounded(
-    t,
-    (from, count, log, calm) => run(from, count, log, { nodes: 4, keys: 400, ...calm }),
-    SITUATIONS,
-  );
+  const { figures, report } = await runBounded(t, (seeds, calm) => run(seeds, { nodes: 4, keys: 400, ...calm }), SITUATIONS);
   t.is(figures.situations, SITUATIONS);
   t.true(figures.acknowledged > 0 && figures.reads > 0, report);
 });

@@ -6,6 +6,7 @@ import type { NodePlan } from "../../../cmd/commands/up/plan.ts";
 import { Prng } from "../../../lib/sim/prng.ts";
 import { withTeardown } from "../../support/teardown.ts";
 import { tryRequest } from "../clients.ts";
+import { playSeeds, type Seeds } from "../seeds.ts";
 import { COPIES, TortureRing, type Status } from "./cluster.ts";
 import { RingLoad } from "./load.ts";
 import { SITUATIONS } from "./situations.ts";
@@ -21,11 +22,12 @@ const FULL: RingSize = { nodes: 9, keys: 20_000, thinkMs: 6 };
 const BULK_KEYS = 1_000;
 const BULK_MS = 60_000;
 
-export async function run(from: number, count: number, log: (line: string) => void, size = FULL) {
+export async function run(seeds: Seeds, size = FULL) {
+  const { from, count, log } = seeds;
   const load = new RingLoad();
-  const { broken, counts } = load;
+  const { counts } = load;
   let situations = 0;
-  await withTeardown(async (t) => {
+  const broken = await withTeardown(async (t) => {
     const ring = await TortureRing.start(t, size.nodes, count);
     const pairs = load.seed(size.keys);
     for (let at = 0; at < pairs.length; at += BULK_KEYS) {
@@ -37,7 +39,7 @@ export async function run(from: number, count: number, log: (line: string) => vo
     }
     // A bulk write that was repeated may have left siblings.
     const siblings = await check(ring, load, Infinity);
-    for (let seed = from; seed < from + count && broken.length === 0; seed++, situations++) {
+    return playSeeds(seeds, async (seed) => {
       const [what, play] = SITUATIONS[(seed - 1) % SITUATIONS.length]!;
       const prng = new Prng(`ring ${seed}`);
       log(`seed ${seed}, ${ring.members.length} nodes: ${what}`);
@@ -49,14 +51,15 @@ export async function run(from: number, count: number, log: (line: string) => vo
         await stopClients();
       }
       await check(ring, load, siblings);
-    }
+      situations++;
+      return load.broken.slice(0, 20);
+    });
   });
-  for (const line of broken.slice(0, 20)) log(line);
   log(
     `${situations} situations (from seed ${from}) on a ring of ${size.nodes} nodes: ${counts.acknowledged} writes acknowledged and ${counts.unknown} ` +
       `not, ${counts.reads} reads checked and ${counts.unavailable} not answered; ${broken.length} violations`,
   );
-  return { kept: broken.length === 0, broken, situations, ...counts };
+  return { broken, situations, ...counts };
 }
 
 /** Waits until the copies agree, and adds the violations to the load's. Returns the number of values beyond one per key. */

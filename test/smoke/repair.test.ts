@@ -1,10 +1,10 @@
 /** Deletions reach a node that was down, even if there are many and a restart has cleared the list of recent deletions. */
 import test from "ava";
-import { pairs, putAll, sameData, startGatedCluster } from "../support/process-clusters.ts";
+import { pairs, putAll, sameData, startProcessCluster } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 
 test.serial("a returning node learns that nearly all keys were deleted, although its peer has restarted since", async (t) => {
-  const { nodes } = await startGatedCluster(t, { count: 2 });
+  const { nodes } = await startProcessCluster(t, { count: 2 });
   const [one, two] = nodes as [NodeProcess, NodeProcess];
   await putAll(one, pairs("k", 1_500));
   await sameData(nodes, 1_500);
