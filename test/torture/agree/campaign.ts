@@ -65,7 +65,8 @@ export function runCampaign(seeds: Seeds, plan: Plan, site?: Site): Promise<Figu
       const fault = plan.faults[(seed - 1) % plan.faults.length]!;
       try {
         await serve(group, clients, REPLIES_BETWEEN_FAULTS);
-        return log(`${seed}. ${await inject(group, fault, seed, plan.faultMs)}`);
+        log(`${seed}. ${await inject(group, fault, seed, plan.faultMs)}`);
+        return [];
       } catch (error) {
         await clients.stop();
         return [`${fault.what}: ${String(error)}`, ...clients.violations(), ...clients.errors];
