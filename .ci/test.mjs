@@ -14,6 +14,7 @@ import { TestFiles } from "./tiers.mjs";
 /** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
 const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
 const FILES_MAX = Math.min(availableParallelism() + 1, 6);
+const REASON_LINES = 60;
 
 const words = process.argv.slice(2);
 const isFull = words.includes("--full");
@@ -26,6 +27,8 @@ env.SEED ??= String(isFull ? seedOfCommit() : 1);
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
 console.log(`SEED=${env.SEED} replays the random cases of this run`);
 const total = { passed: 0, failed: 0, skipped: 0 };
+/** Printed again at the end, because the output is long and CI may keep only its end. */
+const failures = [];
 
 // A partial run leaves old bundles in place, because another run may be using them.
 if (paths.length === 0) for (const folder of ["cmd", "scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
@@ -37,6 +40,7 @@ else if (isFull) await Promise.all([runFiles(named.filter((file) => !files.isQui
 else await Promise.all([runFiles(named.filter((file) => files.isQuick(file))), runQuickSteps()]);
 
 printSlowestFiles();
+if (failures.length > 0) console.log(`\nThe failures again:\n${failures.join("\n")}`);
 const summary = `${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`;
 console.log(`\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.\n${summary}`);
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -82,7 +86,18 @@ async function step(name, args) {
   const { code, output, seconds } = await node(args, { priority: constants.priority.PRIORITY_BELOW_NORMAL });
   total[code === 0 ? "passed" : "failed"]++;
   const lastLine = output.trim().split("\n").at(-1);
-  console.log(code === 0 ? `✔ ${name} (${seconds} s) ${lastLine}` : `✘ ${name} (exit code ${code})\n${output}`);
+  console.log(code === 0 ? `✔ ${name} (${seconds} s) ${lastLine}` : failed(`${name} (exit code ${code})`, output));
+}
+
+/** Returns the whole report, and keeps its essence: ava's reasons follow a rule, and its failed titles precede that. */
+function failed(name, output) {
+  const lines = stripVTControlCharacters(output)
+    .split("\n")
+    .filter((line) => line.trim() !== "");
+  const reasonsAt = lines.findIndex((line) => /^ *─+$/u.test(line));
+  const reasons = reasonsAt < 0 ? lines.slice(-REASON_LINES) : lines.slice(reasonsAt + 1, reasonsAt + REASON_LINES);
+  failures.push(`✘ ${name}`, ...reasons.map((line) => line.slice(0, 240)), ...lines.filter((line) => line.includes("✘")));
+  return `✘ ${name}\n${output}`;
 }
 
 /** Quick files share one ava. Each other file gets its own, which runs one test at a time, and so one cluster. */
@@ -107,7 +122,7 @@ async function withoutMissingTools(chosen) {
       needTool(tool);
     } catch (error) {
       const lost = available.filter((file) => files.toolsOf(file).includes(tool));
-      for (const file of lost) console.log(`${isFailure ? "✘ cannot run" : "- skipped"} ${file}: ${error.message}`);
+      for (const file of lost) console.log(isFailure ? failed(`cannot run ${file}`, error.message) : `- skipped ${file}: ${error.message}`);
       total[isFailure ? "failed" : "skipped"] += lost.length;
       available = available.filter((file) => !lost.includes(file));
     }
@@ -129,7 +144,7 @@ async function runAva(sources, flag, echo) {
   total.skipped += sum(/^ *(\d+) tests? skipped *$/);
   if (code === 0) return `✔ ${sources[0]}\n${lines.filter((line) => /^ +[✔√ℹ-] /u.test(line)).join("\n")}`;
   total.failed += Math.max(1, sum(/^ *(\d+) (?:(?:tests?|hooks?) failed|uncaught exceptions?|unhandled rejections?) *$/));
-  return `✘ ${sources[0]}${output}`;
+  return failed(sources.length === 1 ? sources[0] : "the quick tier", output);
 }
 
 function printSlowestFiles() {
