@@ -7,7 +7,7 @@ import { idsBetween } from "./ids.ts";
 import { textOfBytes, valueJson } from "./member-json.ts";
 import type { SinceRead } from "./seen.ts";
 import { ALL_BY_NAME, type Held, type Source } from "./source.ts";
-import { HEAD_NAME, idInName, type StreamId } from "./stream-records.ts";
+import { formatStreamId, HEAD_NAME, idInName } from "./stream-records.ts";
 
 export interface Wanted {
   readonly members: readonly Held[];
@@ -67,10 +67,11 @@ export function withNamesRead(current: Source, { members, since }: Wanted): Held
   const read = new Map<string, Held | undefined>(since?.removed("stream"));
   for (const record of current.walk(ALL_BY_NAME)) if (wasSeen(record, since)) read.set(record.id, record);
   read.delete(HEAD_NAME);
-  const unmatched = new Map<StreamId, string[]>();
-  for (const name of read.keys()) unmatched.set(idInName(name), [...(unmatched.get(idInName(name)) ?? []), name]);
+  const idOf = (name: string): string => formatStreamId(idInName(name));
+  const unmatched = new Map<string, string[]>();
+  for (const name of read.keys()) unmatched.set(idOf(name), [...(unmatched.get(idOf(name)) ?? []), name]);
   return members.map((member) => {
-    const names = member.id === HEAD_NAME ? [] : (unmatched.get(idInName(member.id)) ?? []);
+    const names = member.id === HEAD_NAME ? [] : (unmatched.get(idOf(member.id)) ?? []);
     const equal = names.findIndex((name) => read.get(name)?.value.equals(member.value) === true);
     const [id = member.id] = names.splice(Math.max(0, equal), 1);
     return { ...member, id, name: Buffer.from(id, "latin1") };

@@ -8,7 +8,10 @@ import { ByteReader, ByteWriter } from "../data/bytes.ts";
 import { ConcordError } from "../errors.ts";
 import { wholeRecordSuffix } from "./ids.ts";
 
-/** The milliseconds in the upper 64 bits, and the sequence number in the lower. */
+/**
+ * The milliseconds in the upper 64 bits, and the sequence number in the lower. Key a Map or Set by `formatStreamId`: V8 hashes only the
+ * lower 64 bits of a bigint, so all ids that end in -0 would collide.
+ */
 export type StreamId = bigint;
 
 export const ID_PART_MAX = 2n ** 64n - 1n;
@@ -45,10 +48,11 @@ export function recordName(id: StreamId, suffix: string): string {
 
 /** Names the records of a stream that is written whole, in order. Nodes that write the same stream then write the same entries. */
 export function createRecordNamer(): (id: StreamId, value: Uint8Array) => string {
-  const counts = new Map<StreamId, number>();
+  const counts = new Map<string, number>();
   return (id, value) => {
-    const earlier = counts.get(id) ?? 0;
-    counts.set(id, earlier + 1);
+    const key = formatStreamId(id);
+    const earlier = counts.get(key) ?? 0;
+    counts.set(key, earlier + 1);
     return recordName(id, wholeRecordSuffix(earlier, value));
   };
 }

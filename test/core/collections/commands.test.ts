@@ -1,10 +1,13 @@
 /** Redis commands on collections that cross each other on two nodes. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import test from "ava";
 import fc from "fast-check";
 import { copyOf } from "../../../lib/core/collections/changes.ts";
+import { withNamesRead } from "../../../lib/core/collections/difference.ts";
 import { idBetween, isListId, suffixOf, wholeListId } from "../../../lib/core/collections/ids.ts";
-import { emptySource } from "../../../lib/core/collections/source.ts";
+import { membersInJson } from "../../../lib/core/collections/member-json.ts";
+import { emptySource, sourceOf } from "../../../lib/core/collections/source.ts";
 import { CollectionView } from "../../../lib/core/collections/view.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { createRandom } from "../../support/deterministic.ts";
@@ -236,4 +239,16 @@ test("an edit of a set or a hash is refused for another type, and names it", asy
     }
     t.is(nodes.texts()[0], before);
   }
+});
+
+test.serial("no stream id is a key of a Map or Set, where all ids that end in -0 would collide", async (t) => {
+  const nodes = await CommandNodes.create(1);
+  for (const id of ["1-0", "2-0", "3-0"]) await nodes.run(0, `XADD from ${id} f v`);
+  const spies = [mock.method(Map.prototype, "set"), mock.method(Set.prototype, "add")];
+  t.teardown(() => mock.restoreAll());
+  await nodes.run(0, "RENAME from k");
+  t.is(await nodes.run(0, "XDEL k 2-0 1-0 2"), 2);
+  const members = membersInJson("stream", nodes.texts()[0]!)!;
+  t.deepEqual(withNamesRead(sourceOf("stream", members), { members, since: undefined }), members);
+  t.false(spies.some((spy) => spy.mock.calls.some((call) => typeof call.arguments[0] === "bigint" && call.arguments[0] >= 2n ** 64n)));
 });

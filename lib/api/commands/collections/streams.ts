@@ -154,7 +154,8 @@ function trim(args: Args): Decide {
 
 function remove(collection: BoundedCollection, args: Args): Outcome {
   if (collection.count === 0) return { reply: 0 };
-  const ids = [...new Set(args.map((arg) => parseId(arg)))].sort((a, b) => (a < b ? -1 : 1));
+  const sorted = args.map((arg) => parseId(arg)).sort((a, b) => Number(a - b));
+  const ids = sorted.filter((id, at) => id !== sorted[at - 1]);
   const records = ids.flatMap((id) => Array.from(collection.members(recordRange(id, id)), ({ name }) => ({ name })));
   return { changes: new Stream(collection).removalOf(records, "delete"), reply: records.length };
 }
