@@ -1,13 +1,18 @@
 /** `concord console`: individual commands, and the whole process with piped input. */
 import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import type { AddressInfo } from "node:net";
+import { createServer } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { withClient } from "../../cmd/cli/client.ts";
 import { remoteBackend, localBackend } from "../../cmd/commands/console/backends.ts";
 import { clockOf, complete, execute } from "../../cmd/commands/console/commands.ts";
 import { consoleCommand } from "../../cmd/commands/console/console.ts";
+import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { startTestNode } from "../support/nodes.ts";
-import { clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
+import { certificatesFor, clusterKeyFile, secretFile, tokenFile, WRITE_TOKEN } from "../support/secrets.ts";
 import { runCommand } from "./terminal.ts";
 
 interface Ended {
@@ -36,6 +41,22 @@ test("the console connects to a running node with --node", async (t) => {
   t.regex(lines[3]!, /^Unknown command: foo/);
   t.is(Buffer.from(node.kv.get("k")!.value).toString(), "[1,2]");
   t.is(node.lines.length, 0);
+});
+
+test("a host name is sent as the TLS server name, and an IP address is only checked against the certificate", async (t) => {
+  const certificates = await certificatesFor(t, ["localhost", "other"]);
+  const nameSent = async (host: string, owner: string): Promise<string> => {
+    const { cert, key, ca } = certificates.paths(owner);
+    const server = createServer({ cert: readFileSync(cert), key: readFileSync(key) }, (socket) =>
+      socket.on("error", () => undefined).once("data", () => socket.end(`+${(socket as { servername?: string }).servername}\r\n`)),
+    );
+    t.teardown(() => void server.close());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    return runRemoteCommand({ url: `https://${host}:${(server.address() as AddressInfo).port}`, ca: readFileSync(ca, "utf8") }, "PING");
+  };
+  t.is(await nameSent("localhost", "localhost"), "localhost");
+  t.is(await nameSent("127.0.0.1", "localhost"), "false");
+  await t.throwsAsync(nameSent("127.0.0.1", "other"), { message: /does not match certificate/ });
 });
 
 test("usage errors exit with 2, and an unreachable node with 3", async (t) => {

@@ -1,5 +1,5 @@
 /** Sends a typed command line to a remote node over the Redis protocol, and formats the reply. */
-import { connect } from "node:net";
+import { connect, isIP } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { ConcordError } from "../../core/errors.ts";
 import { formatEncodedReply, wordsOf } from "../commands/cli-syntax.ts";
@@ -22,7 +22,9 @@ export async function runRemoteCommand({ url, token, ca }: RemoteNode, line: str
   if (pathname !== "/") throw commandFailed(url, "it is mounted in another server, which only serves HTTP");
   const isSecure = protocol === "https:";
   const to = { host: hostname.replace(/^\[|\]$/g, ""), port: port === "" ? (isSecure ? 443 : 80) : Number(port) };
-  const socket = isSecure ? connectTls({ ...to, servername: to.host, ...(ca === undefined ? {} : { ca }) }) : connect(to);
+  // TLS forbids an IP address as the server name. The certificate is still checked against the host.
+  const name = isIP(to.host) === 0 ? { servername: to.host } : {};
+  const socket = isSecure ? connectTls({ ...to, ...name, ...(ca === undefined ? {} : { ca }) }) : connect(to);
   const commands = [...(token === undefined ? [] : [[Buffer.from("AUTH"), Buffer.from(token)]]), words];
   socket.setTimeout(IDLE_TIMEOUT_MS, () => socket.destroy(new Error(`no reply for ${IDLE_TIMEOUT_MS / 1000} s`)));
   socket.write(Buffer.concat(commands.map(encodeCommand)));
