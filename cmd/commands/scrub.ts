@@ -38,14 +38,15 @@ export const scrub = createCommand({
   },
 });
 
-async function scrubNode(client: Client): Promise<Scrub> {
+/** Also waits for a scrub that follows the requested one, because it may find more damage. */
+export async function scrubNode(client: Pick<Client, "scrub" | "status">): Promise<Scrub> {
   const number = await client.scrub();
   const startedMs = performance.now();
   let endedMs: number | undefined;
   for (;;) {
     const { scrub: view, stopped } = await client.status();
     if (stopped !== undefined) throw new Failure(EXIT.storage, `the node has stopped: ${stopped}`);
-    if (view.running !== number && (view.last?.number ?? 0) >= number) {
+    if (view.running === undefined && (view.last?.number ?? 0) >= number) {
       endedMs ??= performance.now();
       if (view.waiting === 0 || performance.now() - endedMs > REFILL_WITHIN_MS) return view;
     } else if (view.running === undefined && performance.now() - startedMs > REFILL_WITHIN_MS) {

@@ -1,4 +1,5 @@
 import test from "ava";
+import { scrubNode } from "../../cmd/commands/scrub.ts";
 import { bytesText, durationText, renderStatus } from "../../cmd/commands/status.ts";
 import { printable, table, wrap } from "../../cmd/cli/terminal.ts";
 import type { NodeReport } from "../../lib/client/sdk/client.ts";
@@ -172,4 +173,11 @@ test("status: clock skew is reported with its size", (t) => {
       "the clock of http://localhost:8002 is 30 s behind the cluster time: synchronise it, for example with chrony",
     ],
   );
+});
+
+test("concord scrub does not return while the requested scrub or a later one is in progress", async (t) => {
+  const viewOf = (running: number | undefined, number: number) => ({ ...report.scrub, running, last: { number } }) as NodeReport["scrub"];
+  const views = [viewOf(undefined, 1), viewOf(2, 1), viewOf(3, 2), viewOf(undefined, 3)];
+  const client = { scrub: async () => 2, status: async () => ({ ...report, scrub: views.shift()! }) };
+  t.deepEqual(await scrubNode(client), viewOf(undefined, 3));
 });
