@@ -1,6 +1,6 @@
 # A ring of three nodes. README.md creates the image and the secret.
 
-# Gives each pod a name, such as concord-0.concord.
+# Gives each pod a name, such as concord-0.concord.default.svc.
 apiVersion: v1
 kind: Service
 metadata:
@@ -38,8 +38,10 @@ metadata:
 spec:
   serviceName: concord
   replicas: 3
-  # A new ring needs an answer from all CONCORD_PEERS. Updates still replace one pod at a time.
+  # A new ring needs an answer from all CONCORD_PEERS.
   podManagementPolicy: Parallel
+  # A rolling update would delete a ready pod while another is not ready. README.md restarts the pods safely.
+  updateStrategy: { type: OnDelete }
   selector:
     matchLabels: { app: concord }
   template:
@@ -56,10 +58,13 @@ spec:
         runAsUser: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: DoNotSchedule
+          # Otherwise a tainted machine, such as the control plane, counts as empty, and a pod stays Pending.
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels: { app: concord }
       containers:
@@ -70,8 +75,13 @@ spec:
             - name: CONCORD_ID
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
-            - { name: CONCORD_ADDRESS, value: "http://$(CONCORD_ID).concord:8001" }
-            - { name: CONCORD_PEERS, value: "http://concord-0.concord:8001,http://concord-1.concord:8001,http://concord-2.concord:8001" }
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
+            # Clients are given these addresses, so they must resolve in every namespace.
+            - { name: CONCORD_ADDRESS, value: "http://$(CONCORD_ID).concord.$(NAMESPACE).svc:8001" }
+            - name: CONCORD_PEERS
+              value: http://concord-0.concord.$(NAMESPACE).svc:8001,http://concord-1.concord.$(NAMESPACE).svc:8001,http://concord-2.concord.$(NAMESPACE).svc:8001
             - { name: CONCORD_COPIES, value: "3" }
             - { name: CONCORD_CLUSTER_KEY_FILE, value: /secrets/cluster.key }
             - { name: CONCORD_TOKEN_FILE, value: /secrets/tokens }

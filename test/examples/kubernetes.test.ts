@@ -25,12 +25,25 @@ const OBJECTS = parseAllDocuments(readText("examples/kubernetes/concord.yaml")).
 const SET = (OBJECTS.find(({ kind }) => kind === "StatefulSet") as IStatefulSet).spec!;
 const CONTAINER = SET.template.spec!.containers[0]!;
 const PODS = Array.from({ length: SET.replicas! }, (_, at) => `concord-${at}`);
-const COMMANDS = readText("examples/kubernetes/README.md").match(/^(concord|kubectl) .*/gm)!;
+const COMMANDS = readText("examples/kubernetes/README.md")
+  .replace(/^for pod in (.*); do\n([^]*?)^done/m, (_, pods: string, body: string) =>
+    pods.replace(/\S+/g, (pod) => body.replaceAll("$pod", pod)),
+  )
+  .match(/(?<=^ *)(concord|kubectl) .*?(?= &&| \|\||$)/gm)!;
 
 test("the objects match the Kubernetes schema", (t) => {
   t.is(OBJECTS.length, 4);
   for (const object of OBJECTS) t.notThrows(() => new MODELS[object.kind](object as never).validate(), object.kind);
   t.throws(() => new StatefulSet({ spec: { ...SET, replicas: "3" as never } }).validate(), { message: /replicas/ });
+});
+
+test("the pods fit beside a tainted machine and in a restricted namespace, and no update deletes one", (t) => {
+  t.like(SET.template.spec, {
+    topologySpreadConstraints: [{ nodeTaintsPolicy: "Honor" }],
+    securityContext: { seccompProfile: { type: "RuntimeDefault" } },
+  });
+  t.is(SET.updateStrategy?.type, "OnDelete");
+  t.regex(CONTAINER.env!.find(({ name }) => name === "CONCORD_ADDRESS")!.value!, /\.\$\(NAMESPACE\)\.svc:/);
 });
 
 /** The variables of the image and the container, with loopback ports and folders in place of the pod's network and mounts. */
@@ -45,7 +58,10 @@ function environmentOf(pod: string, ports: readonly number[], home: string): Nod
     value
       .replace(new RegExp(`^${CONTAINER.ports![0]!.containerPort}$`), portOf(pod))
       .replace("0.0.0.0", "127.0.0.1")
-      .replace(new RegExp(`//([\\w-]+)\\.${SET.serviceName}:8001`, "g"), (_, name: string) => `//127.0.0.1:${portOf(name)}`)
+      .replace(
+        new RegExp(`//([\\w-]+)\\.${SET.serviceName}\\.\\$\\(NAMESPACE\\)\\.svc:8001`, "g"),
+        (_, name: string) => `//127.0.0.1:${portOf(name)}`,
+      )
       .replace(/^\/data$/, join(home, `data-${pod}`))
       .replace(/^\/secrets\//, join(home, "secrets/"));
   const variables = Object.fromEntries([...ofImage, ...ofPod].map(([name, value]) => [name!, local(value!)]));
@@ -95,21 +111,14 @@ test("the page's commands start the ring, restart it and replace a disk, and no 
       await untilReady();
       await clientOf(0).request("POST", "/store", JSON.stringify(pairs("key", 200)));
     },
-    async rollout([action]) {
-      for (const pod of action === "restart" ? PODS.toReversed() : []) {
-        await stop(pod);
-        start(pod);
-        await untilReady();
-      }
-      await untilReady();
-    },
+    wait: untilReady,
     async exec([pod, , ...words]) {
       await waitFor(words.join(" "), () => run(words, environmentOf(pod!, ports, home)).catch(unlessStalled));
     },
-    async delete([claim, name]) {
-      const pod = name!.replace("pod/", "");
+    async delete(names) {
+      const pod = names.pop()!.replace("pod/", "");
       await stop(pod);
-      rmSync(join(home, claim!.replace("persistentvolumeclaim/", "")), { recursive: true });
+      for (const claim of names) rmSync(join(home, claim.replace("persistentvolumeclaim/", "")), { recursive: true });
       start(pod);
     },
   };
