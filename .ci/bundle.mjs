@@ -1,5 +1,5 @@
 /** Bundles the `concord` command and the tests with esbuild. Node loads a few large modules much faster than 600 small ones. */
-import { copyFileSync } from "node:fs";
+import { appendFileSync, copyFileSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
@@ -31,6 +31,13 @@ const TEST_SCRIPTS = [
   "test/torture/tools.ts",
 ];
 
+/** The Lua engine contains these, but its notices omit them. All have the MIT license. */
+const UNLISTED_IN_ENGINE = {
+  "Lua 5.1": "Copyright (C) 1994-2012 Lua.org, PUC-Rio.",
+  Emscripten: "Copyright (c) 2010-2014 Emscripten authors, see AUTHORS file.",
+  "musl libc": "Copyright © 2005-2020 Rich Felker, et al.",
+};
+
 /** All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources. */
 export function bundleCommand() {
   const entryPoints = { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" };
@@ -54,6 +61,9 @@ export async function bundleLuaWorker(outdir) {
   });
   for (const name of ["redis_lua.mjs", "redis_lua.wasm"]) copyFileSync(join(engine, "dist", name), join(outdir, name));
   for (const name of ["LICENSE", "THIRD_PARTY_NOTICES.md"]) copyFileSync(join(engine, name), join(outdir, `redis_lua.${name}`));
+  const mit = /Permission is hereby granted[^]*/.exec(readFileSync("LICENSE", "utf8"))[0];
+  for (const [name, copyright] of Object.entries(UNLISTED_IN_ENGINE))
+    appendFileSync(join(outdir, "redis_lua.THIRD_PARTY_NOTICES.md"), `\n## ${name}\n\n${copyright}\n\n${mit}`);
 }
 
 /** Returns the imports of each module. Nodes that run inside a test use the Lua worker of the bundled command. */

@@ -36,6 +36,12 @@ test("the client and the adapters load with require() and have types", async (t)
   }
 });
 
+test("the shipped notices cover the Lua engine's modules, interpreter and runtime", (t) => {
+  const notices = readFileSync("dist/cmd/redis_lua.THIRD_PARTY_NOTICES.md", "utf8");
+  for (const name of ["lua_cjson.c", "Lua 5.1", "Emscripten", "musl libc"])
+    t.regex(notices.split(`\n## ${name}\n`)[1] ?? "", /^[^#]*Copyright[^#]*Permission is hereby granted/, name);
+});
+
 interface LockedPackage {
   readonly dev?: boolean;
   readonly devOptional?: boolean;

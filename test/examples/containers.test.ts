@@ -37,6 +37,10 @@ function environmentOf(service: string, ports: readonly number[], home: string):
   return { ...plainEnvironment(), ...(Object.fromEntries(pairs) as NodeJS.ProcessEnv) };
 }
 
+test("the image defaults to Node 24 or later", (t) => {
+  t.true(Number(/^ARG NODE=(\d+)$/m.exec(IMAGE)![1]) >= 24);
+});
+
 test("one service builds the image that all use", (t) => {
   t.is(COMPOSE.match(/^ +build:/gm)?.length, 1);
   t.is(COMPOSE.match(/^ +image:/gm)?.length, 1);
