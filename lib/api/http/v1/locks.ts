@@ -121,15 +121,19 @@ async function release(kv: Source, key: string, by: string): Promise<boolean> {
   return true;
 }
 
+const ATTEMPTS_MAX = 32;
+
 /** The key changed between the read and the write. The next read shows who changed it. */
 async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
-  for (;;) {
+  for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
     try {
       return await followMoves(async () => attempt());
     } catch (error) {
       if (!(error instanceof ConcordError && error.code === "condition-failed")) throw error;
     }
   }
+  // Not 412, which tells a holder that it has lost the lock.
+  throw new ConcordError("overloaded", `the lock's key changed during each of ${ATTEMPTS_MAX} attempts; send the request again`);
 }
 
 /**
