@@ -7,6 +7,7 @@ import { FormatError, RECORD_CHARS_MAX, recordOf, type Parsed, type Report, type
 
 const ASSIGNMENT = /^\s*(?:export\s+)?([\w.-]+)\s*=/;
 const BLANK_OR_COMMENT = /^\s*(?:#|$)/;
+const OPEN_PEM_BLOCK = /-----BEGIN [^-]+-----(?!.*-----END )/;
 
 export function looksLikeEnv(sample: string): boolean {
   const first = sample.split(LINE_END).find((line) => !BLANK_OR_COMMENT.test(line));
@@ -37,11 +38,15 @@ export async function* readEnv(text: Text, report: Report): AsyncGenerator<reado
     if (open !== undefined) return continueQuoted(open, content, line);
     if (BLANK_OR_COMMENT.test(content)) return [];
     const [start = "", name] = ASSIGNMENT.exec(content) ?? [];
-    if (name === undefined) return [{ line, why: "expected NAME=value" }];
     const value = content.slice(start.length);
     const quote = /^\s*(["'`])/.exec(value);
-    if (quote !== null) return continueQuoted({ line, name, quote: quote[1]!, text: "" }, value.slice(quote[0].length), line);
-    return [recordOf(line, name, JSON.stringify(value.split(/\s#/, 1)[0]!.trim()))];
+    if (name !== undefined && quote !== null)
+      return continueQuoted({ line, name, quote: quote[1]!, text: "" }, value.slice(quote[0].length), line);
+    const unquoted = value.split(/\s#/, 1)[0]!.trim();
+    // The lines after it cannot be trusted: base64 that ends in = would become a key's name.
+    if (OPEN_PEM_BLOCK.test(unquoted))
+      throw new FormatError(`the PEM block on line ${line} spans lines; enclose it in quotes, directly after NAME=`);
+    return [name === undefined ? { line, why: "expected NAME=value" } : recordOf(line, name, JSON.stringify(unquoted))];
   };
 
   for await (const { from, lines } of linesOf(text)) yield lines.flatMap((content, i) => readLine(content, from + i));

@@ -20,6 +20,7 @@ interface Sample {
   readonly incomplete?: string;
 }
 
+const PEM = "-----BEGIN PRIVATE KEY-----\nMIIB\nAQ==\n-----END PRIVATE KEY-----";
 const DUMP_HEADER = '{"version":"1.2","db_type":"leveldb","start_time":"2026-01-01T00:00:00.000Z","db_info":{"doc_count":2}}';
 const ETCD_HEADER = '"header":{"cluster_id":1,"revision":5}';
 const TYPED_CELLS = ["98765432109876543210", "3e4", "77e999", "2.50", "007", "-0", "True", '"quoted"', "  wide "];
@@ -81,6 +82,7 @@ const samples: Readonly<Record<string, Sample>> = {
     rejected: ["9: expected NAME=value"],
     warnings: ["backslash escapes"],
   },
+  "variables with PEM blocks": { format: "env", text: `A="${PEM}"\nB=${PEM.replaceAll("\n", " ")}\nC=1 # -----BEGIN KEY-----`, lines: [string("A", PEM), string("B", PEM.replaceAll("\n", " ")), string("C", "1")] },
   "variables with inner quotes": { format: "env", text: 'A="{"x":1}"\nB=\'don\\\'t\'\nC=3', lines: [string("C", "3")], rejected: ["1 A: text follows the closing quote", "2 B: text follows"] },
   "a table of keys and values": {
     format: "table",
@@ -132,6 +134,8 @@ const refusals: readonly (readonly [text: string, message: RegExp, options?: Fil
   ["word,class\nrun,verb\ndoor,key\nred,colour\n", /no column is named "key"; line 1 has "word", "class"/],
   ["user,mail,x\nada,a@x,1\n", /--key=name is not a column of this table; line 1 has "user", "mail", "x"/, { keyColumn: "name" }],
   ['[{"id":1},{"id":2}]', /no member is named "key"; the first object has "id"/],
+  [`A=1\nKEY=${PEM}\nB=2\n`, /the PEM block on line 2 spans lines; enclose it in quotes/],
+  [`KEY=\n${PEM}\n`, /the PEM block on line 2 spans lines/],
   ["key,key\na,b\n", /two columns named "key"/],
   ["login\nann\nbo\n", /it starts with "login", which is only one column/],
   ["login\nann\nbo\n", /only one column/, { keyColumn: "login" }],
