@@ -7,6 +7,7 @@
 import { randomUUID } from "node:crypto";
 import { createClient, type NodeReport } from "../../lib/client/sdk/client.ts";
 import { findingsIn, type Finding } from "../../lib/web/run/findings.ts";
+import { primariesIn, twoPrimaries } from "../../lib/web/run/primary.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
 import { listed } from "../../lib/web/format.ts";
@@ -33,6 +34,7 @@ interface StatusDetails {
 
 /** The result of probing a node without a token. */
 export interface AccessProbe {
+  readonly isPrimary: boolean;
   readonly reads: Access;
   readonly writes: Access;
 }
@@ -101,7 +103,9 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
     }
   };
   try {
-    return { reads: await probe("GET"), writes: await probe("DELETE") };
+    const reads = await probe("GET");
+    const isPrimary = reads !== "not reached" && (await client.request("GET", "/primary").then(Boolean, () => false));
+    return { reads, writes: await probe("DELETE"), isPrimary };
   } finally {
     client.close();
   }
@@ -121,7 +125,11 @@ function findingsOf({ cluster, access }: Examination): Finding[] {
   const findings = [...findingsIn(cluster), ...disagreements(nodes), ...oneSided(nodes), ...openAccess(nodes, access)];
   const sorted = [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
   const cutOff = nodes.filter((node) => node.isCutOff === true);
-  return cutOff.length === 0 ? sorted : [networkPartition(nodes[0]!, cutOff), ...sorted.map(withoutRemediesForLoss)];
+  if (cutOff.length === 0) return sorted;
+  // The queried node cannot know the roles on the other side.
+  const primaries = nodes.filter(({ address }) => access.get(address)?.isPrimary === true).map(nameOf);
+  const first = primariesIn(cluster).length > 1 ? [] : twoPrimaries(primaries);
+  return [...first, networkPartition(nodes[0]!, cutOff), ...sorted.map(withoutRemediesForLoss)];
 }
 
 function networkPartition(queried: Examined, cutOff: readonly Examined[]): Finding {
@@ -194,7 +202,7 @@ function isOwnMachine(address: string): boolean {
   return /^https?:\/\/(?:localhost|127\.[\d.]+|\[::1\])(?:[:/]|$)/.test(address);
 }
 
-export interface Row extends AccessProbe {
+export interface Row extends Omit<AccessProbe, "isPrimary"> {
   readonly name: string;
   readonly address: string;
   readonly state: string;
@@ -209,12 +217,13 @@ function rowsOf({ cluster, access }: Examination): Row[] {
   return (cluster.nodes as readonly Examined[]).map((node) => {
     const { address, state, status } = node;
     const until = status?.access?.certificateUntil?.slice(0, "2027-01-31".length);
-    const probe = access.get(address) ?? { reads: "not reached", writes: "not reached" };
+    const { reads, writes } = access.get(address) ?? { reads: "not reached", writes: "not reached" };
     return {
       name: nameOf(node),
       address,
       state: node.isCutOff === true ? "cut off" : state,
-      ...probe,
+      reads,
+      writes,
       certificateUntil: until,
       diskFreeBytes: status?.disk?.freeBytes,
       hash: status?.hash,

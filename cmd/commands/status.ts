@@ -77,12 +77,13 @@ function keysOf({ keys, count, agreedKeys = 0 }: NodeReport): string {
 /** Shown only for a node with --primary. */
 export function primaryRows({ primary, clock }: NodeReport, paint: Paint): string[][] {
   if (primary === undefined) return [];
-  const { name, role, term, failoverMs, hasSecondCopy, differing, splits } = primary;
+  const { name, role, term, failoverMs, hasSecondCopy, differing, splits, startedWithout } = primary;
   const isWell = hasSecondCopy && (role === "primary" || role === "follower");
   return [
     ["primary", paint(isWell ? "green" : "red", escaped(primarySummary(primary)))],
     ["role", `${role} in term ${term}, with --primary=${escaped(name)} --failover=${failoverMs / 1_000}`],
     ...differing.map((node) => ["differs", paint("red", escaped(`${node.name || node.address}: ${node.why}`))]),
+    ...(startedWithout === undefined ? [] : [["started without", paint("yellow", escaped(`${startedWithout}, the last primary`))]]),
     ...splits.map((split) => ["two primaries", paint("yellow", escaped(splitText(split, clock?.nowMs ?? Date.now())))]),
   ];
 }

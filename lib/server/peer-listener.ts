@@ -22,6 +22,7 @@ export function combineListeners(clients: HttpServer, peers: HttpServer): HttpSe
     setGrpcHandler: (handler) => clients.setGrpcHandler?.(handler),
     renew: (tls) => both.forEach((server) => server.renew(tls)),
     abortResponses: (shouldAbort) => both.forEach((server) => server.abortResponses(shouldAbort)),
+    dropConnections: () => both.forEach((server) => server.dropConnections?.()),
     close: async (deadlineMs) => void (await Promise.all(both.map((server) => server.close(deadlineMs)))),
   };
 }

@@ -36,6 +36,7 @@ export interface PrimaryReport {
   /** The names of the followers whose confirmations count. */
   readonly copies: readonly string[];
   readonly splits: readonly SplitReport[];
+  readonly waitsFor?: string | undefined;
 }
 
 /** A period with two primaries. */

@@ -3,7 +3,7 @@
  */
 import type { Collection } from "../../core/interface/collections.ts";
 import type { Delete, Touch } from "../../core/interface/operation.ts";
-import type { Source } from "../../core/interface/remote.ts";
+import type { HasLeft, Source } from "../../core/interface/remote.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Draft } from "../../core/transactions/draft.ts";
@@ -50,6 +50,7 @@ export interface CommandContext {
   readonly database: number;
   /** Aborted when the client has gone. Without it, a blocking command does not wait. */
   readonly signal: AbortSignal | undefined;
+  readonly hasLeft?: HasLeft | undefined;
   readonly valueBytesMax: number;
   /** Commands about the node that scripts may call. The Redis server adds them, because it has the figures. */
   readonly nodeCommands: Map<string, Command>;

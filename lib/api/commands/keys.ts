@@ -214,17 +214,17 @@ function flushCommand(name: string, what: string, prefixesOf: (store: CommandCon
     about: `Deletes the keys of ${what} that this node can see; the deletions replicate`,
     async run(store, [mode]) {
       if (!["", "ASYNC", "SYNC"].includes(optionName(mode))) throw syntaxError(`${name} takes ASYNC or SYNC`);
-      for (const prefix of prefixesOf(store)) await deleteAll(store.keyspace, prefix);
+      for (const prefix of prefixesOf(store)) await deleteAll(store, prefix);
       return OK;
     },
   };
 }
 
-async function deleteAll(keyspace: Keyspace, prefix: string): Promise<void> {
+async function deleteAll({ keyspace, hasLeft }: CommandContext, prefix: string): Promise<void> {
   for (const nextPage = keyspace.pager({ prefix, ...PAGE }); ;) {
     const { entries, cursor } = await nextPage();
     const deletes = entries.map(({ key }) => ({ kind: "delete", key }) as const);
-    if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true });
+    if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true, hasLeft });
     if (cursor === undefined) return;
   }
 }

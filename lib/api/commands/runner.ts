@@ -5,6 +5,7 @@
  * distinct result.
  */
 import type { LocalKv } from "../../core/interface/operation.ts";
+import type { HasLeft } from "../../core/interface/remote.ts";
 import type { Replication } from "../../core/interface/replication.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
@@ -54,7 +55,7 @@ export interface CommandRunner {
   /** The token role that a command needs; undefined for an unknown command. The name is case-insensitive. */
   roleFor(name: string): "ro" | "rw" | undefined;
   /** For example `run("HSET", ["user:7", "name", "Ann"])`. Errors that are meant for the client are CommandErrors. */
-  run(name: string, args: readonly (string | Uint8Array)[]): Promise<Reply>;
+  run(name: string, args: readonly (string | Uint8Array)[], hasLeft?: HasLeft): Promise<Reply>;
   /**
    * Answers `Source.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys.
    * A blocking command only waits with a `signal`, which must abort when the other node stops waiting for the answer.
@@ -95,12 +96,12 @@ export function createCommandRunner({
       const effect = COMMANDS.get(name.toUpperCase())?.effect;
       return effect === undefined ? undefined : effect === "read" ? "ro" : "rw";
     },
-    async run(name, args) {
+    async run(name, args, hasLeft) {
       const command = COMMANDS.get(name.toUpperCase());
       if (command === undefined) throw new CommandError(unknownCommandMessage(name.toUpperCase()));
       checkArity(command, args);
       try {
-        const reply = await runRouted(store, command, args.map(bytesOf));
+        const reply = await runRouted({ ...store, hasLeft }, command, args.map(bytesOf));
         return reply === NULL_ARRAY ? null : reply;
       } catch (error) {
         throw toCommandError(error) ?? error;

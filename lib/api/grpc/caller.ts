@@ -8,6 +8,7 @@ export interface Caller {
   willSend(bytes: number, effect: "read" | "write"): void;
   /** In a stream: the last message has been written. */
   hasSent(): void;
+  readonly hasLeft?: () => boolean;
 }
 
 export const CALLER = createContextKey<Caller>({ authorize: () => undefined, willSend: () => undefined, hasSent: () => undefined });

@@ -145,7 +145,7 @@ export class Connection implements Session, Subscriber, Client {
     this.#login = new Login(deps.access);
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
     this.localAddress = socket.localAddress;
-    this.store = { ...deps.store, signal: this.#gone.signal, groups: deps.store.groups.forClient() };
+    this.store = { ...deps.store, signal: this.#gone.signal, hasLeft: this.#hasLeft, groups: deps.store.groups.forClient() };
     this.transaction = new Transaction(deps.store);
     this.subscriptions = deps.store.channels.open(this);
     this.#output = new Output(socket, { onGrowth: () => this.#reportMemory(), onError: (error) => this.#errorReply(error) });
@@ -275,6 +275,12 @@ export class Connection implements Session, Subscriber, Client {
     this.#gone.abort();
     this.#work();
   }
+
+  readonly #hasLeft = (isLate: boolean): boolean => {
+    // The commands behind this one are as old.
+    if (isLate && this.#isInputClosed) this.#socket.destroy();
+    return this.#socket.destroyed;
+  };
 
   /** Runs the received commands that can start now. */
   #work(): void {

@@ -3,7 +3,8 @@
  *
  *     collect inputs → replica.step() decides → storage.write() persists → send answers, messages and events
  *
- * Nothing is sent before its batch is durable. Otherwise a power loss could undo a write that was already acknowledged.
+ * Nothing is sent before its batch is durable. Otherwise a power loss could undo a write that was already acknowledged. Only heartbeats
+ * may overtake it (../primary/PROTOCOL.md).
  *
  * One batch is written at a time. Inputs that arrive meanwhile are decided at once and share the next storage write (group commit).
  *
@@ -24,7 +25,7 @@ import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { NodePrimary } from "./primary.ts";
 import { SpaceCheck } from "./space-check.ts";
-import { isSlow, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
+import { isAboutHeartbeats, isSlow, isUrgent, WriteBatch, type DurableOutput, type Queued, type Reply } from "./write-batch.ts";
 import { NodeReplication } from "./replication.ts";
 import { Reservations } from "./reservations.ts";
 
@@ -73,6 +74,7 @@ export class Node {
   readonly #space: SpaceCheck;
   /** Inputs that the replica has not seen yet. */
   #inbox: Queued[] = [];
+  #urgent: Queued[] = [];
   /** Inputs that are decided but not yet given to the storage. */
   #open = new WriteBatch();
   /** The batch that is being persisted or sent. */
@@ -219,7 +221,7 @@ export class Node {
   }
 
   #enqueue(queued: Queued): void {
-    if (!this.#hasFailed) this.#inbox.push(queued);
+    if (!this.#hasFailed) (this.#primary !== undefined && isUrgent(queued.input) ? this.#urgent : this.#inbox).push(queued);
     this.#schedule();
   }
 
@@ -251,6 +253,7 @@ export class Node {
   }
 
   get #canCollect(): boolean {
+    if (this.#urgent.length > 0) return true;
     return this.#inbox.length > 0 && (this.#open.isEmpty || !this.#open.isFull(this.replica.placement.data.pendingRows));
   }
 
@@ -259,12 +262,14 @@ export class Node {
   }
 
   get #isIdle(): boolean {
-    return this.#inbox.length === 0 && this.#open.isEmpty && this.#inFlight === undefined && this.#space.waiting === 0;
+    return (
+      this.#inbox.length + this.#urgent.length === 0 && this.#open.isEmpty && this.#inFlight === undefined && this.#space.waiting === 0
+    );
   }
 
   /** Moves the next input into the open batch. */
   #collect(): Queued {
-    const queued = this.#inbox.shift()!;
+    const queued = this.#urgent.shift() ?? this.#inbox.shift()!;
     this.#open.add(queued);
     return queued;
   }
@@ -273,9 +278,11 @@ export class Node {
   #decide(queued: Queued, now: Now): void {
     try {
       const outputs = this.#space.intercept(queued) ?? this.replica.step(queued.input, now);
+      const mayOvertake = this.replica.primary?.mayOvertake(now.monotonicMs) === true;
       for (const output of outputs) {
         if (output.type === "continue") this.#resumeLater({ input: { type: "continue" } });
         else if (output.type === "again") this.#resumeLater(queued);
+        else if (mayOvertake && isAboutHeartbeats(output)) this.#dispatch(output, queued.reply);
         else this.#open.outputs.push([output, queued.reply]);
       }
       if (!outputs.some(({ type }) => type === "reply" || type === "again")) queued.reply?.(undefined);
@@ -316,6 +323,7 @@ export class Node {
 
   /** Releases the outputs of a durable batch. It stays in flight meanwhile, so a listener that writes cannot make the next batch overtake it. */
   #send(batch: WriteBatch): void {
+    this.replica.primary?.onDurable();
     for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);
     this.replication.notify();
     this.#primary?.notify();
@@ -352,10 +360,10 @@ export class Node {
     const cause = error instanceof Error ? error : new Error(String(error));
     this.#hasFailed = true;
     this.#stopped = cause;
-    const unanswered = [...(this.#inFlight?.inputs ?? []), ...this.#open.inputs, ...this.#inbox];
+    const unanswered = [...(this.#inFlight?.inputs ?? []), ...this.#open.inputs, ...this.#urgent, ...this.#inbox];
     this.#inFlight = undefined;
     this.#open = new WriteBatch();
-    this.#inbox = [];
+    [this.#inbox, this.#urgent] = [[], []];
     for (const { reply } of unanswered) reply?.(undefined);
     this.#pending.rejectAll(cause instanceof ConcordError ? cause : new ConcordError("storage-failed", cause.message, { cause }), 0);
     this.#primary?.stop();

@@ -79,6 +79,14 @@ export class NodePrimary implements Primary {
     return this.current;
   }
 
+  stopWaiting(): void {
+    this.#deps.mode.election.lastPrimary.overrule();
+  }
+
+  wasDeposed(term: number): boolean {
+    return this.#tenureOf(term)?.end === "deposed";
+  }
+
   async retire(): Promise<void> {
     await this.#deps.handOver(undefined, true);
   }

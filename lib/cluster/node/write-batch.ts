@@ -51,3 +51,17 @@ export function isSlow(input: Input): boolean {
   const kind = "parts" in message ? message.parts[0]?.message?.kind : message.kind;
   return kind !== undefined && rowOf(kind).isLong === true;
 }
+
+/** The inputs by which a cluster with a primary tells a slow node from a dead one. They are cheap, and do not queue behind writes. */
+export function isUrgent(input: Input): boolean {
+  return input.type === "wake" || (input.type === "message" && isHeartbeat(input.message));
+}
+
+/** Whether the output sends a heartbeat, or sets the timer for the next. */
+export function isAboutHeartbeats(output: DurableOutput): boolean {
+  return output.type === "wake" || ((output.type === "send" || output.type === "reply") && isHeartbeat(output.message));
+}
+
+function isHeartbeat({ kind }: Message): boolean {
+  return kind === "heartbeat" || kind === "heartbeat-ack";
+}

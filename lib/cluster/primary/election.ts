@@ -11,11 +11,13 @@ import type { Now } from "../../core/ports.ts";
 import { hasDiskSpace } from "../../core/rows/disk-space.ts";
 import type { Store } from "../../core/store/store.ts";
 import { compareClaims, NOBODY, sameClaim, type Claim, type Standing } from "../../core/wire/heartbeat.ts";
+import type { Remembered } from "../../core/wire/member-gossip.ts";
 import type { Self } from "../membership/pinger.ts";
 import type { Puller } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import { CatchUp } from "./catch-up.ts";
 import type { Peer, Reached } from "./peer.ts";
+import { LastPrimary } from "./last-primary.ts";
 import { bestOf, compareStrength, contenderOf, followerOfUnreached, READINESS, strongestClaimant } from "./rules.ts";
 import { Splits } from "./splits.ts";
 import { Tenure } from "./tenure.ts";
@@ -24,9 +26,9 @@ export interface ElectionDeps {
   readonly self: Self;
   readonly options: PrimaryOptions;
   readonly copy: { readonly store: Store; readonly puller: Puller; readonly pusher: Pusher; readonly isFrozen: boolean };
-  /** The highest term of this node's earlier runs. */
-  readonly storedTerm: number;
-  readonly storeTerm: (term: number) => Output[];
+  /** The highest claim of this node's earlier runs. */
+  readonly stored: Pick<Remembered, "term" | "primary"> | undefined;
+  readonly storeClaim: (term: number, primary: string) => Output[];
 }
 
 type State =
@@ -49,6 +51,7 @@ const SPACE_BYTES = 1024 * 1024;
 
 export class Election {
   readonly splits = new Splits();
+  readonly lastPrimary: LastPrimary;
   current: PrimaryNode | undefined;
   /** The highest claim that this node has made or accepted. It never accepts a lower one. */
   claim: Claim;
@@ -67,9 +70,10 @@ export class Election {
   #isCurrent = false;
   #outputs: Output[] = [];
 
-  constructor(deps: ElectionDeps) {
+  constructor(deps: ElectionDeps, nowMs: number) {
     this.#deps = deps;
-    this.claim = { term: deps.storedTerm, id: NOBODY, instance: NOBODY };
+    this.claim = { term: deps.stored?.term ?? 0, id: deps.stored?.primary ?? NOBODY, instance: NOBODY };
+    this.lastPrimary = new LastPrimary(deps.options.failoverMs, nowMs);
   }
 
   get leader(): Peer | undefined {
@@ -82,7 +86,7 @@ export class Election {
 
   role(nowMs: number): PrimaryRole {
     if (this.#state.is !== "unclaimed") return this.#state.is;
-    return this.leader?.isReached(nowMs) === true ? "follower" : "searching";
+    return this.leader?.isHeard(nowMs) === true ? "follower" : "searching";
   }
 
   standing(peers: readonly Peer[], nowMs: number): Omit<Standing, "number"> {
@@ -101,7 +105,7 @@ export class Election {
   /** This node answers a heartbeat of that process. As its follower, it thereby promises to accept no other claim for a while. */
   onAsked(instance: string, nowMs: number): void {
     const { leader } = this;
-    if (leader?.isReached(nowMs) === true && instance === this.claim.instance)
+    if (leader?.isHeard(nowMs) === true && instance === this.claim.instance)
       this.#promise = { leader, untilMs: nowMs + this.#deps.options.failoverMs };
   }
 
@@ -148,7 +152,7 @@ export class Election {
   }
 
   #asFollower(leader: Peer, peers: readonly Peer[], reached: readonly Reached[], { monotonicMs: nowMs }: Now): void {
-    if (leader.isAbsent(nowMs) || !peers.includes(leader)) {
+    if (leader.isSilent(nowMs) || !peers.includes(leader)) {
       const why = leader.isRefusing ? "connection refused" : `no answer for ${this.#deps.options.failoverMs / 1000} s`;
       this.#report({ kind: "primary-lost", primary: leader.named, why });
       return this.#resign();
@@ -164,12 +168,16 @@ export class Election {
 
   #search(peers: readonly Peer[], reached: readonly Reached[], { monotonicMs: nowMs }: Now): void {
     if (this.#strongest(reached) !== undefined) return this.#followStrongest(reached, nowMs);
-    if (this.#isBound(nowMs) || isAnyAwaited(peers, nowMs)) return;
+    this.#report(...this.lastPrimary.review(this.claim, peers, reached, nowMs));
+    if (this.lastPrimary.awaited !== undefined || this.#isBound(nowMs) || isAnyAwaited(peers, nowMs)) return;
     if (reached.some(({ standing }) => standing.role === "follower")) return;
     const { id, instance } = this.#deps.self;
     const own = { id, instance, readiness: this.#readiness };
     const successors = [this.#handover?.successor ?? NOBODY, ...reached.map(({ standing }) => standing.successor)];
-    if (bestOf([own, ...reached.map(contenderOf)], successors) !== own) return;
+    // The others may still wait for the last primary.
+    const rivals = this.lastPrimary.isOverruled ? [] : reached.map(contenderOf);
+    if (bestOf([own, ...rivals], successors) !== own) return;
+    this.#report(...this.lastPrimary.onClaim());
     if (successors.includes(instance)) this.#makeClaim("handover", reached);
     else this.#makeClaim(this.#announced === undefined ? "election" : "takeover", reached);
   }
@@ -311,7 +319,8 @@ export class Election {
   }
 
   #accept(claim: Claim): void {
-    if (claim.term > this.claim.term) this.#outputs.push(...this.#deps.storeTerm(claim.term));
+    if (compareClaims(claim, this.claim) > 0) this.#outputs.push(...this.#deps.storeClaim(claim.term, claim.id));
+    this.lastPrimary.forget();
     this.claim = claim;
   }
 

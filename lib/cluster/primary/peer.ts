@@ -12,6 +12,9 @@ export interface Question {
   readonly held: number;
 }
 
+/** Slow nodes are given this many times as long as silent ones. */
+export const SLOW_FACTOR = 3;
+
 /** A peer that answers, so that its standing is known. */
 export type Reached = Peer & { readonly standing: Standing };
 
@@ -27,6 +30,10 @@ export class Peer {
   readonly #failoverMs: number;
   /** When the last answered heartbeat was sent. An answer may be delayed, so its arrival proves nothing. */
   #answeredMs = -Infinity;
+  /** When its last answer arrived, however late. */
+  #heardMs = -Infinity;
+  /** When an answer last arrived within the failover time. */
+  #timelyMs = -Infinity;
   /** Its silence counts from this time. */
   #sinceMs: number;
   /** The process that last answered a ping. */
@@ -58,9 +65,18 @@ export class Peer {
     return !this.isRefusing && !this.isOutside && nowMs - this.#answeredMs < this.#failoverMs;
   }
 
+  /** It is alive, but may be too slow to count as reached. */
+  isHeard(nowMs: number): boolean {
+    return !this.isRefusing && !this.isOutside && nowMs - this.#heardMs < this.#failoverMs;
+  }
+
+  isSilent(nowMs: number): boolean {
+    return this.isRefusing || this.isOutside || nowMs - Math.max(this.#heardMs, this.#sinceMs) >= this.#failoverMs;
+  }
+
   /** The others go on without it. A peer that is neither reached nor absent is awaited. */
   isAbsent(nowMs: number): boolean {
-    return this.isRefusing || this.isOutside || nowMs - Math.max(this.#answeredMs, this.#sinceMs) >= this.#failoverMs;
+    return this.isSilent(nowMs) || nowMs - Math.max(this.#timelyMs, this.#sinceMs) >= SLOW_FACTOR * this.#failoverMs;
   }
 
   /** Whether its process may still act on this claim. */
@@ -76,15 +92,17 @@ export class Peer {
 
   ask(question: Question): void {
     this.askedMs = question.sentMs;
-    this.#questions = [...this.#questions.filter(({ sentMs }) => question.sentMs - sentMs < this.#failoverMs), question];
+    this.#questions = [...this.#questions.filter(({ sentMs }) => question.sentMs - sentMs < SLOW_FACTOR * this.#failoverMs), question];
   }
 
-  /** Returns the question, or undefined if the answer is late. Only an answer shows which process runs at the member's address. */
-  onAnswer(exchange: number, standing: Standing, summary: Summary): Question | undefined {
+  /** Returns the question, or undefined if it is too old. Only an answer shows which process runs at the member's address. */
+  onAnswer(exchange: number, standing: Standing, summary: Summary, nowMs: number): Question | undefined {
     const at = this.#questions.findIndex((question) => question.exchange === exchange);
     const question = this.#questions.splice(0, at + 1).at(-1);
     if (question === undefined) return undefined;
     this.#answeredMs = question.sentMs;
+    this.#heardMs = nowMs;
+    if (nowMs - question.sentMs < this.#failoverMs) this.#timelyMs = nowMs;
     this.isRefusing = false;
     if (standing.instance !== this.standing?.instance) this.standing = undefined;
     this.update(standing, summary);
@@ -109,7 +127,7 @@ export class Peer {
   restartTimers(nowMs: number): void {
     this.isRefusing = false;
     this.askedMs = -Infinity;
-    this.#answeredMs = -Infinity;
+    this.#answeredMs = this.#heardMs = -Infinity;
     this.#sinceMs = this.#pinged === "" ? Math.max(this.#sinceMs, nowMs) : nowMs;
     this.#questions = [];
   }

@@ -4,8 +4,8 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { PrimaryOptions, PrimaryRoute, PrimaryStatus } from "../../core/interface/primary.ts";
 import type { Now } from "../../core/ports.ts";
-import { sameClaim, type Standing } from "../../core/wire/heartbeat.ts";
-import type { Heartbeat, Ping, PushAck } from "../../core/wire/message.ts";
+import { sameClaim, type Claim, type Standing } from "../../core/wire/heartbeat.ts";
+import type { Heartbeat, Ping, PushAck, Summary } from "../../core/wire/message.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { answer, Election, type ElectionDeps } from "./election.ts";
@@ -24,6 +24,12 @@ const BEAT_MS_MAX = 500;
 /** Timers may fire this much too early. */
 const TIMER_SLACK_MS = 2;
 
+/** What a heartbeat has said about this node that must be durable first. */
+interface Stored {
+  readonly claim: Claim;
+  readonly summary: Summary;
+}
+
 export class PrimaryMode {
   readonly options: PrimaryOptions;
   readonly election: Election;
@@ -34,8 +40,13 @@ export class PrimaryMode {
   /** The first connections of a process are slow, so until then silence does not count against a peer that has never answered. */
   readonly #warmMs: number;
   readonly #byMember = new WeakMap<ClusterMember, Peer>();
-  /** When the last batch ended. Nothing leaves a node whose disk stalls, so to its peers that is a pause too. */
+  /** When this node could last send heartbeats. None leaves a node whose disk hangs, so to its peers that is a pause too. */
   #activeMs: number;
+  /** As of the last heartbeat, and of the last one in a durable batch. */
+  #latest: Stored | undefined;
+  #durable: Stored | undefined;
+  /** The batch that the storage is writing. */
+  #writing: { readonly sinceMs: number; readonly stored: Stored | undefined } | undefined;
   #nextBeatMs = -Infinity;
   #number = 0;
   /** The standing that all peers were last sent. */
@@ -43,7 +54,7 @@ export class PrimaryMode {
 
   constructor(deps: PrimaryModeDeps, { monotonicMs }: Now) {
     this.options = deps.options;
-    this.election = new Election(deps);
+    this.election = new Election(deps, monotonicMs);
     this.#deps = deps;
     this.#beatMs = Math.min(BEAT_MS_MAX, deps.options.failoverMs / BEATS_PER_FAILOVER);
     this.#startMs = monotonicMs + (deps.copy.store.context.isEmpty ? 2 * this.#beatMs : 0);
@@ -56,10 +67,21 @@ export class PrimaryMode {
     return this.election.serving?.isSure(nowMs) === true && !this.#isPaused(nowMs);
   }
 
+  /** Whether heartbeats may overtake the write batches, so that a slow disk does not look like a dead node. */
+  mayOvertake(nowMs: number): boolean {
+    return this.#durable?.claim === this.election.claim && this.#writingMs(nowMs) < this.options.failoverMs;
+  }
+
+  /** The batch that ended last is durable. */
+  onDurable(): void {
+    this.#durable = this.#writing?.stored;
+    this.#writing = undefined;
+  }
+
   route(nowMs: number): PrimaryRoute {
     const { serving, leader } = this.election;
     if (serving !== undefined) return !serving.isHolding && this.isSure(nowMs) ? "here" : "wait";
-    return leader?.isReached(nowMs) === true && leader.standing.service?.isHolding === false ? "forward" : "wait";
+    return leader?.isHeard(nowMs) === true && leader.standing?.service?.isHolding === false ? "forward" : "wait";
   }
 
   status(nowMs: number): PrimaryStatus {
@@ -82,6 +104,8 @@ export class PrimaryMode {
         return why === undefined ? [] : { ...named, why };
       }),
       splits: election.splits.all,
+      waitsFor: election.lastPrimary.awaited,
+      startedWithout: election.lastPrimary.missed,
     };
   }
 
@@ -97,7 +121,7 @@ export class PrimaryMode {
     const nowMs = now.monotonicMs;
     const peer = this.#peerAt(from, nowMs);
     if (kind === "heartbeat-ack") {
-      const question = peer?.onAnswer(exchange, standing, summary);
+      const question = peer?.onAnswer(exchange, standing, summary, nowMs);
       const tenure = this.election.serving;
       if (question !== undefined && tenure !== undefined && standing.role === "follower" && sameClaim(standing.claim, tenure.claim))
         tenure.onPromise(peer!, question, nowMs);
@@ -110,7 +134,7 @@ export class PrimaryMode {
     const outputs = this.decide(now);
     this.election.onAsked(standing.instance, nowMs);
     const own = this.election.standing(this.#peers(nowMs), nowMs);
-    return [...outputs, { type: "reply", message: this.#heartbeat("heartbeat-ack", exchange, own) }];
+    return [...outputs, { type: "reply", message: this.#heartbeat("heartbeat-ack", exchange, own, nowMs) }];
   }
 
   /** Runs `deliver`, which passes the acknowledgement to the pusher. It confirms only if its sender had accepted no other claim. */
@@ -179,6 +203,9 @@ export class PrimaryMode {
   decide(now: Now): Output[] {
     const nowMs = now.monotonicMs;
     if (this.#isPaused(nowMs)) return [];
+    if (this.mayOvertake(nowMs)) this.#activeMs = nowMs;
+    // Followers cannot confirm what this node's own disk holds up.
+    if (this.#writingMs(nowMs) >= this.#beatMs) this.election.serving?.extendWait(nowMs);
     const peers = this.#peers(nowMs);
     const outputs = peers.length === 0 && nowMs < this.#startMs ? [] : this.election.decide(peers, now);
     const standing = this.election.standing(peers, nowMs);
@@ -199,10 +226,15 @@ export class PrimaryMode {
     const wasPaused = this.#isPaused(nowMs);
     if (wasPaused) this.#restartTimers(nowMs);
     this.#activeMs = nowMs;
+    this.#writing = { sinceMs: nowMs, stored: this.#latest };
     tenure?.hurry(now);
     const outputs = flush();
     tenure?.endBatch();
     return wasPaused ? [...outputs, { type: "wake", afterMs: 0 }] : outputs;
+  }
+
+  #writingMs(nowMs: number): number {
+    return nowMs - (this.#writing?.sinceMs ?? nowMs);
   }
 
   #isPaused(nowMs: number): boolean {
@@ -219,7 +251,7 @@ export class PrimaryMode {
     if (peer.isOutside) return false;
     if (peer.askedMs === -Infinity) return true;
     // Requests to a silent peer pile up in the transport.
-    if (peer.isAbsent(nowMs) && !peer.isRefusing) return nowMs - peer.askedMs >= this.options.failoverMs;
+    if (peer.isSilent(nowMs) && !peer.isRefusing) return nowMs - peer.askedMs >= this.options.failoverMs;
     return isBeat || (peer.member.isUp && (isNews || this.election.serving?.needsQuestion(peer, nowMs) === true));
   }
 
@@ -233,11 +265,14 @@ export class PrimaryMode {
     const exchange = nextExchange();
     const held = this.election.serving === undefined ? -1 : this.#deps.copy.pusher.confirmedBy(member.address);
     peer.ask({ exchange, sentMs: now.monotonicMs, held });
-    return [...ping, { type: "send", to: member.address, message: this.#heartbeat("heartbeat", exchange, standing) }];
+    return [...ping, { type: "send", to: member.address, message: this.#heartbeat("heartbeat", exchange, standing, now.monotonicMs) }];
   }
 
-  #heartbeat(kind: Heartbeat["kind"], exchange: number, standing: Omit<Standing, "number">): Heartbeat {
-    return { kind, exchange, standing: { ...standing, number: ++this.#number }, summary: this.#deps.copy.store.summary() };
+  #heartbeat(kind: Heartbeat["kind"], exchange: number, standing: Omit<Standing, "number">, nowMs: number): Heartbeat {
+    this.#latest = { claim: this.election.claim, summary: this.#deps.copy.store.summary() };
+    // An equal summary counts as a copy, so one that overtakes the batches must be durable already.
+    const { summary } = this.mayOvertake(nowMs) ? this.#durable! : this.#latest;
+    return { kind, exchange, standing: { ...standing, number: ++this.#number }, summary };
   }
 
   #peers(nowMs: number): Peer[] {

@@ -6,7 +6,7 @@ import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import type { Now } from "../../core/ports.ts";
 import { sameClaim, type Claim, type Service } from "../../core/wire/heartbeat.ts";
 import type { Pusher } from "../repair/pusher.ts";
-import type { Peer, Question } from "./peer.ts";
+import { SLOW_FACTOR, type Peer, type Question } from "./peer.ts";
 
 /** The share of a follower's promise on which the primary relies. The rest allows for clocks that run at different speeds. */
 const LEASE_SHARE = 0.9;
@@ -117,6 +117,11 @@ export class Tenure {
 
   restartTimers(nowMs: number): void {
     this.#isInDoubt = true;
+    this.extendWait(nowMs);
+  }
+
+  /** The time so far does not count against the followers. */
+  extendWait(nowMs: number): void {
     this.#supportedMs = nowMs;
   }
 
@@ -140,7 +145,9 @@ export class Tenure {
   #whyAlone(peers: readonly Peer[], nowMs: number): string | undefined {
     if (peers.every(({ isOutside }) => isOutside)) return "no other member runs with a primary";
     if (peers.every((peer) => peer.isAbsent(nowMs))) return "no other member answers";
-    return nowMs - this.#supportedMs >= this.#failoverMs ? `no follower has confirmed for ${this.#failoverMs / 1000} s` : undefined;
+    // A follower that answers heartbeats and has missed nothing is only slow.
+    const limitMs = peers.some((peer) => this.confirmedBy(peer, nowMs) >= 0) ? SLOW_FACTOR * this.#failoverMs : this.#failoverMs;
+    return nowMs - this.#supportedMs >= limitMs ? `no follower has confirmed for ${limitMs / 1000} s` : undefined;
   }
 
   #reportSecondCopy(peers: readonly Peer[], nowMs: number): PrimaryEvent[] {

@@ -102,7 +102,7 @@ export class MemberExchange implements GossipView {
   readonly #sent = new Map<string, string>();
   /** The state at the last `members-changed` event. */
   #lastAnnounced = "";
-  #term: number | undefined;
+  #claim: Pick<Remembered, "term" | "primary"> | undefined;
 
   constructor(
     deps: Deps,
@@ -114,7 +114,7 @@ export class MemberExchange implements GossipView {
     this.#expectsOthers = expectsOthers;
     this.#gossipPeers = gossipPeers;
     this.#joins = joins;
-    this.#term = remembered?.term;
+    this.#claim = remembered?.term === undefined ? undefined : { term: remembered.term, primary: remembered.primary };
     this.#aloneAtMs = now.monotonicMs + ALONE_MS[joins ? "join" : "peers"];
     this.#refusals = new RefusedNodes(Math.max(REJECTION_MS_MIN, 3 * pings.pingEveryMs));
     this.#identity = new ClusterIdentity(cluster, remembered?.cluster, deps.isNew());
@@ -217,13 +217,13 @@ export class MemberExchange implements GossipView {
       cluster: this.#identity.saved,
       members,
       ...(configured.length > 0 && { configured }),
-      ...(this.#term !== undefined && { term: this.#term }),
+      ...this.#claim,
     };
   }
 
-  /** The term of the primary is saved with the member list. */
-  saveTerm(term: number): Output[] {
-    this.#term = term;
+  /** The last accepted claim of a primary is saved with the member list. */
+  saveClaim(term: number, primary: string): Output[] {
+    this.#claim = { term, primary };
     return [eventOf({ kind: "members-changed" })];
   }
 

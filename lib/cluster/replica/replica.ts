@@ -81,9 +81,9 @@ export class Replica {
     this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, random }, now);
     if (primary === undefined) return;
     const { copy } = this;
-    const terms = { storedTerm: options.remembered?.term ?? 0, storeTerm: (term: number) => members.saveTerm(term) };
+    const claims = { stored: options.remembered, storeClaim: members.saveClaim.bind(members) };
     const probe = this.#peers.probe.bind(this.#peers);
-    this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, ...terms }, now);
+    this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, ...claims }, now);
   }
 
   /** The only copy of an unpartitioned node. */

@@ -44,6 +44,10 @@ export interface Primary {
    * `elsewhere` if this node is not the primary, `invalid` for an unknown member, and `unavailable` if no successor caught up in time.
    */
   handOver(to?: string): Promise<PrimaryNode>;
+  /** Makes this node take the role, if it waits for the last primary. */
+  stopWaiting(): void;
+  /** Whether this node lost the role that it had in this term, instead of handing it over. */
+  wasDeposed(term: number): boolean;
   /** Call this before the node stops. It never takes the role again, and hands it over if it has it and can. Never rejects. */
   retire(): Promise<void>;
   /** Calls the listener after `current` or `route` has changed. Returns a function that removes it. */
@@ -74,6 +78,10 @@ export interface PrimaryStatus {
   readonly differing: readonly (NamedNode & { readonly why: string })[];
   /** The last times at which there were two primaries, oldest first. */
   readonly splits: readonly Split[];
+  /** After a restart: the name of the last primary, while this node waits for it. */
+  readonly waitsFor?: string | undefined;
+  /** Its name, if this node has ended the wait and taken the role with data that may have been old. */
+  readonly startedWithout?: string | undefined;
 }
 
 /** Two primaries served at once. The times are cluster time. */
@@ -94,6 +102,10 @@ export type PrimaryEvent =
       readonly previous: NamedNode | undefined;
       readonly why: PrimaryCause;
     }
+  /** After a restart, this node waits for the last primary. */
+  | { readonly kind: "primary-awaited"; readonly name: string; readonly leftMs: number }
+  /** It takes the role without that node. */
+  | { readonly kind: "primary-missed"; readonly name: string }
   /** This node no longer reaches the primary. */
   | { readonly kind: "primary-lost"; readonly primary: NamedNode; readonly why: string }
   /** This node takes over without a complete repair from the peer, so acknowledged writes may be missing until one succeeds. */

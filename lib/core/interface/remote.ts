@@ -52,7 +52,14 @@ export interface RemoteSnapshot {
   readonly copies: number;
 }
 
+/**
+ * Whether the client has closed its connection, so that its request must not be sent on. `isLate`: this node has just held requests up. A
+ * client that has closed only its own side is then taken to have left too.
+ */
+export type HasLeft = (isLate: boolean) => boolean;
+
 export interface RemoteWriteOptions extends KvWriteOptions {
+  readonly hasLeft?: HasLeft | undefined;
   /** Before it rejects with `condition-failed`, a source may report each operation's current value, which saves the next attempt a read. */
   readonly onConflict?: ((values: readonly (KvValue | undefined)[]) => void) | undefined;
 }
@@ -115,10 +122,14 @@ export interface Source<Operation = KeyOperation> {
    * result. Without this method, commands run on this node, as transactions of the source.
    * With a `signal` the command may wait without limit, so no timeout applies. When it aborts, the holder's signal must abort too.
    */
-  runCommands?(
-    request: Uint8Array,
-    options: { readonly isWrite: boolean; readonly hasScript?: boolean; readonly signal?: AbortSignal | undefined },
-  ): Promise<Uint8Array>;
+  runCommands?(request: Uint8Array, options: RunOptions): Promise<Uint8Array>;
+}
+
+export interface RunOptions {
+  readonly isWrite: boolean;
+  readonly hasScript?: boolean;
+  readonly signal?: AbortSignal | undefined;
+  readonly hasLeft?: HasLeft | undefined;
 }
 
 export function isLinearizable(source: Source): boolean {

@@ -99,6 +99,8 @@ export interface Remembered {
   readonly configured?: readonly AddressRecord[] | undefined;
   /** The highest term of a primary that this node has accepted, if any. */
   readonly term?: number | undefined;
+  /** The id of the node that claimed that term. */
+  readonly primary?: string | undefined;
 }
 
 /** More than a node communicates with. */
@@ -183,18 +185,20 @@ export function readCluster(reader: ByteReader): ClusterGossip {
 }
 
 /** A few human-readable lines. */
-export function encodeRemembered({ cluster, members, configured, term }: Remembered): string {
+export function encodeRemembered({ cluster, members, configured, term, primary }: Remembered): string {
   const rows = members.map((row) => JSON.stringify({ ...row, id: formatIncarnation(row.id), instance: formatIncarnation(row.instance) }));
   const records = configured?.map((record) => (record.fate === "moved" ? { ...record, id: formatIncarnation(record.id) } : record));
   const start =
-    (term === undefined ? "{" : `{"term":${term},`) + (records === undefined ? "" : `"configured":${JSON.stringify(records)},\n`);
+    (term === undefined ? "{" : `{"term":${term},`) +
+    (primary === undefined ? "" : `"primary":"${formatIncarnation(primary)}",`) +
+    (records === undefined ? "" : `"configured":${JSON.stringify(records)},\n`);
   return `${start}"cluster":${JSON.stringify({ ...cluster, ids: cluster.ids.map(formatIncarnation) })},"members":[${rows.length === 0 ? "" : `\n${rows.join(",\n")}\n`}]}\n`;
 }
 
 /** Undefined for invalid text. The node then rediscovers the members from its configured peers. */
 export function decodeRemembered(text: string): Remembered | undefined {
   try {
-    const { cluster, members, configured, term } = JSON.parse(text) as Remembered;
+    const { cluster, members, configured, term, primary } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
       const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams } = row;
       const isValid =
@@ -220,6 +224,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
       members: rows,
       ...(configured !== undefined && { configured: configured.map(decodeAddressRecord) }),
       ...(Number.isSafeInteger(term) && term! > 0 && { term }),
+      ...(primary !== undefined && { primary: charsOf(primary) }),
     };
   } catch {
     return undefined;

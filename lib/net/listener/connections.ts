@@ -91,3 +91,21 @@ export function timeOut(server: Server, socket: Socket): void {
   const error = Object.assign(new Error("Request timeout"), { code: "ERR_HTTP_REQUEST_TIMEOUT" });
   if (!server.emit("clientError", error, socket)) socket.destroy(error);
 }
+
+/** Returns a function that destroys the listener's connections of all protocols, and those in its backlog. */
+export function createDropper(listener: Server): () => void {
+  const sockets = new Set<Socket>();
+  /** Node may accept only one connection in each iteration of the event loop. A whole iteration without one shows an empty backlog. */
+  let iterationsLeft = 0;
+  const countDown = (): void => void (--iterationsLeft > 0 && setImmediate(countDown));
+  listener.on("connection", (socket: Socket) => {
+    if (iterationsLeft === 0) return void sockets.add(socket.once("close", () => sockets.delete(socket)));
+    iterationsLeft = 2;
+    socket.destroy();
+  });
+  return () => {
+    if (iterationsLeft === 0) setImmediate(countDown);
+    iterationsLeft = 2;
+    for (const socket of sockets) socket.destroy();
+  };
+}

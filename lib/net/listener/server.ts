@@ -19,7 +19,7 @@ import { createStartupApp, WAITING_MAX } from "../../api/http/startup.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 import { handleRequest } from "./adapter.ts";
-import { Connections, timeOut } from "./connections.ts";
+import { Connections, createDropper, timeOut } from "./connections.ts";
 import { createDeadlines } from "./deadlines.ts";
 import { GRPC_CODES, isGrpcCall, rejectGrpcCall, type GrpcHandler } from "./http2/calls.ts";
 import type { Http2Request, Http2Response } from "./http2/messages.ts";
@@ -65,6 +65,8 @@ export interface HttpServer {
   renew(tls: TlsTexts): void;
   /** Aborts the responses in progress for the matching requests. */
   abortResponses(matches: (incoming: IncomingMessage) => boolean): void;
+  /** Closes all connections without reading them, also those that wait to be accepted. Absent when embedded. */
+  dropConnections?(): void;
   /** Stops accepting connections, lets requests finish, and aborts the rest at the deadline. */
   close(deadlineMs: number): Promise<void>;
 }
@@ -187,6 +189,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       for (const [socket, { response }] of connections.open) if (response !== undefined && matches(response.req)) socket.destroy();
       http2.cut(({ headers }) => matches({ headers } as IncomingMessage));
     },
+    dropConnections: createDropper(listener),
     close: (deadlineMs) => drain(listener, servers, deadlineMs).then(stopTimers),
   };
 }

@@ -5,7 +5,7 @@ import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { FORWARD_PATH, hasScript, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
-import { RequestQueue } from "./request-queue.ts";
+import { RequestQueue, type PrimaryLink } from "./request-queue.ts";
 import { Session, type TaskListener } from "./session.ts";
 
 /** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
@@ -20,11 +20,8 @@ const AVOID_MS = 30_000;
 export class Peer {
   readonly member: ClusterMember;
   readonly #client: OnceClient;
-  readonly #primaryMs: number | undefined;
-  readonly #reads = new RequestQueue((calls) => this.#send(calls, READ_MS));
-  readonly #writes = new RequestQueue((calls) => this.#send(calls, WRITE_MS));
-  readonly #scripts = new RequestQueue((calls) => this.#send(calls, SCRIPT_MS));
-  readonly #polls = new RequestQueue((calls) => this.#send(calls, POLL_MS + READ_MS));
+  readonly #primary: PrimaryLink | undefined;
+  readonly #queues: Readonly<Record<"reads" | "writes" | "scripts" | "polls", RequestQueue>>;
   /** Rejects each request in flight. */
   readonly #inFlight = new Set<(error: DeliveryError) => void>();
   #ended: string | undefined;
@@ -32,9 +29,10 @@ export class Peer {
   #failedMs = -Infinity;
   #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;
 
-  /** `primaryMs` is given if the peer may be a primary: the time for which it may hold back any reply. */
-  constructor(member: ClusterMember, client: OnceClient, primaryMs?: number) {
-    this.#primaryMs = primaryMs;
+  constructor(member: ClusterMember, client: OnceClient, primary?: PrimaryLink) {
+    const queue = (idleMs: number) => new RequestQueue((calls) => this.#send(calls, idleMs + (primary?.holdsMs ?? 0)), primary);
+    this.#queues = { reads: queue(READ_MS), writes: queue(WRITE_MS), scripts: queue(SCRIPT_MS), polls: queue(POLL_MS + READ_MS) };
+    this.#primary = primary;
     this.member = member;
     this.#client = client;
   }
@@ -43,13 +41,18 @@ export class Peer {
     return performance.now() - this.#failedMs < AVOID_MS;
   }
 
-  /** Rejects with the holder's ConcordError, or with DeliveryError. `signal` ends a blocking command, which still has a result. */
-  async run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+  /**
+   * Rejects with the holder's ConcordError, or with DeliveryError. `signal` ends a blocking command, which still has a result. `check` is
+   * called just before the call is sent, and may throw.
+   */
+  async run<C extends KeyCall>(call: C, signal?: AbortSignal, check?: () => void): Promise<ResultOf<C>> {
     // It would refuse the whole request as malformed, together with the calls of other clients.
     if (this.member.storesStreams !== true && writesStream(call))
       throw new ConcordError("invalid", `this key cannot hold a stream: ${this.member.address} runs version 0.3.0 or older; upgrade it`);
     // A task costs a second request. On a primary, a slow script holds up the other scripts either way.
-    if (!mayWait(call) && !(hasScript(call) && this.#primaryMs === undefined)) return this.#call(call);
+    if (!mayWait(call) && !(hasScript(call) && this.#primary === undefined)) return this.#call(call, check);
+    await this.#primary?.beforeSend();
+    check?.();
     let end: (outcome: Outcome | DeliveryError) => void;
     const ended = new Promise<Outcome | DeliveryError>((resolve) => (end = resolve));
     const cancel = await this.begin(call, {
@@ -85,9 +88,9 @@ export class Peer {
     for (const reject of this.#inFlight) reject(new DeliveryError(why, true));
   }
 
-  #call<C extends Call>(call: C): Promise<ResultOf<C>> {
-    if (hasScript(call)) return this.#scripts.call(call);
-    return (call.method === "poll" ? this.#polls : isWrite(call) ? this.#writes : this.#reads).call(call);
+  #call<C extends Call>(call: C, check?: () => void): Promise<ResultOf<C>> {
+    const kind = hasScript(call) ? "scripts" : call.method === "poll" ? "polls" : isWrite(call) ? "writes" : "reads";
+    return this.#queues[kind].call(call, check);
   }
 
   #post(body: Uint8Array, idleMs: number): Promise<Uint8Array> {
@@ -101,7 +104,7 @@ export class Peer {
 
   async #send(calls: readonly Call[], idleMs: number): Promise<readonly Outcome[]> {
     try {
-      const outcomes = decode(await this.#post(encode({ to: this.member.id, calls }), idleMs + (this.#primaryMs ?? 0)));
+      const outcomes = decode(await this.#post(encode({ to: this.member.id, calls }), idleMs));
       if (!Array.isArray(outcomes) || outcomes.length !== calls.length) throw new Error("its answer does not match the request");
       this.#failedMs = -Infinity;
       return outcomes as Outcome[];

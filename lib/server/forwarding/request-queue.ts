@@ -5,8 +5,18 @@ import { unwrap, type Call, type Outcome, type ResultOf } from "./calls.ts";
 /** Rejects with DeliveryError. */
 export type SendCalls = (calls: readonly Call[]) => Promise<readonly Outcome[]>;
 
+/** What a peer that may be the primary needs beyond a ring's holder. */
+export interface PrimaryLink {
+  /** The time for which it may hold back any reply. */
+  readonly holdsMs: number;
+  /** Resolves when this node knows which clients have left. */
+  beforeSend(): Promise<void> | undefined;
+}
+
 interface Queued {
   readonly call: Call;
+  /** Throws if the call must no longer be sent. */
+  readonly check: (() => void) | undefined;
   resolve(outcome: Outcome): void;
   reject(error: unknown): void;
 }
@@ -18,18 +28,20 @@ const [CALLS_MAX, REQUEST_BYTES] = [256, 1024 * 1024];
 
 export class RequestQueue {
   readonly #send: SendCalls;
-  readonly #queue: Queued[] = [];
+  readonly #link: PrimaryLink | undefined;
+  #queue: Queued[] = [];
   #inFlight = 0;
   #isScheduled = false;
 
-  constructor(send: SendCalls) {
+  constructor(send: SendCalls, link?: PrimaryLink) {
+    this.#link = link;
     this.#send = send;
   }
 
   /** Rejects with the holder's ConcordError, or with DeliveryError. */
-  async call<C extends Call>(call: C): Promise<ResultOf<C>> {
+  async call<C extends Call>(call: C, check?: () => void): Promise<ResultOf<C>> {
     const outcome = await new Promise<Outcome>((resolve, reject) => {
-      this.#queue.push({ call, resolve, reject });
+      this.#queue.push({ call, check, resolve, reject });
       this.#schedule();
     });
     return unwrap(outcome) as ResultOf<C>;
@@ -38,10 +50,20 @@ export class RequestQueue {
   #schedule(): void {
     if (this.#isScheduled || this.#queue.length === 0 || this.#inFlight >= IN_FLIGHT_MAX) return;
     this.#isScheduled = true;
-    setImmediate(() => {
-      this.#isScheduled = false;
-      while (this.#queue.length > 0 && this.#inFlight < IN_FLIGHT_MAX) void this.#sendNext();
-    });
+    setImmediate(() => void this.#sendAll());
+  }
+
+  async #sendAll(): Promise<void> {
+    const settling = this.#link?.beforeSend();
+    // The end of a connection may not have been read yet for the calls that arrive during the wait.
+    const settled = this.#queue.splice(0);
+    if (settling !== undefined) await settling;
+    const later = this.#queue;
+    this.#queue = settled.filter(isWanted);
+    this.#isScheduled = false;
+    while (this.#queue.length > 0 && this.#inFlight < IN_FLIGHT_MAX) void this.#sendNext();
+    this.#queue = this.#queue.concat(later);
+    this.#schedule();
   }
 
   async #sendNext(): Promise<void> {
@@ -61,6 +83,16 @@ export class RequestQueue {
       this.#inFlight--;
       this.#schedule();
     }
+  }
+}
+
+function isWanted(queued: Queued): boolean {
+  try {
+    queued.check?.();
+    return true;
+  } catch (error) {
+    queued.reject(error);
+    return false;
   }
 }
 

@@ -27,6 +27,8 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "alone":
       return lineOfMember(event);
     case "primary-changed":
+    case "primary-awaited":
+    case "primary-missed":
     case "primary-lost":
     case "primary-incomplete":
     case "primary-alone":

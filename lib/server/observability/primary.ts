@@ -43,6 +43,16 @@ export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; 
   switch (event.kind) {
     case "primary-changed":
       return { level: event.why === "takeover" ? "warn" : "info", text: changeText(event) };
+    case "primary-awaited": {
+      const remedy = "Start it, or run concord primary NAME to go on without it";
+      const wait = `This node waits up to ${Math.round(event.leftMs / 1000)} s for ${event.name}`;
+      return { level: "info", text: `${wait}, which was the primary last and may hold newer writes. ${remedy}` };
+    }
+    case "primary-missed":
+      return {
+        level: "warn",
+        text: `This node takes the role without ${event.name}, the last primary. Its data may be old until that node returns`,
+      };
     case "primary-lost":
       return { level: "warn", text: `The primary ${event.primary.name} is out of reach: ${event.why}` };
     case "primary-incomplete":

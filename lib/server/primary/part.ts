@@ -1,10 +1,12 @@
 /** The part of a node that sends its clients' requests to the primary. lib/cluster/primary decides which node that is. */
 import type { PrimaryAdmin } from "../../api/http/operator.ts";
+import type { HttpServer } from "../../net/listener/server.ts";
 import type { FirstRound } from "../first-round.ts";
 import { createForwarding, type Forwarding, type ForwardingDeps } from "../forwarding/forwarding.ts";
 import type { HolderDeps } from "../forwarding/holder.ts";
 import type { ServeOptions } from "../options.ts";
 import type { Assembled } from "../parts.ts";
+import { Delays } from "./delays.ts";
 import { ALL_KEYS, PrimaryRouter } from "./router.ts";
 import { PrimaryServers } from "./servers.ts";
 
@@ -12,6 +14,7 @@ export interface PrimaryPart extends Forwarding, PrimaryAdmin {}
 
 interface PrimaryDeps extends ForwardingDeps {
   readonly round: Pick<FirstRound, "check">;
+  readonly server: Pick<HttpServer, "port" | "dropConnections">;
 }
 
 const NO_PRIMARY_IN_REACH = "this node reaches no primary that serves; see concord status";
@@ -22,13 +25,23 @@ const ONE_PARTITION: HolderDeps["stores"] = { partitions: 1, partitionOf: () => 
 export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>): PrimaryPart | undefined {
   const { primary, replica } = deps.node;
   if (primary === undefined) return undefined;
+  // A client that has failed over may not have closed its old connection, or the network may have lost the closure.
+  const dropConnections = (why: string): void => {
+    if (replica.membership.members().length === 0) return;
+    deps.log.write("warn", `This node ${why}. It closes all connections, so that no old request runs`);
+    deps.server.dropConnections?.();
+  };
+  const delays = new Delays((ms) => ms >= primary.options.failoverMs && dropConnections(`was paused for ${(ms / 1000).toFixed(1)} s`));
   const { forwarding, servers, router, inbox } = createForwarding(deps, options, ONE_PARTITION, (holder, client) => {
-    const finder = new PrimaryServers({ primary, replica, holder, client });
+    const finder = new PrimaryServers({ primary, replica, holder, client, delays });
     return { servers: finder, router: new PrimaryRouter(primary, finder) };
   });
   let assembled: Assembled | undefined;
   let waitingSinceMs: number | undefined = performance.now();
+  let ownTerm: number | undefined;
   primary.onChange(() => {
+    if (ownTerm !== undefined && primary.current?.isSelf !== true && primary.wasDeposed(ownTerm)) dropConnections("has lost its role");
+    ownTerm = router.ownTerm;
     waitingSinceMs = primary.route === "wait" ? (waitingSinceMs ?? performance.now()) : undefined;
     router.onChange();
     servers.update();
@@ -38,12 +51,16 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   return {
     ...forwarding,
     isPrimary: () => router.isServing,
-    handOver: (to) => servers.call(ALL_KEYS, { method: "hand-over", to }),
+    handOver(to) {
+      if (to !== undefined) primary.stopWaiting();
+      return servers.call(ALL_KEYS, { method: "hand-over", to });
+    },
     start(node) {
       assembled = node;
       return forwarding.start?.(node);
     },
     onTick: () => servers.update(),
+    stop: () => delays.stop(),
     // An ordinary takeover must not make a load balancer drop every node.
     notReady: () => (performance.now() - (waitingSinceMs ?? Infinity) > 2 * primary.options.failoverMs ? NO_PRIMARY_IN_REACH : undefined),
     get isStarting() {

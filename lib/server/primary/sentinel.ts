@@ -31,16 +31,18 @@ export async function createSentinel({ node, part, channels }: SentinelPartDeps)
     for (const { id, url } of nodes) urls.set(id, url);
   };
 
-  const instances = (id: string, isUp: boolean): Instance[] => {
+  const instances = (id: string, isUp: boolean, whyDown?: string): Instance[] => {
     const url = urls.get(printableId(id));
-    return url === undefined ? [] : [{ ...instanceOf(printableId(id), url), isUp }];
+    return url === undefined ? [] : [{ ...instanceOf(printableId(id), url), isUp, hasExited: !isUp && whyDown === "connection refused" }];
   };
 
   const topologyAfter = (before: Topology | undefined): Topology => {
     const { current } = primary;
     const reached = new Set(primary.status().reached.map(({ address }) => address));
     const self = instances(replica.self.id, true)[0] ?? before!.self;
-    const peers = replica.membership.members().flatMap(({ id, address }) => instances(id, reached.has(address)));
+    const peers = replica.membership
+      .members()
+      .flatMap(({ id, address, isUp, whyDown }) => instances(id, reached.has(address), isUp ? undefined : whyDown));
     const [serving] = current === undefined ? [] : instances(current.id, true);
     // Before the first election, clients are sent here, where their requests wait for it.
     const last = before?.master ?? self;

@@ -3,12 +3,14 @@ import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Primary, PrimaryNode } from "../../core/interface/primary.ts";
+import type { HasLeft } from "../../core/interface/remote.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "../forwarding/calls.ts";
 import type { Holder } from "../forwarding/holder.ts";
 import { Peer } from "../forwarding/peer.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "../forwarding/servers.ts";
+import type { Delays } from "./delays.ts";
 
 /** How long a call waits for a primary, beyond the failover time. */
 const TAKEOVER_MS = 5_000;
@@ -21,6 +23,7 @@ export interface PrimaryServersDeps {
   readonly replica: Pick<Replica, "membership">;
   readonly holder: Holder;
   readonly client: OnceClient;
+  readonly delays: Delays;
 }
 
 export class PrimaryServers implements Servers {
@@ -37,17 +40,21 @@ export class PrimaryServers implements Servers {
     this.#deps = deps;
   }
 
-  async call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+  async call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal, hasLeft?: HasLeft): Promise<ResultOf<C>> {
     const run = async (server: Server): Promise<ResultOf<C>> => {
       // The primary could pop an element before the cancellation arrives.
       if (signal?.aborted === true && isWrite(call)) throw new ConcordError("stopping", "the connection is closing; nothing was popped");
-      return runOnce(server, call, signal);
+      return runOnce(server, call, signal, () => this.#deps.delays.checkClient(hasLeft));
     };
-    return (await this.cover(scope, run))[0]!;
+    return (await this.cover(scope, run, signal !== undefined))[0]!;
   }
 
-  async cover<T>({ partitions }: Scope, work: (server: Server, partitions: readonly Partition[]) => Promise<T>): Promise<T[]> {
-    const { primary } = this.#deps;
+  async cover<T>(
+    { partitions }: Scope,
+    work: (server: Server, partitions: readonly Partition[]) => Promise<T>,
+    mayBlock = false,
+  ): Promise<T[]> {
+    const { primary, delays } = this.#deps;
     let failedMs: number | undefined;
     let failure: Error | undefined;
     for (let pauseMs = RETRY_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
@@ -60,12 +67,14 @@ export class PrimaryServers implements Servers {
         if (!isElsewhere(error) && !(error instanceof DeliveryError)) throw error;
         failure = error;
         // A blocking command may have waited for hours, and has the whole time again at each change of the primary.
-        if (isElsewhere(error) && performance.now() - startedMs > RETRY_MS_MAX && current !== primary.current) failedMs = undefined;
+        if (mayBlock && isElsewhere(error) && performance.now() - startedMs > RETRY_MS_MAX && current !== primary.current)
+          failedMs = undefined;
       }
       if (this.#isDraining) throw new ConcordError("stopping", "this node is stopping; ask another one");
       const waitedMs = performance.now() - (failedMs ??= performance.now());
-      if (waitedMs > primary.options.failoverMs + TAKEOVER_MS) throw unavailable(primary.current, failure);
+      if (waitedMs > primary.options.failoverMs + TAKEOVER_MS) throw unavailable(primary, failure);
       if (current === primary.current) await this.#wakeups.pause(pauseMs);
+      delays.note();
     }
   }
 
@@ -80,9 +89,10 @@ export class PrimaryServers implements Servers {
   }
 
   peerOf(member: ClusterMember): Peer {
-    const { client, primary } = this.#deps;
+    const { client, primary, delays } = this.#deps;
     // The primary holds its replies for the failover time if its followers fall silent.
-    if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, client, primary.options.failoverMs));
+    const link = { holdsMs: primary.options.failoverMs, beforeSend: () => delays.readClosures() };
+    if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, client, link));
     return this.#peers.get(member)!;
   }
 
@@ -125,7 +135,10 @@ export class PrimaryServers implements Servers {
   }
 }
 
-function unavailable(current: PrimaryNode | undefined, failure: Error | undefined): ConcordError {
+function unavailable(primary: Primary, failure: Error | undefined): ConcordError {
+  const [{ current }, { waitsFor }] = [primary, primary.status()];
+  if (waitsFor !== undefined)
+    return new ConcordError("unavailable", `this node waits for ${waitsFor}, the last primary; see concord status`);
   if (current === undefined) return new ConcordError("unavailable", "the cluster has no primary at present; see concord status");
   const why = failure?.message ?? "it is taking over";
   return new ConcordError("unavailable", `the primary, ${current.name} at ${current.address}, does not serve this node (${why})`);

@@ -2,7 +2,7 @@
 import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
 import { clockTime, count, duration, listed, plural, size, visible } from "../format.ts";
 import { layoutFindings } from "./layout-findings.ts";
-import { primaryFindings } from "./primary.ts";
+import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
 import { isUp, findOutliers } from "./verdict.ts";
 
@@ -26,6 +26,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
     text.startsWith("The etcd group") && ofNodes.findIndex((one) => one.text === text) < at;
   const distinct = ofNodes.filter((finding, at) => !isRepeat(finding, at));
   const findings = [
+    ...twoPrimaries(primariesIn(cluster).map(nameOf)),
     ...distinct,
     ...primaryFindings(cluster),
     ...groupFindings(cluster),

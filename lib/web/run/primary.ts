@@ -11,8 +11,11 @@ interface Finding {
 const SPLITS_SHOWN = 5;
 const QUEUES_SHOWN = 3;
 
+const WAIT_ADVICE = "It may hold newer writes. Start it, or run concord primary NAME to go on without it.";
+
 /** As one node sees it. */
-export function primarySummary({ role, primary, hasSecondCopy, copies }: PrimaryReport): string {
+export function primarySummary({ role, primary, hasSecondCopy, copies, waitsFor }: PrimaryReport): string {
+  if (waitsFor !== undefined) return `This node waits for ${waitsFor}, the last primary. ${WAIT_ADVICE}`;
   if (role === "candidate") return "A new primary is taking over, and requests wait.";
   if (role === "searching" || primary === undefined) return "No primary is in reach, and requests wait.";
   if (!hasSecondCopy) return `The primary is ${nameOf(primary)}, and it has no second copy.`;
@@ -40,12 +43,16 @@ export function primaryFindings(cluster: Cluster): Finding[] {
   return report === undefined ? always : [...always, ...roleFindings(cluster, report), ...strandedNodes(cluster), ...pastSplits(cluster)];
 }
 
+/** `primaries`: their names. */
+export function twoPrimaries(primaries: readonly string[]): Finding[] {
+  const text = "Each decides by itself, so a job can run twice. Restore the network between them, and their writes will be merged.";
+  return primaries.length > 1 ? [{ what: `${listed(primaries)} are primaries at the same time`, isBad: true, text }] : [];
+}
+
 function roleFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
-  const primaries = primariesIn(cluster).map(nameOf);
-  if (primaries.length > 1) {
-    const text = "Each decides by itself, so a job can run twice. Restore the network between them, and their writes will be merged.";
-    return [{ what: `${listed(primaries)} are primaries at the same time`, isBad: true, text }];
-  }
+  if (primariesIn(cluster).length > 1) return [];
+  if (report.waitsFor !== undefined)
+    return [{ what: `The nodes wait for ${report.waitsFor}, the last primary`, isBad: true, text: WAIT_ADVICE }];
   if (report.primary === undefined || report.role === "searching" || report.role === "candidate")
     return [{ what: "There is no primary", isBad: true, text: "Requests wait until a node has taken over. If this lasts, see the logs." }];
   if (report.hasSecondCopy) return [];

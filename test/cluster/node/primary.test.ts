@@ -1,6 +1,7 @@
 /** Nodes with a primary, on a manual clock. The simulator (lib/sim/primary/) tests the same under faults. */
 import test from "ava";
 import type { PrimaryStatus } from "../../../lib/core/interface/primary.ts";
+import type { StorageBatch } from "../../../lib/core/ports.ts";
 import { decodeRemembered, encodeRemembered } from "../../../lib/core/wire/member-gossip.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
@@ -57,10 +58,17 @@ class Cluster {
     this.nodes.delete(nameOf(driven));
   }
 
+  readonly #timers = new Map<() => void, number>();
+
+  wait(ms: number): Promise<void> | undefined {
+    return ms === 0 ? undefined : new Promise((resolve) => this.#timers.set(resolve, this.#clock.now().monotonicMs + ms));
+  }
+
   async pass(ms: number): Promise<void> {
     for (let left = ms; left > 0; left -= 500) {
       this.#clock.advance(500);
       while ((this.#delayed[0]?.atMs ?? Infinity) <= this.#clock.now().monotonicMs) this.#delayed.shift()!.deliver();
+      for (const [resolve, atMs] of this.#timers) if (atMs <= this.#clock.now().monotonicMs && this.#timers.delete(resolve)) resolve();
       for (const { node } of this.nodes.values()) node.tick();
       await flushMicrotasks();
     }
@@ -254,4 +262,116 @@ test("a node that starts beside a slow primary waits for it, and never serves it
   await cluster.pass(12_000);
   t.false(events.some((event) => event.kind === "primary-changed" && event.primary.isSelf));
   t.is(node.primary!.current?.name, "a");
+});
+
+/** Each write takes as long as `delayMs` says for its node, on the cluster's clock. */
+async function startOnSlowDisks(names: readonly string[], delayMs: (name: string) => number) {
+  const cluster = new Cluster(names);
+  for (const name of names) {
+    const storage = createMemoryStorage();
+    const write = storage.write.bind(storage);
+    await cluster.start(name, {
+      storage: Object.assign(storage, { write: async (batch: StorageBatch) => (await cluster.wait(delayMs(name)), write(batch)) }),
+    });
+  }
+  await cluster.pass(2_000);
+  return { cluster, first: cluster.serving[0]! };
+}
+
+function troubleIn({ nodes }: Cluster): string[] {
+  return [...nodes.values()]
+    .flatMap(({ events }) => events.map(({ kind }) => kind))
+    .filter((kind) => /^primary-(alone|lost|split)/.test(kind));
+}
+
+test("slow disks neither depose the primary nor make it go on alone", async (t) => {
+  let delayMs = 0;
+  const { cluster, first } = await startOnSlowDisks(["a", "b", "c"], () => delayMs);
+  delayMs = 2_000;
+  const writes: Promise<void>[] = [];
+  for (let at = 0; at < 40; at++) {
+    writes.push(put(first, `k${at}`));
+    await cluster.pass(500);
+  }
+  await cluster.pass(10_000);
+  await Promise.all(writes);
+  t.deepEqual(troubleIn(cluster), []);
+  t.like(statusOf(first), { role: "primary", term: 1, hasSecondCopy: true });
+});
+
+test("a primary whose disk hangs is replaced, and acknowledges nothing when the disk returns", async (t) => {
+  let hung = "";
+  const { cluster, first } = await startOnSlowDisks(["a", "b", "c"], (name) => (name === hung ? 10_000 : 0));
+  hung = nameOf(first);
+  const written = t.throwsAsync(put(first, "k"), { code: "unknown-outcome" });
+  await cluster.pass(7_000);
+  t.is(cluster.serving.length, 1);
+  t.not(cluster.serving[0], first);
+  hung = "";
+  await cluster.pass(8_000);
+  await written;
+  t.true(first.node.primary!.wasDeposed(1));
+  t.deepEqual(statusOf(first).splits, []);
+});
+
+test("a primary whose answers come later and later is not taken for dead", async (t) => {
+  const { cluster, first } = await startCluster(["a", "b", "c"]);
+  for (let delayMs = 500; delayMs <= 5_000; delayMs += 500) {
+    cluster.slow = { name: nameOf(first), delayMs };
+    await cluster.pass(1_000);
+  }
+  t.false(troubleIn(cluster).includes("primary-lost"));
+  t.deepEqual(
+    [...cluster.nodes.values()].map((one) => statusOf(one).term),
+    [1, 1, 1],
+  );
+});
+
+/** Stops the primaries one after another. Returns their names in that order, and a function that starts one on its saved state. */
+async function stopInTurn() {
+  const { cluster } = await startCluster(["a", "b", "c"], (name) => ({ id: name.repeat(8) }));
+  const saved = new Map<string, DrivenNodeOptions>();
+  for (let last = cluster.serving[0]; last !== undefined; last = cluster.serving[0]) {
+    await Promise.all([last.node.primary!.retire(), cluster.pass(500)]);
+    const { self, members } = last.node.replica;
+    saved.set(self.name, { id: self.id, remembered: decodeRemembered(encodeRemembered(members.remembered)) });
+    cluster.kill(last);
+    await cluster.pass(1_000);
+  }
+  const restart = async (name: string): Promise<DrivenNode> => {
+    const started = await cluster.start(name, saved.get(name));
+    await cluster.pass(10_000);
+    return started;
+  };
+  return { cluster, order: [...saved.keys()] as [string, string, string], restart };
+}
+
+test("restarted nodes wait for the last primary, which starts at once", async (t) => {
+  const { cluster, order, restart } = await stopInTurn();
+  const first = await restart(order[0]);
+  t.is(statusOf(first).waitsFor, order[1]);
+  await restart(order[1]);
+  t.deepEqual([cluster.serving, statusOf(first).waitsFor], [[], order[2]]);
+  await restart(order[2]);
+  t.is(cluster.serving.length, 1);
+  t.like(statusOf(first), { waitsFor: undefined, startedWithout: undefined });
+
+  const other = await stopInTurn();
+  t.is(statusOf(await other.restart(other.order[2])).role, "primary");
+});
+
+test("the wait for the last primary ends after a minute, or at the operator's word, and that is recorded", async (t) => {
+  const timed = await stopInTurn();
+  const alone = await timed.restart(timed.order[0]);
+  await timed.cluster.pass(49_000);
+  t.is(statusOf(alone).role, "searching");
+  await timed.cluster.pass(2_000);
+  t.like(statusOf(alone), { role: "primary", startedWithout: timed.order[1] });
+
+  const { cluster, order, restart } = await stopInTurn();
+  await restart(order[0]);
+  const chosen = await restart(order[1]);
+  chosen.node.primary!.stopWaiting();
+  await cluster.pass(2_000);
+  t.like(statusOf(chosen), { role: "primary", startedWithout: order[2], hasSecondCopy: true });
 });

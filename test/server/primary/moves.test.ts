@@ -8,7 +8,7 @@ import { connectLines, type SendLine } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
-import { startProcessCluster } from "../../support/process-clusters.ts";
+import { primaryOf, startProcessCluster } from "../../support/process-clusters.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { put, serversOf, watchAt } from "../forwarding/support.ts";
@@ -217,9 +217,11 @@ test.serial("after a pause and a kill of the primary, reads go on, and no number
   t.deepEqual([read, await increment(writer), await writer("SET k new")], ["$1", ":2", "+OK"]);
   const late = atPaused("GET k");
   process.kill(paused.pid, "SIGCONT");
-  t.is(await late, "$new");
+  t.regex(await late.catch(String), /^\$new$|closed the connection/);
 
+  await primaryOf(all);
   const [killed, survivor] = await primaryFirst(all);
+  t.is(await (await connectLines(t, paused.port))("GET k"), "$new");
   const client = await connectLines(t, survivor.port);
   const script = (await client("SCRIPT LOAD return(redis.call('get',KEYS[1]))")).slice(1);
   let ended: Promise<unknown> | undefined;
@@ -235,7 +237,7 @@ test.serial("after a pause and a kill of the primary, reads go on, and no number
   t.is(await client(`EVALSHA ${script} 1 k`), "$new");
 });
 
-test.serial("a deposed primary reports an unknown outcome for a write that no follower has", async (t) => {
+test.serial("a deposed primary does not acknowledge a write that no follower has, which takes effect later", async (t) => {
   const flags = ["--primary", "--failover=8"];
   const { nodes, proxies } = await startProcessCluster(t, { count: 2, proxied: true, memory: true, timeout: 60, flags });
   const [deposed, successor] = await primaryFirst(nodes);
@@ -248,6 +250,6 @@ test.serial("a deposed primary reports an unknown outcome for a write that no fo
   t.is(await other("INCR n"), ":1");
   for (const proxy of proxies) proxy.end();
   process.kill(deposed.pid, "SIGCONT");
-  t.regex(await written, /^-UNKNOWN this node is no longer the primary/);
-  await until("the write to take effect after all", async () => (await writer("GET n")) === "$2");
+  await t.throwsAsync(written, { message: /closed the connection/ });
+  await until("the write to take effect after all", async () => (await other("GET n")) === "$2");
 });

@@ -75,7 +75,13 @@ async function send(
   const scripts: (Script | undefined)[] = [];
   for (const sent of queue) scripts.push(isScript(sent.command) || sent.command.name === "SCRIPT" ? await cache(store, sent) : undefined);
   const post = async (commands: readonly Args[], shas?: Forwarded["shas"]): Promise<Reply> =>
-    decodeForwardedReply(await source.runCommands!(encodeForwarded({ ...about, commands, databases, shas }), { ...options, hasScript }));
+    decodeForwardedReply(
+      await source.runCommands!(encodeForwarded({ ...about, commands, databases, shas }), {
+        ...options,
+        hasScript,
+        hasLeft: store.hasLeft,
+      }),
+    );
   if (store.keyspace.takesPipelines && scripts.some((script) => script !== undefined)) {
     const commands = queue.map((sent, at) => wordsOf(sent, scripts[at] && NO_TEXT));
     const shas = scripts.map((script) => script?.sha1 ?? null);

@@ -9,7 +9,7 @@ import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { HttpContext } from "../exchange/context.ts";
 import { blameOperation, CLOSE, HttpError, httpErrorOf } from "../exchange/errors.ts";
 import { json } from "../exchange/response.ts";
-import { submitWrite } from "../exchange/submit-write.ts";
+import { hasLeft, submitWrite } from "../exchange/submit-write.ts";
 import { BODY_BYTES_MAX, hasBody } from "../exchange/body.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -82,7 +82,7 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
       const operation: Put = { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition };
       if (type === undefined) return write(keyspace, operation, query, c);
       if (parts !== undefined) throw new HttpError(400, "Concord-Changed implies the type, so type must be omitted", { field: "type" });
-      return respondTo(keyspace, operation, query, c, (inDb) => putTyped(deps, inDb, type, query.w));
+      return respondTo(keyspace, operation, query, c, (inDb) => putTyped(deps, inDb, type, { copies: query.w, hasLeft: hasLeft(c) }));
     },
   });
 

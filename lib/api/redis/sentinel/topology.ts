@@ -8,6 +8,8 @@ export interface Instance {
   readonly host: string;
   readonly port: number;
   readonly isUp: boolean;
+  /** It refuses connections, so its clients have lost theirs. */
+  readonly hasExited?: boolean;
 }
 
 export interface Topology {

@@ -16,6 +16,7 @@ import { CommandError } from "../../../commands/reply.ts";
 import { WAIT_AT_HOLDER } from "../../../commands/routing/copies.ts";
 import { HttpError, PROBLEM_KINDS, type ProblemName } from "../../exchange/errors.ts";
 import { json } from "../../exchange/response.ts";
+import { hasLeft } from "../../exchange/submit-write.ts";
 import { checkKey, expiresIn } from "../../exchange/value.ts";
 import { etagOf } from "../conditions.ts";
 import { cursor, decodeCursor, encodeCursor } from "../list.ts";
@@ -141,7 +142,7 @@ export function createChangeMembers({ commands, bodies, members }: OperationDeps
       const copies = isLinearizable(commands.keyspace.sources.of(stored)) ? 1 : query.w;
       if (copies > nodes) throw new HttpError(400, `w is ${copies}, but this node knows of only ${nodes}`, { field: "w" });
       const sinceMs = performance.now();
-      const result = await run<ChangeResult>(commands, CHANGE_MEMBERS, stored, request);
+      const result = await run<ChangeResult>({ ...commands, hasLeft: hasLeft(c) }, CHANGE_MEMBERS, stored, request);
       if (copies > 1) await awaitCopies(commands, stored, copies, sinceMs);
       return json(c, { key, type: request.type, ...result });
     },

@@ -16,6 +16,7 @@ import { validateJson } from "../../../../core/json/json.ts";
 import { decimalOf, isCountable, textOfDecimal } from "../../../../core/policy/decimal.ts";
 import type { PolicyName } from "../../../../core/policy/names.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
+import type { RoutedWriteOptions as WriteOptions } from "../../../../core/routing/routed-writes.ts";
 import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
 import { textOf, wrongTypeText, type KeyType } from "../../../commands/values.ts";
 import { HttpError } from "../../exchange/errors.ts";
@@ -35,7 +36,12 @@ const SHAPES = {
 } as const;
 
 /** Rejects with HttpError or ConcordError. */
-export async function putTyped({ keyspace, commands }: OperationDeps, given: Put, type: KeyType, copies: number): Promise<KvReceipt> {
+export async function putTyped(
+  { keyspace, commands }: OperationDeps,
+  given: Put,
+  type: KeyType,
+  options: WriteOptions,
+): Promise<KvReceipt> {
   const { key, condition } = given;
   const policy = commands.values.policyOf(key);
   const put = type === "string" ? checkString(given, policy) : checkShape(given, type);
@@ -48,7 +54,7 @@ export async function putTyped({ keyspace, commands }: OperationDeps, given: Put
     const refusal = refusalOf(put, type, current && commands.values.typeOf(key, current));
     const guarded: Put = { ...put, condition: condition === undefined ? unchanged : { kind: "all", conditions: [condition, unchanged] } };
     try {
-      if (refusal === undefined) return await write(keyspace, guarded, type, current, copies);
+      if (refusal === undefined) return await write(keyspace, guarded, type, current, options);
       // An earlier request of a pipeline may have deleted the key, which a read shows only once that is durable.
       await keyspace.write([{ kind: "check", key, condition: unchanged }]);
       throw refusal;
@@ -62,11 +68,11 @@ export async function putTyped({ keyspace, commands }: OperationDeps, given: Put
 }
 
 /** An older holder stores a counter as a plain number, which adding 0 converts. If another write comes first, the number is gone anyway. */
-async function writeCounter(keyspace: Keyspace, put: Put, copies: number): Promise<KvReceipt> {
-  const receipt = await keyspace.write([{ ...put, isCounter: true }], { copies, withValues: true });
+async function writeCounter(keyspace: Keyspace, put: Put, options: WriteOptions): Promise<KvReceipt> {
+  const receipt = await keyspace.write([{ ...put, isCounter: true }], { ...options, withValues: true });
   if (receipt.values?.[0]?.rule === "counter") return receipt;
   const condition: Condition = { kind: "matching", tags: receipt.tags };
-  return keyspace.write([{ kind: "increment", key: put.key, by: "0", condition }], { copies }).catch((error: unknown) => {
+  return keyspace.write([{ kind: "increment", key: put.key, by: "0", condition }], options).catch((error: unknown) => {
     if (isConditionFailed(error)) return receipt;
     throw error instanceof ConcordError && error.code === "unavailable" ? errorOfSplitWrite([error], 1) : error;
   });
@@ -83,8 +89,8 @@ function refusalOf({ token }: Put, wanted: KeyType, found: KeyType | undefined):
   return new HttpError(412, "the key has been deleted since it was read", { field: "token", hint: "To create it anew, omit the token." });
 }
 
-function write(keyspace: Keyspace, put: Put, type: KeyType, current: KvValue | undefined, copies: number): Promise<KvReceipt> {
-  return type === "counter" ? writeCounter(keyspace, put, copies) : keyspace.write(operationsOf(put, type, current), { copies });
+function write(keyspace: Keyspace, put: Put, type: KeyType, current: KvValue | undefined, options: WriteOptions): Promise<KvReceipt> {
+  return type === "counter" ? writeCounter(keyspace, put, options) : keyspace.write(operationsOf(put, type, current), options);
 }
 
 /** One operation, because `checkShape` has limited the members to those of an atomic write. */
