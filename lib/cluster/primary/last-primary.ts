@@ -38,7 +38,7 @@ export class LastPrimary {
     // A claim that was read from a disk names no process. A node that knows the process has seen it end, and takes over as usual.
     const wasSeen = claims.some((claim) => compareClaims(claim, claims[0]!) === 0 && claim.instance !== NOBODY);
     const holder = wasSeen ? undefined : peers.find(({ member }) => member.id === claims[0]!.id);
-    const isMissing = holder !== undefined && !holder.isOutside && !reached.some((peer) => peer === holder);
+    const isMissing = holder !== undefined && !holder.isOutside && holder.isAbsent(nowMs);
     this.#missing = isMissing ? holder.member.name || holder.member.address : undefined;
     if (this.#wait === "running" && nowMs >= this.#untilMs) this.#wait = "over";
     const { awaited } = this;

@@ -1,16 +1,19 @@
 /** What clients see when the primary waits for its follower, hands its role over, or fails. */
 import test, { type ExecutionContext } from "ava";
+import { doctor } from "../../../cmd/commands/doctor.ts";
 import type { Storage } from "../../../lib/core/ports.ts";
 import { FORWARD_PATH } from "../../../lib/server/forwarding/calls.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { startLossyProxy } from "../../agree/keys/support.ts";
 import { connectLines, type SendLine } from "../../api/redis/resp-client.ts";
+import { runCommand } from "../../cmd/terminal.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
 import { primaryOf, startProcessCluster } from "../../support/process-clusters.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
+import { waitFor } from "../../support/wait.ts";
 import { put, serversOf, watchAt } from "../forwarding/support.ts";
 import { PRIMARY, primaryFirst, primaryStatus, range, startBehindProxies, startWithPrimary } from "./support.ts";
 
@@ -252,4 +255,20 @@ test.serial("a deposed primary does not acknowledge a write that no follower has
   process.kill(deposed.pid, "SIGCONT");
   await t.throwsAsync(written, { message: /closed the connection/ });
   await until("the write to take effect after all", async () => (await other("GET n")) === "$2");
+});
+
+test.serial("while there are two primaries, that is doctor's first finding", async (t) => {
+  const { nodes, proxies } = await startProcessCluster(t, { count: 2, proxied: true, memory: true, flags: ["--primary"] });
+  await primaryOf(nodes);
+  for (const proxy of proxies) proxy.begin({ kind: "refuse requests", matching: /^\w+ \/(?:peer|ping)\b/ });
+  for (const node of nodes) await primaryOf([node]);
+  // On a busy machine, a node can miss the short deadline of doctor's probe.
+  const examine = async () => {
+    const { stdout } = await runCommand(doctor, [`--node=${nodes[0]!.url}`]);
+    return !stdout.includes("not reached") && stdout.includes("cut off") && stdout;
+  };
+  t.regex(
+    /^! .*/m.exec(await waitFor("doctor to reach both sides", examine, { nodes }))![0],
+    /^! \S+ and \S+ are primaries at the same time/,
+  );
 });

@@ -20,7 +20,7 @@ async function afterPause(t: ExecutionContext, nodes: readonly NodeProcess[], pa
     const socket = connect(paused.port, "127.0.0.1").on("error", () => undefined);
     t.teardown(() => socket.destroy());
     await once(socket.resume(), "connect");
-    return { socket, closed: new Promise((resolve) => socket.once("close", resolve)) };
+    return { socket, handled: new Promise((resolve) => socket.once("close", resolve).once("data", resolve)) };
   };
   const early = await Promise.all(OLD.map(open));
   await paused.status();
@@ -32,7 +32,7 @@ async function afterPause(t: ExecutionContext, nodes: readonly NodeProcess[], pa
   // The length of the pause, which must exceed --failover for the clients that stay.
   await sleep(clients === "close" ? 500 : 1_000);
   process.kill(paused.pid, "SIGCONT");
-  await Promise.all(all.map(({ closed }) => closed));
+  await Promise.all(all.map(({ handled }) => handled));
   await primaryOf(nodes);
   await sameHash(nodes);
   return other("MGET cart session lock");
