@@ -74,7 +74,8 @@ for (const [mode, flags] of Object.entries(MODES))
       }
       t.is(Object.keys(await sameData(nodes, 40 * round)).length, 40 * round);
       await untilReady(...nodes);
-      for (const node of nodes) await node.end();
+      // Only the last primary is ready without its peers.
+      for (const node of mode === "--primary" ? nodes.toReversed() : nodes) await node.end();
     }
   });
 

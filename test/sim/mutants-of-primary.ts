@@ -8,14 +8,14 @@ const MODE = "lib/cluster/primary/primary-mode.ts";
 const bugs: readonly Mutant[] = [
   {
     name: "a candidate serves before it has repaired",
-    from: 19,
+    from: 33,
     file: ELECTION,
     find: "catchUp.isDone(peer)",
     replace: "sameClaim(peer.standing.claim, this.claim)",
   },
   {
     name: "a batch of an older claim is confirmed",
-    from: 9,
+    from: 16,
     file: MODE,
     find: "extras?.claim !== undefined && sameClaim(extras.claim, tenure.claim)",
     replace: "true",
@@ -64,7 +64,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "followers that have left count for a paused primary",
-    from: 8,
+    from: 51,
     file: "lib/cluster/primary/rules.ts",
     find: "!hasLeft(id)",
     replace: "true",

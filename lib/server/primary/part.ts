@@ -61,8 +61,12 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     },
     onTick: () => servers.update(),
     stop: () => delays.stop(),
-    // An ordinary takeover must not make a load balancer drop every node.
-    notReady: () => (performance.now() - (waitingSinceMs ?? Infinity) > 2 * primary.options.failoverMs ? NO_PRIMARY_IN_REACH : undefined),
+    notReady() {
+      const { waitsFor } = primary.status();
+      if (waitsFor !== undefined) return `this node waits for ${waitsFor}, the last primary`;
+      // An ordinary takeover must not make a load balancer drop every node.
+      return performance.now() - (waitingSinceMs ?? Infinity) > 2 * primary.options.failoverMs ? NO_PRIMARY_IN_REACH : undefined;
+    },
     get isStarting() {
       return primary.route === "wait";
     },
