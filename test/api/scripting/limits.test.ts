@@ -42,6 +42,9 @@ function runnerOn(store: CommandContext): (name: string, ...words: string[]) => 
 
 const BACKTRACKING = "return ('a'):rep(200):find(('a*'):rep(30) .. 'b')";
 
+/** It computes between its calls. Waiting for the node does not count as running, so on a busy machine it would meet the other limit. */
+const READING = "while true do pcall(function() while true do redis.call('GET', KEYS[1]) for i = 1, 3e5 do end end end) end";
+
 test.serial("a reader's runaway script ends at the time limit, while the node responds and others write its keys", async (t) => {
   const { url, port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
   const [reader, writer] = [await connectResp(t, port), await connectResp(t, port)];
@@ -49,7 +52,7 @@ test.serial("a reader's runaway script ends at the time limit, while the node re
   const increment = (): Promise<Resp> => writer("EVAL", "return redis.call('INCR', KEYS[1])", "1", "hot");
   await Promise.all([increment(), reader("EVAL_RO", "return 1", "0")]);
 
-  for (const script of [BACKTRACKING, "while true do pcall(function() while true do redis.call('GET', KEYS[1]) end end) end"]) {
+  for (const script of [BACKTRACKING, READING]) {
     // In a transaction, because that is how a reader could queue on a key.
     for (const words of [["MULTI"], ["EVAL_RO", script, "1", "hot"], ["EVAL_RO", "return 1", "0"]]) await reader(...words);
     const running = reader("EXEC");
