@@ -9,6 +9,7 @@ import { show } from "../../lib/core/policy/policy.ts";
 import { dotsSeenIn } from "../../lib/core/policy/stored.ts";
 import type { Store } from "../../lib/core/store/store.ts";
 import { applyOperation } from "../../lib/cluster/replica/operations.ts";
+import { atOnce } from "../../lib/core/steps.ts";
 import type { Operation } from "../../lib/cluster/replica/input.ts";
 import { openTestStore, type TestStore } from "./stores.ts";
 
@@ -37,7 +38,7 @@ export class Placement {
 
   /** Applies a client operation at one node. Returns the dots that the client has seen afterwards. */
   apply(at: number, operation: Omit<Operation, "key">): readonly Dot[] {
-    const applied = applyOperation(this.stores[at]!, { ...operation, key: KEY }, this.nowMs, undefined);
+    const applied = atOnce(applyOperation(this.stores[at]!, { ...operation, key: KEY }, this.nowMs, undefined));
     if (applied instanceof Error) throw applied;
     if (applied === undefined) return [];
     this.#note(at, applied.gone);

@@ -1,4 +1,5 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
+import { take } from "../../core/collections/view.ts";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
@@ -17,7 +18,6 @@ import {
   type Command,
   type CommandContext,
 } from "./command.ts";
-import { take } from "./collections/bounded.ts";
 import { parseGlob, type Glob } from "./glob.ts";
 import { OK, CommandError, sizeOfReply, Status, type Reply } from "./reply.ts";
 import { changeKey } from "./transactions/atomic.ts";

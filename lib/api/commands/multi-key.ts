@@ -4,6 +4,7 @@ import type { KvValue } from "../../core/interface/kv.ts";
 import { ONE_KEY, TWO_KEYS, syntaxError, optionName, type Command, type CommandContext } from "./command.ts";
 import { clientKey, parseDatabase, storedKey } from "./databases.ts";
 import { OK, CommandError } from "./reply.ts";
+import { inTurns } from "./turns.ts";
 import { keyOf } from "./values.ts";
 
 export const MULTI_KEY_COMMANDS: readonly Command[] = [
@@ -82,5 +83,5 @@ async function write({ values, nowMs }: CommandContext, from: string, to: string
   const collection = values.collectionIn(from, stored);
   if (collection === undefined)
     await values.kv.write([{ kind: "put", key: to, value: stored.value, contentType: stored.contentType, ttlMs }]);
-  else await values.kv.write([{ kind: "members", key: to, collection: copyOf(collection, nowMs()), ttlMs }]);
+  else await values.kv.write([{ kind: "members", key: to, collection: await inTurns(copyOf(collection, nowMs())), ttlMs }]);
 }

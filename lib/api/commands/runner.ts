@@ -28,7 +28,7 @@ import { runForwarded } from "./routing/receive.ts";
 import { createCommandRouting } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
 import { Absences } from "./transactions/absences.ts";
-import { isTurnOver, nextTurn } from "./turns.ts";
+import { isTurnOver, nextTurn, takeTurns } from "./turns.ts";
 import { createValues } from "./values.ts";
 
 export interface RunnerDeps {
@@ -76,7 +76,7 @@ export function createCommandRunner({
 }: RunnerDeps): CommandRunner {
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
   const values = createValues(keys, policies);
-  const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key) }, reserve);
+  const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key), pause: takeTurns }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
   const cursors = createCursors(keyspace.primacy === undefined ? 0 : Math.floor(Math.random() * 2 ** 40));
   const store: CommandContext = {

@@ -2,6 +2,7 @@
  * Shares the event loop among clients. Work that has used up its turn joins one queue, and each iteration of the loop resumes it for one
  * turn. So timers, peers and new requests are served between any two long steps, however many clients send them.
  */
+import { withPauses, type Steps } from "../../core/steps.ts";
 
 const TURN_MS = 10;
 
@@ -25,6 +26,15 @@ export function isTurnOver(nowMs = performance.now()): boolean {
 export function nextTurn(): Promise<void> {
   schedule();
   return new Promise((resolve) => waiting.push(resolve));
+}
+
+/** Await this between the steps of long work. */
+export function takeTurns(): Promise<void> | undefined {
+  return isTurnOver() ? nextTurn() : undefined;
+}
+
+export function inTurns<T>(steps: Steps<T>): T | Promise<T> {
+  return withPauses(steps, takeTurns);
 }
 
 /** Returns a function that a transaction awaits after each of its commands. It pauses only if the transaction has run for long. */

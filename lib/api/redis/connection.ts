@@ -441,14 +441,18 @@ export class Connection implements Session, Subscriber, Client {
 
   #runOrPage(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     if (this.#running === "piped") return this.#pipeline.add(command, args);
-    try {
-      return runRouted(this.store, command, args);
-    } catch (error) {
+    const inPages = (error: unknown): Promise<Reply> => {
       if (!(error instanceof OverBudgetError) || command.inPages === undefined) throw error;
       // A read starts only after all earlier replies, so it can write its own.
       const pages = command.inPages(this.store, args);
       const sent = this.#output.sendPages(async (onPage) => confirming(this.store.keyspace.primacy, "read", () => pages(onPage)));
       return sent.then(() => ALREADY_SENT);
+    };
+    try {
+      const reply = runRouted(this.store, command, args);
+      return reply instanceof Promise && command.inPages !== undefined ? reply.catch(inPages) : reply;
+    } catch (error) {
+      return inPages(error);
     }
   }
 

@@ -221,6 +221,9 @@ export class KvCollections {
       while (this.#isClearing(key)) {
         const result = await this.#node.write([step], copies);
         if (!result.ok) throw result.error;
+        // Otherwise the steps would outrun the followers, and all other replies would wait behind them. The caller reports a lost role.
+        const { primary } = this.#node;
+        if (primary?.current?.isSelf === true) await primary.confirmed(primary.current.term)?.catch(() => undefined);
       }
     } finally {
       driven.delete(key);

@@ -8,6 +8,8 @@
  *
  * One batch is written at a time. Inputs that arrive meanwhile are decided at once and share the next storage write (group commit).
  *
+ * A large write takes several steps. Its batch stays open and other inputs wait, so it is atomic, while heartbeats and reads go on.
+ *
  * After a storage error the contents of the disk are unknown until it is reopened, so the node rejects all pending requests and stops.
  */
 import type { Dot } from "../../core/data/dot.ts";
@@ -75,6 +77,8 @@ export class Node {
   /** Inputs that the replica has not seen yet. */
   #inbox: Queued[] = [];
   #urgent: Queued[] = [];
+  /** The large write whose next step is due. */
+  #unfinished: Queued | undefined;
   /** Inputs that are decided but not yet given to the storage. */
   #open = new WriteBatch();
   /** The batch that is being persisted or sent. */
@@ -141,7 +145,9 @@ export class Node {
   }
 
   #receive(from: string, message: Message, reply: Reply | undefined): void {
-    if (this.#rejection() !== undefined) return reply?.(undefined);
+    const input = { type: "message", from, message } as const;
+    // A full inbox must not make this node look dead.
+    if (this.#stopped !== undefined || (this.backlog.isFull && !isUrgent(input))) return reply?.(undefined);
     if (message.kind === "publish" || message.kind === "publish-ack") {
       // An acknowledgement has no `reply`, and must still reach the listener.
       const answer = this.#listeners.onPublish?.(from, message);
@@ -149,7 +155,7 @@ export class Node {
     }
     const { messages } = this.#listeners;
     const answer = messages?.isOn === true ? observed(messages, from, message, reply) : reply;
-    this.#enqueue({ input: { type: "message", from, message }, reply: answer });
+    this.#enqueue({ input, reply: answer });
   }
 
   /** A node's address was discovered through a third party. */
@@ -242,7 +248,7 @@ export class Node {
       while (this.#canCollect) {
         const queued = this.#collect();
         this.#decide(queued, now);
-        if (isSlow(queued.input)) break;
+        if (isSlow(queued.input) || queued === this.#unfinished) break;
       }
       // A confirmation releases replies at once. They do not wait for the batch that it is in.
       this.#primary?.notify();
@@ -253,12 +259,12 @@ export class Node {
   }
 
   get #canCollect(): boolean {
-    if (this.#urgent.length > 0) return true;
+    if (this.#urgent.length > 0 || this.#unfinished !== undefined) return true;
     return this.#inbox.length > 0 && (this.#open.isEmpty || !this.#open.isFull(this.replica.placement.data.pendingRows));
   }
 
   get #canPersist(): boolean {
-    return this.#inFlight === undefined && !this.#open.isEmpty;
+    return this.#inFlight === undefined && !this.#open.isEmpty && this.#unfinished === undefined;
   }
 
   get #isIdle(): boolean {
@@ -269,6 +275,7 @@ export class Node {
 
   /** Moves the next input into the open batch. */
   #collect(): Queued {
+    if (this.#urgent.length === 0 && this.#unfinished !== undefined) return this.#unfinished;
     const queued = this.#urgent.shift() ?? this.#inbox.shift()!;
     this.#open.add(queued);
     return queued;
@@ -277,12 +284,14 @@ export class Node {
   /** Applies an input in memory, and holds its outputs back in the open batch. */
   #decide(queued: Queued, now: Now): void {
     try {
-      const outputs = this.#space.intercept(queued) ?? this.replica.step(queued.input, now);
+      const outputs = (this.#unfinished === undefined ? this.#space.intercept(queued) : undefined) ?? this.replica.step(queued.input, now);
+      if (queued.input.type === "write") this.#unfinished = this.replica.isWriting ? queued : undefined;
       const mayOvertake = this.replica.primary?.mayOvertake(now.monotonicMs) === true;
       for (const output of outputs) {
         if (output.type === "continue") this.#resumeLater({ input: { type: "continue" } });
-        else if (output.type === "again") this.#resumeLater(queued);
-        else if (mayOvertake && isAboutHeartbeats(output)) this.#dispatch(output, queued.reply);
+        else if (output.type === "again") {
+          if (queued !== this.#unfinished) this.#resumeLater(queued);
+        } else if (mayOvertake && isAboutHeartbeats(output)) this.#dispatch(output, queued.reply);
         else this.#open.outputs.push([output, queued.reply]);
       }
       if (!outputs.some(({ type }) => type === "reply" || type === "again")) queued.reply?.(undefined);
@@ -361,7 +370,7 @@ export class Node {
     this.#hasFailed = true;
     this.#stopped = cause;
     const unanswered = [...(this.#inFlight?.inputs ?? []), ...this.#open.inputs, ...this.#urgent, ...this.#inbox];
-    this.#inFlight = undefined;
+    this.#inFlight = this.#unfinished = undefined;
     this.#open = new WriteBatch();
     [this.#inbox, this.#urgent] = [[], []];
     for (const { reply } of unanswered) reply?.(undefined);

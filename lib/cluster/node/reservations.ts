@@ -7,7 +7,7 @@ import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Exempt, Reserve } from "../../core/interface/reserve.ts";
 import { KeyQueue } from "../../core/key-queue.ts";
 
-/** How long one reservation can delay others. Well below the time after which a peer gives up on a push. */
+/** How long the reservation of a short transaction can delay others. Well below the time after which a peer gives up on a push. */
 export const RESERVATION_MS_MAX = 1_000;
 
 export interface ReservationsDeps {
@@ -25,7 +25,7 @@ export class Reservations {
     this.#deps = deps;
   }
 
-  readonly reserve: Reserve = async (keys, task) => {
+  readonly reserve: Reserve = async (keys, task, extraMs = 0) => {
     let release!: () => void;
     const released = new Promise<void>((resolve) => (release = resolve));
     await new Promise<void>((granted) => {
@@ -34,7 +34,7 @@ export class Reservations {
         return released;
       });
     });
-    this.#deps.later?.(RESERVATION_MS_MAX, release);
+    this.#deps.later?.(RESERVATION_MS_MAX + extraMs, release);
     try {
       await this.#deps.flush();
       return await task(this.#exempt);

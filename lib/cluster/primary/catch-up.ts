@@ -40,7 +40,7 @@ export class CatchUp {
     if (peer.isEqualTo(this.#store.summary())) source.state = "done";
     if (source.state !== "wanted") return [];
     // A repair that is already running may have passed the last changes. It is left to end, and does not count.
-    this.#puller.scheduleNow(named.address, now);
+    this.#puller.scheduleNow(named.address, now, { isUrgent: true });
     return this.observe(this.#puller.onTick(now));
   }
 

@@ -16,6 +16,8 @@ export interface PrimaryModeDeps extends ElectionDeps {
   readonly nextExchange: () => number;
   /** Pings a member that is not up. */
   readonly probe: (member: ClusterMember, now: Now) => Output[];
+  /** A large write is partly applied. */
+  readonly isWriting: () => boolean;
 }
 
 const BEATS_PER_FAILOVER = 6;
@@ -42,7 +44,7 @@ export class PrimaryMode {
   readonly #byMember = new WeakMap<ClusterMember, Peer>();
   /** When this node could last send heartbeats. None leaves a node whose disk hangs, so to its peers that is a pause too. */
   #activeMs: number;
-  /** As of the last heartbeat, and of the last one in a durable batch. */
+  /** This node's state when it built its last heartbeat. It is durable once the batch of that time is. */
   #latest: Stored | undefined;
   #durable: Stored | undefined;
   /** The batch that the storage is writing. */
@@ -204,10 +206,12 @@ export class PrimaryMode {
     const nowMs = now.monotonicMs;
     if (this.#isPaused(nowMs)) return [];
     if (this.mayOvertake(nowMs)) this.#activeMs = nowMs;
-    // Followers cannot confirm what this node's own disk holds up.
-    if (this.#writingMs(nowMs) >= this.#beatMs) this.election.serving?.extendWait(nowMs);
+    const isWriting = this.#deps.isWriting();
+    // Followers cannot confirm what this node itself holds up.
+    if (isWriting || this.#writingMs(nowMs) >= this.#beatMs) this.election.serving?.extendWait(nowMs);
     const peers = this.#peers(nowMs);
-    const outputs = peers.length === 0 && nowMs < this.#startMs ? [] : this.election.decide(peers, now);
+    // A handover in the middle of a write would count that write as confirmed.
+    const outputs = isWriting || (peers.length === 0 && nowMs < this.#startMs) ? [] : this.election.decide(peers, now);
     const standing = this.election.standing(peers, nowMs);
     const text = JSON.stringify(standing);
     const isNews = text !== this.#published;

@@ -145,8 +145,9 @@ export class Tenure {
   #whyAlone(peers: readonly Peer[], nowMs: number): string | undefined {
     if (peers.every(({ isOutside }) => isOutside)) return "no other member runs with a primary";
     if (peers.every((peer) => peer.isAbsent(nowMs))) return "no other member answers";
-    // A follower that answers heartbeats and has missed nothing is only slow.
-    const limitMs = peers.some((peer) => this.confirmedBy(peer, nowMs) >= 0) ? SLOW_FACTOR * this.#failoverMs : this.#failoverMs;
+    // A follower that has confirmed before, and still answers heartbeats, is only slow, or repairs after a write too large to push.
+    const isSlow = (peer: Peer): boolean => this.#isFollowing(peer, nowMs) && this.#followerOf(peer).confirmed >= 0;
+    const limitMs = peers.some(isSlow) ? SLOW_FACTOR * this.#failoverMs : this.#failoverMs;
     return nowMs - this.#supportedMs >= limitMs ? `no follower has confirmed for ${limitMs / 1000} s` : undefined;
   }
 

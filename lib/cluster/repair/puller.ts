@@ -56,6 +56,8 @@ interface Scheduled {
   /** An operator requested this repair and waits for the result, so it runs even if it turns out to be unnecessary. */
   readonly isManual: boolean;
   readonly acceptsRemovals?: boolean;
+  /** A takeover waits for it, so it does not wait for a lagging peer to catch up first. */
+  readonly isUrgent?: boolean;
 }
 
 interface Session {
@@ -153,9 +155,13 @@ export class Puller {
   }
 
   /** Schedules a repair that an operator requested. It always ends with a receipt. */
-  scheduleNow(peer: string, now: Now, acceptsRemovals = false): void {
+  scheduleNow(
+    peer: string,
+    now: Now,
+    { acceptsRemovals = false, isUrgent = false }: Pick<Scheduled, "acceptsRemovals" | "isUrgent"> = {},
+  ): void {
     if (this.#session?.peer === peer) this.#session.pull.acceptsRemovals ||= acceptsRemovals;
-    else this.#scheduled.set(peer, { notBeforeMs: now.monotonicMs, summary: undefined, isManual: true, acceptsRemovals });
+    else this.#scheduled.set(peer, { notBeforeMs: now.monotonicMs, summary: undefined, isManual: true, acceptsRemovals, isUrgent });
   }
 
   /** A peer that has frozen its data needs a repair for its receipt, even if the summaries are equal. */
@@ -301,14 +307,14 @@ export class Puller {
   }
 
   #startDue(now: Now): Output[] {
-    for (const [peer, { notBeforeMs, summary, isManual, acceptsRemovals = false }] of this.#scheduled) {
-      if (notBeforeMs > now.monotonicMs || (this.#served.get(peer) ?? 0) > now.monotonicMs) continue;
+    for (const [peer, { notBeforeMs, summary, isManual, acceptsRemovals = false, isUrgent = false }] of this.#scheduled) {
+      if (notBeforeMs > now.monotonicMs || (!isUrgent && (this.#served.get(peer) ?? 0) > now.monotonicMs)) continue;
       this.#scheduled.delete(peer);
       this.#postponed.delete(peer);
       // A repair from another peer has already brought this node to the same state.
       if (!isManual && summary !== undefined && sameSummary(summary, this.#store.summary())) continue;
       const doubted = this.#behind.has(peer) || this.#failures.has(peer);
-      const canWait = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;
+      const canWait = !isUrgent && (this.#behind.get(peer) ?? 0) < BEHIND_MAX;
       const pull = new Pull(this.#store, "delta", this.#options, canWait, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
       pull.acceptsRemovals = acceptsRemovals;
       const expected = (summary?.count ?? 0) - this.#store.count;

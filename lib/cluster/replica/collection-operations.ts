@@ -21,13 +21,21 @@ import {
 } from "../../core/interface/collections.ts";
 import { mergesValues, type Increments } from "../../core/policy/policy.ts";
 import { NOT_AN_OBJECT, notANumber, textOf } from "../../core/policy/stored.ts";
+import type { Steps } from "../../core/steps.ts";
 import { checkIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { LocalWrite } from "../../core/store/change.ts";
 import { checkWrite } from "../../core/store/local-write.ts";
 import { lostMembersError } from "../../core/store/quarantine.ts";
 import type { Store } from "../../core/store/store.ts";
-import { CollectionTarget, type ApplyOwn } from "./collection-target.ts";
+import { CollectionTarget, type ApplyOwn, type MemberPlan } from "./collection-target.ts";
 import type { Applied, Operation } from "./input.ts";
+
+/** `before` runs first, then the member writes, which may take several steps, and then `finish`. */
+interface Planned {
+  readonly before?: () => void;
+  readonly members?: MemberPlan["write"];
+  readonly finish: Apply;
+}
 
 type Apply = () => Applied | undefined;
 
@@ -54,34 +62,46 @@ export function concernsCollection(store: Store, { key, collection }: Operation)
 }
 
 /** Returns undefined if the operation is an ordinary one after all. Throws ConcordError. `at`: the operation's index in its request. */
-export function planOnCollection(store: Store, operation: Operation, at: number, nowMs: number, applyOwn: ApplyOwn): Apply | undefined {
+export function* planOnCollection(
+  store: Store,
+  operation: Operation,
+  at: number,
+  nowMs: number,
+  applyOwn: ApplyOwn,
+): Steps<Planned | undefined> {
   const target = new CollectionTarget(store, operation, nowMs, applyOwn);
   const request = requestOf(operation);
   const isDamaged = !target.state.isString && store.quarantine.hasLostMembers(operation.key);
   if (!isDamaged && isOrdinary(target, request)) return undefined;
   checkIncarnationCapacity(store);
-  if (operation.collection?.continuesClearing === true) return planClearingStep(target);
-  if (operation.collection?.write?.dropsLost === true) return planDropLost(target);
-  if (isDamaged) return planOverDamage(target, request);
+  if (operation.collection?.continuesClearing === true) return { finish: planClearingStep(target) };
+  if (operation.collection?.write?.dropsLost === true) return { finish: planDropLost(target) };
+  if (isDamaged) return yield* planOverDamage(target, request);
   checkCondition(target, request, at);
-  return afterExpiry(target, request, planRequest(target, request));
+  return afterExpiry(target, request, yield* planRequest(target, request));
 }
 
-function planRequest(target: CollectionTarget, request: Request): Apply {
+export function* applyPlanned({ before, members, finish }: Planned): Steps<Applied | undefined> {
+  before?.();
+  yield* members?.() ?? [];
+  return finish();
+}
+
+function* planRequest(target: CollectionTarget, request: Request): Steps<Planned> {
   switch (request.kind) {
     case "change-members":
-      return planChangeMembers(target, request.write, request.expiresAtMs);
+      return yield* planChangeMembers(target, request.write, request.expiresAtMs);
     case "increment-fields":
-      return planIncrementFields(target, request.increments, request.expiresAtMs);
+      return yield* planIncrementFields(target, request.increments, request.expiresAtMs);
     case "increment":
       if (target.state.source !== undefined) throw new ConcordError("invalid", notANumber(request.by));
-      return planString(target, request.write);
+      return { finish: planString(target, request.write) };
     case "put":
-      return planPut(target, request.write);
+      return yield* planPut(target, request.write);
     case "touch":
-      return planTouch(target, request.expiresAtMs);
+      return { finish: planTouch(target, request.expiresAtMs) };
     case "delete":
-      return planDelete(target);
+      return { finish: planDelete(target) };
   }
 }
 
@@ -100,12 +120,9 @@ function checkCondition({ store, key, state, operation: { condition } }: Collect
 }
 
 /** Removes the expired members beside those that have outlived the deadline, so that a new TTL cannot bring them back. */
-function afterExpiry({ state, writer }: CollectionTarget, { kind }: Request, apply: Apply): Apply {
-  if (!state.hasPartlyExpired || (kind === "touch" && !state.exists)) return apply;
-  return () => {
-    writer.removeExpired();
-    return apply();
-  };
+function afterExpiry({ state, writer }: CollectionTarget, { kind }: Request, planned: Planned): Planned {
+  if (!state.hasPartlyExpired || (kind === "touch" && !state.exists)) return planned;
+  return { ...planned, before: () => writer.removeExpired() };
 }
 
 function planClearingStep(target: CollectionTarget): Apply {
@@ -117,27 +134,21 @@ function planDropLost(target: CollectionTarget): Apply {
 }
 
 /** Only an operation that does not depend on the present members can run while some are lost. It removes the lost ones too. */
-function planOverDamage(target: CollectionTarget, request: Request): Apply {
+function* planOverDamage(target: CollectionTarget, request: Request): Steps<Planned> {
   const { condition, collection } = target.operation;
   const replacesAll = request.kind === "change-members" ? request.write.replaces === true : ["put", "delete"].includes(request.kind);
   const isBlind = condition === undefined && collection?.changed === undefined && target.seen === undefined;
   if (!replacesAll || !isBlind) throw lostMembersError(target.key);
-  const apply = planRequest(target, request);
-  return () => {
-    target.writer.removeLost();
-    return apply() ?? target.applied();
-  };
+  const { members, finish } = yield* planRequest(target, request);
+  return { before: () => target.writer.removeLost(), members, finish: () => finish() ?? target.applied() };
 }
 
-function planChangeMembers(target: CollectionTarget, write: CollectionWrite, expiresAtMs: number | undefined): Apply {
-  const plan = target.planMembers(write, expiresAtMs);
-  return () => {
-    plan.write?.();
-    return target.applied(plan.result, plan.write === undefined);
-  };
+function* planChangeMembers(target: CollectionTarget, write: CollectionWrite, expiresAtMs: number | undefined): Steps<Planned> {
+  const plan = yield* target.planMembers(write, expiresAtMs);
+  return { members: plan.write, finish: () => target.applied(plan.result, plan.write === undefined) };
 }
 
-function planIncrementFields(target: CollectionTarget, increments: Increments, expiresAtMs: number | undefined): Apply {
+function planIncrementFields(target: CollectionTarget, increments: Increments, expiresAtMs: number | undefined): Steps<Planned> {
   if (target.state.isString) target.adopt("fields");
   const { isString, source } = target.state;
   if (isString || (source !== undefined && source.type !== "hash")) throw new ConcordError("invalid", NOT_AN_OBJECT);
@@ -176,20 +187,20 @@ function planDelete(target: CollectionTarget): Apply {
 }
 
 /** JSON with the shape of the key's collection changes its members. Any other value replaces it. */
-function planPut(target: CollectionTarget, write: LocalWrite): Apply {
+function* planPut(target: CollectionTarget, write: LocalWrite): Steps<Planned> {
   if (write.parts !== undefined && target.state.isString) target.adopt(write.parts);
-  if (write.contentType !== "") return planString(target, write);
+  if (write.contentType !== "") return { finish: planString(target, write) };
   const { store, state, seen, operation } = target;
   const chosen = operation.collection?.seen && write.parts === undefined ? hiddenEqualTo(state.hidden, write) : undefined;
-  if (chosen !== undefined) return planChoice(target, chosen, write.expiresAtMs);
+  if (chosen !== undefined) return { finish: planChoice(target, chosen, write.expiresAtMs) };
   // Only a collection's token says how many values were read.
   const since = seen && new SinceRead(store, state, operation.collection?.seen ?? allSeenDots(seen));
   const type = typeWritten(target, write, since);
   const members = type && target.whyWhole(type) === undefined ? membersInJson(type, textOf(write)) : undefined;
   // A collection cannot be empty, so `{}` and `[]` are stored as string values unless the client has removed the last members.
   const isRemoval = operation.collection?.changed !== undefined && seen !== undefined;
-  if (members === undefined || (members.length === 0 && !isRemoval)) return planString(target, write);
-  return planDifference(target, type!, members, write, since);
+  if (members === undefined || (members.length === 0 && !isRemoval)) return { finish: planString(target, write) };
+  return yield* planDifference(target, type!, members, write, since);
 }
 
 /** The type that a JSON value is meant as. Throws if the client edits a hash or a set, and the key holds another collection. */
@@ -232,13 +243,13 @@ function planChoice(target: CollectionTarget, { type }: Source, expiresAtMs: num
   };
 }
 
-function planDifference(
+function* planDifference(
   target: CollectionTarget,
   type: CollectionType,
   members: readonly Held[],
   write: LocalWrite,
   since: SinceRead | undefined,
-): Apply {
+): Steps<Planned> {
   const { source, ttl, summary, base } = target.state;
   const changed = target.operation.collection?.changed;
   const replaces = source?.type !== type || (since === undefined && isBetterReplaced(source, members));
@@ -246,16 +257,16 @@ function planDifference(
   if (since !== undefined) checkChangeCount(current.count);
   const changes = changesTo(current, { members, since, changed, expiries: write.expiries }, target.nowMs);
   const expiresAtMs = !replaces && write.keptExpiryMs === ttl.expiresAtMs ? undefined : write.expiresAtMs;
-  const plan = target.planMembers({ type, replaces, changes }, expiresAtMs);
+  const plan = yield* target.planMembers({ type, replaces, changes }, expiresAtMs);
   const isWholeValue = !replaces && summary !== undefined && changed === undefined;
   // Like a string value, a whole value without a TTL outranks a deadline that its writer has not seen.
   const outranksDeadline = isWholeValue && since === undefined && base === undefined && expiresAtMs === 0 && ttl.expiresAtMs === 0;
-  return () => {
-    plan.write?.();
+  const finish = (): Applied => {
     if (isWholeValue) target.writer.removeOtherTypes(type, ({ dot }) => target.hasSeen(dot));
     if (outranksDeadline) target.writer.setDeadline({ version: ttl.version + 2, expiresAtMs: 0 });
     return target.applied(plan.result, plan.write === undefined && target.state.hidden.length === 0);
   };
+  return { members: plan.write, finish };
 }
 
 /**

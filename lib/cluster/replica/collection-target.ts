@@ -15,6 +15,7 @@ import { COLLECTION_KEY_BYTES_MAX } from "../../core/data/reserved-keys.ts";
 import { ttlFrom, type Ttl } from "../../core/data/ttl-version.ts";
 import { canBeWhole, type CollectionResult, type CollectionType, type CollectionWrite } from "../../core/interface/collections.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
+import { collect, type Steps } from "../../core/steps.ts";
 import { checkWrite } from "../../core/store/local-write.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Applied, CollectionDots, Operation } from "./input.ts";
@@ -26,7 +27,7 @@ export type ApplyOwn = (operation: Operation) => Applied | undefined;
 export interface MemberPlan {
   readonly result: CollectionResult;
   /** Undefined if there is nothing to write. */
-  readonly write: (() => void) | undefined;
+  readonly write: (() => Steps<void> | void) | undefined;
 }
 
 const NO_TTL: Ttl = { version: 0, expiresAtMs: 0 };
@@ -110,13 +111,13 @@ export class CollectionTarget {
   }
 
   /** `expiresAtMs`: undefined keeps the key's TTL. */
-  planMembers(write: CollectionWrite, expiresAtMs: number | undefined): MemberPlan {
+  *planMembers(write: CollectionWrite, expiresAtMs: number | undefined): Steps<MemberPlan> {
     const { type, replaces = false } = write;
     const { source, isString, ttl } = this.state;
     if (!replaces && (isString || (source !== undefined && source.type !== type))) throw wrongType();
     const current = replaces ? undefined : source;
     const suffix = (): string => suffixOf(this.store.options.random.uint32());
-    const plan = planChanges(current ?? emptySource(type), write, { nowMs: this.nowMs, suffix });
+    const plan = yield* planChanges(current ?? emptySource(type), write, { nowMs: this.nowMs, suffix });
     const result = { count: plan.result.count, outcomes: plan.steps };
     const changesMembers = replaces || plan.steps.some(({ before, after }) => before !== undefined || after !== undefined);
     const changesTtl = current !== undefined && expiresAtMs !== undefined && expiresAtMs !== ttl.expiresAtMs;
@@ -126,19 +127,19 @@ export class CollectionTarget {
     return { result, write: () => (current === undefined ? this.#create(plan, expiresAtMs) : this.#change(plan, expiresAtMs)) };
   }
 
-  #create({ steps, result }: Plan, expiresAtMs = 0): void {
+  *#create({ steps, result }: Plan, expiresAtMs = 0): Steps<void> {
     const { writer, state, store } = this;
     const isReplacing = state.source?.type === result.type && !store.quarantine.isUsed;
-    const counters = isReplacing ? writer.countersAmong(result.type, steps) : undefined;
+    const counters = isReplacing ? yield* writer.countersAmong(result.type, steps) : undefined;
     writer.removeOwnValue();
     writer.clear();
     if (result.count === 0) return;
     writer.startGeneration();
-    for (const step of steps) writer.apply(result.type, step, undefined, counters?.get(step.id));
+    yield* collect(steps, (step) => writer.apply(result.type, step, undefined, counters?.get(step.id)));
     if (expiresAtMs !== 0) this.setTtl(NO_TTL, expiresAtMs);
   }
 
-  #change({ steps, result }: Plan, expiresAtMs: number | undefined): void {
+  *#change({ steps, result }: Plan, expiresAtMs: number | undefined): Steps<void> {
     const { writer, state } = this;
     const { ttl } = state;
     const base = state.base?.type === result.type ? state.base : undefined;
@@ -147,7 +148,7 @@ export class CollectionTarget {
     if (base !== undefined && this.#adopts !== undefined) writer.adoptOwnValue(this.#adopts, ttl);
     // A hidden collection would appear when the last field has expired.
     if (steps.some(({ after }) => after !== undefined && after.expiresAtMs !== 0)) writer.removeOtherTypes(result.type, () => true);
-    for (const step of steps) writer.apply(result.type, step, base);
+    yield* collect(steps, (step) => writer.apply(result.type, step, base));
     if (expiresAtMs !== undefined && expiresAtMs !== ttl.expiresAtMs) this.setTtl(ttl, expiresAtMs);
     // An addition copies the deadline, so that it still expires if it outlives a concurrent deletion.
     else if (ttl.expiresAtMs !== 0 && steps.some(({ after }) => after !== undefined)) writer.setDeadline(ttl);

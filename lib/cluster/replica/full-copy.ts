@@ -9,7 +9,7 @@ import { Copy, type CopyPeers } from "./copy.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { rejectClient } from "./operations.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
-import { write } from "./write.ts";
+import { Stepper, write } from "./write.ts";
 
 export function fullCopyOf(store: Store): PlacementPlan {
   return {
@@ -27,6 +27,7 @@ export class FullCopy implements Placement {
   readonly scrubber: ScrubStatus;
   readonly #node: PlacementDeps;
   readonly #leave: Leave;
+  readonly #writes = new Stepper();
 
   constructor(store: Store, node: PlacementDeps, now: Now) {
     const { membership, members, pings } = node;
@@ -92,13 +93,13 @@ export class FullCopy implements Placement {
     const { copy } = this;
     switch (input.type) {
       case "write":
-        return copy.isFrozen ? rejectWhileLeaving(input.ticket) : write(copy, input, now);
+        return copy.isFrozen ? rejectWhileLeaving(input.ticket) : this.#writes.step(() => write(copy, input, now));
       case "read":
         return copy.isFrozen ? rejectWhileLeaving(input.ticket) : copy.reads.begin(input, now);
       case "holders":
         return copy.reads.begin(input, now);
       case "repair":
-        copy.puller.scheduleNow(input.peer, now, input.acceptsRemovals);
+        copy.puller.scheduleNow(input.peer, now, { acceptsRemovals: input.acceptsRemovals === true });
         return copy.puller.onTick(now);
       case "compare":
         return copy.comparer.start(input.peer, input.ticket, now);

@@ -1,7 +1,7 @@
 /**
- * Executes a client's write request: validates all its operations, then applies them in order within the same step.
+ * Executes a client's write request: validates all its operations, then applies them in order.
  *
- * Nothing can run in between, so a condition such as "only if the key does not exist" still holds when the operation is applied. All
+ * No other change can run in between, so a condition such as "only if the key does not exist" still holds when the operation is applied. All
  * conditions of a request are evaluated against the state before its first operation.
  */
 import type { Change } from "../../core/store/change.ts";
@@ -17,36 +17,44 @@ import { mergesByParts, dotsSeenIn } from "../../core/policy/stored.ts";
 import { checkIncarnationCapacity, SIBLINGS_WRITE_MAX } from "../../core/store/capacity.ts";
 import { allSeenDots, heldDots, isRepeat, hasMoreThanHeld, seenList } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
-import { concernsCollection, planOnCollection } from "./collection-operations.ts";
+import { isNewStep, type Steps } from "../../core/steps.ts";
+import { applyPlanned, concernsCollection, planOnCollection } from "./collection-operations.ts";
 import type { Applied, Operation } from "./input.ts";
 import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
 import { damageFound } from "../repair/puller.ts";
 
 /** The key's values before the operation. Undefined if an earlier operation of the same request may change them. */
-type HeldBefore = Siblings | undefined;
+export type HeldBefore = Siblings | undefined;
 
 /** Returns the error that rejects the request, or else the current values of its keys, so that they are not read twice. */
-export function checkOperations(store: Store, operations: readonly Operation[], nowMs: number): ConcordError | readonly HeldBefore[] {
+export function* checkOperations(
+  store: Store,
+  operations: readonly Operation[],
+  nowMs: number,
+): Steps<ConcordError | readonly HeldBefore[]> {
   const heldBefore: HeldBefore[] = [];
   const keys = operations.length > 1 ? new Set<EntryKey>() : undefined;
+  let repeated: ReadonlySet<EntryKey> | undefined;
+  const checkSole = (at: number): void => checkSoleOperationOnKey(operations[at]!, at, (repeated ??= repeatedKeysIn(operations)));
   let added: Map<EntryKey, Uint8Array[]> | undefined;
   for (let at = 0; at < operations.length; at++) {
+    if (isNewStep(at)) yield;
     const { key, write } = operations[at]!;
     try {
       heldBefore.push(undefined);
-      const isOfCollection = planCollection(store, operations[at]!, at, nowMs) !== undefined;
+      const isOfCollection =
+        concernsCollection(store, operations[at]!) && (yield* planCollection(store, operations[at]!, at, nowMs)) !== undefined;
       const planned = isOfCollection ? undefined : checkOperation(store, operations[at]!, at, nowMs);
       const isFirst = keys?.has(key) !== true;
-      if (isOfCollection && (operations[at]!.collection?.write !== undefined || (write !== undefined && isIncrement(write))))
-        checkSoleOperationOnKey(operations, at);
+      if (isOfCollection && (operations[at]!.collection?.write !== undefined || (write !== undefined && isIncrement(write)))) checkSole(at);
       keys?.add(key);
       if (planned === undefined) continue;
       if (isFirst) heldBefore[at] = planned.before;
       const addsSibling = addsToKey(planned);
       const alongside = addsSibling ? (added?.get(key) ?? []) : [];
       checkWrite(planned, alongside);
-      if (isIncrement(write!)) checkSoleOperationOnKey(operations, at);
+      if (isIncrement(write!)) checkSole(at);
       if (addsSibling) (added ??= new Map<EntryKey, Uint8Array[]>()).set(key, [...alongside, write!.value]);
     } catch (error) {
       if (error instanceof ConcordError) return error;
@@ -81,11 +89,11 @@ function isRepeated(store: Store, { key, write, observed = write?.observed }: Op
 }
 
 /** Validates and applies a request with a single operation. Returns undefined if there was nothing to delete or touch. */
-export function applySingleOperation(store: Store, operation: Operation, nowMs: number): Applied | ConcordError | undefined {
+export function* applySingleOperation(store: Store, operation: Operation, nowMs: number): Steps<Applied | ConcordError | undefined> {
   let planned: PlannedWrite | undefined;
   try {
-    const apply = planCollection(store, operation, 0, nowMs);
-    if (apply !== undefined) return apply();
+    const onCollection = concernsCollection(store, operation) ? yield* planCollection(store, operation, 0, nowMs) : undefined;
+    if (onCollection !== undefined) return yield* applyPlanned(onCollection);
     planned = checkOperation(store, operation, 0, nowMs);
     if (planned !== undefined) checkWrite(planned);
   } catch (error) {
@@ -101,23 +109,22 @@ export function applySingleOperation(store: Store, operation: Operation, nowMs: 
 }
 
 /** Returns undefined for an operation on an ordinary key. Throws ConcordError. */
-function planCollection(store: Store, operation: Operation, at: number, nowMs: number): (() => Applied | undefined) | undefined {
-  if (!concernsCollection(store, operation)) return undefined;
+function planCollection(store: Store, operation: Operation, at: number, nowMs: number): ReturnType<typeof planOnCollection> {
   return planOnCollection(store, operation, at, nowMs, (own) => applyToEntry(store, own, nowMs, undefined));
 }
 
 /** Applies an operation that `checkOperations` has accepted. A collection is planned again, because earlier operations may have changed it. */
-export function applyOperation(
+export function* applyOperation(
   store: Store,
   operation: Operation,
   nowMs: number,
   heldBefore: HeldBefore,
-): Applied | ConcordError | undefined {
+): Steps<Applied | ConcordError | undefined> {
   try {
-    const apply = concernsCollection(store, operation)
-      ? planCollection(store, { ...operation, condition: undefined }, 0, nowMs)
+    const onCollection = concernsCollection(store, operation)
+      ? yield* planCollection(store, { ...operation, condition: undefined }, 0, nowMs)
       : undefined;
-    if (apply !== undefined) return apply();
+    if (onCollection !== undefined) return yield* applyPlanned(onCollection);
   } catch (error) {
     if (error instanceof ConcordError) return error;
     throw error;
@@ -175,13 +182,18 @@ function applyTouch(store: Store, key: EntryKey, expiresAtMs: number, nowMs: num
 }
 
 /** An increment is validated against the state before the request, so no other operation may change its key. */
-function checkSoleOperationOnKey(operations: readonly Operation[], at: number): void {
-  if (operations.every(({ key }, i) => i === at || key !== operations[at]!.key)) return;
+function checkSoleOperationOnKey({ key, collection }: Operation, at: number, repeated: ReadonlySet<EntryKey>): void {
+  if (!repeated.has(key)) return;
   const message =
-    operations[at]!.collection?.write === undefined
+    collection?.write === undefined
       ? "a key that is incremented can have only this one operation in a batch; combine the increments into one"
       : "a collection that is changed can have only this one operation in a batch; combine the changes into one";
   throw new ConcordError("invalid", message, { operation: at });
+}
+
+function repeatedKeysIn(operations: readonly Operation[]): Set<EntryKey> {
+  const seen = new Set<EntryKey>();
+  return new Set(operations.map(({ key }) => key).filter((key) => seen.size === seen.add(key).size));
 }
 
 function checkTouch(values: Siblings): void {

@@ -57,6 +57,8 @@ export class Replica {
   #exchange = 0;
   /** A `continue` output is outstanding: it has not come back as an input yet. */
   #isContinuePending = false;
+  /** A write has begun, and its input must be submitted again. Only heartbeats and `wake` may come in between. */
+  isWriting = false;
 
   /** `data`: a store with all keys, or a ring's copies. `time`: the shared cluster time, if enabled. Every `now` is then based on it. */
   constructor(data: Store | PlacementPlan, options: ReplicaOptions, random: Random, now: Now, time?: ClusterTime) {
@@ -83,7 +85,8 @@ export class Replica {
     const { copy } = this;
     const claims = { stored: options.remembered, storeClaim: members.saveClaim.bind(members) };
     const probe = this.#peers.probe.bind(this.#peers);
-    this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, ...claims }, now);
+    const isWriting = () => this.isWriting;
+    this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, isWriting, ...claims }, now);
   }
 
   /** The only copy of an unpartitioned node. */
@@ -136,6 +139,7 @@ export class Replica {
     const outputs = this.placement.step(sender, now, () =>
       primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
     );
+    if (input.type === "write") this.isWriting = outputs.some(({ type }) => type === "again");
     const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(outputs)), now);
     return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now), now);
   }
@@ -157,8 +161,8 @@ export class Replica {
   /** With a primary, a write needs the role, and any other input may change it. */
   #dispatchWith(primary: PrimaryMode, input: Input, sender: string, now: Now): Output[] {
     if (input.type === "write") {
-      // A deletion that has begun must not be reported as not done.
-      const isNew = input.operations.some(({ collection }) => collection?.continuesClearing !== true);
+      // A write or a deletion that has begun must not be reported as not done.
+      const isNew = !this.isWriting && input.operations.some(({ collection }) => collection?.continuesClearing !== true);
       if (!isNew || primary.route(now.monotonicMs) === "here") return this.#dispatch(input, sender, now);
       return rejectClient(input.ticket, new ConcordError("elsewhere", "this node does not serve as the primary now; nothing was done"));
     }

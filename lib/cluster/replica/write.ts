@@ -3,19 +3,35 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
+import { isNewStep, type Steps } from "../../core/steps.ts";
 import type { Copy } from "./copy.ts";
 import type { Applied, Input } from "./input.ts";
-import { applyOperation, applySingleOperation, checkOperations, rejectClient } from "./operations.ts";
+import { applyOperation, applySingleOperation, checkOperations, rejectClient, type HeldBefore } from "./operations.ts";
 
 export type WriteInput = Extract<Input, { readonly type: "write" }>;
 
 /** The current values of the write's keys. Undefined for a single operation, which is validated when it is applied. */
-export type Validated = Exclude<ReturnType<typeof checkOperations>, ConcordError> | undefined;
+export type Validated = readonly HeldBefore[] | undefined;
 
-export function write(copy: Copy, input: WriteInput, now: Now): Output[] {
+/** Runs a write one step at a time. The node submits it again until it has ended, and lets nothing else change the data meanwhile. */
+export class Stepper {
+  #unfinished: Steps<Output[]> | undefined;
+
+  step(start: () => Steps<Output[]>): Output[] {
+    const steps = this.#unfinished ?? start();
+    this.#unfinished = undefined;
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    this.#unfinished = steps;
+    return [{ type: "again" }];
+  }
+}
+
+export function* write(copy: Copy, input: WriteInput, now: Now): Steps<Output[]> {
   const { ticket, operations } = input;
-  const validated = checkQuorum(copy, input) ?? (operations.length === 1 ? undefined : checkOperations(copy.store, operations, now.wallMs));
-  return validated instanceof ConcordError ? rejectClient(ticket, validated) : applyWrite(copy, input, validated, now);
+  const validated =
+    checkQuorum(copy, input) ?? (operations.length === 1 ? undefined : yield* checkOperations(copy.store, operations, now.wallMs));
+  return validated instanceof ConcordError ? rejectClient(ticket, validated) : yield* applyWrite(copy, input, validated, now);
 }
 
 /** Returns an error if the write needs more copies than there are nodes for its keys. */
@@ -24,7 +40,7 @@ export function checkQuorum({ peers }: Copy, { operations, copies }: WriteInput)
   return new ConcordError("invalid", `${copies} copies were requested, but ${peers.describeNodes()} nodes`);
 }
 
-export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated: Validated, now: Now): Output[] {
+export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validated: Validated, now: Now): Steps<Output[]> {
   const { ticket, operations, copies, local = false } = input;
   const dots: (Applied["dots"] | undefined)[] = [];
   const changes: Applied[] = [];
@@ -32,10 +48,11 @@ export function applyWrite({ store, pusher }: Copy, input: WriteInput, validated
   const start = pusher.position;
   try {
     for (const operation of operations) {
+      if (isNewStep(dots.length)) yield;
       const applied =
         validated === undefined
-          ? applySingleOperation(store, operation, now.wallMs)
-          : applyOperation(store, operation, now.wallMs, validated[dots.length]);
+          ? yield* applySingleOperation(store, operation, now.wallMs)
+          : yield* applyOperation(store, operation, now.wallMs, validated[dots.length]);
       if (applied instanceof ConcordError) return [...outputs, ...rejectClient(ticket, applied, dots.length)];
       dots.push(applied?.dots);
       if (applied === undefined) continue;

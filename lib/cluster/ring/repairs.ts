@@ -93,7 +93,7 @@ export class Repairs {
   /** An operator's repair of all shared partitions. It ends with one receipt, even if there are none. */
   request(address: string, peer: RingPeer | undefined, acceptsRemovals: boolean, now: Now): void {
     const shared = peer === undefined ? [] : this.#sharedWith(peer);
-    for (const { puller } of shared) puller.scheduleNow(address, now, acceptsRemovals);
+    for (const { puller } of shared) puller.scheduleNow(address, now, { acceptsRemovals });
     if (shared.length > 0 || this.#sums.has(address)) return;
     const [result, why] = peer === undefined ? NOT_IN_RING : NOTHING_SHARED;
     this.#sums.set(address, { peer: address, kind: "delta", why, result, ...NO_FIGURES, tookMs: 0, endedMs: now.wallMs });

@@ -8,9 +8,10 @@ import type { EntryKey } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Output, WriteResult } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
+import { STEP_ITEMS, type Steps } from "../../core/steps.ts";
 import type { Input, Operation } from "../replica/input.ts";
 import { checkOperations, rejectClient } from "../replica/operations.ts";
-import { applyWrite, checkQuorum, write, type Validated, type WriteInput } from "../replica/write.ts";
+import { applyWrite, checkQuorum, Stepper, write, type Validated, type WriteInput } from "../replica/write.ts";
 import type { Copies, RingCopy } from "./copies.ts";
 
 type Answer = Extract<Output, { readonly type: "answer-client" }>;
@@ -33,6 +34,7 @@ export class Requests {
   readonly #copies: Copies;
   /** By ticket. */
   readonly #split = new Map<number, SplitWrite>();
+  readonly #writes = new Stepper();
 
   constructor(copies: Copies) {
     this.#copies = copies;
@@ -46,10 +48,11 @@ export class Requests {
   write(input: WriteInput, now: Now): Output[] {
     const { ticket, operations } = input;
     if (operations.length === 0) return [{ type: "answer-client", ticket, result: { ok: true, dots: [], copies: 1 } }];
-    if (operations.length > 1) return this.#writeSeveral(input, now);
+    if (operations.length > 1) return this.#writes.step(() => this.#writeSeveral(input, now));
     const { key } = operations[0]!;
     const copy = this.#servingCopyOf(key);
-    return copy === undefined ? this.#elsewhere(ticket, key) : this.#copies.run(copy, now, () => write(copy, input, now));
+    if (copy === undefined) return this.#elsewhere(ticket, key);
+    return this.#copies.run(copy, now, () => this.#writes.step(() => write(copy, input, now)));
   }
 
   /** Returns the reply to the client; undefined while other parts of its write still wait for their quorums. */
@@ -70,7 +73,7 @@ export class Requests {
     return { ...answer, result: error === undefined ? { ok: true, dots, copies } : { ok: false, error, dots, copies } };
   }
 
-  #writeSeveral(input: WriteInput, now: Now): Output[] {
+  *#writeSeveral(input: WriteInput, now: Now): Steps<Output[]> {
     const { ticket, operations } = input;
     const parts = new Map<RingCopy, Part>();
     for (const [at, operation] of operations.entries()) {
@@ -81,9 +84,11 @@ export class Requests {
       part.operations.push(operation);
       part.positions.push(at);
     }
+    const isLarge = operations.length > STEP_ITEMS;
     const validated = new Map<RingCopy, Validated>();
     for (const [copy, part] of parts) {
-      const checked = checkQuorum(copy, input) ?? checkOperations(copy.store, part.operations, now.wallMs);
+      if (isLarge) yield;
+      const checked = checkQuorum(copy, input) ?? (yield* checkOperations(copy.store, part.operations, now.wallMs));
       if (checked instanceof ConcordError) {
         if (checked.operation !== undefined) Object.assign(checked, { operation: part.positions[checked.operation] });
         return this.#copies.run(copy, now, () => rejectClient(ticket, checked));
@@ -91,9 +96,18 @@ export class Requests {
       validated.set(copy, checked);
     }
     this.#split.set(ticket, { left: new Map(parts), dots: operations.map(() => undefined), copies: Infinity, error: undefined });
-    return [...parts].flatMap(([copy, part]) =>
-      this.#copies.run(copy, now, () => applyWrite(copy, { ...input, operations: part.operations }, validated.get(copy), now)),
-    );
+    const outputs: Output[][] = [];
+    for (const [copy, part] of parts) {
+      const stepper = new Stepper();
+      const start = () => applyWrite(copy, { ...input, operations: part.operations }, validated.get(copy), now);
+      for (let isDone = false; !isDone;) {
+        const stepped = this.#copies.run(copy, now, () => stepper.step(start));
+        isDone = !stepped.some(({ type }) => type === "again");
+        outputs.push(stepped.filter(({ type }) => type !== "again"));
+        if (isLarge || !isDone) yield;
+      }
+    }
+    return outputs.flat();
   }
 
   #servingCopyOf(key: EntryKey): RingCopy | undefined {

@@ -14,6 +14,7 @@ import {
 } from "../interface/collections.ts";
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../policy/parts.ts";
+import { collect, type Steps } from "../steps.ts";
 import { idBetween, idOf, isListId, pushedId, wholeListId } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
 import { ChangedSource, NO_BYTES, type Held, type Source } from "./source.ts";
@@ -53,11 +54,11 @@ export function wrongType(): CollectionError {
 }
 
 /** Throws CollectionError, `invalid` or `too-large`. `source` is not modified. */
-export function planChanges(source: Source, write: Pick<CollectionWrite, "changes" | "replaces">, moment: Moment): Plan {
+export function* planChanges(source: Source, write: Pick<CollectionWrite, "changes" | "replaces">, moment: Moment): Steps<Plan> {
   checkChangeCount(write.changes.length);
-  const changes = write.replaces === true && source.type === "list" ? asWholeList(write.changes, 0) : write.changes;
+  const changes = write.replaces === true && source.type === "list" ? yield* asWholeList(write.changes, 0) : write.changes;
   const result = new ChangedSource(source);
-  const steps = changes.map((given): Step => {
+  const steps = yield* collect(changes, (given): Step => {
     if (!ALLOWED[source.type].includes(given.kind)) throw new ConcordError("invalid", `a ${source.type} does not support "${given.kind}"`);
     const change = placed(given, result, moment);
     const id = idOf(source.type, change.name);
@@ -80,9 +81,9 @@ export function checkChangeCount(count: number): void {
  * Gives pushes at the right end the ids of a list that is written whole, from `firstIndex` on. Nodes that write the same list then write
  * the same entries. Any other changes are returned as they are.
  */
-export function asWholeList(changes: readonly MemberChange[], firstIndex: number): readonly MemberChange[] {
+export function* asWholeList(changes: readonly MemberChange[], firstIndex: number): Steps<readonly MemberChange[]> {
   if (!changes.every(isRightPush)) return changes;
-  return changes.map(({ value, json }, at): MemberChange => {
+  return yield* collect(changes, ({ value, json }, at): MemberChange => {
     const id = wholeListId(firstIndex + at, json === undefined ? value : bytesOfJson(json));
     return { kind: "set", name: Buffer.from(id, "latin1"), value, json };
   });
@@ -161,7 +162,7 @@ const COPIED_BYTES_MAX = 128 * 1024 * 1024;
 const PAGED_BY = { hash: "HSCAN", set: "SSCAN", zset: "ZSCAN", list: "LRANGE", stream: "XRANGE" } as const;
 
 /** The write that makes a key a copy of the collection, without the key's TTL. Throws `too-large`. */
-export function copyOf(collection: Collection, nowMs: number): CollectionWrite {
+export function* copyOf(collection: Collection, nowMs: number): Steps<CollectionWrite> {
   const { type } = collection;
   const refusal = (limit: string): ConcordError => {
     const advice = `read it in pages with ${PAGED_BY[type]}, and write each page to the new key`;
@@ -170,7 +171,7 @@ export function copyOf(collection: Collection, nowMs: number): CollectionWrite {
   if (collection.count > MEMBER_CHANGES_MAX) throw refusal(`${MEMBER_CHANGES_MAX} members`);
   let bytes = 0;
   const nameOfRecord = createRecordNamer();
-  const changes = Array.from(collection.members(), (member) => {
+  const changes = yield* collect(collection.members(), (member) => {
     bytes += member.value.length + (type === "list" ? 0 : member.name.length);
     if (bytes > COPIED_BYTES_MAX) throw refusal(`${COPIED_BYTES_MAX} bytes`);
     const name = type === "stream" ? member.name.toString("latin1") : HEAD_NAME;

@@ -1,5 +1,6 @@
 /** The reads of a collection (lib/core/interface/collections.ts), over any source of members. */
 import type { Collection, CollectionType, CollectionMember, MemberRange } from "../interface/collections.ts";
+import { atOnce, collect, type Steps } from "../steps.ts";
 import { afterScore, END, idOf, scoreChars } from "./ids.ts";
 import { ALL_BY_NAME, inWrittenOrder, sortKey, type Held, type Source, type Span } from "./source.ts";
 
@@ -45,13 +46,17 @@ export class CollectionView implements Collection {
   }
 
   slice(start: number, stop: number, reverse = false): CollectionMember[] {
+    return atOnce(this.sliceInSteps(start, stop, reverse));
+  }
+
+  *sliceInSteps(start: number, stop: number, reverse = false): Steps<CollectionMember[]> {
     const { count } = this;
     const first = Math.max(0, start < 0 ? count + start : start);
     const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
     if (first > last) return [];
     const isFromFarEnd = count - 1 - last < first;
     const walk = this.source.walk({ ...this.#spanOf(undefined), reverse: reverse !== isFromFarEnd });
-    const members = take(walk, last - first + 1, isFromFarEnd ? count - 1 - last : first);
+    const members = yield* takeInSteps(walk, last - first + 1, isFromFarEnd ? count - 1 - last : first);
     return isFromFarEnd ? members.reverse() : members;
   }
 
@@ -66,11 +71,16 @@ export class CollectionView implements Collection {
   }
 
   random(count: number, mayRepeat: boolean, random: () => number): CollectionMember[] {
+    return atOnce(this.randomInSteps(count, mayRepeat, random));
+  }
+
+  *randomInSteps(count: number, mayRepeat: boolean, random: () => number): Steps<CollectionMember[]> {
     if (this.count === 0) return [];
     const wholeMax = Math.max(UNIFORM_MAX, 2 * count, Math.min(LEAF_MAX * count, READ_WHOLE_MAX));
-    if (this.count <= wholeMax) return draw([...this.source.walk(ALL_BY_NAME)], count, mayRepeat, random);
+    if (this.count <= wholeMax) return draw(yield* takeInSteps(this.source.walk(ALL_BY_NAME)), count, mayRepeat, random);
     const drawn: Held[] = [];
     for (const run = Math.ceil(count / DESCENTS_MAX); drawn.length < count;) {
+      if (drawn.length > 0) yield;
       const first = this.#descend(random);
       drawn.push(
         ...(run === 1 ? [first] : take(this.source.walk({ ...ALL_BY_NAME, from: first.id }), Math.min(run, count - drawn.length))),
@@ -130,11 +140,13 @@ export function sourceIn(collection: Collection): Source {
   return (collection as CollectionView).source;
 }
 
-function take(walk: Iterable<Held>, count: number, skip = 0): Held[] {
-  const taken: Held[] = [];
-  let skipped = 0;
-  for (const member of walk) if (skipped++ >= skip && taken.push(member) >= count) break;
-  return taken;
+/** Skips `skip` items and takes up to `count`, without reading any further. */
+export function takeInSteps<T>(items: Iterable<T | undefined>, count = Infinity, skip = 0): Steps<T[]> {
+  return collect(items, (item, index) => (index < skip ? undefined : item), count);
+}
+
+export function take<T>(items: Iterable<T>, count: number): T[] {
+  return atOnce(takeInSteps(items, count));
 }
 
 function draw(members: Held[], count: number, mayRepeat: boolean, random: () => number): Held[] {

@@ -10,6 +10,7 @@ import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.
 import type { PolicyName } from "../policy/names.ts";
 import { asMergeable } from "../policy/policy.ts";
 import { policyOf } from "../policy/stored.ts";
+import { collect, type Steps } from "../steps.ts";
 import type { Change, LocalWrite } from "../store/change.ts";
 import type { Store } from "../store/store.ts";
 import { byOriginal } from "../store/touches.ts";
@@ -87,13 +88,12 @@ export class CollectionWriter {
    * The counters that these steps overwrite when they replace the collection, by id. The new number must build on its counter: otherwise a
    * concurrent write of that counter would add the old increments to it.
    */
-  countersAmong(type: CollectionType, steps: readonly Step[]): Map<string, Siblings> {
-    const counters = new Map<string, Siblings>();
-    for (const { change, id } of type === "hash" || type === "zset" ? steps : []) {
+  *countersAmong(type: CollectionType, steps: readonly Step[]): Steps<Map<string, Siblings>> {
+    const counters = yield* collect(type === "hash" || type === "zset" ? steps : [], ({ change, id }) => {
       const held = this.#store.read(memberKey(this.#key, type, id));
-      if (change.kind === "set" && holdsCounter(held)) counters.set(id, held);
-    }
-    return counters;
+      return change.kind === "set" && holdsCounter(held) ? ([id, held] as const) : undefined;
+    });
+    return new Map(counters);
   }
 
   setDeadline(ttl: Ttl): void {

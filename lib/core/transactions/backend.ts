@@ -33,12 +33,17 @@ const REMOTE_MS_MAX = 5_000;
 const REMOTE_ATTEMPTS_MIN = 3;
 
 /** For keys that can be read at once: those of this node, or those in the draft of an enclosing transaction. */
-export function localBackend(keys: KeyAccess, { nowMs, random, policyOf, storesWholeValues }: DraftOptions, reserve?: Reserve): Backend {
+export function localBackend(
+  keys: KeyAccess,
+  { nowMs, random, policyOf, pause, storesWholeValues }: DraftOptions,
+  reserve?: Reserve,
+): Backend {
   const get = (key: string): KvValue | undefined => keys.get(key);
   return {
     nowMs,
     random,
     policyOf,
+    pause,
     storesWholeValues,
     reserve,
     get,

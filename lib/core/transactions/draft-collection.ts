@@ -9,6 +9,7 @@ import type { Collection, CollectionType, MemberChange } from "../interface/coll
 import type { KvValue } from "../interface/kv.ts";
 import { keepTtl, type Delete, type Members, type Put } from "../interface/operation.ts";
 import type { PolicyName } from "../policy/names.ts";
+import { atOnce, type Steps } from "../steps.ts";
 import { expiryAfter, NEVER, UNSTORED, type DraftedKey, type DraftOptions, type Expiry } from "./drafted-key.ts";
 
 const RULES: Record<CollectionType, PolicyName> = { hash: "fields", set: "union", zset: "latest", list: "latest", stream: "latest" };
@@ -19,11 +20,11 @@ export interface MembersPlan extends Plan {
 }
 
 /** Throws if the operation is rejected. */
-export function planMembers(current: KvValue | undefined, { key, collection }: Members, options: DraftOptions): MembersPlan {
+export function* planMembers(current: KvValue | undefined, { key, collection }: Members, options: DraftOptions): Steps<MembersPlan> {
   const held = collection.replaces === true ? undefined : collectionToChange(current, collection.type, options.policyOf(key));
   const source = held === undefined ? emptySource(collection.type) : sourceIn(held);
   const suffix = (): string => suffixOf(Math.floor(options.random() * 2 ** 32));
-  return { ...planChanges(source, collection, { nowMs: options.nowMs(), suffix }), held };
+  return { ...(yield* planChanges(source, collection, { nowMs: options.nowMs(), suffix })), held };
 }
 
 /** An empty collection counts as absent, whatever its type. */
@@ -76,7 +77,7 @@ export class DraftedCollection {
     this.#isTtlChanged = earlier !== undefined;
     // Members that came from an earlier put are not in the store yet.
     this.#replaces = earlier !== undefined && earlier.kind !== "touch";
-    if (this.#replaces) this.#changes = [...copyOf(held, nowMs).changes];
+    if (this.#replaces) this.#changes = [...atOnce(copyOf(held, nowMs)).changes];
   }
 
   /** The steps stay what they are, so an increment still adds up with those of other nodes. */

@@ -9,6 +9,7 @@ import { MEMBER_CHANGES_MAX, type CollectionResult } from "../interface/collecti
 import type { KvReceipt, KvValue, KvWriteOptions } from "../interface/kv.ts";
 import type { KeyOperation, Members, Touch } from "../interface/operation.ts";
 import { ElsewhereError } from "../routing/spread.ts";
+import { isNewStep, withPauses, type Steps } from "../steps.ts";
 import { asWholeValue, DraftedCollection, isIdle, planMembers } from "./draft-collection.ts";
 import { combine, valueAfter, type ValueOperation } from "./draft-value.ts";
 import type { DraftedKey, DraftOptions } from "./drafted-key.ts";
@@ -73,8 +74,16 @@ export class Draft implements KeyAccess {
 
   /** The receipt always has `values`, and never tokens or tags. */
   async write(operations: readonly KeyOperation[]): Promise<KvReceipt> {
+    return withPauses(this.#write(operations), () => this.options.pause?.());
+  }
+
+  *#write(operations: readonly KeyOperation[]): Steps<KvReceipt> {
     checkConditions(operations, (key) => this.get(key));
-    const outcomes = operations.map((operation, at) => this.#apply(operation, at));
+    const outcomes: (boolean | CollectionResult)[] = [];
+    for (const [at, operation] of operations.entries()) {
+      if (isNewStep(at)) yield;
+      outcomes.push(operation.kind === "members" ? yield* this.#changeMembers(operation, at) : this.#apply(operation, at));
+    }
     return {
       changed: outcomes.map((outcome) => outcome !== false),
       collections: outcomes.map((outcome) => (typeof outcome === "object" ? outcome : undefined)),
@@ -86,7 +95,7 @@ export class Draft implements KeyAccess {
   }
 
   /** Returns false if the operation has no effect. */
-  #apply(operation: KeyOperation, at: number): boolean | CollectionResult {
+  #apply(operation: Exclude<KeyOperation, Members>, at: number): boolean {
     const entry = this.#entryOf(operation.key);
     switch (operation.kind) {
       case "put":
@@ -96,8 +105,6 @@ export class Draft implements KeyAccess {
         return entry.current !== undefined && this.#changeValue(entry, operation, at);
       case "touch":
         return entry.current !== undefined && this.#touch(entry, operation, at);
-      case "members":
-        return this.#changeMembers(entry, operation, at);
       case "check":
         return false;
     }
@@ -120,10 +127,11 @@ export class Draft implements KeyAccess {
     return true;
   }
 
-  #changeMembers(entry: Entry, operation: Members, at: number): CollectionResult {
+  *#changeMembers(operation: Members, at: number): Steps<CollectionResult> {
     const { key, collection } = operation;
+    const entry = this.#entryOf(key);
     const nowMs = this.options.nowMs();
-    const plan = planMembers(entry.current, operation, this.options);
+    const plan = yield* planMembers(entry.current, operation, this.options);
     const result = { count: plan.result.count, outcomes: plan.steps };
     if (isIdle(plan, operation)) return result;
     if (this.options.storesWholeValues === true) this.#apply(asWholeValue(plan, operation, entry.current, nowMs), at);

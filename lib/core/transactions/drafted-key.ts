@@ -12,6 +12,8 @@ export interface DraftOptions {
   readonly random: () => number;
   /** The configured merge policy of a key, which decides whether a JSON value is a hash or a set. */
   readonly policyOf: (key: string) => PolicyName;
+  /** Awaited between the steps of a large change. */
+  readonly pause?: (() => Promise<void> | undefined) | undefined;
   /** The store only puts and deletes. Hashes and sets are then written whole, and other collections are refused. */
   readonly storesWholeValues?: boolean | undefined;
 }

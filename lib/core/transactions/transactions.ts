@@ -70,10 +70,16 @@ export class Transactions {
     const reserved = new Set<string>();
     let fetched = backend.get === undefined ? declared : [];
     let known = NO_SNAPSHOT;
+    let tookMs = 0;
     for (let conflicts = 0; mayRetry(conflicts); conflicts++) {
-      const outcome = await this.#reserving(reserved, async (exempt) => {
+      const outcome = await this.#reserving(reserved, 2 * tookMs, async (exempt): Promise<Outcome<T>> => {
         const snapshot = fetched.every((key) => known.has(key)) ? known : await backend.read(fetched);
-        return this.#attempt(body, snapshot, exempt);
+        const draft = new Draft(backend, snapshot);
+        const startedMs = backend.nowMs();
+        const result = await body(draft);
+        tookMs = Math.max(0, backend.nowMs() - startedMs);
+        const conflict = draft.hasWrites ? await exempt(() => backend.commit(draft)) : this.#validate(draft, snapshot);
+        return conflict === undefined ? { result } : { draft, conflict };
       });
       if ("result" in outcome) return outcome.result;
       const { draft, conflict } = outcome;
@@ -84,13 +90,6 @@ export class Transactions {
     throw new ConcordError("overloaded", "other clients keep changing these keys; try again");
   }
 
-  async #attempt<T>(body: Body<T>, snapshot: Snapshot, exempt: Exempt): Promise<Outcome<T>> {
-    const draft = new Draft(this.#backend, snapshot);
-    const result = await body(draft);
-    const conflict = draft.hasWrites ? await exempt(() => this.#backend.commit(draft)) : this.#validate(draft, snapshot);
-    return conflict === undefined ? { result } : { draft, conflict };
-  }
-
   /** A reader takes effect at the instant of its snapshot, or else now. It never waits for the disk. */
   #validate(draft: Draft, snapshot: Snapshot): Conflict | undefined {
     const { get } = this.#backend;
@@ -99,11 +98,11 @@ export class Transactions {
     return reads.every(([key, read]) => get(key)?.tag === read?.tag) ? undefined : {};
   }
 
-  #reserving<T>(keys: ReadonlySet<string>, task: (exempt: Exempt) => Promise<T>): Promise<T> {
+  #reserving<T>(keys: ReadonlySet<string>, extraMs: number, task: (exempt: Exempt) => Promise<T>): Promise<T> {
     const { reserve } = this.#backend;
     if (reserve === undefined || keys.size === 0) return task((write) => write());
     this.#reservations++;
-    return reserve([...keys], task).finally(() => this.#reservations--);
+    return reserve([...keys], task, extraMs).finally(() => this.#reservations--);
   }
 }
 

@@ -44,7 +44,7 @@ export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; 
     case "primary-changed":
       return { level: event.why === "takeover" ? "warn" : "info", text: changeText(event) };
     case "primary-awaited": {
-      const remedy = "Start it, or run concord primary NAME to go on without it";
+      const remedy = "Start it, or go on without it: concord primary NAME --node=URL, with this node's name and URL";
       const wait = `This node waits up to ${Math.round(event.leftMs / 1000)} s for ${event.name}`;
       return { level: "info", text: `${wait}, which was the primary last and may hold newer writes. ${remedy}` };
     }

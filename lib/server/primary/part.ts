@@ -52,7 +52,8 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     ...forwarding,
     isPrimary: () => router.isServing,
     handOver(to) {
-      if (to !== undefined) primary.stopWaiting();
+      // Any other name may be a typing error, or the very node that this one waits for.
+      if (to !== undefined && [replica.self.name, replica.self.address, replica.self.id].includes(to)) primary.stopWaiting();
       return servers.call(ALL_KEYS, { method: "hand-over", to });
     },
     start(node) {

@@ -1,4 +1,5 @@
 /** Finds the primary for each call. A call waits during a takeover, and goes to the next primary only if that is safe. */
+import { SLOW_FACTOR } from "../../cluster/primary/peer.ts";
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -90,10 +91,12 @@ export class PrimaryServers implements Servers {
 
   peerOf(member: ClusterMember): Peer {
     const { client, primary, delays } = this.#deps;
-    // The primary holds its replies for the failover time if its followers fall silent.
-    const link = { holdsMs: primary.options.failoverMs, beforeSend: () => delays.readClosures() };
-    if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, client, link));
-    return this.#peers.get(member)!;
+    const known = this.#peers.get(member);
+    if (known !== undefined) return known;
+    // The primary holds its replies for this long if its followers are slow.
+    const peer = new Peer(member, client, { holdsMs: SLOW_FACTOR * primary.options.failoverMs, beforeSend: () => delays.readClosures() });
+    this.#peers.set(member, peer);
+    return peer;
   }
 
   /** Call when the primary or the route has changed, and about once a second. */

@@ -11,7 +11,8 @@ interface Finding {
 const SPLITS_SHOWN = 5;
 const QUEUES_SHOWN = 3;
 
-const WAIT_ADVICE = "It may hold newer writes. Start it, or run concord primary NAME to go on without it.";
+const WAIT_ADVICE =
+  "It may hold newer writes. Start it, or go on without it: concord primary NAME --node=URL, with this node's name and URL.";
 
 /** As one node sees it. */
 export function primarySummary({ role, primary, hasSecondCopy, copies, waitsFor }: PrimaryReport): string {

@@ -4,6 +4,7 @@ import { mock } from "node:test";
 import test from "ava";
 import fc from "fast-check";
 import { copyOf } from "../../../lib/core/collections/changes.ts";
+import { atOnce } from "../../../lib/core/steps.ts";
 import { withNamesRead } from "../../../lib/core/collections/difference.ts";
 import { idBetween, isListId, suffixOf, wholeListId } from "../../../lib/core/collections/ids.ts";
 import { membersInJson } from "../../../lib/core/collections/member-json.ts";
@@ -130,7 +131,10 @@ test("a gap in a list takes 1,500 insertions in any order", (t) => {
 
 test("a collection that is too large to rename is refused with advice for its type", (t) => {
   const huge = new CollectionView({ ...emptySource("set"), count: 500_000 });
-  t.throws(() => copyOf(huge, 0), { code: "too-large", message: /read it in pages with SSCAN, and write each page to the new key/ });
+  t.throws(() => atOnce(copyOf(huge, 0)), {
+    code: "too-large",
+    message: /read it in pages with SSCAN, and write each page to the new key/,
+  });
 });
 
 for (const [shown, expire] of [

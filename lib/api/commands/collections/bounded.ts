@@ -1,11 +1,16 @@
 /**
- * Two ways to read members without stalling the node: in one step that a ReplyBudget bounds, or in a walk that pauses for other clients.
+ * Two ways to read members without stalling the node: an atomic read in steps that a ReplyBudget bounds, or a walk of any length.
  */
 import { ALL_BY_NAME, byTimeOfWriting, type Held, type Source, type Span } from "../../../core/collections/source.ts";
-import { CollectionView, sourceIn } from "../../../core/collections/view.ts";
+import { CollectionView, sourceIn, takeInSteps } from "../../../core/collections/view.ts";
+import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { createPacer } from "../turns.ts";
+import { atOnce, STEP_ITEMS, type Steps } from "../../../core/steps.ts";
+import type { CommandContext } from "../command.ts";
+import type { Reply } from "../reply.ts";
+import { runAtomically } from "../transactions/atomic.ts";
+import { createPacer, inTurns, takeTurns } from "../turns.ts";
 
 /** Spends every member that it reads, also those that it only passes. */
 export class BoundedCollection extends CollectionView {
@@ -25,10 +30,10 @@ export class BoundedCollection extends CollectionView {
     return this.members();
   }
 
-  override slice(start: number, stop: number, reverse = false): CollectionMember[] {
+  override sliceInSteps(start: number, stop: number, reverse = false): Steps<CollectionMember[]> {
     const { offset, count } = ranksOf(this, start, stop);
     if (count > 0) this.budget.expect(Math.min(offset + count, this.count - offset));
-    return super.slice(start, stop, reverse);
+    return super.sliceInSteps(start, stop, reverse);
   }
 }
 
@@ -73,6 +78,35 @@ class BoundedSource implements Source {
   }
 }
 
+/** Runs a read of these keys in turns with other clients, and yet atomically. If they change meanwhile, it runs again as a transaction. */
+export function readInTurns(
+  store: CommandContext,
+  keys: readonly Buffer[],
+  read: (store: CommandContext) => Steps<Reply>,
+): Reply | Promise<Reply> {
+  const steps = read(store);
+  const first = steps.next();
+  if (first.done === true) return first.value;
+  if (store.drafts !== undefined) return inTurns(steps);
+  // Comparing so many keys after each turn would cost more than the read.
+  if (keys.length > STEP_ITEMS) return atOnce(steps);
+  const tags = keys.map((key) => store.values.get(key)?.tag);
+  const goOn = async (): Promise<Reply> => {
+    for (;;) {
+      const pause = takeTurns();
+      if (pause !== undefined) {
+        await pause;
+        if (store.hasLeft?.(false) === true) throw new ConcordError("unavailable", "the client has closed its connection");
+        if (keys.some((key, at) => store.values.get(key)?.tag !== tags[at])) break;
+      }
+      const step = steps.next();
+      if (step.done === true) return step.value;
+    }
+    return runAtomically(store, async (draft) => inTurns(read(draft)), keys);
+  };
+  return goOn();
+}
+
 /** Refuses to read all members of collections that share a budget, before any is read. */
 export function expectAll(collections: readonly BoundedCollection[]): void {
   collections[0]!.budget.expect(collections.reduce((sum, { count }) => sum + count, 0));
@@ -109,19 +143,19 @@ export async function visit(
 
 /** Some members of a collection, which can be read in both ways. */
 export interface Selection {
-  read(collection: BoundedCollection): CollectionMember[];
+  read(collection: BoundedCollection): Steps<CollectionMember[]>;
   walk(collection: Collection): Walk;
 }
 
 export const ALL_MEMBERS: Selection = {
-  read: (collection) => [...collection.all()],
+  read: (collection) => takeInSteps(collection.all()),
   walk: (collection) => ({ members: collection.members({ by: "name" }), offset: 0, count: Infinity }),
 };
 
 /** The indexes are those of `Collection.slice`. */
 export function byRank(start: number, stop: number, reverse = false): Selection {
   return {
-    read: (collection) => collection.slice(start, stop, reverse),
+    read: (collection) => collection.sliceInSteps(start, stop, reverse),
     walk: (collection) => ({
       members: collection.members({ by: collection.type === "zset" ? "score" : "name", reverse }),
       ...ranksOf(collection, start, stop),
@@ -134,7 +168,7 @@ export function byRange(range: MemberRange, offset: number, count: number): Sele
     read(collection) {
       // Counting is much faster than reading.
       if (Math.min(offset + count, collection.count) > REPLY_ITEMS_MAX) collection.budget.expect(collection.countIn(range));
-      return take(collection.members(range), count, offset);
+      return takeInSteps(collection.members(range), count, offset);
     },
     walk: (collection) => ({ members: collection.members(range), offset, count }),
   };
@@ -144,13 +178,4 @@ function ranksOf({ count }: Collection, start: number, stop: number): Omit<Walk,
   const first = Math.max(0, start < 0 ? count + start : start);
   const last = Math.min(count - 1, stop < 0 ? count + stop : stop);
   return { offset: first, count: last - first + 1 };
-}
-
-/** Skips `offset` items and takes up to `count`, without reading any further. */
-export function take<T>(items: Iterable<T>, count: number, offset = 0): T[] {
-  const taken: T[] = [];
-  if (count <= 0) return taken;
-  let skipped = 0;
-  for (const item of items) if (skipped++ >= offset && taken.push(item) >= count) break;
-  return taken;
 }

@@ -1,10 +1,12 @@
 /** Unions, intersections and differences of sorted sets. An input may be a set, whose elements have the score 1. */
+import { takeInSteps } from "../../../core/collections/view.ts";
 import type { CollectionMember } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError } from "../reply.ts";
+import { inTurns } from "../turns.ts";
 import { keyOf } from "../values.ts";
-import { expectAll, take, type BoundedCollection } from "./bounded.ts";
+import { expectAll, readInTurns, type BoundedCollection } from "./bounded.ts";
 import { parseLimit, readCollection, replaceMembers, splitKeys, type Args } from "./members.ts";
 import { additionsOf, parseScore, replyWith, type Scored } from "./sorted-sets.ts";
 
@@ -14,7 +16,9 @@ interface Input {
 }
 
 type Aggregate = (a: number, b: number) => number;
-type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Iterable<Scored>;
+/** Has undefined for each member that is read without a result, so that the reader can pause there too. */
+type Combined = Iterable<Scored | undefined>;
+type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Combined;
 
 /** As in Redis, the sum of both infinities is 0. */
 const sum: Aggregate = (a, b) => a + b || 0;
@@ -41,8 +45,10 @@ export const COMBINATION_COMMANDS: readonly Command[] = [
     about: "Counts the members in the intersection of sorted sets",
     run(store, args) {
       const [keys, options] = splitInputs("ZINTERCARD", args);
-      const [inputs, limit] = [inputsAt(store, keys, []), parseLimit(options)];
-      return take(intersection(inputs, sum, limit), limit).length;
+      return readInTurns(store, keys, function* (from) {
+        const [inputs, limit] = [inputsAt(from, keys, []), parseLimit(options)];
+        return (yield* takeInSteps(intersection(inputs, sum, limit), limit)).length;
+      });
     },
   },
 ];
@@ -60,8 +66,10 @@ function combinationCommands(name: string, options: string, result: string, comb
       about: `Returns ${result}`,
       run(store, args) {
         const { keys, weights, aggregate, withScores } = parseOptions(name, args, isWeighted);
-        const members = [...combine(inputsAt(store, keys, weights), aggregate)];
-        return replyWith(members.sort(byScore), withScores);
+        return readInTurns(store, keys, function* (from) {
+          const members = yield* takeInSteps(combine(inputsAt(from, keys, weights), aggregate));
+          return replyWith(members.sort(byScore), withScores);
+        });
       },
     },
     {
@@ -75,8 +83,13 @@ function combinationCommands(name: string, options: string, result: string, comb
       run(store, [destination, ...args]) {
         const { keys, weights, aggregate, withScores } = parseOptions(`${name}STORE`, args, isWeighted);
         if (withScores) throw syntaxError(`${name}STORE always stores the scores`);
-        return store.groups.run(store, [destination!, ...keys], (draft) =>
-          replaceMembers(draft, "zset", destination!, additionsOf([...combine(inputsAt(draft, keys, weights), aggregate)])),
+        return store.groups.run(store, [destination!, ...keys], async (draft) =>
+          replaceMembers(
+            draft,
+            "zset",
+            destination!,
+            additionsOf(await inTurns(takeInSteps(combine(inputsAt(draft, keys, weights), aggregate)))),
+          ),
         );
       },
     },
@@ -127,7 +140,7 @@ function smallestFirst(inputs: readonly Input[]): Input[] {
   return inputs.toSorted((a, b) => a.collection.count - b.collection.count);
 }
 
-function union(inputs: readonly Input[], aggregate: Aggregate): Iterable<Scored> {
+function* union(inputs: readonly Input[], aggregate: Aggregate): Combined {
   expectAll(inputs.map(({ collection }) => collection));
   const members = new Map<string, Scored>();
   for (const input of smallestFirst(inputs)) {
@@ -135,12 +148,13 @@ function union(inputs: readonly Input[], aggregate: Aggregate): Iterable<Scored>
       const id = member.name.toString("latin1");
       const [before, score] = [members.get(id), weighted(input, member)];
       members.set(id, { name: member.name, score: before === undefined ? score : aggregate(before.score, score) });
+      yield undefined;
     }
   }
-  return members.values();
+  yield* members.values();
 }
 
-function* intersection(inputs: readonly Input[], aggregate: Aggregate, limit = Infinity): Iterable<Scored> {
+function* intersection(inputs: readonly Input[], aggregate: Aggregate, limit = Infinity): Combined {
   const [smallest, ...others] = smallestFirst(inputs);
   smallest!.collection.budget.expect(Math.min(limit, smallest!.collection.count));
   for (const member of smallest!.collection.members()) {
@@ -150,13 +164,13 @@ function* intersection(inputs: readonly Input[], aggregate: Aggregate, limit = I
       if (same !== undefined) score = aggregate(score, weighted(input, same));
       return same !== undefined;
     });
-    if (isShared) yield { name: member.name, score };
+    yield isShared ? { name: member.name, score } : undefined;
   }
 }
 
-function* difference([first, ...others]: readonly Input[]): Iterable<Scored> {
+function* difference([first, ...others]: readonly Input[]): Combined {
   for (const member of first!.collection.all()) {
-    if (others.every(({ collection }) => collection.get(member.name) === undefined))
-      yield { name: member.name, score: weighted(first!, member) };
+    const isOwn = others.every(({ collection }) => collection.get(member.name) === undefined);
+    yield isOwn ? { name: member.name, score: weighted(first!, member) } : undefined;
   }
 }

@@ -10,6 +10,7 @@ import {
   countAdded,
   listingCommand,
   randomCommand,
+  lookupCommand,
   readCommand,
   removeCommand,
   scanCommand,
@@ -45,9 +46,7 @@ export const HASH_COMMANDS: readonly Command[] = [
     sumIn,
   ),
   readCommand("hash", ["HGET", "key field", [2, 2], "Returns the value of a field"], (hash, [field]) => valueIn(hash, field!)),
-  readCommand("hash", ["HMGET", "key field [field ...]", [2, MANY], "Returns the values of several fields"], (hash, fields) =>
-    fields.map((field) => valueIn(hash, field)),
-  ),
+  lookupCommand("hash", ["HMGET", "key field [field ...]", [2, MANY], "Returns the values of several fields"], valueIn),
   allFieldsCommand("HGETALL", "Returns all fields", (fields) => new Map(fields.map(({ name, value }) => [name, value]))),
   allFieldsCommand("HKEYS", "Returns the names of all fields", (fields) => fields.map(({ name }) => name)),
   allFieldsCommand("HVALS", "Returns the values of all fields", (fields) => fields.map(({ value }) => value)),

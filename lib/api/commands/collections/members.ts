@@ -9,11 +9,12 @@ import { emptySource } from "../../../core/collections/source.ts";
 import { CollectionView } from "../../../core/collections/view.ts";
 import type { CollectionResult, CollectionType, CollectionMember, MemberChange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { collect, type Steps } from "../../../core/steps.ts";
 import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Pages, type CommandContext } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
 import { CommandError, Pairs, sizeOfReply, wrongType, type Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
-import { BoundedCollection, bytesOfMember, visit, type Selection } from "./bounded.ts";
+import { BoundedCollection, bytesOfMember, readInTurns, visit, type Selection } from "./bounded.ts";
 
 export type Args = readonly Buffer[];
 
@@ -74,6 +75,17 @@ export function readCommand(type: CollectionType, head: Head, read: Read<Reply>)
   return { ...describe(head), effect: "read", keys: ONE_KEY, run };
 }
 
+/** Like `readCommand`, for a read that may be long. */
+function longReadCommand(type: CollectionType, head: Head, read: (collection: BoundedCollection, args: Args) => Steps<Reply>): Command {
+  const run: Command["run"] = (store, [key, ...args]) => readInTurns(store, [key!], (from) => read(readCollection(from, type, key!), args));
+  return { ...describe(head), effect: "read", keys: ONE_KEY, run };
+}
+
+/** A command with one reply for each member that it names. */
+export function lookupCommand(type: CollectionType, head: Head, replyOf: (collection: BoundedCollection, name: Buffer) => Reply): Command {
+  return longReadCommand(type, head, (collection, names) => collect(names, (name) => replyOf(collection, name)));
+}
+
 export interface Listing {
   readonly selection: Selection;
   readonly replyOf: (members: readonly CollectionMember[]) => Reply;
@@ -81,11 +93,11 @@ export interface Listing {
 
 /** A command that returns many members, and so may need pages. `parse` gets the arguments after the key. */
 export function listingCommand(type: CollectionType, head: Head, parse: (args: Args) => Listing): Command {
-  const read: Read<Reply> = (collection, args) => {
+  function* read(collection: BoundedCollection, args: Args): Steps<Reply> {
     const { selection, replyOf } = parse(args);
-    return replyOf(selection.read(collection));
-  };
-  return { ...readCommand(type, head, read), inPages: (store, [key, ...args]) => pagesOf(store, type, key!, parse(args)) };
+    return replyOf(yield* selection.read(collection));
+  }
+  return { ...longReadCommand(type, head, read), inPages: (store, [key, ...args]) => pagesOf(store, type, key!, parse(args)) };
 }
 
 /** A page ends with the member that reaches one of these. */
@@ -182,18 +194,23 @@ export function parseLimit([option, max, ...others]: Args): number {
 /** HRANDFIELD, SRANDMEMBER and ZRANDMEMBER. With the `option`, each name is paired with `valueOf`. */
 export function randomCommand(type: CollectionType, name: string, option?: string, valueOf?: (member: CollectionMember) => Reply): Command {
   const usage = option === undefined ? "key [count]" : `key [count [${option}]]`;
-  return readCommand(type, [name, usage, [1, option === undefined ? 2 : 3], "Returns random members"], (collection, [count, word]) => {
-    if (word !== undefined && optionName(word) !== option) throw syntaxError(`${name} takes ${option}`);
-    const wanted = count === undefined ? 1 : parseIndex(count);
-    if (wanted < -REPLY_ITEMS_MAX) throw new CommandError(`ERR value is out of range: at most ${REPLY_ITEMS_MAX} members may repeat`);
-    collection.budget.expect(Math.min(Math.abs(wanted), collection.count));
-    const picked = collection.count === 0 || wanted === 0 ? [] : collection.random(Math.abs(wanted), wanted < 0, Math.random);
-    if (count === undefined) return picked[0]?.name ?? null;
-    const reply = word === undefined ? picked.map((one) => one.name) : new Pairs(picked.map((one) => [one.name, valueOf!(one)]));
-    // A member that was read once can be in the reply many times.
-    new ReplyBudget().spend(0, sizeOfReply(reply));
-    return reply;
-  });
+  return longReadCommand(
+    type,
+    [name, usage, [1, option === undefined ? 2 : 3], "Returns random members"],
+    function* (collection, [count, word]) {
+      if (word !== undefined && optionName(word) !== option) throw syntaxError(`${name} takes ${option}`);
+      const wanted = count === undefined ? 1 : parseIndex(count);
+      if (wanted < -REPLY_ITEMS_MAX) throw new CommandError(`ERR value is out of range: at most ${REPLY_ITEMS_MAX} members may repeat`);
+      collection.budget.expect(Math.min(Math.abs(wanted), collection.count));
+      const picked =
+        collection.count === 0 || wanted === 0 ? [] : yield* collection.randomInSteps(Math.abs(wanted), wanted < 0, Math.random);
+      if (count === undefined) return picked[0]?.name ?? null;
+      const reply = word === undefined ? picked.map((one) => one.name) : new Pairs(picked.map((one) => [one.name, valueOf!(one)]));
+      // A member that was read once can be in the reply many times.
+      new ReplyBudget().spend(0, sizeOfReply(reply));
+      return reply;
+    },
+  );
 }
 
 /** A collection up to this size is returned in one page, as in Redis, and needs no cursor. */

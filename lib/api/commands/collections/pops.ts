@@ -18,6 +18,7 @@ import {
 } from "../command.ts";
 import { clientKey } from "../databases.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
+import { inTurns } from "../turns.ts";
 import { popFirst } from "./blocking.ts";
 import { pushesOf, type End } from "./lists.ts";
 import { describe, parseCount, parseIndex, readCollection, removalsOf, splitKeys, writeMembers, type Args, type Head } from "./members.ts";
@@ -72,7 +73,7 @@ function popFrom(
 ): Pop {
   const take = async (draft: CommandContext, key: Buffer): Promise<Taken> => {
     draft.pops.note(key);
-    const members = count === 0 ? [] : readCollection(draft, type, key).slice(0, count - 1, end === "right");
+    const members = count === 0 ? [] : await inTurns(readCollection(draft, type, key).sliceInSteps(0, count - 1, end === "right"));
     if (members.length > 0) await writeMembers(draft, type, key, removalsOf(members));
     const putBack = (store: CommandContext): Promise<unknown> =>
       writeMembers(store, type, key, type === "zset" ? additionsOf(members) : pushesOf(end, members.map(({ value }) => value).reverse()));

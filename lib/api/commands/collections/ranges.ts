@@ -2,6 +2,7 @@
 import type { Bound, MemberRange } from "../../../core/interface/collections.ts";
 import { MANY, TWO_KEYS, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError } from "../reply.ts";
+import { inTurns } from "../turns.ts";
 import { byRange, byRank, type Selection } from "./bounded.ts";
 import {
   changeCommand,
@@ -42,8 +43,8 @@ export const RANGE_COMMANDS: readonly Command[] = [
     run(store, [destination, source, ...args]) {
       const { selection, withScores } = parseQuery(args);
       if (withScores) throw syntaxError("ZRANGESTORE always stores the scores");
-      return store.groups.run(store, [destination!, source!], (draft) =>
-        replaceMembers(draft, "zset", destination!, additionsOf(selection.read(readCollection(draft, "zset", source!)))),
+      return store.groups.run(store, [destination!, source!], async (draft) =>
+        replaceMembers(draft, "zset", destination!, additionsOf(await inTurns(selection.read(readCollection(draft, "zset", source!))))),
       );
     },
   },
@@ -70,8 +71,8 @@ function countCommand(name: string, by: Exclude<By, "rank">): Command {
 }
 
 function removeRangeCommand(name: string, usage: string, by: By): Command {
-  return changeCommand("zset", [name, `key ${usage}`, [3, 3], `Removes a range of members by ${by}`], (set, args) => {
-    const changes = removalsOf(parseQuery(args, { by, reverse: false }).selection.read(set));
+  return changeCommand("zset", [name, `key ${usage}`, [3, 3], `Removes a range of members by ${by}`], async (set, args) => {
+    const changes = removalsOf(await inTurns(parseQuery(args, { by, reverse: false }).selection.read(set)));
     return { changes, reply: changes.length };
   });
 }

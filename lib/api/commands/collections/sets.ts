@@ -1,8 +1,10 @@
 /** Set commands. An element that is added on one node while another removes it stays. */
+import { takeInSteps } from "../../../core/collections/view.ts";
 import type { MemberChange } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type CommandContext } from "../command.ts";
-import { ALL_MEMBERS, expectAll, take, type BoundedCollection } from "./bounded.ts";
+import { inTurns } from "../turns.ts";
+import { ALL_MEMBERS, expectAll, readInTurns, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,
   countAdded,
@@ -11,6 +13,7 @@ import {
   parseLimit,
   randomCommand,
   readCollection,
+  lookupCommand,
   readCommand,
 } from "./members.ts";
 import { removalsOf, removeCommand, replaceMembers, scanCommand, splitKeys, writeCommand, writeMembers, type Args } from "./members.ts";
@@ -18,10 +21,10 @@ import { removalsOf, removeCommand, replaceMembers, scanCommand, splitKeys, writ
 export const SET_COMMANDS: readonly Command[] = [
   writeCommand("set", ["SADD", "key element [element ...]", [2, MANY], "Adds elements"], additionsOf, countAdded),
   removeCommand("set", ["SREM", "key element [element ...]", [2, MANY], "Removes elements"]),
-  changeCommand("set", ["SPOP", "key [count]", [1, 2], "Removes and returns random elements"], (set, [count]) => {
+  changeCommand("set", ["SPOP", "key [count]", [1, 2], "Removes and returns random elements"], async (set, [count]) => {
     const wanted = count === undefined ? 1 : parseCount(count);
     set.budget.expect(Math.min(wanted, set.count));
-    const picked = set.random(wanted, false, Math.random);
+    const picked = await inTurns(set.randomInSteps(wanted, false, Math.random));
     const names = picked.map(({ name }) => name);
     return { changes: removalsOf(picked), reply: count === undefined ? (names[0] ?? null) : new Set(names) };
   }),
@@ -34,8 +37,8 @@ export const SET_COMMANDS: readonly Command[] = [
   readCommand("set", ["SISMEMBER", "key element", [2, 2], "Checks whether an element is in the set"], (set, [element]) =>
     Number(set.get(element!) !== undefined),
   ),
-  readCommand("set", ["SMISMEMBER", "key element [element ...]", [2, MANY], "Checks which elements are in the set"], (set, elements) =>
-    elements.map((element) => Number(set.get(element) !== undefined)),
+  lookupCommand("set", ["SMISMEMBER", "key element [element ...]", [2, MANY], "Checks which elements are in the set"], (set, element) =>
+    Number(set.get(element) !== undefined),
   ),
   ...operationCommands("SUNION", "the union of the sets", union),
   ...operationCommands("SINTER", "the intersection of the sets", intersection),
@@ -51,7 +54,9 @@ export const SET_COMMANDS: readonly Command[] = [
     run(store, args) {
       const [keys, options] = splitKeys(args);
       const limit = parseLimit(options);
-      return take(intersection(setsAt(store, keys), limit), limit).length;
+      return readInTurns(store, keys, function* (from) {
+        return (yield* takeInSteps(intersection(setsAt(from, keys), limit), limit)).length;
+      });
     },
   },
   {
@@ -88,7 +93,10 @@ async function move(draft: CommandContext, [source, destination, name]: Args): P
   return 1;
 }
 
-function operationCommands(name: string, result: string, combine: (sets: readonly BoundedCollection[]) => Iterable<Buffer>): Command[] {
+/** Has undefined for each element that is read and left out, so that the reader can pause there too. */
+type Elements = Iterable<Buffer | undefined>;
+
+function operationCommands(name: string, result: string, combine: (sets: readonly BoundedCollection[]) => Elements): Command[] {
   return [
     {
       name,
@@ -97,7 +105,10 @@ function operationCommands(name: string, result: string, combine: (sets: readonl
       effect: "read",
       keys: ALL_KEYS,
       about: `Returns ${result}`,
-      run: (store, keys) => new Set(combine(setsAt(store, keys))),
+      run: (store, keys) =>
+        readInTurns(store, keys, function* (from) {
+          return new Set(yield* takeInSteps(combine(setsAt(from, keys))));
+        }),
     },
     {
       name: `${name}STORE`,
@@ -107,30 +118,30 @@ function operationCommands(name: string, result: string, combine: (sets: readonl
       keys: ALL_KEYS,
       about: `Stores ${result}, and returns their number`,
       run: (store, keys) =>
-        store.groups.run(store, keys, (draft) =>
-          replaceMembers(draft, "set", keys[0]!, additionsOf(combine(setsAt(draft, keys.slice(1))))),
+        store.groups.run(store, keys, async (draft) =>
+          replaceMembers(draft, "set", keys[0]!, additionsOf(await inTurns(takeInSteps(combine(setsAt(draft, keys.slice(1))))))),
         ),
     },
   ];
 }
 
-function* union(sets: readonly BoundedCollection[]): Iterable<Buffer> {
+function* union(sets: readonly BoundedCollection[]): Elements {
   expectAll(sets);
   const seen = new Set<string>();
   for (const set of sets) {
     for (const { name } of set.members()) {
-      if (sets.length === 1 || seen.size < seen.add(name.toString("latin1")).size) yield name;
+      yield sets.length === 1 || seen.size < seen.add(name.toString("latin1")).size ? name : undefined;
     }
   }
 }
 
 /** Reads only the smallest set whole. */
-function* intersection(sets: readonly BoundedCollection[], limit = Infinity): Iterable<Buffer> {
+function* intersection(sets: readonly BoundedCollection[], limit = Infinity): Elements {
   const [smallest, ...others] = sets.toSorted((a, b) => a.count - b.count);
   smallest!.budget.expect(Math.min(limit, smallest!.count));
-  for (const { name } of smallest!.members()) if (others.every((set) => set.get(name) !== undefined)) yield name;
+  for (const { name } of smallest!.members()) yield others.every((set) => set.get(name) !== undefined) ? name : undefined;
 }
 
-function* difference([first, ...others]: readonly BoundedCollection[]): Iterable<Buffer> {
-  for (const { name } of first!.all()) if (others.every((set) => set.get(name) === undefined)) yield name;
+function* difference([first, ...others]: readonly BoundedCollection[]): Elements {
+  for (const { name } of first!.all()) yield others.every((set) => set.get(name) === undefined) ? name : undefined;
 }

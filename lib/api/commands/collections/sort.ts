@@ -1,10 +1,13 @@
 /** SORT and SORT_RO: the elements of a list, set or sorted set, ordered by themselves or by the values of other keys. */
 import { isUtf8 } from "node:buffer";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { collect, type Steps } from "../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { databaseOf, storedKey } from "../databases.ts";
-import { wrongType, type Reply } from "../reply.ts";
+import { wrongType } from "../reply.ts";
+import { inTurns } from "../turns.ts";
 import { bytesOf, keyOf } from "../values.ts";
+import { readInTurns } from "./bounded.ts";
 import { pushesOf } from "./lists.ts";
 import { parseIndex, readCollection, replaceMembers, type Args } from "./members.ts";
 import { parseScore } from "./sorted-sets.ts";
@@ -26,7 +29,7 @@ export const SORT_COMMANDS: readonly Command[] = [
     run(store, args) {
       const destination = valuesOf(args, "STORE").at(-1);
       return store.groups.run(store, destination === undefined ? [args[0]!] : [args[0]!, destination], async (draft) => {
-        const sorted = sort(draft, args);
+        const sorted = await inTurns(sort(draft, args));
         if (destination === undefined) return sorted;
         const elements = sorted.map((value) => value ?? EMPTY);
         return replaceMembers(draft, "list", destination, pushesOf("right", elements));
@@ -40,9 +43,9 @@ export const SORT_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: ONE_KEY,
     about: "Returns the sorted elements of a list, set or sorted set",
-    run(store, args): Reply {
+    run(store, args) {
       if (positionsOf(args, "STORE").length > 0) throw syntaxError("SORT_RO cannot store its result");
-      return sort(store, args);
+      return readInTurns(store, [args[0]!], (from) => sort(from, args));
     },
   },
 ];
@@ -69,7 +72,7 @@ function valuesOf(args: Args, option: string): Buffer[] {
   return positionsOf(args, option).map((at) => args[at]!);
 }
 
-function sort(store: CommandContext, args: Args): (Buffer | null)[] {
+function* sort(store: CommandContext, args: Args): Steps<(Buffer | null)[]> {
   const names = optionsIn(args).map(({ name }) => name);
   if (names.includes("")) throw syntaxError(`SORT takes ${USAGE}`);
   const limit = positionsOf(args, "LIMIT").at(-1);
@@ -81,7 +84,7 @@ function sort(store: CommandContext, args: Args): (Buffer | null)[] {
   const by = valuesOf(args, "BY").at(-1);
   const budget = new ReplyBudget();
   const place = { store, database: databaseOf(key), budget };
-  let elements = Array.from(readCollection(store, type, key, budget).all(), (member) => (type === "list" ? member.value : member.name));
+  let elements = yield* collect(readCollection(store, type, key, budget).all(), (member) => (type === "list" ? member.value : member.name));
   const isSorted = by?.includes("*") !== false;
   if (isSorted) elements = ordered(elements, names.includes("ALPHA"), (one) => (by === undefined ? one : lookUp(place, by, one)));
   if (names.lastIndexOf("DESC") > names.lastIndexOf("ASC")) elements.reverse();

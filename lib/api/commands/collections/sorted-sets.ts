@@ -6,6 +6,7 @@ import {
   changeMembers,
   countAdded,
   randomCommand,
+  lookupCommand,
   readCommand,
   removeCommand,
   scanCommand,
@@ -36,8 +37,8 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   removeCommand("zset", ["ZREM", "key member [member ...]", [2, MANY], "Removes members"]),
   readCommand("zset", ["ZCARD", "key", [1, 1], "Counts the members"], (set) => set.count),
   readCommand("zset", ["ZSCORE", "key member", [2, 2], "Returns the score of a member"], (set, [name]) => scoreOf(set.get(name!))),
-  readCommand("zset", ["ZMSCORE", "key member [member ...]", [2, MANY], "Returns the scores of several members"], (set, names) =>
-    names.map((name) => scoreOf(set.get(name))),
+  lookupCommand("zset", ["ZMSCORE", "key member [member ...]", [2, MANY], "Returns the scores of several members"], (set, name) =>
+    scoreOf(set.get(name)),
   ),
   rankCommand("ZRANK", "lowest", (rank) => rank),
   rankCommand("ZREVRANK", "highest", (rank, count) => count - 1 - rank),

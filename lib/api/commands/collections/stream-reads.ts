@@ -1,12 +1,15 @@
 /** The commands that read streams. */
 import { decodeFields, formatStreamId, ID_PART_MAX, STREAM_ID_MAX, type StreamId } from "../../../core/collections/stream-records.ts";
 import { idOfRecord, recordRange, Stream } from "../../../core/collections/stream.ts";
+import { takeInSteps } from "../../../core/collections/view.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { collect, type Steps } from "../../../core/steps.ts";
 import { MANY, NO_KEYS, optionName, syntaxError, type Command, type CommandContext, type Pop } from "../command.ts";
 import { clientKey } from "../databases.ts";
 import { CommandError, NestedMap, NULL_ARRAY, Status, type Reply } from "../reply.ts";
-import type { BoundedCollection, Selection } from "./bounded.ts";
+import { inTurns } from "../turns.ts";
+import { readInTurns, type BoundedCollection, type Selection } from "./bounded.ts";
 import { describe, listingCommand, parseIndex, readCollection, readCommand, type Args, type Listing } from "./members.ts";
 import { parseId } from "./streams.ts";
 
@@ -58,7 +61,7 @@ function rangeCommand(name: string, bounds: string, reverse: boolean): Command {
     const selection: Selection = {
       read(collection) {
         exists = collection.count > 0;
-        return [...firstRecords(collection, range, count)];
+        return takeInSteps(firstRecords(collection, range, count));
       },
       walk: (collection) => ({ members: firstRecords(collection, range, count), offset: 0, count: Infinity }),
     };
@@ -134,24 +137,27 @@ function recordsAfter(collection: Collection, id: StreamId, count: number): Iter
 function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
   const { keys, ids, count, timeoutMs } = parseReading(args);
   const positions = keys.map((key, index) => positionIn(new Stream(readCollection(store, "stream", key)), ids[index]!));
-  const readAll = (context: CommandContext): Reply => {
+  function* readAll(context: CommandContext): Steps<Reply> {
     const [reply, budget] = [new NestedMap(), new ReplyBudget()];
     for (const [index, key] of keys.entries()) {
       // A key may have got another type while the client waited.
       if (context.values.get(key)?.collection?.type !== "stream") continue;
-      const records = Array.from(recordsAfter(readCollection(context, "stream", key, budget), positions[index]!, count), replyOfRecord);
+      const records = yield* collect(recordsAfter(readCollection(context, "stream", key, budget), positions[index]!, count), replyOfRecord);
       if (records.length > 0) reply.set(clientKey(key), records);
     }
     return reply.size > 0 ? reply : NULL_ARRAY;
-  };
-  const reply = readAll(store);
-  if (reply !== NULL_ARRAY || timeoutMs === undefined) return reply;
+  }
   const hasNews: Pop["hasNews"] = (collection, index) => {
     const { last } = new Stream(collection);
     return last !== undefined && idOfRecord(last) > positions[index]!;
   };
-  const take: Pop["take"] = (draft) => Promise.resolve({ reply: readAll(draft) });
-  return store.blocking.pop(store, { type: "stream", keys, hasNews, take }, timeoutMs, NULL_ARRAY);
+  const take: Pop["take"] = async (draft) => ({ reply: await inTurns(readAll(draft)) });
+  const orWait = (reply: Reply): Reply | Promise<Reply> =>
+    reply !== NULL_ARRAY || timeoutMs === undefined
+      ? reply
+      : store.blocking.pop(store, { type: "stream", keys, hasNews, take }, timeoutMs, NULL_ARRAY);
+  const reply = readInTurns(store, keys, readAll);
+  return reply instanceof Promise ? reply.then(orWait) : orWait(reply);
 }
 
 /** Redis's default for XINFO STREAM FULL. */

@@ -5,6 +5,7 @@
  * All writes get new dots, so an import restores keys that were deleted by mistake, on all nodes.
  */
 import { additionOf, asWholeList } from "../../../../core/collections/changes.ts";
+import { atOnce } from "../../../../core/steps.ts";
 import { membersInJson, textOfBytes } from "../../../../core/collections/member-json.ts";
 import { collectionOf } from "../../../../core/collections/whole.ts";
 import type { Condition } from "../../../../core/data/condition.ts";
@@ -134,7 +135,7 @@ function additionsIn(type: CollectionType, { value, fieldTtlsMs, continues = 0 }
   const additions = membersInJson(type, textOf(value))!.map((member) =>
     additionOf(type, { ...member, expiresAtMs: fieldTtlsMs?.get(textOfBytes(member.name)) ?? 0 }, 0),
   );
-  return asWholeList(additions, continues);
+  return atOnce(asWholeList(additions, continues));
 }
 
 /** Each write takes the node a few tens of milliseconds. */

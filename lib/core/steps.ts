@@ -1,0 +1,41 @@
+/** Long work as a generator that yields wherever it may pause. Its caller decides what else may run meanwhile. */
+export type Steps<T> = Generator<void, T, void>;
+
+/** Writing this many members takes about 15 ms, and reading them 5 ms. */
+export const STEP_ITEMS = 512;
+
+/** Whether work should yield before the item at this index. */
+export function isNewStep(index: number): boolean {
+  return index > 0 && index % STEP_ITEMS === 0;
+}
+
+/** The first `count` results of `map` that are not undefined. */
+export function* collect<T, R>(items: Iterable<T>, map: (item: T, index: number) => R | undefined, count = Infinity): Steps<R[]> {
+  const results: R[] = [];
+  if (count <= 0) return results;
+  let index = 0;
+  for (const item of items) {
+    if (isNewStep(index)) yield;
+    const result = map(item, index++);
+    if (result !== undefined && results.push(result) >= count) break;
+  }
+  return results;
+}
+
+export function atOnce<T>(steps: Steps<T>): T {
+  for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value;
+}
+
+/** Awaits `pause` between the steps. Work of a single step needs no promise. */
+export function withPauses<T>(steps: Steps<T>, pause: () => Promise<void> | undefined): T | Promise<T> {
+  const first = steps.next();
+  return first.done === true ? first.value : resume(steps, pause);
+}
+
+async function resume<T>(steps: Steps<T>, pause: () => Promise<void> | undefined): Promise<T> {
+  for (;;) {
+    await pause();
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
