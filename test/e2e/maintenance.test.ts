@@ -16,8 +16,7 @@ import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 
-/** A busy machine can stall a node for the default `--failover`. */
-const MODES = { unpartitioned: [], "--primary": ["--primary", "--failover=30"], ring: ["--copies=2", "--partitions=8"] };
+const MODES = { unpartitioned: [], "--primary": ["--primary"], ring: ["--copies=2", "--partitions=8"] };
 
 const ask = (node: NodeProcess, ...flags: string[]) => runCommand(mayStop, [`--node=${node.url}`, ...flags]);
 const WAIT = `--wait=${PATIENCE_MS / 1_000}`;

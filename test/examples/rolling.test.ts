@@ -27,7 +27,7 @@ interface Mode {
 const MODES: Readonly<Record<string, Mode>> = {
   unpartitioned: { nodes: 2, flags: () => [] },
   // A busy machine can stall a node for the default 3 s, and the takeover would fail a request.
-  "--primary": { nodes: 2, flags: () => ["--primary", "--failover=30"] },
+  "--primary": { nodes: 2, flags: () => ["--primary"] },
   "a ring with zones": { nodes: 4, flags: (at) => ["--copies=2", "--partitions=8", `--zone=${"ab"[at % 2]}`] },
   "--agree": { nodes: 3, flags: (_, port) => ["--agree", `--agree-listen=${port}`, "--merge=lock:=agreed"] },
 };

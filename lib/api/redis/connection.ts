@@ -276,9 +276,13 @@ export class Connection implements Session, Subscriber, Client {
     this.#work();
   }
 
+  /** Also closes the connection if the client has left. */
   readonly #hasLeft = (isLate: boolean): boolean => {
     // The commands behind this one are as old.
     if (isLate && this.#isInputClosed) this.#socket.destroy();
+    // A socket that is no longer read shows a reset only to a write.
+    const isUnread = this.#isInputClosed || this.#socket.isPaused();
+    if (isUnread && this.#socket.writable && this.#socket.writableLength === 0) this.#socket.write("");
     return this.#socket.destroyed;
   };
 

@@ -49,6 +49,9 @@ interface Handover {
 /** A disk without space for a value of the largest size counts as full. */
 const SPACE_BYTES = 1024 * 1024;
 
+/** The cluster times of two nodes differ by less. */
+const CLOCK_SKEW_MS = 1_000;
+
 export class Election {
   readonly splits = new Splits();
   readonly lastPrimary: LastPrimary;
@@ -68,11 +71,14 @@ export class Election {
   #isRetired = false;
   /** This node held every acknowledged write when it last knew a primary. */
   #isCurrent = false;
+  /** The time of the last write of this node's earlier run, if that ended under its own claim. Cleared at the next primary. */
+  #servedUntilMs: number | undefined;
   #outputs: Output[] = [];
 
   constructor(deps: ElectionDeps, nowMs: number) {
     this.#deps = deps;
     this.claim = { term: deps.stored?.term ?? 0, id: deps.stored?.primary ?? NOBODY, instance: NOBODY };
+    if (this.claim.id === deps.self.id) this.#servedUntilMs = deps.copy.store.latestMs;
     this.lastPrimary = new LastPrimary(deps.options.failoverMs, nowMs);
   }
 
@@ -132,6 +138,7 @@ export class Election {
   decide(peers: readonly Peer[], now: Now): Output[] {
     const reached = peers.filter((peer) => peer.isReached(now.monotonicMs));
     for (const { standing } of reached) this.#report(...this.splits.add(standing.split));
+    if (this.#servedUntilMs !== undefined) this.#reviewEarlierRun(this.#servedUntilMs, reached, now);
     for (let before: State | undefined; before !== this.#state;) {
       before = this.#state;
       if (before.is === "primary") this.#asPrimary(before, peers, reached, now);
@@ -141,6 +148,16 @@ export class Election {
     }
     if (this.#handover !== undefined) this.#reviewHandover(this.#handover, peers, now.monotonicMs);
     return this.#outputs.splice(0);
+  }
+
+  /** A primary that ended during a split had nobody to yield to, so it records the split after its restart. */
+  #reviewEarlierRun(servedUntilMs: number, reached: readonly Reached[], { wallMs }: Now): void {
+    const other = reached.find(({ standing }) => standing.service !== undefined);
+    if (other === undefined) return;
+    this.#servedUntilMs = undefined;
+    const [fromMs, untilMs] = [other.standing.service!.sinceMs, Math.min(servedUntilMs, Math.round(wallMs))];
+    if (untilMs - fromMs > CLOCK_SKEW_MS)
+      this.#report(...this.splits.add({ kept: other.member.name, yielded: this.#deps.self.name, fromMs, untilMs }));
   }
 
   get #readiness(): number {
@@ -229,7 +246,10 @@ export class Election {
 
   #serve(reached: readonly Reached[], now: Now): void {
     const { copy, options } = this.#deps;
-    const tenure = new Tenure(this.claim, copy.pusher, options.failoverMs, now);
+    // To a node that looks for a split, a renewed claim continues the last one.
+    const sinceMs = this.#cause === "merge" ? this.tenures.at(-1)!.sinceMs : Math.round(now.wallMs);
+    const tenure = new Tenure(this.claim, copy.pusher, options.failoverMs, sinceMs, now);
+    this.#servedUntilMs = undefined;
     // A follower with equal data needs no repair before it counts.
     for (const peer of reached) if (peer.isEqualTo(copy.store.summary())) copy.pusher.onCompared(peer.member, true);
     this.tenures = [...this.tenures.slice(-1), tenure];

@@ -44,9 +44,9 @@ export class Tenure {
   #supportedMs: number;
   #hadSecondCopy = false;
 
-  constructor(claim: Claim, pusher: Pusher, failoverMs: number, now: Now) {
+  constructor(claim: Claim, pusher: Pusher, failoverMs: number, sinceMs: number, now: Now) {
     this.claim = claim;
-    this.sinceMs = Math.round(now.wallMs);
+    this.sinceMs = sinceMs;
     this.#pusher = pusher;
     this.#failoverMs = failoverMs;
     this.#supportedMs = now.monotonicMs;

@@ -85,8 +85,8 @@ export class Keyspace {
   }
 
   /** Like one `write` for each operation. After a source has failed, its remaining operations get the same error and are not sent. */
-  writeEach(operations: readonly KeyOperation[]): Promise<Rejections> {
-    return writeEach(this.sources, operations);
+  writeEach(operations: readonly KeyOperation[], options: RoutedWriteOptions = {}): Promise<Rejections> {
+    return writeEach(this.sources, operations, options);
   }
 
   list(options: RemoteRangeOptions, onUnavailable?: OnUnavailable): MaybePromise<RemoteListing> {

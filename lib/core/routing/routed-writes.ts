@@ -54,9 +54,9 @@ const OF_ONE_OPERATION: ReadonlySet<ErrorCode> = new Set(["invalid", "malformed"
 const SINGLE_WRITES_MAX = 1_024;
 
 /** Stores or rejects each operation separately. They are sent together while that succeeds, because that takes half the time. */
-export async function writeEach(sources: Sources, operations: Operations): Promise<Rejections> {
+export async function writeEach(sources: Sources, operations: Operations, options: RemoteWriteOptions): Promise<Rejections> {
   const send = async (source: Source, some: Operations): Promise<Rejections> =>
-    hasDistinctKeys(some) && (await tryTogether(source, some)) ? some.map(() => undefined) : writeSingly(sources, some);
+    hasDistinctKeys(some) && (await tryTogether(source, some, options)) ? some.map(() => undefined) : writeSingly(sources, some, options);
   const parts = await spread(sources, operations, { isLoose: true, bytesOf }, send);
   const rejections = gather(parts, (some) => some);
   for (const { positions, error } of parts.failed) for (const at of positions) rejections[at] = asRejection(error);
@@ -68,9 +68,9 @@ function hasDistinctKeys(operations: Operations): boolean {
 }
 
 /** Resolves with false if one of the operations is rejected. */
-async function tryTogether(source: Source, operations: Operations): Promise<boolean> {
+async function tryTogether(source: Source, operations: Operations, options: RemoteWriteOptions): Promise<boolean> {
   try {
-    await source.write(operations);
+    await source.write(operations, options);
     return true;
   } catch (error) {
     if (error instanceof ConcordError && OF_ONE_OPERATION.has(error.code)) return false;
@@ -78,10 +78,10 @@ async function tryTogether(source: Source, operations: Operations): Promise<bool
   }
 }
 
-async function writeSingly(sources: Sources, operations: Operations): Promise<Rejections> {
+async function writeSingly(sources: Sources, operations: Operations, options: RemoteWriteOptions): Promise<Rejections> {
   const queue = new KeyQueue();
   const write = (operation: KeyOperation): Promise<ConcordError | undefined> =>
-    queue.run([operation.key], () => writeAtomically(sources, [operation], {}).then(() => undefined, asRejection));
+    queue.run([operation.key], () => writeAtomically(sources, [operation], options).then(() => undefined, asRejection));
   const rejections: Rejections = [];
   for (let at = 0; at < operations.length; at += SINGLE_WRITES_MAX)
     rejections.push(...(await Promise.all(operations.slice(at, at + SINGLE_WRITES_MAX).map(write))));

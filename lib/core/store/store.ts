@@ -100,6 +100,11 @@ export class Store {
     return this.#dots.counter;
   }
 
+  /** The time of the latest write that this store has made or received. */
+  get latestMs(): number {
+    return this.#stamps.latest.ms;
+  }
+
   /** A view of the storage that includes pending changes. */
   get reader(): StorageReader {
     return this.#overlay;

@@ -12,7 +12,7 @@ const OPTIONS: Options = { keepCase: true, longs: String, enums: String, default
 /* eslint-disable @typescript-eslint/no-explicit-any, @typescript-eslint/no-unsafe-call -- responses are untyped */
 export interface GrpcClient {
   /** Rejects with grpc-js's ServiceError. */
-  readonly call: (method: string, request: object, metadata?: Record<string, string>) => Promise<any>;
+  readonly call: (method: string, request: object, metadata?: Record<string, string>, withinMs?: number) => Promise<any>;
   readonly stream: (method: string, metadata?: Record<string, string>) => grpc.ClientDuplexStream<object, any>;
   readonly watch: (method: string, request: object) => grpc.ClientReadableStream<any>;
 }
@@ -36,9 +36,9 @@ export function grpcClient(
     return metadata;
   };
   return {
-    call: (method, request, metadata = {}) =>
+    call: (method, request, metadata = {}, withinMs = PATIENCE_MS) =>
       new Promise((resolve, reject) =>
-        client[method](request, metadataOf(metadata), { deadline: Date.now() + PATIENCE_MS }, (error: Error | null, answer: unknown) =>
+        client[method](request, metadataOf(metadata), { deadline: Date.now() + withinMs }, (error: Error | null, answer: unknown) =>
           error === null ? resolve(answer) : reject(error),
         ),
       ),

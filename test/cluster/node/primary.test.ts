@@ -2,6 +2,7 @@
 import test from "ava";
 import type { PrimaryStatus } from "../../../lib/core/interface/primary.ts";
 import type { StorageBatch } from "../../../lib/core/ports.ts";
+import { STEP_ITEMS } from "../../../lib/core/steps.ts";
 import { decodeRemembered, encodeRemembered } from "../../../lib/core/wire/member-gossip.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
@@ -325,6 +326,77 @@ test("a primary whose answers come later and later is not taken for dead", async
     [...cluster.nodes.values()].map((one) => statusOf(one).term),
     [1, 1, 1],
   );
+});
+
+test("a primary that is restarted during a split records the split, and one that has only crashed records none", async (t) => {
+  for (const isCut of [true, false]) {
+    const { cluster, first } = await startCluster(["a", "b", "c"], (name) => ({ id: name.repeat(8) }));
+    if (isCut) cluster.isolated = first;
+    await cluster.pass(8_000);
+    await put(first, "k");
+    const { self, members } = first.node.replica;
+    cluster.kill(first);
+    await cluster.pass(4_000);
+    const kept = nameOf(cluster.serving[0]!);
+    await cluster.start(self.name, { id: self.id, remembered: members.remembered, storage: first.storage });
+    await cluster.pass(4_000);
+    for (const one of cluster.nodes.values())
+      t.deepEqual(
+        statusOf(one).splits.map((split) => [split.kept, split.yielded]),
+        isCut ? [[kept, self.name]] : [],
+      );
+  }
+});
+
+const LARGE = Array.from({ length: 40 * STEP_ITEMS }, (_, at) => ({ key: `k${at}`, value: Buffer.from("1") }));
+
+/** A cluster whose nodes run one step of their loops at each call of `step`, after `slowDown`. */
+async function startStepped() {
+  const tasks: (() => void)[] = [];
+  let isSlow = false;
+  const timing = { defer: (task: () => void) => (isSlow ? void tasks.push(task) : queueMicrotask(task)) };
+  const started = await startCluster(["a", "b", "c"], () => ({ timing }));
+  const step = async (): Promise<void> => {
+    for (const task of tasks.splice(0)) task();
+    await flushMicrotasks();
+  };
+  return { ...started, step, slowDown: () => void (isSlow = true) };
+}
+
+test("a write that takes longer than the failover time keeps the role, and is never seen in part", async (t) => {
+  const { cluster, first, others, step, slowDown } = await startStepped();
+  slowDown();
+  const write = first.kv.write(LARGE);
+  await step();
+  const later = first.kv.write([{ key: "k0", value: Buffer.from("2") }]);
+  let passedMs = 0;
+  for (; first.node.replica.isWriting; passedMs += 500) {
+    t.is(first.kv.get("k0"), undefined);
+    t.deepEqual(cluster.serving.map(nameOf), [nameOf(first)]);
+    await cluster.pass(500);
+    first.node.tick("wake");
+    for (let times = 0; times < 4; times++) await step();
+  }
+  t.true(passedMs > PRIMARY.failoverMs);
+  for (let times = 0; times < 10; times++) await step();
+  await Promise.all([write, later]);
+  t.deepEqual([String(first.kv.get("k0")!.value), first.kv.status().keys], ["2", LARGE.length]);
+  t.deepEqual(troubleIn(cluster), []);
+  t.is(others.length, cluster.followers.length);
+});
+
+test("a takeover does not wait until a lagging follower has caught up", async (t) => {
+  const { cluster, first, others } = await startCluster(["a", "b", "c"], () => ({ answerBytesMax: 20_000 }));
+  const [current, lagging] = others as [DrivenNode, DrivenNode];
+  cluster.kill(lagging);
+  for (let at = 0; at < LARGE.length; at += 2_048) await Promise.all([first.kv.write(LARGE.slice(at, at + 2_048)), cluster.pass(500)]);
+  // Each page of its repair takes a second.
+  cluster.slow = { name: nameOf(current), delayMs: 500 };
+  cluster.kill(first);
+  const back = await cluster.start(nameOf(lagging), { answerBytesMax: 20_000 });
+  await cluster.pass(8_000);
+  t.deepEqual(cluster.serving.map(nameOf), [nameOf(current)]);
+  t.true(back.kv.status().keys < LARGE.length);
 });
 
 /** Stops the primaries one after another. Returns their names in that order, and a function that starts one on its saved state. */

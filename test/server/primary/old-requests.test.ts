@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
+import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { primaryOf, sameHash, startProcessCluster } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
@@ -12,6 +13,7 @@ const OLD = [
   "PING\r\nSET session old\r\nDEL lock\r\nSET cart old\r\n",
   'PUT /v1/kv/cart HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\n"old"',
   "DELETE /v1/kv/lock HTTP/1.1\r\nHost: localhost\r\n\r\n",
+  'POST /v1/import HTTP/1.1\r\nHost: localhost\r\nContent-Length: 28\r\n\r\n{"key":"cart","value":"old"}',
 ];
 
 /** Returns the keys' values after the node has dealt with the old requests, on connections from before its pause and from during it. */
@@ -23,16 +25,19 @@ async function afterPause(t: ExecutionContext, nodes: readonly NodeProcess[], pa
     return { socket, handled: new Promise((resolve) => socket.once("close", resolve).once("data", resolve)) };
   };
   const early = await Promise.all(OLD.map(open));
-  await paused.status();
+  const grpc = grpcClient(t, paused.port, "kvstore.proto", "kvstore.KvStore");
+  await grpc.call("Put", { key: "session", value: "first" });
   process.kill(paused.pid, "SIGSTOP");
   const all = [...early, ...(await Promise.all(OLD.map(open)))];
   for (const [at, { socket }] of all.entries()) socket[clients === "close" ? "end" : "write"](OLD[at % OLD.length]!);
+  const put = grpc.call("Put", { key: "session", value: "old" }, {}, clients === "close" ? 200 : undefined).catch(() => undefined);
+  if (clients === "close") await put;
   const other = await connectLines(t, (await primaryOf(nodes.filter((node) => node !== paused))).port);
-  for (const line of ["SET cart new", "DEL session", "SET lock new NX"]) t.regex(await other(line), /^(\+OK|:0)$/);
+  for (const line of ["SET cart new", "DEL session", "SET lock new NX"]) t.regex(await other(line), /^(\+OK|:1)$/);
   // The length of the pause, which must exceed --failover for the clients that stay.
   await sleep(clients === "close" ? 500 : 1_000);
   process.kill(paused.pid, "SIGCONT");
-  await Promise.all(all.map(({ handled }) => handled));
+  await Promise.all([put, ...all.map(({ handled }) => handled)]);
   await primaryOf(nodes);
   await sameHash(nodes);
   return other("MGET cart session lock");

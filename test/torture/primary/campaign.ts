@@ -50,6 +50,7 @@ const SITUATIONS: readonly Situation[] = [
   { ...thrice("full disks", faults.FULL_DISK), prepare: mountSmallDisk },
   { name: "wrong clocks", faults: [faults.KILL, faults.HANDOVER, faults.PAUSE], prepare: setWrongClock },
   { name: "beside --agree", faults: [faults.KILL, faults.PAUSE, faults.STOP], needsThree: true, prepare: addAgreement, beside: useAgreed },
+  thrice("pauses with abandoned requests", faults.ABANDONING_PAUSE),
   { name: "mixed failures", faults: [faults.PAUSE, faults.LOST_DISK, faults.STOP, faults.KILL, faults.HANDOVER, faults.QUICK_RESTART] },
 ];
 

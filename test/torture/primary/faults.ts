@@ -3,6 +3,7 @@ import { rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Prng } from "../../../lib/sim/prng.ts";
+import { primaryOf } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
 import { pause } from "../agree/faults.ts";
@@ -43,6 +44,33 @@ export const KILL: Fault = { what: "killed", movesRole: true, begin: ({ victim }
 export const STOP: Fault = { what: "stopped", movesRole: true, isUnnoticed: true, begin: ({ victim }) => end(victim, "SIGTERM") };
 
 export const PAUSE: Fault = { what: "paused", movesRole: true, begin: async ({ victim }) => pause(victim.pid) };
+
+/** Clients write to the paused node, give up, and write other values through the next one. */
+export const ABANDONING_PAUSE: Fault = {
+  what: "paused, with abandoned requests",
+  movesRole: true,
+  async begin({ victim, others }) {
+    const resume = pause(victim.pid);
+    const send = (node: NodeProcess, method: string, key: string, body: string | null, signal: AbortSignal | null = null) =>
+      fetch(`${node.url}/v1/kv/abandoned-${key}`, { method, body, signal });
+    const signal = AbortSignal.timeout(300);
+    await Promise.allSettled([
+      send(victim, "PUT", "cart", "1", signal),
+      send(victim, "PUT", "session", "1", signal),
+      send(victim, "DELETE", "lock", null, signal),
+    ]);
+    return async () => {
+      const next = await primaryOf(others);
+      for (const key of ["cart", "session", "lock"]) await send(next, "PUT", key, "2");
+      await send(next, "DELETE", "session", null);
+      resume();
+      await primaryOf([victim, ...others]);
+      const found = await Promise.all(["cart", "session", "lock"].map((key) => send(victim, "GET", key, null)));
+      const values = (await Promise.all(found.map(async (reply) => (reply.ok ? reply.text() : reply.status)))).join();
+      if (values !== "2,404,2") throw new Error(`an abandoned request ran after newer ones: the values are ${values}`);
+    };
+  },
+};
 
 export const LOST_DISK: Fault = {
   what: "killed, and its disk lost",

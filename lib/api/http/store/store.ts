@@ -14,7 +14,7 @@ import { namedHandlers, type HttpContext } from "../exchange/context.ts";
 import { HttpError } from "../exchange/errors.ts";
 import { json, JSON_HEADERS } from "../exchange/response.ts";
 import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Part } from "../exchange/parts.ts";
-import { submitWrite } from "../exchange/submit-write.ts";
+import { hasLeft, submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
 import { checkKey, millisecondsOf } from "../exchange/value.ts";
@@ -99,7 +99,11 @@ async function writePairs(keyspace: Keyspace, all: readonly Put[], options: KvWr
     const some = all.slice(from, from + BATCH_PAIRS_MAX);
     const isLast = from + BATCH_PAIRS_MAX >= all.length;
     const loose = { ...options, isLoose: true };
-    const receipt = await withPosition(isLast ? submitWrite(keyspace, c, some, loose) : keyspace.write(some, loose), some, from);
+    const receipt = await withPosition(
+      isLast ? submitWrite(keyspace, c, some, loose) : keyspace.write(some, { ...loose, hasLeft: hasLeft(c) }),
+      some,
+      from,
+    );
     copies = Math.min(copies, receipt.copies);
   }
   return copies === Infinity ? 1 : copies;

@@ -11,6 +11,7 @@ import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
 import { canBeWhole } from "../../../../core/interface/collections.ts";
 import { checkCollectionWrite } from "../../../../core/interface/checks.ts";
 import type { KeyOperation } from "../../../../core/interface/operation.ts";
+import type { HasLeft } from "../../../../core/interface/remote.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX } from "../../../../core/data/reserved-keys.ts";
@@ -19,6 +20,7 @@ import { policyError } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
 import { HttpError } from "../../exchange/errors.ts";
 import { json } from "../../exchange/response.ts";
+import { hasLeft } from "../../exchange/submit-write.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
 import { LACKS_EARLIER_LINES, planKey } from "./import-plan.ts";
@@ -70,6 +72,7 @@ interface ImportState {
   readonly tally: Tally;
   readonly dryRun: boolean;
   readonly onlyNew: boolean;
+  readonly hasLeft: HasLeft;
 }
 
 /** Lines that are stored together, each with its number. */
@@ -108,7 +111,7 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));
-      const state: ImportState = { keyspace, policies, valueBytesMax: bodies.valueBytesMax, tally, ...query };
+      const state: ImportState = { keyspace, policies, valueBytesMax: bodies.valueBytesMax, tally, hasLeft: hasLeft(c), ...query };
       const options = { valueBytesMax: bodies.valueBytesMax, onIgnored };
       const read = (text: string): WantedKey => readLine(text, options);
       let batch = new LineBatch();
@@ -170,9 +173,9 @@ interface LineWrite {
 
 /** Throws ConcordError if the node cannot accept writes now. */
 async function writeBatch(state: ImportState, batch: LineBatch): Promise<void> {
-  const { keyspace, tally, onlyNew } = state;
+  const { tally, onlyNew } = state;
   const writes = await planBatch(state, batch);
-  const errors = await writeLines(keyspace, writes);
+  const errors = await writeLines(state, writes);
   for (const write of writes) {
     const { line, wanted, found } = write;
     const error = errors.get(write);
@@ -231,7 +234,8 @@ function problemWith(wanted: WantedKey, operations: readonly KeyOperation[], pol
 }
 
 /** Writes the first operation of each line, and then the other operations of the lines for which that succeeded. */
-async function writeLines(keyspace: Keyspace, writes: readonly LineWrite[]): Promise<Map<LineWrite, ConcordError>> {
+async function writeLines(state: ImportState, writes: readonly LineWrite[]): Promise<Map<LineWrite, ConcordError>> {
+  const writeEach = (operations: readonly KeyOperation[]) => state.keyspace.writeEach(operations, { hasLeft: state.hasLeft });
   const errors = new Map<LineWrite, ConcordError>();
   const record = (owners: readonly LineWrite[], results: readonly (ConcordError | undefined)[]): void => {
     // This error goes first, because the client must not repeat the request after it.
@@ -241,11 +245,11 @@ async function writeLines(keyspace: Keyspace, writes: readonly LineWrite[]): Pro
   };
   if (writes.length === 0) return errors;
   const firsts = writes.map(({ operations }) => operations[0]!);
-  record(writes, await keyspace.writeEach(firsts));
+  record(writes, await writeEach(firsts));
   const unfinished = writes.filter((write) => write.operations.length > 1 && !errors.has(write));
   if (unfinished.length === 0) return errors;
   const owners = unfinished.flatMap((write) => write.operations.slice(1).map(() => write));
-  record(owners, await keyspace.writeEach(unfinished.flatMap(({ operations }) => operations.slice(1))));
+  record(owners, await writeEach(unfinished.flatMap(({ operations }) => operations.slice(1))));
   return errors;
 }
 
