@@ -89,7 +89,7 @@ async function step(name, args) {
   console.log(code === 0 ? `✔ ${name} (${seconds} s) ${lastLine}` : failed(`${name} (exit code ${code})`, output));
 }
 
-/** Returns the whole report, and keeps its essence: ava's reasons follow a rule, and its failed titles precede that. */
+/** Returns the whole report, and saves the reasons for the summary. In ava's output they follow a horizontal line. */
 function failed(name, output) {
   const lines = stripVTControlCharacters(output)
     .split("\n")

@@ -69,6 +69,18 @@ const bugs: readonly Mutant[] = [
     find: "!hasLeft(id)",
     replace: "true",
   },
+  {
+    name: "a heartbeat reports data that is not durable yet",
+    file: MODE,
+    find: "this.mayOvertake(nowMs) ? this.#durable! : this.#latest",
+    replace: "this.#latest",
+  },
+  {
+    name: "a candidate takes a lagging peer's word for a repair",
+    file: "lib/cluster/primary/catch-up.ts",
+    find: "peer.isEqualTo(this.#store.summary())",
+    replace: "peer.standing?.readiness !== 4",
+  },
 ];
 
 export const PRIMARY_MUTANTS = bugs.map((bug): Mutant => ({ faults: [], ...bug, name: `primary: ${bug.name}`, primary: true }));
