@@ -56,7 +56,7 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     name: "collection laws: a whole list gets new positions",
     laws: true,
     file: "lib/core/collections/changes.ts",
-    find: "asWholeList(write.changes, 0)",
+    find: "yield* asWholeList(write.changes, 0)",
     replace: "write.changes",
   },
   {

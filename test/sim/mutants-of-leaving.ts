@@ -48,8 +48,8 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
     name: "leaving: a client writes after the freeze",
     from: 6,
     file: "lib/cluster/replica/full-copy.ts",
-    find: "copy.isFrozen ? rejectWhileLeaving(input.ticket) : write(",
-    replace: "write(",
+    find: "copy.isFrozen ? rejectWhileLeaving(input.ticket) : this.#writes",
+    replace: "this.#writes",
     faults: ["leave"],
   },
   {

@@ -76,7 +76,7 @@ const bugs: readonly Mutant[] = [
     replace: "this.#latest",
   },
   {
-    name: "a candidate takes a lagging peer's word for a repair",
+    name: "a candidate fetches nothing from a lagging peer",
     file: "lib/cluster/primary/catch-up.ts",
     find: "peer.isEqualTo(this.#store.summary())",
     replace: "peer.standing?.readiness !== 4",

@@ -90,8 +90,8 @@ const repair: readonly Mutant[] = [
     name: "nodes that are both behind wait for each other",
     from: 90,
     file: "lib/cluster/repair/puller.ts",
-    find: "const canWait = (this.#behind.get(peer) ?? 0) < BEHIND_MAX;",
-    replace: "const canWait = (this.#behind.get(peer) ?? 0) < 1e9 * BEHIND_MAX;",
+    find: "(this.#behind.get(peer) ?? 0) < BEHIND_MAX;",
+    replace: "(this.#behind.get(peer) ?? 0) < 1e9 * BEHIND_MAX;",
   },
 ];
 
