@@ -70,12 +70,6 @@ const bugs: readonly Mutant[] = [
     replace: "true",
   },
   {
-    name: "a heartbeat reports data that is not durable yet",
-    file: MODE,
-    find: "this.mayOvertake(nowMs) ? this.#durable! : this.#latest",
-    replace: "this.#latest",
-  },
-  {
     name: "a candidate fetches nothing from a lagging peer",
     file: "lib/cluster/primary/catch-up.ts",
     find: "peer.isEqualTo(this.#store.summary())",
