@@ -8,6 +8,7 @@ import { ConcordError } from "../core/errors.ts";
 import type { Keyspace } from "../core/routing/keyspace.ts";
 import type { Clock, Log } from "../core/ports.ts";
 import type { MemberView } from "../core/interface/status.ts";
+import type { Ping } from "../core/wire/message.ts";
 import type { Transport } from "../core/wire/transport.ts";
 import { isAtBroker, type BrokerLink } from "../net/mqtt/link.ts";
 import type { Node } from "../cluster/node/node.ts";
@@ -101,7 +102,10 @@ export function createLinks({ replica, clock, log, limits = {}, ...options }: Li
       get backlog() {
         return node.backlog;
       },
-      receive: (from, message, reply) => reversePolling.request(from, message, reply),
+      receive(from, message, reply) {
+        if (message.kind === "ping" && isUnexpected(replica, message.address, message)) http.disconnect(message.address);
+        reversePolling.request(from, message, reply);
+      },
       reversePolling: neverPolls ? undefined : reversePolling,
     },
     takePairs: (pairs) => (baseRefusal === undefined ? base.memory.merge(pairs) : Promise.reject(new ConcordError("invalid", baseRefusal))),
@@ -121,8 +125,7 @@ export function createLinks({ replica, clock, log, limits = {}, ...options }: Li
       base = open(receivers.keyspace);
       http.attach({
         receive(from, message) {
-          // The connection leads back to this node. Reconnect, because a load balancer picks a node for each connection.
-          if (message.kind === "pong" && message.instance === replica.self.instance) http.disconnect(from);
+          if (message.kind === "pong" && isUnexpected(replica, from, message)) http.disconnect(from);
           reversePolling.receive(from, message);
         },
         unreachable: (to, why) => reversePolling.unreachable(to, why),
@@ -144,4 +147,14 @@ export function createLinks({ replica, clock, log, limits = {}, ...options }: Li
       await Promise.all([http.close(), broker?.close()]);
     },
   };
+}
+
+/**
+ * Whether the open connections to the address may lead to the wrong node. Only a new connection resolves the name again, or lets a load
+ * balancer pick another node.
+ */
+function isUnexpected({ self, membership, members }: Replica, address: string, { instance, extras }: Ping): boolean {
+  const id = extras?.id;
+  if (instance === self.instance || members.refused.some((node) => node.id === id)) return true;
+  return id !== undefined && ![id, ""].includes(membership.find(address)?.id ?? "");
 }

@@ -122,6 +122,8 @@ export type PlannedFault =
       /** Directed: from, to. */
       readonly links: readonly (readonly [string, string])[];
     }
+  /** The addresses of each of these machines lead to the next one, and those of the last to the first. */
+  | { readonly kind: "wrong-address"; readonly atMs: number; readonly untilMs: number; readonly machines: readonly string[] }
   /** Permanent: the first node of each pair cannot connect to the second, but can respond to its requests. */
   | { readonly kind: "one-side"; readonly atMs: number; readonly links: readonly (readonly [string, string])[] }
   | { readonly kind: "restart"; readonly atMs: number; readonly node: string; readonly downMs: number; readonly disk: DiskFate }
@@ -193,7 +195,7 @@ export const FAULT_NAMES = [
   ...["pause", "clock-hour", "clock-back", "forged", "different-peers"],
   ...["restart-flipped-bits", "flip-bits"],
   ...["one-side", "restart-twin", "late-start", "spelled-peers", "restart-clock", "discovered", "forgotten"],
-  ...["left", "moved", "leave"],
+  ...["left", "moved", "leave", "wrong-address"],
 ] as const;
 
 export type FaultName = (typeof FAULT_NAMES)[number] | "retire" | "set-copies" | "crash-in-move";

@@ -43,6 +43,12 @@ test("a sample of seeds passes all checks, and a campaign adds up the coverage o
   t.deepEqual(coverage.lines(), expected.lines());
 });
 
+for (const mode of [{}, { ring: true }, { primary: true }])
+  test(`wrong addresses remove no member, and the nodes converge: ${JSON.stringify(mode)}`, async (t) => {
+    const { failed } = await runSeeds({ from: 1, count: 4, limits: { ...mode, nodes: 3, operations: 20, faults: ["wrong-address"] } });
+    t.is(failed?.outcome.failure, undefined);
+  });
+
 test("a node does not spin if a long step runs while a batch waits for returning clients", async (t) => {
   for (const seed of [772, 1350]) t.is((await simulate(generatePlan(seed))).failure, undefined, `seed ${seed}`);
 });

@@ -1,4 +1,5 @@
 /** One peer as this node sees it: its addresses, its liveness and its last summary. */
+import { formatIncarnation } from "../../core/data/dot.ts";
 import type { Summary } from "../../core/wire/message.ts";
 
 export class ClusterMember {
@@ -18,6 +19,8 @@ export class ClusterMember {
   leadsToSelf = false;
   /** The peer's persistent id. Empty if it has not sent one, as in version 0.1.0. */
   id = "";
+  /** When it first answered with this id. -Infinity if an earlier run has saved the id. */
+  identifiedMs = -Infinity;
   /** The random number that the peer generated at startup. Empty until it has replied. */
   instance = "";
   name = "";
@@ -110,6 +113,22 @@ export class ClusterMember {
     this.#failedRoutes = 0;
     return false;
   }
+}
+
+/**
+ * The route to a member that answers at another member's address. Each route belongs to one member, so this one has a query, which the
+ * transports ignore.
+ */
+export function borrowedRoute(address: string, id: string): string {
+  return `${addressOf(address)}?node=${formatIncarnation(id)}`;
+}
+
+export function addressOf(route: string): string {
+  return route.replace(/\?node=\w+$/, "");
+}
+
+export function isBorrowed(route: string): boolean {
+  return addressOf(route) !== route;
 }
 
 /**

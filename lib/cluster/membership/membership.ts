@@ -6,8 +6,10 @@
  * nodes:
  *
  *   two addresses of one node             are merged into one member
- *   an address of this node itself        is removed, unless the node has --join and is still alone
+ *   an address of this node itself        is set aside, unless the node has --join and is still alone
  *   an address that a new node has taken  becomes a separate member
+ *
+ * A reply from the wrong node (wrong-node.ts) identifies nothing.
  *
  * A node identifies itself with a random number generated at each start (its instance) and a persistent id from its data folder. The id
  * identifies it after a restart or a move. Nodes running version 0.1.0 send no persistent id.
@@ -17,7 +19,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { MEMBERS_MAX } from "../../core/wire/member-gossip.ts";
-import { ClusterMember } from "./member.ts";
+import { ClusterMember, isBorrowed } from "./member.ts";
 
 /** How a node identifies itself in its pings. */
 export interface NodeIds {
@@ -37,6 +39,12 @@ export interface Membership {
   learn(address: string, wallMs: number): ClusterMember | undefined;
   /** Adds an address to a peer, unless the address is already in use. */
   addRoute(member: ClusterMember, address: string): void;
+  /** Removes a peer's borrowed routes (member.ts), or only the given one. */
+  returnRoutes(member: ClusterMember, only?: string): void;
+  /** The addresses that have led to this node itself, and are due to be tried again. Their names may have been stale. */
+  takeOwnAddresses(now: Now): string[];
+  /** Makes such an address a peer again. Returns undefined for any other address. */
+  reclaim(address: string, wallMs: number): ClusterMember | undefined;
   /** Removes a peer, even a configured one. */
   remove(member: ClusterMember): void;
   /** Records which node has replied at a peer's address. */
@@ -74,6 +82,9 @@ const ROUTES_MAX = 8;
 /** A discovered peer is forgotten after ten minutes of silence, which is longer than a restart or an upgrade. */
 export const FORGET_AFTER_MS = 600_000;
 
+/** The pause between two pings to an address that leads to this node. It doubles each time. */
+const OWN_PAUSE_MS = { first: 2_000, max: 60_000 };
+
 export function createStaticMembership(options: MembershipOptions, wallMs: number): Membership {
   const { self, instance: ownInstance, timeoutMs } = options;
   const listed = new Set(options.peers.filter((address) => address !== self));
@@ -81,8 +92,9 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
   /** A cached array of `members`, because every write iterates over it. Undefined after a change. */
   let list: readonly ClusterMember[] | undefined;
   const byAddress = new Map<string, ClusterMember>();
-  /** Addresses that lead to this node itself. */
-  const ownAddresses = new Set(["", self]);
+  /** Other addresses that have led to this node itself. */
+  const ownAddresses = new Map<string, { dueMs?: number; pauseMs: number }>();
+  const isFree = (address: string): boolean => address !== "" && address !== self && !ownAddresses.has(address) && !byAddress.has(address);
 
   const add = (address: string, nowWallMs: number): ClusterMember => {
     const member = new ClusterMember(address, listed.has(address), timeoutMs, nowWallMs);
@@ -109,7 +121,7 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
       return undefined;
     }
     remove(member);
-    for (const other of member.routes) if (other !== address) add(other, nowWallMs);
+    for (const other of member.routes) if (other !== address && !isBorrowed(other)) add(other, nowWallMs);
     return member;
   };
 
@@ -148,23 +160,34 @@ export function createStaticMembership(options: MembershipOptions, wallMs: numbe
       return same;
     },
     learn(address, nowWallMs) {
-      if (ownAddresses.has(address) || byAddress.has(address)) return undefined;
+      if (!isFree(address)) return undefined;
       if ([...members].filter((member) => !member.listed).length >= LEARNED_MAX) return undefined;
       return add(address, nowWallMs);
     },
     remove,
     addRoute(member, address) {
-      if (ownAddresses.has(address) || byAddress.has(address) || !members.has(member) || member.routes.length >= ROUTES_MAX) return;
+      if (!isFree(address) || !members.has(member) || member.routes.length >= ROUTES_MAX) return;
       member.routes.push(address);
       byAddress.set(address, member);
     },
+    returnRoutes(member, only) {
+      const routes = member.routes.filter((route) => isBorrowed(route) && route !== member.address && route === (only ?? route));
+      for (const route of routes) removeRoute(route, member, 0);
+    },
+    takeOwnAddresses: ({ monotonicMs }) =>
+      [...ownAddresses].flatMap(([address, { pauseMs, dueMs }]) => {
+        if (dueMs !== undefined && monotonicMs < dueMs) return [];
+        ownAddresses.set(address, { dueMs: monotonicMs + pauseMs, pauseMs: Math.min(2 * pauseMs, OWN_PAUSE_MS.max) });
+        return dueMs === undefined ? [] : address;
+      }),
+    reclaim: (address, nowWallMs) => (ownAddresses.delete(address) ? add(address, nowWallMs) : undefined),
     identify(address, { id, instance }, nowWallMs) {
       const pinged = byAddress.get(address)!;
       if (instance === ownInstance) {
         // While this node is alone, keep a --join address that led back to it: a load balancer may pick another member next time.
         pinged.leadsToSelf = options.joins === true && pinged.listed && pinged.routes.length === 1 && !isAnyOtherUp(members, pinged);
         if (pinged.leadsToSelf) return { member: undefined, gone: undefined };
-        ownAddresses.add(address);
+        ownAddresses.set(address, { pauseMs: OWN_PAUSE_MS.first });
         return { member: undefined, gone: removeRoute(address, pinged, nowWallMs) };
       }
       const isSameId = (member: ClusterMember): boolean => id !== "" && member.id === id;

@@ -7,12 +7,13 @@
  *
  * When a peer that is marked down pings this node, it is pinged back immediately, so it is noticed before the next round.
  */
-import { NEWEST_MESSAGE, sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
+import { NEWEST_MESSAGE, sameSummary, type Message, type Ping, type Summary } from "../../core/wire/message.ts";
+import type { MembershipState } from "../../core/wire/member-gossip.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { PrimaryOptions } from "../../core/interface/primary.ts";
 import { HALF_A_TICK_MS, isDueAtTick } from "../../core/data/ticks.ts";
 import type { Now } from "../../core/ports.ts";
-import type { ClusterMember } from "./member.ts";
+import { addressOf, borrowedRoute, isBorrowed, type ClusterMember } from "./member.ts";
 import type { Membership, NodeIds } from "./membership.ts";
 
 /** How this node identifies itself in pings. */
@@ -51,6 +52,7 @@ export interface DiscoveredNode extends NodeIds {
 
 /** What gossip reports about the members. In a large cluster this node pings only some of them (neighbours.ts). */
 export interface GossipView {
+  stateOf(id: string): MembershipState | undefined;
   isPinged(id: string): boolean;
   /** Undefined until some node has reported on the member. */
   isUp(id: string, now: Now): boolean | undefined;
@@ -107,6 +109,8 @@ export class Pinger {
       if (isPinged && this.#isDue(member, now)) outputs.push(this.#ping(member, summary(), now));
       else if (isPinged) outputs.push(...this.#repeatPing(member, summary, now));
     }
+    for (const to of this.#membership.takeOwnAddresses(now))
+      outputs.push({ type: "send", to, message: this.#message("ping", this.#nextExchange(), summary()) });
     outputs.push(...this.#learnUnknownNodes(summary, now));
     // Removing the last peer that was down also means that all peers are up.
     return [...outputs, ...this.#membership.onTick(now), ...this.#reportIfAllUp()];
@@ -156,15 +160,70 @@ export class Pinger {
   }
 
   /** Only replies, for a node that this node exchanges no data with. */
-  answer({ exchange }: Ping, mine: Summary): Output {
-    return { type: "reply", message: this.#message("pong", exchange, mine) };
+  answer({ exchange, extras }: Message, mine: Summary): Output {
+    const pong = this.#message("pong", exchange, mine);
+    return { type: "reply", message: { ...pong, extras: { ...pong.extras, to: extras?.to } } };
+  }
+
+  /** The wrong node answers at a member's address (wrong-node.ts). The member keeps the address, and is down unless it has another. */
+  onWrongNode(from: string, pong: Ping, mine: Summary, now: Now): Output[] {
+    const pinged = this.#membership.find(from);
+    if (pinged?.ping?.exchange !== pong.exchange) return [];
+    const outputs = this.#borrow(from, pong, mine, now);
+    const wasInUse = pinged.route === from;
+    if (pinged.advertisedAddress !== pong.address) this.#membership.addRoute(pinged, pinged.advertisedAddress);
+    const hasAnother = wasInUse ? pinged.onRouteFailed() : pinged.isUp;
+    this.#membership.returnRoutes(pinged, from);
+    if (hasAnother) return [...outputs, this.#ping(pinged, mine, now)];
+    // The ping stays outstanding, which limits the pings in return. Nodes on each other's addresses would trigger them in a circle.
+    const why = this.#whyWrong(from, pong);
+    const isNews = !pinged.isUp && pinged.whyDown !== why;
+    pinged.detector.onRefused();
+    pinged.whyDown = why;
+    const down = this.#updateStatus(pinged, why, now);
+    if (isNews && down.length === 0) down.push({ type: "event", event: { kind: "peer-down", peer: pinged.address, why } });
+    return [...outputs, ...down];
+  }
+
+  /** Another node has returned a request that was meant for this member. A ping will show whether it has replaced the member. */
+  onReturned(from: string, pong: Ping, mine: () => Summary, now: Now): Output[] {
+    const member = this.#membership.find(from);
+    if (member?.isUp !== true || member.id !== pong.extras?.to) return [];
+    member.needsAnotherPing = true;
+    return this.onUnreachable(from, this.#whyWrong(from, pong), mine, now);
+  }
+
+  #whyWrong(from: string, { instance, name }: Ping): string {
+    return `${instance === this.#self.instance ? "this node itself" : `another node, ${name},`} answers at ${addressOf(from)}`;
+  }
+
+  /** A member that is down is used where it answers, because it may stay there. */
+  #borrow(from: string, pong: Ping, mine: Summary, now: Now): Output[] {
+    const member = this.#membership.findNode(idsOf(pong));
+    if (member === undefined || member.isUp || from.includes("#")) return [];
+    const route = borrowedRoute(from, member.id);
+    if (member.routes.includes(route) || member.routes.includes(addressOf(from))) return [];
+    this.#membership.addRoute(member, route);
+    if (!member.routes.includes(route)) return [];
+    member.dropRoute(route);
+    member.routes.unshift(route);
+    return [this.#ping(member, mine, now)];
+  }
+
+  /** An address that had led to this node now leads to another. One that is up needs no further address. */
+  #reclaim(from: string, pong: Ping, mine: Summary, now: Now): Output[] {
+    if (pong.instance === this.#self.instance || this.#membership.findNode(idsOf(pong))?.isUp === true) return [];
+    const member = this.#membership.reclaim(from, now.wallMs);
+    return member === undefined ? [] : [this.#ping(member, mine, now)];
   }
 
   /** A node of another cluster answers at this address. Configured peers and known members are pinged again, so that a split stays visible. */
   onForeign(from: string, pong: Ping, why: string, now: Now): Output[] {
     const pinged = this.#membership.find(from);
     if (pinged?.ping?.exchange !== pong.exchange) return [];
-    if (pinged.listed) Object.assign(pinged, idsOf(pong));
+    // A member keeps its id. Its address may be wrong only for now.
+    const isMember = pinged.id !== pong.extras?.id && this.#gossip?.stateOf(pinged.id) === "here";
+    if (pinged.listed && !isMember) Object.assign(pinged, idsOf(pong));
     else if (pinged.id === "") this.#membership.remove(pinged);
     pinged.useNextRoute();
     return this.#markRefused(pinged, why, now);
@@ -255,10 +314,13 @@ export class Pinger {
 
   onPong(from: string, pong: Ping, mine: Summary, now: Now): PingResult {
     const pinged = this.#membership.find(from);
-    if (pinged?.ping?.exchange !== pong.exchange) return { outputs: [], pullFrom: undefined };
+    if (pinged === undefined) return { outputs: this.#reclaim(from, pong, mine, now), pullFrom: undefined };
+    if (pinged.ping?.exchange !== pong.exchange) return { outputs: [], pullFrom: undefined };
     const { sentMs } = pinged.ping;
     pinged.ping = undefined;
+    const identifiedMs = this.#membership.findNode({ ...idsOf(pong), instance: "" })?.identifiedMs ?? now.monotonicMs;
     const { member, gone } = this.#membership.identify(from, idsOf(pong), now.wallMs);
+    if (member !== undefined) member.identifiedMs = identifiedMs;
     const outputs: Output[] = [];
     if (pinged.leadsToSelf) {
       Object.assign(pinged, { id: "", instance: "" });
@@ -277,7 +339,9 @@ export class Pinger {
     this.#recordPong(member, sentMs, now);
     member.name = pong.name;
     member.advertisedAddress = pong.address;
-    if (from === member.route && /^https?:[^#]*$/.test(from)) member.currentAddress = from;
+    if (from === member.route && !isBorrowed(from)) this.#membership.returnRoutes(member);
+    const address = addressOf(from) === pong.address ? pong.address : from;
+    if (from === member.route && /^https?:[^#?]*$/.test(address)) member.currentAddress = address;
     member.reads = pong.extras?.reads ?? 0;
     member.takesDeltas = pong.extras?.takesDeltas === true;
     member.storesMembers = pong.extras?.storesMembers === true;

@@ -21,10 +21,10 @@ export function restoreMembers(membership: Membership, rows: readonly SavedMembe
   for (const { id, name, addresses } of here) {
     const ownMoves = moves.filter((move) => move.id === id);
     const known = [...addresses, ...ownMoves.map(({ address }) => address)];
-    const listed = known.map((address) => membership.find(address)).find((member) => member !== undefined);
+    const listed = known.map((address) => membership.find(address)).find((member) => member?.id === "");
     const member = listed ?? addresses.map((address) => membership.learn(address, now.wallMs)).find((learned) => learned !== undefined);
     if (member === undefined) continue;
-    if (member.id === "") Object.assign(member, { id, name });
+    Object.assign(member, { id, name });
     member.lastSeenMs = now.monotonicMs;
     for (const address of addresses) membership.addRoute(member, address);
     for (const { address, to } of ownMoves) restoreMove(membership, member, address, to);

@@ -9,17 +9,19 @@ import type { ReplicaEvent, Output, UnreachedPeer } from "../../core/interface/o
 import type { Now, Random } from "../../core/ports.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
+import { ADDRESSES_MAX } from "../../core/wire/member-gossip.ts";
 import type { SavedMember, Remembered, ClusterGossip, GossipMember, MemberGossip } from "../../core/wire/member-gossip.ts";
 import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
 import { ConfiguredAddresses } from "../membership/configured-addresses.ts";
 import { LivenessGossip } from "../membership/liveness-gossip.ts";
-import type { ClusterMember } from "../membership/member.ts";
+import { addressOf, isBorrowed, type ClusterMember } from "../membership/member.ts";
 import type { Membership, NodeIds } from "../membership/membership.ts";
 import { neighboursOf, type Neighbours } from "../membership/neighbours.ts";
 import type { GossipView, PingerOptions, Self, DiscoveredNode } from "../membership/pinger.ts";
 import { MemberList } from "../membership/member-list.ts";
 import { RefusedNodes, type RefusedNode } from "../membership/refusals.ts";
 import { restoreMembers, restoreSupport } from "../membership/restore.ts";
+import { hasReplaced } from "../membership/wrong-node.ts";
 import { withPingExtras, type PingOutput } from "./ping-extras.ts";
 
 export interface MemberExchangeOptions {
@@ -41,6 +43,8 @@ export interface MemberExchangeOptions {
 export interface GossipResult {
   /** Set to the reason if the peer is rejected as a node of another cluster. */
   readonly isForeign: string | undefined;
+  /** The pong comes from another node than the member at that address, which remains a member. */
+  readonly isWrongNode?: boolean;
   /** Members that this node has not met. */
   readonly discovered: readonly DiscoveredNode[];
   readonly outputs: Output[];
@@ -210,7 +214,13 @@ export class MemberExchange implements GossipView {
       const { storesMembers, storesStreams } = membership.findNode({ id: row.id, instance: "" }) ?? {};
       return storesMembers === undefined ? row : { ...row, storesMembers, storesStreams };
     };
-    const members = this.#memberList.saved.filter(shouldSave).map(withSupport);
+    // A member may advertise another address than the configured one, where the next run must know whom to expect.
+    const withConfigured = (row: SavedMember): SavedMember => {
+      const member = membership.findNode({ id: row.id, instance: "" });
+      if (member?.listed !== true || member.currentAddress !== member.address || row.addresses.includes(member.address)) return row;
+      return { ...row, addresses: [...row.addresses.slice(0, ADDRESSES_MAX - 1), member.address] };
+    };
+    const members = this.#memberList.saved.filter(shouldSave).map(withSupport).map(withConfigured);
     this.#configured.update();
     const configured = this.#configured.saved;
     return {
@@ -234,18 +244,21 @@ export class MemberExchange implements GossipView {
 
   /** `from`: the address that was pinged. */
   onPong(from: string, pong: Ping, now: Now): GossipResult {
-    const before = this.#deps.membership.find(from)?.id ?? "";
+    const { membership, self } = this.#deps;
+    const pinged = membership.find(from);
     const id = pong.extras?.id ?? "";
     const result = this.#receive(pong, from, now);
     if (result.isForeign !== undefined || id === "") return result;
-    // A different node answers at a member's address, so the member's folder was wiped or it has none. A member that has only moved will
-    // refute this.
-    for (const { id: old, belongs, hasJoined, addresses } of this.#memberList.saved) {
-      // Behind a load balancer different members answer at one address, so a joined member is only replaced at its own.
-      const isReplaced = addresses[0] === from || (old === before && (!hasJoined || addresses[0] === pong.address));
-      if (old !== id && belongs === "here" && isReplaced) this.#memberList.forget(old, "replaced", now.wallMs);
+    const at = addressOf(from);
+    const sinceMs = pong.instance === self.instance ? -Infinity : (membership.findNode({ id, instance: "" })?.identifiedMs ?? Infinity);
+    for (const row of this.#memberList.saved) {
+      if (row.id === id || row.belongs !== "here" || (row.id !== pinged?.id && row.addresses[0] !== at)) continue;
+      const answer = { at, advertised: pong.address, hasCoexisted: sinceMs <= this.#liveness.lastSeenMs(row.id) };
+      // A member that has only moved will refute this.
+      if (hasReplaced(answer, row)) this.#memberList.forget(row.id, "replaced", now.wallMs);
     }
-    return result;
+    const isOther = pinged !== undefined && pinged.id !== id && pinged.instance !== pong.instance;
+    return { ...result, isWrongNode: isOther && this.#isCurrentMember(pinged.id) };
   }
 
   /** Whether the sender has left the cluster and this ping only announces that. */
@@ -415,10 +428,10 @@ export class MemberExchange implements GossipView {
     return { hash, list: this.#memberList.list((id) => this.#routeTo(id)) };
   }
 
-  /** Omits reverse-poll routes (those with "#"), which only work from this node. */
+  /** Omits reverse-poll routes (those with "#") and borrowed ones, which only work from this node. */
   #routeTo(id: string): string | undefined {
     const member = this.#deps.membership.findNode({ id, instance: "" });
-    return member?.isUp === true && !member.route.includes("#") ? member.route : undefined;
+    return member?.isUp === true && !member.route.includes("#") && !isBorrowed(member.route) ? member.route : undefined;
   }
 
   #isCurrentMember(id: string): boolean {

@@ -61,15 +61,17 @@ export class PeerPings {
     return member?.address ?? from;
   }
 
-  /** Replaces names by the addresses in use, and adds this node's id. */
+  /** Replaces names by the addresses in use, and adds the ids of this node and of the receiver. */
   addressed(outputs: Output[]): Output[] {
     // Most steps are client writes, which send nothing yet.
     if (!outputs.some(({ type }) => type === "send")) return outputs;
     return outputs.map((output) => {
       if (output.type !== "send" || output.message.kind === "ping") return output;
       const { id } = this.#deps.self;
-      const to = this.#deps.membership.find(output.to)?.route ?? output.to;
+      const member = this.#deps.membership.find(output.to);
+      const to = member?.route ?? output.to;
       const extras = { ...output.message.extras, id };
+      if (member !== undefined && member.id !== "") extras.to = member.id;
       if (output.message.kind === "repair-request") extras.storesStreams = true;
       return { ...output, to, message: { ...output.message, extras } };
     });
@@ -138,11 +140,19 @@ export class PeerPings {
     const before = this.#withConsequences([...renewed, ...gossip.outputs], now);
     const refusal = gossip.isForeign ?? this.#deps.older.whyRefused(from, pong);
     if (refusal !== undefined) return [...before, ...this.#withConsequences(this.#pinger.onForeign(from, pong, refusal, now), now)];
+    if (gossip.isWrongNode === true)
+      return [...before, ...this.#withConsequences(this.#pinger.onWrongNode(from, pong, this.#summary(), now), now)];
     this.reports.receive(pong);
     const result = this.#pinger.onPong(from, pong, this.#summary(), now);
     const outputs = result.isFirst === true ? result.outputs.map((output) => withHasJustMet(output, from)) : result.outputs;
     const more = this.#onPingResult({ ...result, outputs }, pong, now);
     return [...before, ...more, ...gossip.discovered.flatMap((node) => this.onDiscovered(node, now))];
+  }
+
+  /** A request that was meant for another node, or the pong that says so. */
+  onMisdelivered(from: string, message: Message, now: Now): Output[] {
+    if (message.kind !== "pong") return [this.#pinger.answer(message, this.#summary())];
+    return this.#withConsequences(this.#pinger.onReturned(from, message, this.#summary, now), now);
   }
 
   onBasePong(from: string, now: Now): Output[] {

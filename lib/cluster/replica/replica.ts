@@ -203,6 +203,7 @@ export class Replica {
 
   /** `sender`: the peer's name. `address`: where the message came from. */
   #onMessage(message: Message, sender: string, address: string, now: Now): Output[] {
+    if ((message.extras?.to ?? this.self.id) !== this.self.id) return this.#peers.onMisdelivered(address, message, now);
     if (this.members.blocks(message) || this.#older.blocks(message)) return [];
     this.time.onMessage(address, message, now);
     switch (message.kind) {

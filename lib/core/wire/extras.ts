@@ -19,6 +19,8 @@ import { readRingReport, readZones, writeRingReport, writeZones, type RingReport
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
   readonly id?: string | undefined;
+  /** In a request other than a ping: the id of the node that it is meant for. Any other node only returns this field, in a pong. */
+  readonly to?: string | undefined;
   /** In a ping: the sender considered the receiver down or did not know it. Any difference is thus missing data, not a push in flight. */
   readonly hasJustMet?: boolean | undefined;
   /** In a ping: the sender's time report. */
@@ -92,6 +94,7 @@ interface Field<T> {
 
 const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name]>> } = {
   id: { number: 1, write: (writer, id) => writer.fixedChars(id), read: (reader) => reader.fixedChars(8) },
+  to: { number: 34, write: (writer, id) => writer.fixedChars(id), read: (reader) => reader.fixedChars(8) },
   hasJustMet: { number: 4, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   time: { number: 8, write: writeTime, read: readTime },
   reads: { number: 16, write: (writer, reads) => writer.uint8(reads), read: (reader) => reader.uint8() },

@@ -127,11 +127,18 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
   let closed = false;
 
   const peerAt = (address: string): Peer => {
-    let peer = peers.get(address);
+    const peer = peers.get(address);
     if (peer !== undefined && peer.tls === options.tls?.()) return peer;
     // Renewed certificates need a new pool. Running requests finish on the old one.
-    if (peer !== undefined) closePeer(peer);
-    peer = openPeer(address, options, () => void (closed || listeners?.hungUp?.(address)));
+    return reopen(address);
+  };
+
+  const reopen = (address: string): Peer => {
+    const old = peers.get(address);
+    if (old !== undefined) closePeer(old);
+    const peer = openPeer(address, options, () => void (closed || listeners?.hungUp?.(address)));
+    // A request without extras does not name its receiver.
+    peer.readsExtras = old?.readsExtras === true;
     peers.set(address, peer);
     if (peers.size > PEERS_MAX) dropIdle(peers);
     return peer;
@@ -192,7 +199,8 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     const decoded = await runDeferred(decodeSteps(response.body), setImmediate);
     if (!decoded.ok) return listeners?.unreachable(to, `its answer cannot be read: ${decoded.problem}`);
     if (decoded.message.extras !== undefined) peer.readsExtras = true;
-    if (decoded.message.kind === rowOf(message.kind).answer) return listeners?.receive(to, decoded.message);
+    const isMisdelivered = decoded.message.kind === "pong" && decoded.message.extras?.to !== undefined;
+    if (decoded.message.kind === rowOf(message.kind).answer || isMisdelivered) return listeners?.receive(to, decoded.message);
     listeners?.unreachable(to, `it answered a ${message.kind} with a ${decoded.message.kind}`);
   };
 
@@ -230,9 +238,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
       }
     },
     disconnect(to) {
-      const peer = peers.get(to);
-      if (peer !== undefined) closePeer(peer);
-      peers.delete(to);
+      if (!closed && peers.has(to)) reopen(to);
     },
     async close() {
       closed = true;

@@ -74,6 +74,12 @@ export class OnceClient {
     }
   }
 
+  /** Later requests use new connections. Those in flight finish. */
+  disconnect(to: string): void {
+    void this.#links.get(to)?.pool.close();
+    this.#links.delete(to);
+  }
+
   /** Aborts the requests in flight. */
   async close(): Promise<void> {
     this.#isClosed = true;

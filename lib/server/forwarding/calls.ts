@@ -118,6 +118,9 @@ export function sentError(error: ConcordError): SentError {
 }
 
 /** Returns the result, or throws the error. */
+/** Why a node refuses the calls that were meant for another. Released nodes use the same words. */
+export const WRONG_NODE = "another node has its address";
+
 export function unwrap({ result, error }: Outcome): unknown {
   if (error === undefined) return result;
   const { code, message, operation, tokens, reason } = error;

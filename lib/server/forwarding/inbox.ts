@@ -6,7 +6,8 @@ import { decodeForwardedReply } from "../../api/commands/routing/forwarded.ts";
 import type { Gate } from "../../api/http/app.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Log } from "../../core/ports.ts";
-import { isWrite, sentError, type Call, type ClientAddress, type KeyCall, type Outcome, type Request, type WatchCall } from "./calls.ts";
+import { isWrite, sentError, WRONG_NODE } from "./calls.ts";
+import type { Call, ClientAddress, KeyCall, Outcome, Request, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
 import type { Holder } from "./holder.ts";
 import { Mailbox } from "./mailbox.ts";
@@ -46,7 +47,7 @@ export class Inbox {
     // The schema library is loaded on demand, because it would slow the start of every node.
     const { to, calls } = (this.#schemas ??= await import("./schemas.ts")).checkRequest(decode(body));
     const run = async (call: Call): Promise<unknown> => {
-      if (to !== this.#deps.id()) throw refusal("another node has its address");
+      if (to !== this.#deps.id()) throw refusal(WRONG_NODE);
       if (call.method !== "poll") this.#calledMs = performance.now();
       return this.#run(call, hangUp);
     };

@@ -2,7 +2,7 @@
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
-import { FORWARD_PATH, hasScript, isWrite, mayWait, POLL_MS, unwrap } from "./calls.ts";
+import { FORWARD_PATH, hasScript, isWrite, mayWait, POLL_MS, unwrap, WRONG_NODE } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
 import { RequestQueue, type PrimaryLink } from "./request-queue.ts";
@@ -107,6 +107,8 @@ export class Peer {
       const outcomes = decode(await this.#post(encode({ to: this.member.id, calls }), idleMs));
       if (!Array.isArray(outcomes) || outcomes.length !== calls.length) throw new Error("its answer does not match the request");
       this.#failedMs = -Infinity;
+      // Only a new connection resolves the name again.
+      if ((outcomes as Outcome[])[0]?.error?.message === WRONG_NODE) this.#client.disconnect(this.member.route);
       return outcomes as Outcome[];
     } catch (error) {
       this.#failedMs = performance.now();

@@ -54,6 +54,10 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     case "cut-asymmetric":
     case "split":
       return generateCut(name, prng, names, atMs, untilMs);
+    case "wrong-address": {
+      const other = prng.pick(names);
+      return [{ kind: name, atMs, untilMs, machines: names.filter((one) => one === node || one === other || prng.chance(0.5)) }];
+    }
     case "crash":
       return [restart("kept")];
     case "restart-empty":

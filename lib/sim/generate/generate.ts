@@ -108,7 +108,7 @@ const CHOSEN_SEPARATELY: ReadonlySet<FaultName> = new Set([
 ]);
 
 function chooseFaults(prng: Prng, only: readonly FaultName[] | undefined): Set<FaultName> {
-  const allowed = only ?? FAULT_NAMES.filter((name) => !CHOSEN_SEPARATELY.has(name) && name !== "leave");
+  const allowed = only ?? FAULT_NAMES.filter((name) => !CHOSEN_SEPARATELY.has(name) && name !== "leave" && name !== "wrong-address");
   const share = prng.pick([0.1, 0.25, 0.25, 0.4]);
   const chosen = new Set(allowed.filter(() => prng.chance(share)));
   if (allowed.length > 0) chosen.add(prng.pick(allowed));

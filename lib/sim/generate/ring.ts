@@ -16,7 +16,7 @@ export interface RingScene {
 }
 
 export function chooseRingFaults(prng: Prng, only: readonly FaultName[] | undefined): Set<FaultName> {
-  const allowed = only ?? RING_FAULT_NAMES;
+  const allowed = only ?? RING_FAULT_NAMES.filter((name) => name !== "wrong-address");
   const share = only === undefined ? prng.pick([0.05, 0.12, 0.12, 0.25]) : 0.5;
   const chosen = new Set(allowed.filter((name) => prng.chance(only === undefined && CHANGES.includes(name) ? 0.3 : share)));
   if (allowed.length > 0) chosen.add(prng.pick(allowed));

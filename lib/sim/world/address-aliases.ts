@@ -5,7 +5,7 @@
 import { rowOf, type Message } from "../../core/wire/message.ts";
 
 export function machineAt(address: string): string {
-  return address.split("~", 1)[0]!;
+  return address.split(/[~?]/, 1)[0]!;
 }
 
 export class AddressAliases {
@@ -14,12 +14,9 @@ export class AddressAliases {
   /** The address last used for each machine. */
   readonly #last = new Map<string, string>();
 
-  /** Returns the machine that a request goes to. */
-  machineFor(to: string, { exchange }: Message): string {
-    const machine = machineAt(to);
+  onRequest(to: string, machine: string, { exchange }: Message): void {
     this.#requested.set(exchange, to);
     this.#last.set(machine, to);
-    return machine;
   }
 
   /** `moved`: the current addresses of machines that have moved. */

@@ -10,6 +10,7 @@ import type { LeaveResult } from "../../core/interface/output.ts";
 import type { Message } from "../../core/wire/message.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
+import { addressOf } from "../../cluster/membership/member.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/node/kv.ts";
@@ -23,6 +24,7 @@ import { Disk } from "./disk.ts";
 import { traceEvent } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
 import { checkOpening } from "../checks/opening.ts";
+import { checkMembersKept } from "../checks/peers.ts";
 import type { DiskFate, PlannedNode } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import { AddressAliases, machineAt } from "./address-aliases.ts";
@@ -393,8 +395,11 @@ export class Machine implements Receiver {
     const transport = {
       send: (to: string, message: Message) => {
         if (generation !== this.#generation) return;
-        const machine = this.#spelling.machineFor(to, message);
-        if ((this.#world.addresses.get(machine) ?? to) === to) return this.#network.send(name, machine, message);
+        // A new node whose peers all lead to itself cannot know that, and rightly founds a cluster.
+        const machine = this.remembered?.members[0] === undefined ? machineAt(to) : this.#network.resolve(machineAt(to));
+        this.#spelling.onRequest(to, machine, message);
+        if ([undefined, addressOf(to)].includes(this.#world.addresses.get(machineAt(to))))
+          return this.#network.send(name, machine, message);
         this.#world.events.after(1, () => this.whenAwake(() => this.#running?.node.unreachable(to, "connection refused")));
       },
     };
@@ -431,7 +436,9 @@ export class Machine implements Receiver {
   }
 
   #remember({ members, membership }: Replica): void {
-    this.remembered = members.remembered;
+    const { remembered } = members;
+    checkMembersKept(this.#world, this, remembered);
+    this.remembered = remembered;
     const { clusterIds } = this.#world;
     const hasMetAll = membership.members().every(({ listed, instance }) => !listed || instance !== "");
     for (const id of members.cluster.ids) if (!clusterIds.has(id)) clusterIds.set(id, hasMetAll);

@@ -90,6 +90,15 @@ export class Network {
     return this.#blocked.size > 0;
   }
 
+  /** The machine that answers at the addresses of this one. */
+  resolve(machine: string): string {
+    for (const fault of this.#faults) {
+      if (fault.kind !== "wrong-address" || !fault.machines.includes(machine)) continue;
+      return fault.machines[(fault.machines.indexOf(machine) + 1) % fault.machines.length]!;
+    }
+    return machine;
+  }
+
   send(from: string, to: string, message: Message): void {
     if (!this.#isBlocked(from, to)) {
       this.#transmit(from, to, message, true);
