@@ -1,11 +1,9 @@
-/** Queues that need other programs. Those in Python and Ruby print `acknowledged N` and `done N`. */
+/** Queues that need other programs. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { createInterface } from "node:readline";
 import test from "ava";
 import Bull from "bull";
 import { freePort } from "../../support/ports.ts";
@@ -13,33 +11,8 @@ import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
 import { needTool } from "../../torture/tools.ts";
 import type { PrimaryCluster } from "./cluster.ts";
+import { environmentOf, FOLDER, startProgram, type CommandLine } from "./programs.ts";
 import { keepSending, throughFailover, type Ledger, type Queue } from "./scenario.ts";
-
-const FOLDER = "test/interop/failover";
-
-type CommandLine = readonly [program: string, ...args: string[]];
-
-/** Runs a program until the teardown. */
-function startProgram(t: Teardown, ledger: Ledger, [program, ...args]: CommandLine, env: NodeJS.ProcessEnv = {}): void {
-  const child = spawn(program, args, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
-  const closed = once(child, "close");
-  const onLine = (line: string): void => {
-    const [, word, job] = /^(acknowledged|done) (\d+)$/.exec(line) ?? [];
-    if (word === "acknowledged") ledger.acknowledged.push(Number(job));
-    else if (word === "done") ledger.done.add(Number(job));
-    else ledger.note(line);
-  };
-  for (const input of [child.stdout, child.stderr]) createInterface({ input }).on("line", onLine);
-  t.teardown(() => {
-    child.kill("SIGKILL");
-    return closed;
-  });
-}
-
-function environmentOf({ name, sentinels }: PrimaryCluster): NodeJS.ProcessEnv {
-  const addresses = sentinels.map(({ host, port }) => `${host}:${port}`).join(",");
-  return { MASTER: name, SENTINELS: addresses, PYTHONPATH: FOLDER, PYTHONDONTWRITEBYTECODE: "1" };
-}
 
 const onRedisPy: Queue = async (t, cluster, ledger) => {
   for (const role of ["produce", "work"])
