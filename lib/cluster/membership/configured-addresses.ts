@@ -2,7 +2,7 @@
  * What has become of the addresses in `--peers` and `--join`. Flags usually stay unchanged when a member moves or goes, so without this
  * record a restart would bring its old address back as a dead member.
  */
-import type { AddressRecord } from "../../core/wire/member-gossip.ts";
+import { ADDRESSES_MAX, type AddressRecord, type SavedMember } from "../../core/wire/member-gossip.ts";
 import type { ClusterMember } from "./member.ts";
 import type { Membership } from "./membership.ts";
 
@@ -25,6 +25,13 @@ export class ConfiguredAddresses {
   /** Call before removing a member that was forgotten. */
   onGone({ routes }: ClusterMember): void {
     for (const address of routes) if (this.#addresses.includes(address)) this.#records.set(address, { address, fate: "gone" });
+  }
+
+  /** A member may advertise another address than the configured one, where the next run must know whom to expect. */
+  withAddress(row: SavedMember): SavedMember {
+    const member = this.#membership.findNode({ id: row.id, instance: "" });
+    if (member?.listed !== true || member.currentAddress !== member.address || row.addresses.includes(member.address)) return row;
+    return { ...row, addresses: [...row.addresses.slice(0, ADDRESSES_MAX - 1), member.address] };
   }
 
   update(): void {

@@ -9,7 +9,6 @@ import type { ReplicaEvent, Output, UnreachedPeer } from "../../core/interface/o
 import type { Now, Random } from "../../core/ports.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
-import { ADDRESSES_MAX } from "../../core/wire/member-gossip.ts";
 import type { SavedMember, Remembered, ClusterGossip, GossipMember, MemberGossip } from "../../core/wire/member-gossip.ts";
 import { ClusterIdentity, judge, reasonFor } from "../membership/cluster-identity.ts";
 import { ConfiguredAddresses } from "../membership/configured-addresses.ts";
@@ -214,13 +213,7 @@ export class MemberExchange implements GossipView {
       const { storesMembers, storesStreams } = membership.findNode({ id: row.id, instance: "" }) ?? {};
       return storesMembers === undefined ? row : { ...row, storesMembers, storesStreams };
     };
-    // A member may advertise another address than the configured one, where the next run must know whom to expect.
-    const withConfigured = (row: SavedMember): SavedMember => {
-      const member = membership.findNode({ id: row.id, instance: "" });
-      if (member?.listed !== true || member.currentAddress !== member.address || row.addresses.includes(member.address)) return row;
-      return { ...row, addresses: [...row.addresses.slice(0, ADDRESSES_MAX - 1), member.address] };
-    };
-    const members = this.#memberList.saved.filter(shouldSave).map(withSupport).map(withConfigured);
+    const members = this.#memberList.saved.filter(shouldSave).map((row) => this.#configured.withAddress(withSupport(row)));
     this.#configured.update();
     const configured = this.#configured.saved;
     return {

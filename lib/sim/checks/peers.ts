@@ -1,14 +1,10 @@
 /** Membership checks: each node knows every other machine exactly once, meets it promptly, and has a unique id. */
-import type { Remembered } from "../../core/wire/member-gossip.ts";
 import type { Machine } from "../world/machine.ts";
 import { machineAt } from "../world/address-aliases.ts";
 import type { World } from "../world/world.ts";
 
 /** Ticks come every second, and a node pings at its first one. */
 const FIRST_PING_MS = 1_000;
-
-/** Nodes without faults have met by then, even over the slowest links. */
-const MET_ALL_MS = 10_000;
 
 /** Number of sequential frames that two nodes need to meet, with a margin for batching. */
 const FRAMES = 12;
@@ -47,17 +43,6 @@ export function checkAllKnown(world: World, machines: readonly Machine[]): void 
   for (const machine of machines) {
     const missing = machines.find((other) => other !== machine && !upAt(machine).includes(other.name));
     if (missing !== undefined) world.fail("member-unknown", `${machine.name} does not know ${missing.name}`);
-  }
-}
-
-/** Wrong addresses remove no member. Exempt are plans in which a node may take the wrong one for a peer that it has never met. */
-export function checkMembersKept(world: World, { name, remembered }: Machine, next: Remembered): void {
-  const { faults, nodes } = world.plan;
-  const metMs = Math.max(...nodes.map(({ startMs }) => startMs)) + MET_ALL_MS;
-  if (!faults.some(({ kind }) => kind === "wrong-address") || faults.some(({ atMs }) => atMs < metMs)) return;
-  for (const { id, belongs, name: member } of remembered?.members ?? []) {
-    const isKept = next.members.some((row) => row.id === id && row.belongs === "here");
-    if (belongs === "here" && !isKept && !world.moves.mayGo.has(id)) world.fail("member-removed", `${name} has removed ${member}`);
   }
 }
 

@@ -54,18 +54,14 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     case "cut-asymmetric":
     case "split":
       return generateCut(name, prng, names, atMs, untilMs);
-    case "wrong-address": {
-      const other = prng.pick(names);
-      return [{ kind: name, atMs, untilMs, machines: names.filter((one) => one === node || one === other || prng.chance(0.5)) }];
-    }
+    case "wrong-address":
+      return [{ kind: name, atMs, untilMs, machines: pickMachines(scene, node) }];
     case "crash":
       return [restart("kept")];
     case "restart-empty":
-      return [restart("empty")];
     case "restart-lost-entries":
-      return [restart("lost-entries")];
     case "restart-flipped-bits":
-      return [restart("flipped-bits")];
+      return [restart(name.slice("restart-".length) as DiskFate)];
     case "flip-bits":
       return [{ kind: "flip-bits", atMs, node, records: prng.skewed(1, 6), scrubAfterMs: prng.skewed(1, 20_000) }];
     case "restart-copy":
@@ -112,6 +108,11 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     case "one-side":
       return [{ kind: "one-side", atMs: 0, links: generateOneSide(prng, names) }];
   }
+}
+
+function pickMachines({ prng, names }: Scene, node: string): string[] {
+  const other = prng.pick(names);
+  return names.filter((one) => one === node || one === other || prng.chance(0.5));
 }
 
 /** Half of all faults start just after a write, while it is in flight to the disk and the peers. */

@@ -24,7 +24,7 @@ import { Disk } from "./disk.ts";
 import { traceEvent } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
 import { checkOpening } from "../checks/opening.ts";
-import { checkMembersKept } from "../checks/peers.ts";
+import { checkMembersKept } from "../checks/members-kept.ts";
 import type { DiskFate, PlannedNode } from "../plan.ts";
 import type { Prng } from "../prng.ts";
 import { AddressAliases, machineAt } from "./address-aliases.ts";
@@ -437,7 +437,7 @@ export class Machine implements Receiver {
 
   #remember({ members, membership }: Replica): void {
     const { remembered } = members;
-    checkMembersKept(this.#world, this, remembered);
+    checkMembersKept(this.#world, this.name, this.remembered, remembered);
     this.remembered = remembered;
     const { clusterIds } = this.#world;
     const hasMetAll = membership.members().every(({ listed, instance }) => !listed || instance !== "");
