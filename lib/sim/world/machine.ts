@@ -10,7 +10,6 @@ import type { LeaveResult } from "../../core/interface/output.ts";
 import type { Message } from "../../core/wire/message.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
-import { addressOf } from "../../cluster/membership/member.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/node/kv.ts";
@@ -398,7 +397,7 @@ export class Machine implements Receiver {
         // A new node whose peers all lead to itself cannot know that, and rightly founds a cluster.
         const machine = this.remembered?.members[0] === undefined ? machineAt(to) : this.#network.resolve(machineAt(to));
         this.#spelling.onRequest(to, machine, message);
-        if ([undefined, addressOf(to)].includes(this.#world.addresses.get(machineAt(to))))
+        if ([undefined, to.split("?", 1)[0]].includes(this.#world.addresses.get(machineAt(to))))
           return this.#network.send(name, machine, message);
         this.#world.events.after(1, () => this.whenAwake(() => this.#running?.node.unreachable(to, "connection refused")));
       },
