@@ -33,6 +33,7 @@ const layers = {
   "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership", "cluster/primary"] },
   "cluster/ring": { from: ["core", "cluster/repair", "cluster/membership", "cluster/replica"] },
   "cluster/node": { from: ["core", "cluster/replica"], typesFrom: ["cluster/primary"] },
+  "cluster/maintenance": { from: ["core", "cluster/replica", "cluster/ring"], typesFrom: ["cluster/node"] },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
   storage: { from: ["core"], node: true },
@@ -75,13 +76,13 @@ const layers = {
   web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"] },
   server: {
     from: [
-      ...[...PURE, "cluster/config", "storage", "runtime", "client/sdk", "agree"],
+      ...[...PURE, "cluster/maintenance", "cluster/config", "storage", "runtime", "client/sdk", "agree"],
       ...["net/auth", "net/transport", "net/listener", "net/mqtt", "api/http", "api/commands", "api/redis", "api/grpc"],
     ],
     node: true,
   },
   sim: {
-    from: ["core", "cluster/replica", "cluster/ring", "cluster/node", "cluster/config"],
+    from: ["core", "cluster/replica", "cluster/ring", "cluster/node", "cluster/maintenance", "cluster/config"],
     typesFrom: ["cluster/repair", "cluster/membership", "cluster/primary"],
   },
   index: {

@@ -13,10 +13,11 @@ export const mayStop = createCommand({
   name: "may-stop",
   summary: "tells whether a node may be stopped",
   details: [
-    "Exits with 0 if the node may be stopped or its disk replaced, and otherwise with 1 and the reason: it has data that the other nodes " +
-      "have not confirmed, a partition or etcd's majority depends on it, or another node is still filling.",
+    "Exits with 0 if the node may be stopped, and otherwise with 1 and the reason: it has data that the other nodes " +
+      "have not confirmed, their disks are full or missing, a partition or etcd's majority depends on it, or another node is still filling.",
     "The node keeps accepting writes after the answer. Stop it with SIGTERM, and it passes them on before it exits. " +
       "Ask and stop one node at a time.",
+    "Delete its disk only if the stop has left the file concord-may-delete in the data folder.",
   ],
   args: {
     wait: { type: "string", valueHint: "[SECONDS]", description: "Waits until the answer is yes, or for at most SECONDS." },

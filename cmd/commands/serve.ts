@@ -284,7 +284,9 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   await node.stop();
   stop.dispose();
   if (end instanceof Error) throw new Failure(EXIT.storage, `the node has stopped: ${end.message}`, { cause: end });
-  logInfo(end === undefined ? "has stopped" : `has stopped because ${end}`);
+  const line = end === undefined ? "has stopped" : `has stopped because ${end}`;
+  const reasons = node.whyKeepFolder().join("; ");
+  logInfo(reasons === "" ? line : `${line}. Keep ${options.folder}, which may hold the only copy of some writes: ${reasons}`);
   return EXIT.done;
 }
 

@@ -4,6 +4,7 @@
 #   sh rolling.sh COMMAND URL...
 #
 # COMMAND gets a node's URL as $1. It stops that node with SIGTERM, waits until the process has ended, and starts it again.
+# It may replace the disk in between, but must fail instead if the data folder has no file concord-may-delete.
 # Set CONCORD_TOKEN_FILE, CONCORD_TLS_CA and CURL_CA_BUNDLE if the cluster has secrets.
 set -e
 command=$1

@@ -14,6 +14,7 @@ import { ringApiOf } from "../api/http/peer/ring.ts";
 import { clusterSupportOf, STANDALONE } from "../api/redis/cluster.ts";
 import { createRedisServer } from "../api/redis/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
+import { createFilling } from "../cluster/maintenance/filling.ts";
 import { createKv } from "../cluster/node/kv.ts";
 import { partitionedStores } from "../cluster/node/kv-stores.ts";
 import { Node } from "../cluster/node/node.ts";
@@ -41,7 +42,7 @@ import { createFirstRound } from "./first-round.ts";
 import { ringForwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
 import { lagOf } from "./forwarding/lag.ts";
 import { createLinks } from "./links.ts";
-import { createFilling } from "./maintenance/filling.ts";
+import { fillingMarkIn } from "./maintenance/filling.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
 import { createMayStop } from "./maintenance/may-stop.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
@@ -113,7 +114,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const observer = createObserver({ ...base, view, follow });
   const backupRows = { agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
   const maintenance = createMaintenance({ ...base, ...backupRows, plan: options.backups });
-  parts.add(sentinel, members, observer, maintenance, broker && { about: () => ({ mqtt: broker.view() }) });
+  const mayStop = createMayStop(base, options.folder);
+  parts.add(sentinel, members, observer, maintenance, mayStop, broker && { about: () => ({ mqtt: broker.view() }) });
 
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
   const clients = { kv: keyspace.kv, keyspace, policies, log, gate, valueBytesMax, stopping, meter: server.meter };
@@ -126,7 +128,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const reports = createReports({ ...base, version: VERSION, keyspace, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
   const preview = previewChange.bind(undefined, { members, ring, agreement });
-  const operator = { maintenance, members, primary, preview, mayStop: createMayStop(base) };
+  const operator = { maintenance, members, primary, preview, mayStop: mayStop.ask };
   const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, ...operator, commands: runner.store, events: observer });
 
   node.listen({
@@ -177,7 +179,8 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
     left: members.left,
     leave: () => members.leave(undefined),
     tick: () => node.tick(),
-    stop: () => (stopped ??= shutDown({ shutdown, parts, node, server, links, storage })),
+    stop: () => (stopped ??= shutDown({ shutdown, parts, node, server, links, storage, mayStop })),
+    whyKeepFolder: mayStop.whyKept,
   };
 }
 
@@ -215,7 +218,7 @@ function createCore(resources: Resources, options: NodeOptions) {
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting);
   const pace = createScrubPace(node);
   parts.add(kv, links, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
-  parts.add(createFilling(replica, folder, log));
+  parts.add(createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log)));
 
   let resolveFailed: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (resolveFailed = resolve));
@@ -247,6 +250,7 @@ function replicaOptionsOf({ name, address, id, peers }: Resources, options: Node
     id,
     peers,
     primary,
+    isInMemory: folder === undefined && options.storage === undefined,
     ...memberOptions,
   };
 }

@@ -30,4 +30,6 @@ export interface RunningNode {
   tick(): void;
   /** Rejects new writes, finishes pending work within a deadline, and releases the port and the data folder. Idempotent. */
   stop(): Promise<void>;
+  /** Why the data folder must not be deleted, each a clause. Empty after a stop at which other disks held all its data. */
+  whyKeepFolder(): readonly string[];
 }

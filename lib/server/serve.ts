@@ -22,6 +22,7 @@ import { openAccess, type NodeAccess } from "./access.ts";
 import { planAgreement } from "./agreed/agreement.ts";
 import { planAgreedKeys } from "./agreed/keys.ts";
 import { assemble } from "./assemble.ts";
+import { revokeMayDelete } from "./maintenance/may-stop.ts";
 import { openNodeTime } from "./node-time.ts";
 import { baseUrl, checkOptions, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
 import { NodeParts } from "./parts.ts";
@@ -95,6 +96,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const { folder } = options;
     const disk = folder === undefined || options.storage !== undefined ? undefined : await openDiskStorage({ folder });
     storage = withCopies(options.storage ?? disk ?? createMemoryStorage());
+    if (folder !== undefined) await revokeMayDelete(folder);
     const policies = new Policies(options.merge);
     const { random } = resources;
     const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);

@@ -5,6 +5,7 @@ import { ConcordError } from "../core/errors.ts";
 import type { Storage } from "../core/ports.ts";
 import type { HttpServer } from "../net/listener/server.ts";
 import type { Links } from "./links.ts";
+import type { MayStop } from "./maintenance/may-stop.ts";
 import type { NodeParts } from "./parts.ts";
 
 /** How long a pending write may wait for its copies during shutdown. */
@@ -26,11 +27,14 @@ interface Running {
   readonly server: HttpServer;
   readonly links: Pick<Links, "isBusy" | "leave">;
   readonly storage: Storage;
+  readonly mayStop: MayStop;
 }
 
-export async function shutDown({ shutdown, parts, node, server, links, storage }: Running): Promise<void> {
+export async function shutDown({ shutdown, parts, node, server, links, storage, mayStop }: Running): Promise<void> {
   const retiring = parts.retire();
   if (retiring !== undefined) await retiring;
+  const preparing = mayStop.prepare();
+  if (preparing !== undefined) await preparing;
   const deadlineMs = performance.now() + STOP_DEADLINE_MS;
   shutdown.abort(new ConcordError("stopping", "the node is stopping"));
   parts.notify("drain");
@@ -40,6 +44,7 @@ export async function shutDown({ shutdown, parts, node, server, links, storage }
   while (node.stopped === undefined && isBusy() && performance.now() < deadlineMs) await pause(POLL_EVERY_MS);
   parts.notify("stop");
   await within(deadlineMs, node.stop());
+  mayStop.conclude();
   links.leave();
   await closed;
   await parts.close();

@@ -38,7 +38,7 @@ const PATHS = [
   ],
   ...["dropped", "new-incarnation", "incarnation-rotated", "push-dropped", "push-in-order", "gap-repaired", "swept"],
   ...["clock-far-ahead", "rebuilt", "peer-down", "peer-learned", "deletion-forgotten", "lost-for-good", "store-checked"],
-  ...["visited", "told-visitor"],
+  ...["visited", "told-visitor", "may-stop-yes", "may-stop-no", "ready-after-filling"],
   ...["healed-at-open", "scrubbed", "damage-touched", "set-apart", "read-refused", "refused-damaged", "all-refilled"],
 ] as const;
 

@@ -12,6 +12,7 @@ import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts"
 import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
 import { checkLimits } from "./checks/limits.ts";
+import { hasStopQuestions, scheduleStopQuestions } from "./checks/maintenance.ts";
 import { Machine } from "./world/machine.ts";
 import { Network } from "./world/network.ts";
 import { checkAllKnown, checkPeers, expectMeeting } from "./checks/peers.ts";
@@ -77,6 +78,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   if (hasCollections(plan)) scheduleCollectionClients(world, [...machines.values()]);
   if (hasExpiringCollections(plan)) scheduleExpiringClients(world, [...machines.values()]);
   if (hasStreamRecords(plan)) scheduleStreamClients(world, [...machines.values()]);
+  if (hasStopQuestions(plan)) scheduleStopQuestions(world, [...machines.values()]);
   await drain();
   await run(world, plan.endMs);
   faults.heal();

@@ -1,17 +1,19 @@
-/** What an operator waits for during maintenance: `/readyz` of a node that fills, and `concord may-stop`. */
+/** What an operator relies on during maintenance: `/readyz` of a node that fills, `concord may-stop`, and the verdict of a stop. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { rm } from "node:fs/promises";
+import { appendFile, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import { mayStop } from "../../cmd/commands/may-stop.ts";
 import { FILLING_FILE } from "../../lib/server/maintenance/filling.ts";
 import { runCommand } from "../cmd/terminal.ts";
+import { releasedProgram } from "../released/releases.ts";
+import { testWithSmallDisk, withSmallDisk } from "../support/conditions.ts";
 import { send } from "../support/http.ts";
 import { InProcessNode } from "../support/in-process-node.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
-import { allUp, createProcessCluster, pairs, putAll, sameData } from "../support/process-clusters.ts";
+import { allUp, createProcessCluster, pairs, putAll, sameData, startProcessCluster } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
@@ -21,6 +23,8 @@ const MODES = { unpartitioned: [], "--primary": ["--primary", "--failover=30"], 
 
 const ask = (node: NodeProcess, ...flags: string[]) => runCommand(mayStop, [`--node=${node.url}`, ...flags]);
 const WAIT = `--wait=${PATIENCE_MS / 1_000}`;
+
+const mayDelete = (node: NodeProcess): boolean => existsSync(join(node.options.folder!, "concord-may-delete"));
 
 function readinessOf(node: NodeProcess): Promise<string> {
   return send(node.url, "GET", "/readyz").then(({ status, json }) => (status === 200 ? "ready" : (json.error as string)));
@@ -113,4 +117,87 @@ test.serial("may-stop says no while a partition has no other complete copy", asy
   await nodes[0]!.end("SIGTERM");
   const refusal = /^no: no other node that is up has a complete copy of \d of its partitions\n$/;
   await waitFor("the refusal", async () => refusal.test((await ask(nodes[1]!)).stdout), { nodes });
+});
+
+/** Stops the node, and resolves with the reasons for keeping its folder that its last line gives. */
+async function whyKeptAfterStop(t: ExecutionContext, node: NodeProcess): Promise<string | undefined> {
+  t.deepEqual(await node.end("SIGTERM"), { code: 0, signal: null });
+  const [line, why] = /has stopped(?:\. Keep .*, which may hold the only copy of some writes: (.*))?$/.exec(node.lines.at(-1)!) ?? [];
+  t.truthy(line, node.lines.join("\n"));
+  t.is(mayDelete(node), why === undefined);
+  return why;
+}
+
+for (const [mode, flags] of Object.entries(MODES)) {
+  testWithSmallDisk(`${mode}: a peer with a full disk is no copy`, async (t) => {
+    const { nodes } = await createProcessCluster(t, { count: 2, timeout: 60, flags });
+    const [node, peer] = [nodes[0]!, nodes[1]!];
+    await mkdir(peer.options.folder!);
+    await Promise.all([node.start(), peer.start({ wrap: withSmallDisk(peer.options.folder!, 16 << 20) })]);
+    await untilReady(...nodes);
+    t.like(await ask(node, WAIT), { exitCode: 0 });
+    const filler = `/proc/${peer.pid}/root${peer.options.folder}/other`;
+    await t.throwsAsync(appendFile(filler, Buffer.alloc(16 << 20)), { code: "ENOSPC" });
+    await waitFor("the refusal", async () => (await ask(node)).stdout === "no: node2 has a full disk\n", { nodes });
+    if (mode !== "--primary") await node.client.put("last", "write");
+    t.is(await whyKeptAfterStop(t, node), "node2 has a full disk");
+  });
+
+  test.serial(`${mode}: a peer with --memory is no copy for a node with a disk`, async (t) => {
+    const each = (at: number) => (at === 0 ? {} : { folder: undefined });
+    const { nodes } = await startProcessCluster(t, { count: 2, timeout: 60, flags, each });
+    await untilReady(...nodes);
+    await putAll(nodes[0]!, pairs("key", 3));
+    t.like(await ask(nodes[1]!, WAIT), { exitCode: 0 });
+    const why = "node2 keeps its data only in memory";
+    await waitFor("the refusal", async () => (await ask(nodes[0]!)).stdout === `no: ${why}\n`, { nodes });
+    t.is(await whyKeptAfterStop(t, nodes[0]!), why);
+  });
+
+  test.serial(`${mode}: a folder may go only after a stop that has passed on the writes made since the yes`, async (t) => {
+    const { nodes, proxies } = await startProcessCluster(t, { count: 2, proxied: true, timeout: 60, flags });
+    const node = nodes[0]!;
+    await untilReady(...nodes);
+    t.like(await ask(node, WAIT), { exitCode: 0 });
+    await putAll(node, pairs("key", 20));
+    t.is(await whyKeptAfterStop(t, node), undefined);
+
+    await node.start();
+    await node.end("SIGKILL");
+    t.false(mayDelete(node));
+
+    await untilReady(await node.start());
+    t.like(await ask(node, WAIT), { exitCode: 0 });
+    // A primary acknowledges nothing that its follower lacks.
+    if (mode === "--primary") return;
+    // 40 kB/s.
+    for (const proxy of proxies) proxy.begin({ kind: "trickle", bytesPerInterval: 800 });
+    for (let at = 0; at < 10; at++) await node.client.put(`large${at}`, randomBytes(100_000).toString("base64"));
+    t.is(await whyKeptAfterStop(t, node), "node2 has not confirmed yet that it holds all of this node's data");
+  });
+}
+
+for (const peer of ["a disk", "--memory"])
+  test.serial(
+    `the folder of a node that has left its data to a peer with ${peer} ${peer === "a disk" ? "may go" : "must stay"}`,
+    async (t) => {
+      const each = (at: number) => (at === 1 && peer === "--memory" ? { folder: undefined } : {});
+      const node = (await startProcessCluster(t, { count: 2, timeout: 60, each })).nodes[0]!;
+      await putAll(node, pairs("key", 3));
+      await send(node.url, "POST", "/v1/members/leave");
+      t.deepEqual(await node.exited, { code: 0, signal: null });
+      t.is(mayDelete(node), peer === "a disk");
+      t.regex(
+        node.lines.at(-1)!,
+        peer === "a disk" ? /left the cluster$/ : /left the cluster\. Keep .*: node2 keeps its data only in memory$/,
+      );
+    },
+  );
+
+test.serial("a node of 0.4.0, which says nothing about its disk, counts as a copy", async (t) => {
+  const program = await releasedProgram(t, "c86a3e5");
+  const { nodes } = await startProcessCluster(t, { count: 2, timeout: 60, each: (at) => (at === 0 ? {} : { program }) });
+  await putAll(nodes[0]!, pairs("key", 3));
+  for (const node of nodes) t.like(await ask(node, WAIT), { exitCode: 0 });
+  t.is(await whyKeptAfterStop(t, nodes[0]!), undefined);
 });

@@ -7,9 +7,10 @@ import { promisify } from "node:util";
 import test from "ava";
 import { StatefulSet, type IStatefulSet } from "kubernetes-models/apps/v1/StatefulSet";
 import { PodDisruptionBudget } from "kubernetes-models/policy/v1/PodDisruptionBudget";
+import { Pod, type IPod } from "kubernetes-models/v1/Pod";
 import type { IProbe } from "kubernetes-models/v1/Probe";
 import { Service } from "kubernetes-models/v1/Service";
-import { parseAllDocuments } from "yaml";
+import { parse, parseAllDocuments } from "yaml";
 import { readClientToken } from "../../lib/net/auth/tokens.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { createClient } from "../support/patience.ts";
@@ -24,6 +25,7 @@ const MODELS = { Service, PodDisruptionBudget, StatefulSet };
 const OBJECTS = parseAllDocuments(readText("examples/kubernetes/concord.yaml")).map((one) => one.toJS() as { kind: keyof typeof MODELS });
 const SET = (OBJECTS.find(({ kind }) => kind === "StatefulSet") as IStatefulSet).spec!;
 const CONTAINER = SET.template.spec!.containers[0]!;
+const CHECK = parse(readText("examples/kubernetes/check-disk.yaml")) as IPod;
 const PODS = Array.from({ length: SET.replicas! }, (_, at) => `concord-${at}`);
 const COMMANDS = readText("examples/kubernetes/README.md")
   .replace(/^for pod in (.*); do\n([^]*?)^done/m, (_, pods: string, body: string) =>
@@ -34,6 +36,7 @@ const COMMANDS = readText("examples/kubernetes/README.md")
 test("the objects match the Kubernetes schema", (t) => {
   t.is(OBJECTS.length, 4);
   for (const object of OBJECTS) t.notThrows(() => new MODELS[object.kind](object as never).validate(), object.kind);
+  t.notThrows(() => new Pod(CHECK).validate());
   t.throws(() => new StatefulSet({ spec: { ...SET, replicas: "3" as never } }).validate(), { message: /replicas/ });
 });
 
@@ -86,6 +89,7 @@ test("the page's commands start the ring, restart it and replace a disk, and no 
     t.is(await run(CONTAINER.lifecycle!.preStop!.exec!.command!, environmentOf(pod, ports, home)), "yes\n");
     running.get(pod)!.child.kill("SIGTERM");
     await running.get(pod)!.ended;
+    running.delete(pod);
   };
   const passes = async (pod: string, { httpGet }: IProbe): Promise<boolean> =>
     (await fetch(`http://127.0.0.1:${ports[PODS.indexOf(pod)]}${httpGet!.path}`).catch(() => undefined))?.ok === true;
@@ -100,26 +104,38 @@ test("the page's commands start the ring, restart it and replace a disk, and no 
     t.teardown(() => client.close());
     return client;
   };
+  const checked = new Set<string>();
+  let hasController = false;
   const kubectl: Readonly<Record<string, (words: string[]) => Promise<void>>> = {
     async create(words) {
+      if (words[0]!.endsWith("check-disk.yaml")) {
+        const claim = CHECK.spec!.volumes![0]!.persistentVolumeClaim!.claimName;
+        const [program, ...args] = CHECK.spec!.containers[0]!.command!.map((word) => word.replace(/^\/data/, join(home, claim)));
+        await promisify(execFile)(program!, args);
+        return void checked.add(claim);
+      }
       mkdirSync(join(home, "secrets"));
       const files = words.flatMap((word) => /^--from-file=(.*)/.exec(word)?.[1] ?? []);
       for (const file of files) copyFileSync(join(home, file), join(home, "secrets", file));
     },
     async apply() {
-      PODS.forEach(start);
+      const isFirst = running.size === 0;
+      hasController = true;
+      PODS.filter((pod) => !running.has(pod)).forEach(start);
       await untilReady();
-      await clientOf(0).request("POST", "/store", JSON.stringify(pairs("key", 200)));
+      if (isFirst) await clientOf(0).request("POST", "/store", JSON.stringify(pairs("key", 200)));
     },
-    wait: untilReady,
+    wait: async ([name]) => (name === "pod/check-disk" ? undefined : untilReady()),
     async exec([pod, , ...words]) {
       await waitFor(words.join(" "), () => run(words, environmentOf(pod!, ports, home)).catch(unlessStalled));
     },
     async delete(names) {
-      const pod = names.pop()!.replace("pod/", "");
-      await stop(pod);
-      for (const claim of names) rmSync(join(home, claim.replace("persistentvolumeclaim/", "")), { recursive: true });
-      start(pod);
+      const [kind, name = ""] = names[0]!.split("/");
+      if (kind === "statefulset") hasController = false;
+      if (kind === "persistentvolumeclaim" && t.true(checked.has(name))) rmSync(join(home, name), { recursive: true });
+      if (!running.has(name)) return;
+      await stop(name);
+      if (hasController) start(name);
     },
   };
 

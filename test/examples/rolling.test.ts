@@ -1,7 +1,8 @@
 /** Runs examples/drills/rolling.sh in every mode while a client writes: first a restart of each node, then a replacement of each disk. */
 import { execFile } from "node:child_process";
-import { rm } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
@@ -12,6 +13,7 @@ import { PATIENCE_MS } from "../support/patience.ts";
 import { freePorts, serveDuring } from "../support/ports.ts";
 import { contentOf, createProcessCluster, pairs, putAll } from "../support/process-clusters.ts";
 import { plainEnvironment, type NodeProcess } from "../support/processes.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { needTool } from "../torture/tools.ts";
 
@@ -60,6 +62,29 @@ function startWriter(t: ExecutionContext, nodes: readonly NodeProcess[], expecte
   };
 }
 
+/** An environment in which `systemctl stop` and `systemctl start` act on the node whose URL is in `NODE`. */
+async function withSystemctl(t: ExecutionContext, nodes: readonly NodeProcess[]): Promise<NodeJS.ProcessEnv> {
+  const manager = createServer((request, response) => {
+    const [, verb, port] = /^\/(\w+)\?.*:(\d+)$/.exec(request.url!)!;
+    const node = nodes.find((one) => one.port === Number(port))!;
+    void (verb === "stop" ? node.end("SIGTERM") : node.launch()).then(() => response.end());
+  });
+  const [bin, port] = [await temporaryFolder(t), await serveDuring(t, manager)];
+  await writeFile(join(bin, "systemctl"), `#!/bin/sh\nexec curl -fsS "http://127.0.0.1:${port}/$1?$NODE"\n`, { mode: 0o755 });
+  const env = plainEnvironment();
+  return { ...env, PATH: `${bin}:${env["PATH"]}`, CONCORD: [process.execPath, ...MAIN].join(" "), no_proxy: "127.0.0.1" };
+}
+
+test.serial("replace-disk.sh keeps a folder that holds the only copy, and starts its node again", async (t) => {
+  const { nodes } = await createProcessCluster(t, { count: 1 });
+  const node = await nodes[0]!.start();
+  await node.client.put("only", "here");
+  const env = { ...(await withSystemctl(t, nodes)), NODE: node.url };
+  const replacing = promisify(execFile)("sh", ["examples/drills/replace-disk.sh", node.options.folder!], { cwd: ROOT, env });
+  await t.throwsAsync(replacing, { message: /is kept/ });
+  t.is(await waitFor("the node", () => node.client.get("only").catch(() => undefined), { nodes }), "here");
+});
+
 for (const [name, mode] of Object.entries(MODES))
   test.serial(`${name}: a rolling restart and a rolling replacement of all disks lose nothing`, async (t) => {
     const spare = await freePorts(mode.nodes);
@@ -81,20 +106,11 @@ for (const [name, mode] of Object.entries(MODES))
     await putAll(nodes[0]!, earlier);
     const expected = new Map(earlier.map(({ key, value }) => [key, value]));
     const stopWriter = startWriter(t, nodes, expected);
-    // Stands for the service manager.
-    const restart = async (path: string): Promise<void> => {
-      const [, drill, port] = /^\/(\w+)\?.*:(\d+)$/.exec(path)!;
-      const node = nodes.find((one) => one.port === Number(port))!;
-      await node.end("SIGTERM");
-      if (drill === "replace") await rm(node.options.folder!, { recursive: true });
-      await node.launch();
-    };
-    const manager = createServer((request, response) => void restart(request.url!).then(() => response.end()));
-    const managerUrl = `http://127.0.0.1:${await serveDuring(t, manager)}`;
-    const env = { ...plainEnvironment(), CONCORD: [process.execPath, ...MAIN].join(" "), no_proxy: "127.0.0.1" };
-    for (const drill of ["restart", "replace"]) {
+    const env = await withSystemctl(t, nodes);
+    const folderOf = `$(echo "$1" | sed '${nodes.map(({ url, options }) => `s|^${url}$|${options.folder}|`).join(";")}')`;
+    for (const drill of ["systemctl stop && systemctl start", `sh examples/drills/replace-disk.sh "${folderOf}"`]) {
       const before = expected.size;
-      const words = ["examples/drills/rolling.sh", `curl -fsS "${managerUrl}/${drill}?$1"`, ...nodes.map(({ url }) => url)];
+      const words = ["examples/drills/rolling.sh", `export NODE=$1; ${drill}`, ...nodes.map(({ url }) => url)];
       const { stdout } = await promisify(execFile)("sh", words, { cwd: ROOT, env, timeout: 4 * PATIENCE_MS });
       t.is(stdout, nodes.map(({ url }) => `${url} is ready\n`).join(""));
       await waitFor("acknowledged writes", () => expected.size > before, { nodes });

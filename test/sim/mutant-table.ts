@@ -8,6 +8,7 @@ import { COLLECTION_MUTANTS } from "./mutants-of-collections.ts";
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
+import { MAINTENANCE_MUTANTS } from "./mutants-of-maintenance.ts";
 import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
 import { ZONE_MUTANTS } from "./mutants-of-zones.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
@@ -346,6 +347,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REVERSE_POLL_MUTANTS,
   ...PEER_MUTANTS,
   ...LEAVING_MUTANTS,
+  ...MAINTENANCE_MUTANTS,
   ...MOVING_MUTANTS,
   ...ZONE_MUTANTS,
   ...PRIMARY_MUTANTS,

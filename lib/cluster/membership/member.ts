@@ -1,4 +1,5 @@
 /** One peer as this node sees it: its addresses, its liveness and its last summary. */
+import type { Unfit } from "../../core/wire/extras.ts";
 import type { Summary } from "../../core/wire/message.ts";
 
 export class ClusterMember {
@@ -52,6 +53,9 @@ export class ClusterMember {
   /** The peer may have come up after the outstanding ping was sent, so it needs another ping. */
   needsAnotherPing = false;
   lastPingMs = -Infinity;
+  /** When the last ping that it has answered was sent, and what that pong said against its copy. */
+  answeredPingMs = -Infinity;
+  unfit: Unfit | undefined;
   /** When it was last pinged because it had closed its connection. */
   hungUpMs = -Infinity;
   lastSeenMs = -Infinity;

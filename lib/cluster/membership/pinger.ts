@@ -282,6 +282,9 @@ export class Pinger {
     member.takesDeltas = pong.extras?.takesDeltas === true;
     member.storesMembers = pong.extras?.storesMembers === true;
     member.storesStreams = pong.extras?.storesStreams === true;
+    member.answeredPingMs = sentMs;
+    // A node of 0.4.0 shows only by its mark that it is leaving.
+    member.unfit = pong.extras?.mark === undefined ? pong.extras?.unfit : "leaving";
     outputs.push(...this.#updateStatus(member, "", now));
     if (isFirst) member.differed = DIFFERENCES_BEFORE_REPAIR - 1;
     const pullFrom = this.#compare(member, pong, mine, outputs, now) ? member : undefined;

@@ -179,7 +179,7 @@ export class Node {
 
   /** An operator's command. The result is reported as an event. */
   operate(
-    input: Extract<Input, { readonly type: "repair" | "compare" | "forget" | "leave" | "report" | "set-copies" | "declare-lost" }>,
+    input: Extract<Input, { readonly type: "repair" | "compare" | "forget" | "leave" | "ping" | "report" | "set-copies" | "declare-lost" }>,
   ): void {
     this.#notify(input);
   }

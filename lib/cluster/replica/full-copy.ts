@@ -48,6 +48,10 @@ export class FullCopy implements Placement {
     return { pushKeys, waitingWrites, waitingReads: reads.waitingCount, wantedPulls: puller.scheduledCount };
   }
 
+  get isLeaving(): boolean {
+    return this.copy.isFrozen;
+  }
+
   get repairingWith(): string | undefined {
     return this.copy.puller.activePeer;
   }

@@ -104,6 +104,8 @@ export type Input =
    * does. The simulator uses that to test the member list; no command does.
    */
   | { readonly type: "leave"; readonly timeoutMs?: number; readonly withoutProof?: boolean }
+  /** Pings these members now, except those with an unanswered ping. */
+  | { readonly type: "ping"; readonly peers: readonly string[] }
   /** Sets the text that this node's pings carry (node-reports.ts), and sends it to the members that lack it. */
   | { readonly type: "report"; readonly text: string }
   /** An operator changes the number of copies of a ring. */

@@ -65,7 +65,17 @@ export interface Load {
   readonly wantedPulls: number;
 }
 
-type NodeInputType = "message" | "discovered" | "unreachable" | "hung-up" | "moving" | "base-pong" | "report" | "tick" | "hand-over";
+type NodeInputType =
+  | "message"
+  | "discovered"
+  | "unreachable"
+  | "hung-up"
+  | "moving"
+  | "base-pong"
+  | "ping"
+  | "report"
+  | "tick"
+  | "hand-over";
 
 export type DataInput = Exclude<Input, { readonly type: NodeInputType }>;
 
@@ -78,6 +88,7 @@ export interface Placement extends DataListener {
   readonly reader: StorageReader;
   readonly scrubber: ScrubStatus;
   readonly load: Load;
+  readonly isLeaving: boolean;
   /** The peer of the running repair, if any. */
   readonly repairingWith: string | undefined;
   /** The number of repairs that have ended, which is also the number of the last receipt. */

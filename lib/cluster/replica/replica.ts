@@ -11,8 +11,10 @@ import { assert, ConcordError } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import type { PrimaryOptions } from "../../core/interface/primary.ts";
 import type { Now, Random } from "../../core/ports.ts";
+import { hasDiskSpace } from "../../core/rows/disk-space.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
+import type { Unfit } from "../../core/wire/extras.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
 import { createStaticMembership, type CreateMembership, type Membership } from "../membership/membership.ts";
 import type { PingerOptions } from "../membership/pinger.ts";
@@ -38,7 +40,12 @@ export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, 
   readonly createMembership?: CreateMembership;
   /** Lets one node decide all requests (lib/cluster/primary/). A ring ignores it. */
   readonly primary?: PrimaryOptions | undefined;
+  /** The data ends with the process. */
+  readonly isInMemory?: boolean | undefined;
 }
+
+/** A disk without space for this much counts as full. */
+const SPACE_BYTES = 1024 * 1024;
 
 export type { ClusterMember } from "../membership/member.ts";
 export type { Input, Operation } from "./input.ts";
@@ -52,6 +59,9 @@ export class Replica {
   readonly placement: Placement;
   /** Undefined without the option. */
   readonly primary: PrimaryMode | undefined;
+  readonly isInMemory: boolean;
+  /** The node is about to stop, and says so in its pongs. */
+  isStopping = false;
   readonly #older: OlderPeers;
   readonly #peers: PeerPings;
   #exchange = 0;
@@ -67,6 +77,7 @@ export class Replica {
     const nextExchange = () => (this.#exchange = (this.#exchange + 1) >>> 0);
     // Starts at a random value, so that a late response from before a restart does not match a new request.
     this.#exchange = random.uint32();
+    this.isInMemory = options.isInMemory === true;
     this.self = new Identity(plan, options, random);
     const { address, instance } = this.self;
     const { createMembership = createStaticMembership } = options;
@@ -191,6 +202,11 @@ export class Replica {
         return this.#peers.onProgress(input, now);
       case "base-pong":
         return this.#peers.onBasePong(input.from, now);
+      case "ping":
+        return this.#peers.pingIdle(
+          input.peers.flatMap((address) => this.membership.find(address) ?? []),
+          now,
+        );
       case "report":
         return this.#peers.setReport(input.text, now);
       case "tick":
@@ -207,7 +223,7 @@ export class Replica {
     this.time.onMessage(address, message, now);
     switch (message.kind) {
       case "ping":
-        return [...this.#peers.onPing(message, now), ...this.#afterPing(message, now)];
+        return this.#withUnfit([...this.#peers.onPing(message, now), ...this.#afterPing(message, now)]);
       case "pong":
         return [...this.#peers.onPong(address, message, now), ...this.#afterPing(message, now)];
       case "heartbeat":
@@ -224,6 +240,19 @@ export class Replica {
       default:
         return this.placement.onMessage(message, sender, now);
     }
+  }
+
+  #withUnfit(outputs: Output[]): Output[] {
+    const unfit = this.#unfit;
+    return unfit === undefined ? outputs : withPingExtras(outputs, ({ type }) => (type === "reply" ? { unfit } : {}));
+  }
+
+  get #unfit(): Unfit | undefined {
+    const { placement } = this;
+    if (this.isStopping || placement.isLeaving) return "leaving";
+    if (!hasDiskSpace(placement.reader, SPACE_BYTES)) return "full";
+    if ([...placement.copies].some(({ store }) => store.quarantine.size > 0)) return "damaged";
+    return this.isInMemory ? "memory" : undefined;
   }
 
   #afterPing(ping: Ping, now: Now): Output[] {

@@ -203,6 +203,10 @@ export class Ring implements Placement {
     return load;
   }
 
+  get isLeaving(): boolean {
+    return this.#leave.isLeaving;
+  }
+
   get repairingWith(): string | undefined {
     return this.#repairs.active?.puller.activePeer;
   }

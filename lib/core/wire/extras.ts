@@ -47,6 +47,8 @@ export interface Extras {
   readonly mark?: string | undefined;
   /** In a ping: the marks of other nodes whose frozen data the sender holds durably. */
   readonly receipts?: readonly string[] | undefined;
+  /** In a pong: why a node that stops must not rely on the sender's copy (lib/cluster/maintenance/stop-check.ts). */
+  readonly unfit?: Unfit | undefined;
   /** In a ping: what the sender's server publishes to the other members (lib/cluster/replica/node-reports.ts). */
   readonly report?: NodeReport | undefined;
   /** In a ping of a partitioned node: its layout table and its copies. */
@@ -66,6 +68,11 @@ export interface Extras {
   /** In a read-answer, if the key has member entries: the sum of the hashes of their dots. */
   readonly memberSum?: string | undefined;
 }
+
+/** Encoded by position. An unknown position reads as the first. */
+const UNFIT = ["leaving", "full", "damaged", "memory"] as const;
+
+export type Unfit = (typeof UNFIT)[number];
 
 export interface NodeReport {
   /** Counts the changes since the sender started. */
@@ -106,6 +113,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },
   mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
+  unfit: { number: 50, write: (writer, why) => writer.uint8(UNFIT.indexOf(why)), read: (reader) => UNFIT[reader.uint8()] ?? UNFIT[0] },
   channels: {
     number: 112,
     write(writer, channels) {

@@ -1,74 +1,89 @@
-/**
- * Answers whether this node may be stopped, or its disk replaced.
- *
- * The proof that the peers hold its data is the one that a primary asks of its followers (cluster/repair/push-stream.ts): the node opens a
- * gap in its pushes, and each peer closes it with the receipt of a repair, or with an equal digest and context. That covers deletions, and
- * the writes of other nodes. The proof ends at a position in the log of changes, so later writes do not hold it up.
- */
+/** Answers whether this node may be stopped, and records after a stop whether its folder may be deleted. */
+import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { StopCheck, type StopQuestion } from "../../cluster/maintenance/stop-check.ts";
 import type { Node } from "../../cluster/node/node.ts";
-import type { Copy } from "../../cluster/replica/copy.ts";
-import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import { ConcordError } from "../../core/errors.ts";
 import type { Clock } from "../../core/ports.ts";
-import type { NodeParts } from "../parts.ts";
+import { syncFolder } from "../../storage/fsync.ts";
+import type { NodePart, NodeParts } from "../parts.ts";
+
+/** Exists from a stop at which other disks held all data until the next start. So a node that was killed has none. */
+export const MAY_DELETE_FILE = "concord-may-delete";
 
 export interface MayStopDeps {
-  readonly node: Pick<Node, "replica" | "primary" | "tick">;
+  readonly node: Node;
   readonly clock: Clock;
   readonly parts: Pick<NodeParts, "whyNeeded">;
 }
 
-/** How long one request waits for the receipts. */
-const RESPONSE_WAIT_MS = 3_000;
+export interface MayStop extends NodePart {
+  /** Resolves with the reasons against stopping, each a clause. */
+  ask(): Promise<readonly string[]>;
+  /** Call before the port closes, because the peers fetch what they lack through it. Undefined if there is nothing to wait for. */
+  prepare(): Promise<void> | undefined;
+  /** Call after the last write, while the folder is still locked. */
+  conclude(): void;
+  whyKept(): readonly string[];
+}
+
+/** How long a request or a stop waits for the peers. */
+const WAIT_MS = 3_000;
 const POLL_MS = 20;
 
-/** A request within this time continues an unfinished proof. Starting over could keep a large ring from ever finishing one. */
-const RESUME_MS = 10_000;
+/** Call before the first write. The removal is synced, or a power loss could bring the file back. */
+export async function revokeMayDelete(folder: string): Promise<void> {
+  if (!existsSync(join(folder, MAY_DELETE_FILE))) return;
+  rmSync(join(folder, MAY_DELETE_FILE));
+  await syncFolder(folder);
+}
 
-/** The returned function resolves with the reasons against stopping, each a clause. */
-export function createMayStop({ node, clock, parts }: MayStopDeps): () => Promise<string[]> {
-  const { placement } = node.replica;
-  let unfinishedMs = -Infinity;
-
-  const obstacles = (): string[] => {
-    const reasons = parts.whyNeeded();
-    const isAlone = [...placement.copies].some((copy) => holdersOf(copy).length === 0);
-    return reasons.length === 0 && isAlone ? ["no other node that is up has a copy of its data"] : reasons;
-  };
-  /** Returns a function that lists the holders whose proof is missing. */
-  const askForProof = (): (() => ClusterMember[]) => {
-    const now = clock.now();
-    // A primary opened the gaps when it took over, and has pushed everything since. New ones would hold up its replies.
-    const primary = node.primary?.route === "here" ? node.primary : undefined;
-    const startsOver = now.monotonicMs - unfinishedMs > RESUME_MS && primary === undefined;
-    const positions = new Map<Copy, number>();
-    for (const copy of placement.copies) {
-      if (startsOver) copy.pusher.requireRepair();
-      copy.pusher.hurry(Infinity, now);
-      positions.set(copy, copy.pusher.position);
-    }
-    unfinishedMs = now.monotonicMs;
-    node.tick();
-    const isSilent = (peer: string): boolean => primary?.status().reached.every(({ address }) => address !== peer) === true;
-    const missingFor = (copy: Copy) =>
-      holdersOf(copy).filter(({ address }) => copy.pusher.confirmedBy(address) < (positions.get(copy) ?? 0) || isSilent(address));
-    return () => [...new Set([...placement.copies].flatMap(missingFor))];
-  };
-  return async () => {
-    if (obstacles().length > 0) return obstacles();
-    const missing = askForProof();
-    const untilMs = performance.now() + RESPONSE_WAIT_MS;
-    while (missing().length > 0 && performance.now() < untilMs) await pause(POLL_MS);
-    if (missing().length === 0) unfinishedMs = -Infinity;
-    return [
-      ...obstacles(),
-      ...missing().map(({ name, address }) => `${name || address} has not confirmed yet that it holds all of this node's data`),
-    ];
+export function createMayStop({ node, clock, parts }: MayStopDeps, folder: string | undefined): MayStop {
+  const check = new StopCheck(node, clock);
+  /** Set once the node has left or has begun to stop. */
+  let judge: StopQuestion["conclude"] | undefined;
+  let whyKept: readonly string[] = folder === undefined ? [] : ["the node has not stopped"];
+  return {
+    async ask() {
+      if (parts.whyNeeded().length > 0) return parts.whyNeeded();
+      const question = check.ask();
+      await untilAnswered(question);
+      return [...parts.whyNeeded(), ...question.poll().reasons];
+    },
+    onEvent(event) {
+      if (event.kind !== "leave-ended" || event.result !== "left") return;
+      // The holder's receipt is the proof. A ring names none, because the node has no copies left.
+      const holder = event.holder === undefined ? undefined : node.replica.membership.find(event.holder);
+      const why = holder && check.whyUnfit(holder);
+      judge = () => (why === undefined ? [] : [why]);
+    },
+    prepare() {
+      if (folder === undefined || judge !== undefined || node.stopped !== undefined) return undefined;
+      const question = check.askBeforeStop();
+      judge = question.conclude;
+      return question.poll().isPending ? untilAnswered(question) : undefined;
+    },
+    conclude() {
+      if (folder === undefined) return;
+      const hasFailed = !(node.stopped instanceof ConcordError && node.stopped.code === "stopping");
+      const reasons = judge === undefined || hasFailed ? ["its storage has failed"] : judge();
+      whyKept = reasons.length > 0 ? reasons : allowDeletion(folder);
+    },
+    whyKept: () => whyKept,
   };
 }
 
-/** The peers that are up, serve the same keys, and get this copy's pushes. */
-function holdersOf({ peers }: Copy): ClusterMember[] {
-  const targets = new Set(peers.members().map(({ address }) => address));
-  return peers.readable().filter(({ address, isUp }) => isUp && targets.has(address));
+async function untilAnswered(question: StopQuestion): Promise<void> {
+  const untilMs = performance.now() + WAIT_MS;
+  while (question.poll().isPending && performance.now() < untilMs) await pause(POLL_MS);
+}
+
+function allowDeletion(folder: string): string[] {
+  try {
+    writeFileSync(join(folder, MAY_DELETE_FILE), "");
+    return [];
+  } catch (error) {
+    return [`${MAY_DELETE_FILE} cannot be written (${(error as Error).message})`];
+  }
 }

@@ -22,6 +22,7 @@ import { MachineClock, type NodeClock } from "./clock.ts";
 import { Disk } from "./disk.ts";
 import { traceEvent } from "./trace.ts";
 import type { Network, Receiver } from "./network.ts";
+import { isInMemory, watchReadiness } from "../checks/maintenance.ts";
 import { checkOpening } from "../checks/opening.ts";
 import type { DiskFate, PlannedNode } from "../plan.ts";
 import type { Prng } from "../prng.ts";
@@ -40,6 +41,7 @@ export interface RunningNode {
   readonly kv: NodeKv;
   readonly view: Observer;
   readonly clock: NodeClock;
+  readonly readiness: ReturnType<typeof watchReadiness>;
   /** Reverse polling; only present in plans with one-way links. */
   readonly reversePolling: ReversePolling | undefined;
 }
@@ -58,6 +60,8 @@ export class Machine implements Receiver {
   readonly #network: Network;
   readonly #planned: PlannedNode;
   readonly #prng: Prng;
+  /** The file that a filling node keeps in its data directory. */
+  #isFilling = false;
   #running: RunningNode | undefined;
   #generation = 0;
   #pausedUntilMs = 0;
@@ -203,6 +207,7 @@ export class Machine implements Receiver {
     if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
     if (fate === "empty" || fate === "twin") for (const id of [this.id, other?.id].slice(0, fate === "twin" ? 2 : 1)) this.#mayGo(id);
     if (fate === "empty") this.disk.empty();
+    if (fate === "empty" || fate === "twin" || fate === "copy") this.#isFilling = false;
     if (fate === "empty" || fate === "twin") this.clock.forget(other?.clock);
     if (fate === "twin") this.disk.copyFrom(other!.disk);
     if (fate === "empty" || fate === "twin") [this.id, this.remembered] = fate === "twin" ? [other!.id, other!.remembered] : [];
@@ -333,6 +338,7 @@ export class Machine implements Receiver {
     const { node, clock } = this.#running;
     this.#running.view.recordMetPeers();
     node.tick();
+    this.#running?.readiness?.onTick();
     this.clock.keep(clock.time);
   }
 
@@ -382,6 +388,7 @@ export class Machine implements Receiver {
       id: (this.id ??= newIncarnation(random)),
       remembered: this.remembered,
       cluster: this.#world.clusterName,
+      isInMemory: isInMemory(this.#world, name),
       primary: this.#world.plan.primary && { name: "sim", failoverMs: this.#world.plan.primary.failoverMs },
     };
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
@@ -389,6 +396,7 @@ export class Machine implements Receiver {
     const view = data.observe(replica, clock);
     this.#world.onStarted?.(replica);
     this.#world.streams.watch(name, replica);
+    const readiness = watchReadiness(this.#world, name, replica, { isSet: this.#isFilling, set: (is) => (this.#isFilling = is) });
     const generation = this.#generation;
     const transport = {
       send: (to: string, message: Message) => {
@@ -415,6 +423,7 @@ export class Machine implements Receiver {
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);
           this.#world.onEvent?.(name, event);
+          readiness?.onEvent(event);
           if (event.kind === "leave-ended") this.#onLeaveEnded(event.result);
         },
         onChanges: (changes) => kv.onChanges(changes),
@@ -424,7 +433,7 @@ export class Machine implements Receiver {
     );
     const stores = partitions && partitionedStores(partitions);
     const kv: NodeKv = createKv({ node, storage, stores, clock, name, address: name, keepsValuesWhole: true });
-    this.#running = { node, kv, view, reversePolling, clock };
+    this.#running = { node, kv, view, reversePolling, clock, readiness };
     if (lostSomething) this.#world.recomputeFates();
     this.#world.log(() => `${name} runs, with ${count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.checkStore();

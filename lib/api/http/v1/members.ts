@@ -41,7 +41,7 @@ export function createMemberList({ members }: OperationDeps): Operation {
 
 export function createMayStop({ mayStop }: OperationDeps): Operation {
   return createOperation({
-    summary: "Whether this node may be stopped, or its disk replaced",
+    summary: "Whether this node may be stopped",
     description:
       "Asks the other nodes to confirm that they hold this node's data, and waits up to 3 s for them. If the answer is no, the status is 409 and the detail has the reasons.",
     query: {},

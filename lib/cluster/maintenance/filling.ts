@@ -1,0 +1,126 @@
+/**
+ * Keeps a new or emptied node from being ready until it holds its share. Otherwise an orchestrator would go on to replace the next disk.
+ *
+ * A node only waits for data that it has seen on another node since it started. So the node with the most data never waits, and neither
+ * does one whose peers are all down. A node that has once held its share stays ready, also when a ring gives it more.
+ */
+import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
+import { sameSummary } from "../../core/wire/message.ts";
+import type { ClusterMember, Replica } from "../replica/replica.ts";
+import { isComplete } from "../ring/peers.ts";
+import { ringOf, type Ring } from "../ring/ring.ts";
+import { hasNode, partitionsOf } from "../ring/table.ts";
+
+/** Stored while the node fills, so that a restart does not end the wait. */
+export interface FillingMark {
+  readonly isSet: boolean;
+  set(isFilling: boolean): void;
+}
+
+export interface Filling {
+  onEvent(event: ReplicaEvent): void;
+  onTick(): void;
+  /** Undefined if the node is ready. */
+  notReady(): string | undefined;
+}
+
+/** `unknown`: no other node has shown data, so there is nothing to wait for yet. */
+type Progress = { readonly kind: "unknown" | "filled" } | { readonly kind: "filling"; readonly why: string };
+
+interface Share {
+  progress(): Progress;
+  onEvent?(event: ReplicaEvent): void;
+}
+
+/** Undefined for a node that starts with its share. */
+export function createFilling(replica: Replica, mark: FillingMark | undefined): Filling | undefined {
+  const ring = ringOf(replica);
+  const isEmpty = ring === undefined ? replica.store.context.isEmpty : ring.stores.held().length === 0;
+  let isMarked = mark?.isSet === true;
+  if (!isEmpty && !isMarked) return undefined;
+  const share = ring === undefined ? fullShare(replica) : ringShare(replica, ring);
+  let progress: Progress = { kind: "unknown" };
+
+  const update = (): void => {
+    if (progress.kind === "filled") return;
+    progress = share.progress();
+    if (progress.kind === "unknown" || isMarked === (progress.kind === "filling")) return;
+    isMarked = !isMarked;
+    mark?.set(isMarked);
+  };
+  const awaitsPeers = (): boolean => replica.membership.members().some(({ status, leadsToSelf }) => status === "unknown" && !leadsToSelf);
+  return {
+    onEvent(event) {
+      if (progress.kind !== "filled") share.onEvent?.(event);
+      update();
+    },
+    onTick: update,
+    notReady() {
+      update();
+      if (progress.kind === "filling") return progress.why;
+      return progress.kind === "unknown" && awaitsPeers() ? "this node is new, and a peer has neither answered nor timed out" : undefined;
+    },
+  };
+}
+
+/** After these results the node has all values of the peer, although it may keep some that the peer has deleted. */
+const RECEIVED_ALL: readonly RepairReceipt["result"][] = ["joined", "too-many-drops", "differs"];
+
+/** Counts only choose the peers to wait for. The wait ends with a complete repair, or with an equal digest and context. */
+function fullShare({ membership, placement }: Replica): Share {
+  /** The processes that have been compared, and those that had more values then. Under writes, later counts differ all the time. */
+  const met = new WeakMap<ClusterMember, string>();
+  const ahead = new Set<ClusterMember>();
+  let hasCopied = false;
+  const hasMore = ({ summary }: ClusterMember): boolean => (summary?.count ?? 0) > placement.summary().count;
+
+  const onCopied = (source: ClusterMember): void => {
+    // An empty peer may have lost its disk too.
+    if (placement.summary().count === 0) return void ahead.delete(source);
+    hasCopied = true;
+    if (ahead.delete(source)) for (const other of ahead) if (!other.isUp || !hasMore(other)) ahead.delete(other);
+  };
+  const compare = (member: ClusterMember): void => {
+    if (!member.isUp || member.summary === undefined) return;
+    if (met.get(member) !== member.instance) {
+      met.set(member, member.instance);
+      if (hasMore(member)) ahead.add(member);
+    }
+    if (sameSummary(member.summary, placement.summary())) onCopied(member);
+  };
+  return {
+    onEvent(event) {
+      if (event.kind !== "repair-ended" || !RECEIVED_ALL.includes(event.receipt.result)) return;
+      const source = membership.find(event.receipt.peer);
+      if (source !== undefined) onCopied(source);
+    },
+    progress() {
+      const members = membership.members();
+      for (const member of members) compare(member);
+      for (const member of ahead) if (!members.includes(member)) ahead.delete(member);
+      if (ahead.size === 0) return { kind: hasCopied && members.every(({ status }) => status !== "unknown") ? "filled" : "unknown" };
+      const isStuck = [...ahead].every(({ isUp }) => !isUp);
+      return { kind: "filling", why: `this node is still copying the data of its peers${isStuck ? SOURCE_DOWN : ""}` };
+    },
+  };
+}
+
+const SOURCE_DOWN = ", from a node that is down; start that node, or forget it";
+
+function ringShare({ self }: Replica, ring: Ring): Share {
+  return {
+    progress() {
+      const { table } = ring;
+      // A ring of one may have been founded by an emptied node, which then loses to the real one.
+      if (table === undefined || (table.nodes.length === 1 && hasNode(table, self.id))) return { kind: "unknown" };
+      if (!hasNode(table, self.id)) return { kind: "filling", why: "this node is not in the layout table yet" };
+      const assigned = partitionsOf(table, self.id);
+      const missing = assigned.filter((partition) => !ring.stores.isServing(partition));
+      if (missing.length === 0) return { kind: "filled" };
+      const sources = missing.flatMap((partition) => ring.partition(partition)!.copies).filter(({ state }) => isComplete(state));
+      if (sources.length === 0) return { kind: "unknown" };
+      const why = `this node is still copying ${missing.length} of its ${assigned.length} partitions`;
+      return { kind: "filling", why: sources.some(({ isUp }) => isUp) ? why : why + SOURCE_DOWN };
+    },
+  };
+}

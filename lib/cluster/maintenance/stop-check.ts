@@ -1,0 +1,129 @@
+/**
+ * Finds out whether other nodes hold this node's data, so that it may be stopped and its disk deleted.
+ *
+ * The proof is the one that a primary asks of its followers (../repair/push-stream.ts): the node opens a gap in its pushes, and each peer
+ * closes it with the receipt of a repair, or with an equal digest and context. That covers deletions, and the writes of other nodes. The
+ * proof ends at a position in the log of changes, so later writes do not hold it up.
+ *
+ * Each peer must also answer a new ping. Its pong shows that the process that gave the proof still runs, and whether its copy counts.
+ */
+import type { Clock } from "../../core/ports.ts";
+import type { Unfit } from "../../core/wire/extras.ts";
+import type { Node } from "../node/node.ts";
+import type { Copy } from "../replica/copy.ts";
+import type { ClusterMember } from "../replica/replica.ts";
+
+/** A question within this time continues an unfinished proof. Starting over could keep a large ring from ever finishing one. */
+const RESUME_MS = 10_000;
+
+/** A stop within this time of a question continues even a finished proof, because it has no time for a long one. */
+const STOP_RESUME_MS = 60_000;
+
+const UNFIT_CLAUSES: Readonly<Record<Unfit, string>> = {
+  leaving: "is stopping or leaving",
+  full: "has a full disk",
+  damaged: "has damaged keys",
+  memory: "keeps its data only in memory",
+};
+
+export interface StopVerdict {
+  /** Why the other copies are not enough, each a clause. */
+  readonly reasons: readonly string[];
+  /** Answers are outstanding that may change the verdict. */
+  readonly isPending: boolean;
+}
+
+export interface StopQuestion {
+  /** About the data that the node had when it was asked. Call it until nothing is pending. */
+  poll(): StopVerdict;
+  /** Also about the writes that the node has accepted since. For a node that has stopped. */
+  conclude(): readonly string[];
+}
+
+export class StopCheck {
+  readonly #node: Pick<Node, "replica" | "primary" | "tick" | "operate">;
+  readonly #clock: Clock;
+  /** The holders' processes when the proof began. */
+  #witnesses = new Map<ClusterMember, string>();
+  #askedMs = -Infinity;
+  #isFinished = false;
+
+  constructor(node: Pick<Node, "replica" | "primary" | "tick" | "operate">, clock: Clock) {
+    this.#node = node;
+    this.#clock = clock;
+  }
+
+  ask(): StopQuestion {
+    return this.#ask(this.#isFinished ? -Infinity : RESUME_MS);
+  }
+
+  /** From now on the peers do not count this node, so two nodes that stop together cannot rely on each other. */
+  askBeforeStop(): StopQuestion {
+    this.#node.replica.isStopping = true;
+    return this.#ask(STOP_RESUME_MS);
+  }
+
+  /** Undefined if the peer's copy counts. A node that has no disk itself may rely on another one without. */
+  whyUnfit({ name, address, unfit }: ClusterMember): string | undefined {
+    if (unfit === undefined || (unfit === "memory" && this.#node.replica.isInMemory)) return undefined;
+    return `${name || address} ${UNFIT_CLAUSES[unfit]}`;
+  }
+
+  get #copies(): Copy[] {
+    return [...this.#node.replica.placement.copies];
+  }
+
+  #ask(resumeMs: number): StopQuestion {
+    const askedMs = this.#clock.now().monotonicMs;
+    this.#requestProof(askedMs - this.#askedMs > resumeMs);
+    [this.#askedMs, this.#isFinished] = [askedMs, false];
+    const positions = new Map(this.#copies.map((copy) => [copy, copy.pusher.position]));
+    return {
+      poll: () => this.#judge(askedMs, (copy) => positions.get(copy) ?? 0),
+      conclude: () => this.#judge(askedMs, ({ pusher }) => pusher.position).reasons,
+    };
+  }
+
+  #requestProof(startsOver: boolean): void {
+    if (startsOver) this.#witnesses = new Map(this.#copies.flatMap(holdersOf).map((peer) => [peer, peer.instance]));
+    for (const { pusher } of this.#copies) {
+      // A primary opened the gaps when it took over, and has pushed everything since. New ones would hold up its replies.
+      if (startsOver && this.#node.primary?.route !== "here") pusher.requireRepair();
+      pusher.hurry(Infinity, this.#clock.now());
+    }
+    this.#node.tick();
+  }
+
+  #judge(askedMs: number, positionOf: (copy: Copy) => number): StopVerdict {
+    const present = new Set(this.#copies.flatMap(holdersOf));
+    // What a peer has sent since the proof began is safe only as long as that peer has it.
+    if ([...this.#witnesses].some(([peer, instance]) => !present.has(peer) || peer.instance !== instance)) this.#requestProof(true);
+    const { primary } = this.#node;
+    const followers = primary?.route === "here" ? primary.status().reached : undefined;
+    const reasons = new Set<string>();
+    const silent = new Set([...present].filter(({ answeredPingMs }) => answeredPingMs < askedMs));
+    const lags = (copy: Copy, { address }: ClusterMember): boolean =>
+      copy.pusher.confirmedBy(address) < positionOf(copy) || followers?.every((follower) => follower.address !== address) === true;
+    let isPending = false;
+    for (const copy of this.#copies) {
+      const holders = holdersOf(copy);
+      const fit = holders.filter((peer) => this.whyUnfit(peer) === undefined);
+      const missing = fit.filter((peer) => silent.has(peer) || lags(copy, peer));
+      if (holders.length === 0) reasons.add("no other node that is up has a copy of its data");
+      if (fit.length === 0) for (const peer of holders) reasons.add(this.whyUnfit(peer)!);
+      for (const { name, address } of missing)
+        reasons.add(`${name || address} has not confirmed yet that it holds all of this node's data`);
+      isPending ||= fit.length === 0 ? holders.some((peer) => silent.has(peer)) : missing.length > 0;
+    }
+    const peers = [...silent].flatMap(({ address, ping }) => (ping === undefined ? address : []));
+    if (peers.length > 0) this.#node.operate({ type: "ping", peers });
+    this.#isFinished = !isPending;
+    return { reasons: [...reasons], isPending };
+  }
+}
+
+/** The peers that are up, serve the same keys, and get this copy's pushes. */
+function holdersOf({ peers }: Copy): ClusterMember[] {
+  const targets = new Set(peers.members().map(({ address }) => address));
+  return peers.readable().filter(({ address, isUp }) => isUp && targets.has(address));
+}
