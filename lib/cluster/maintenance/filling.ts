@@ -38,7 +38,7 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined): 
   const isEmpty = ring === undefined ? replica.store.context.isEmpty : ring.stores.held().length === 0;
   let isMarked = mark?.isSet === true;
   if (!isEmpty && !isMarked) return undefined;
-  const share = ring === undefined ? fullShare(replica) : ringShare(replica, ring);
+  const share = ring === undefined ? fullShare(replica, isMarked) : ringShare(replica, ring);
   let progress: Progress = { kind: "unknown" };
 
   const update = (): void => {
@@ -67,7 +67,7 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined): 
 const RECEIVED_ALL: readonly RepairReceipt["result"][] = ["joined", "too-many-drops", "differs"];
 
 /** Counts only choose the peers to wait for. The wait ends with a complete repair, or with an equal digest and context. */
-function fullShare({ membership, placement }: Replica): Share {
+function fullShare({ membership, placement }: Replica, wasFilling: boolean): Share {
   /** The processes that have been compared, and those that had more values then. Under writes, later counts differ all the time. */
   const met = new WeakMap<ClusterMember, string>();
   const ahead = new Set<ClusterMember>();
@@ -84,7 +84,8 @@ function fullShare({ membership, placement }: Replica): Share {
     if (!member.isUp || member.summary === undefined) return;
     if (met.get(member) !== member.instance) {
       met.set(member, member.instance);
-      if (hasMore(member)) ahead.add(member);
+      // A partial copy may have as many values as its source, if that has deleted some since.
+      if (wasFilling ? member.summary.count > 0 : hasMore(member)) ahead.add(member);
     }
     if (sameSummary(member.summary, placement.summary())) onCopied(member);
   };

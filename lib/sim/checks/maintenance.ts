@@ -9,7 +9,7 @@
  */
 import { createFilling, type Filling, type FillingMark } from "../../cluster/maintenance/filling.ts";
 import { StopCheck } from "../../cluster/maintenance/stop-check.ts";
-import type { Replica } from "../../cluster/replica/replica.ts";
+import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import type { Prng } from "../prng.ts";
 import type { Machine, RunningNode } from "../world/machine.ts";
@@ -125,9 +125,9 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
     if (isChecked || world.lastLossMs > startMs) return;
     if (filling?.notReady() !== undefined) return void (hasWaited = true);
     const ring = ringOf(replica);
-    const share = earlier.filter((record) => isOwed(world, name, replica, record));
-    // A node stays ready when a ring gives it more.
-    isChecked = share.length > 0 || (ring?.table?.nodes.length ?? 0) > 1;
+    const share = earlier.filter((record) => isOwed(world, name, replica, record, mark.isSet));
+    // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
+    isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
     if (isChecked && hasWaited) coverage.count("ready-after-filling");
     const contexts = Array.from(replica.placement.copies, ({ store }) => store.context);
     const lacking = share.find(({ dot }) => !contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter)));
@@ -146,11 +146,15 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
 }
 
 /** Whether the value belongs to the node's share, all other complete copies hold it, and the node sees one that it must wait for. */
-function isOwed({ disks }: World, name: string, replica: Replica, { dot, key, fate }: WriteRecord): boolean {
+function isOwed({ disks }: World, name: string, replica: Replica, { dot, key, fate }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
   const copies = [...disks].filter(([other, disk]) => other !== name && (!ring || disk.isComplete(ring.stores.partitionOf(key))));
   if (fate !== "live" || !copies.every(([, disk]) => disk.isLive(dot))) return false;
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
-  if (ring === undefined) return sources.some(({ summary }) => (summary?.count ?? 0) > replica.store.count);
+  if (ring === undefined) return sources.some((peer) => hasMore(peer, wasFilling ? 0 : replica.store.count));
   return sources.length > 0 && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
+}
+
+function hasMore({ isUp, summary }: ClusterMember, count: number): boolean {
+  return isUp && (summary?.count ?? 0) > count;
 }

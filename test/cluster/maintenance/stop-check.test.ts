@@ -3,7 +3,7 @@ import test from "ava";
 import { StopCheck, type StopQuestion } from "../../../lib/cluster/maintenance/stop-check.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { createClock } from "../../support/deterministic.ts";
+import { at, createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
 
 const unconfirmed = (name: string) => `${name} has not confirmed yet that it holds all of this node's data`;
@@ -17,7 +17,7 @@ async function createCluster(options: Readonly<Record<string, DrivenNodeOptions>
   }
   for (const { node } of nodes) node.tick();
   await flushMicrotasks();
-  await nodes[0]!.kv.put("key", "1");
+  await nodes[0]!.kv.write([{ key: "key", value: Buffer.from("1") }]);
   await flushMicrotasks();
   clock.advance(1);
   const answerTo = async (question: StopQuestion): Promise<readonly string[]> => {
@@ -62,6 +62,8 @@ test("a peer with damaged keys does not count", async (t) => {
 
 test("a peer that is leaving does not count, although its data is equal", async (t) => {
   const { a, b, answerTo } = await createCluster({ a: {}, b: {} });
+  // Without a repair there is no receipt, so the peer keeps waiting.
+  a.node.replica.copy.puller.pause(at(0));
   b.node.replica.copy.freeze.begin();
   t.deepEqual(await answerTo(a.check.ask()), ["b is stopping or leaving"]);
 });
@@ -85,7 +87,7 @@ test("the verdict of a stop covers the writes made since its question", async (t
   await answerTo(question);
   t.deepEqual(question.conclude(), []);
   silence("b");
-  await a.kv.put("last", "1");
+  await a.kv.write([{ key: "last", value: Buffer.from("1") }]);
   t.deepEqual(question.conclude(), [unconfirmed("b")]);
 });
 
@@ -95,7 +97,7 @@ test("a stop proves anew what a peer has sent since the yes, if that peer is gon
   const question = a.check.askBeforeStop();
   await answerTo(question);
   silence("c");
-  await b.kv.put("of b", "1");
+  await b.kv.write([{ key: "of b", value: Buffer.from("1") }]);
   await flushMicrotasks();
   t.deepEqual(question.conclude(), []);
   network.detach("b");
