@@ -91,9 +91,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const { name, address, log, access, server, storage, time, policies, parts } = resources;
   const core = createCore(resources, options);
   const { node, kv, links, round, shutdown, valueBytesMax } = core;
-  const { replica } = node;
-  const { gate } = round;
-  const stopping = shutdown.signal;
+  const [replica, gate, stopping] = [node.replica, round.gate, shutdown.signal];
   const base = { ...resources, ...core, replica, gate, stopping, publish: createBulletin(node) };
 
   const primary = primaryPartOf(base, options);
