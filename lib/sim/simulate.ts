@@ -12,7 +12,8 @@ import { areEqual, checkConvergence, checkSwept } from "./checks/convergence.ts"
 import type { Coverage } from "./coverage.ts";
 import { Faults } from "./world/faults.ts";
 import { checkLimits } from "./checks/limits.ts";
-import { hasStopQuestions, scheduleStopQuestions } from "./checks/maintenance.ts";
+import { scheduleStopQuestions } from "./checks/may-stop.ts";
+import { hasStopQuestions } from "./generate/may-stop.ts";
 import { Machine } from "./world/machine.ts";
 import { Network } from "./world/network.ts";
 import { checkAllKnown, checkPeers, expectMeeting } from "./checks/peers.ts";

@@ -37,7 +37,7 @@ export interface StopQuestion {
   /** About the data that the node had when it was asked. Call it until nothing is pending. */
   poll(): StopVerdict;
   /** Also about the writes that the node has accepted since. For a node that has stopped. */
-  conclude(): readonly string[];
+  readonly conclude: () => readonly string[];
 }
 
 export class StopCheck {

@@ -20,12 +20,12 @@ export interface MayStopDeps {
 
 export interface MayStop extends NodePart {
   /** Resolves with the reasons against stopping, each a clause. */
-  ask(): Promise<readonly string[]>;
+  readonly ask: () => Promise<readonly string[]>;
   /** Call before the port closes, because the peers fetch what they lack through it. Undefined if there is nothing to wait for. */
   prepare(): Promise<void> | undefined;
   /** Call after the last write, while the folder is still locked. */
   conclude(): void;
-  whyKept(): readonly string[];
+  readonly whyKept: () => readonly string[];
 }
 
 /** How long a request or a stop waits for the peers. */

@@ -1,16 +1,11 @@
 /**
- * Checks what an operator relies on during maintenance (lib/cluster/maintenance/).
+ * Asks nodes whether they may stop, and checks each yes. The checks are waived if a disk has lost something meanwhile.
  *
- *   only-copy        after a yes from `may-stop`, or a stop that lets the folder go, other disks hold what this one held when it was asked
- *   unfit-copy       its own writes are then on a node that has a disk, has space, and stays
- *   ready-too-soon   a new or emptied node that is ready holds the settled values of its share, if it sees a peer that has them
- *
- * All are waived if a disk has lost something meanwhile.
+ *   only-copy    other disks hold what this one held when it was asked
+ *   unfit-copy   its own writes are on a node that has a disk, has space, and stays
  */
-import { createFilling, type Filling, type FillingMark } from "../../cluster/maintenance/filling.ts";
 import { StopCheck } from "../../cluster/maintenance/stop-check.ts";
-import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
-import { ringOf } from "../../cluster/ring/ring.ts";
+import { isInMemory } from "../generate/may-stop.ts";
 import type { Prng } from "../prng.ts";
 import type { Machine, RunningNode } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -18,16 +13,6 @@ import { fateOf, type WriteRecord } from "./ledger.ts";
 
 const WAIT_MS = 3_000;
 const POLL_MS = 50;
-
-/** Questions add messages, so only one seed in ten has them. In `--primary`, the odd one has single failures. */
-export function hasStopQuestions({ seed }: { readonly seed: number }): boolean {
-  return seed >= 100 && (seed % 20 === 17 || seed % 20 === 18);
-}
-
-/** Only its announcement is simulated. */
-export function isInMemory({ plan, prng }: World, name: string): boolean {
-  return hasStopQuestions(plan) && prng.fork(`memory of ${name}`).chance(0.2);
-}
 
 export function scheduleStopQuestions(world: World, machines: readonly Machine[]): void {
   for (const machine of machines) new Operator(world, machine, machines).askLater();
@@ -110,51 +95,4 @@ class Operator {
       if (record.node === name && fateOf(record, fit) === "unknown") this.#world.fail("unfit-copy", `${what} has no copy that counts`);
     }
   }
-}
-
-/** Checks the first moment at which a new or emptied node is ready and has something to hold. */
-export function watchReadiness(world: World, name: string, replica: Replica, mark: FillingMark): Omit<Filling, "notReady"> | undefined {
-  const filling = createFilling(replica, mark);
-  if (filling === undefined && !mark.isSet) return undefined;
-  const { ledger, events, coverage } = world;
-  const startMs = events.nowMs;
-  const earlier = ledger.records.filter(({ fate }) => fate === "live");
-  let hasWaited = false;
-  let isChecked = false;
-  const probe = (): void => {
-    if (isChecked || world.lastLossMs > startMs) return;
-    if (filling?.notReady() !== undefined) return void (hasWaited = true);
-    const ring = ringOf(replica);
-    const share = earlier.filter((record) => isOwed(world, name, replica, record, mark.isSet));
-    // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
-    isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
-    if (isChecked && hasWaited) coverage.count("ready-after-filling");
-    const contexts = Array.from(replica.placement.copies, ({ store }) => store.context);
-    const lacking = share.find(({ dot }) => !contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter)));
-    if (lacking !== undefined) world.fail("ready-too-soon", `${name} is ready without ${ledger.label(lacking.dot)} of ${lacking.key}`);
-  };
-  return {
-    onEvent(event) {
-      filling?.onEvent(event);
-      probe();
-    },
-    onTick() {
-      filling?.onTick();
-      probe();
-    },
-  };
-}
-
-/** Whether the value belongs to the node's share, all other complete copies hold it, and the node sees one that it must wait for. */
-function isOwed({ disks }: World, name: string, replica: Replica, { dot, key, fate }: WriteRecord, wasFilling: boolean): boolean {
-  const ring = ringOf(replica);
-  const copies = [...disks].filter(([other, disk]) => other !== name && (!ring || disk.isComplete(ring.stores.partitionOf(key))));
-  if (fate !== "live" || !copies.every(([, disk]) => disk.isLive(dot))) return false;
-  const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
-  if (ring === undefined) return sources.some((peer) => hasMore(peer, wasFilling ? 0 : replica.store.count));
-  return sources.length > 0 && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
-}
-
-function hasMore({ isUp, summary }: ClusterMember, count: number): boolean {
-  return isUp && (summary?.count ?? 0) > count;
 }

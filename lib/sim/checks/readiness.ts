@@ -1,0 +1,53 @@
+/** Checks that a new or emptied node holds its share when it calls itself ready. Waived if a disk has lost something since its start. */
+import { createFilling, type Filling, type FillingMark } from "../../cluster/maintenance/filling.ts";
+import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
+import { ringOf } from "../../cluster/ring/ring.ts";
+import type { World } from "../world/world.ts";
+import type { WriteRecord } from "./ledger.ts";
+
+/** Call this at each start. It checks the first moment at which the node is ready and sees other data. */
+export function watchReadiness(world: World, name: string, replica: Replica, mark: FillingMark): Omit<Filling, "notReady"> | undefined {
+  const filling = createFilling(replica, mark);
+  if (filling === undefined && !mark.isSet) return undefined;
+  const { ledger, events, coverage } = world;
+  const startMs = events.nowMs;
+  const earlier = ledger.records.filter(({ fate }) => fate === "live");
+  let hasWaited = false;
+  let isChecked = false;
+  const probe = (): void => {
+    if (isChecked || world.lastLossMs > startMs) return;
+    if (filling?.notReady() !== undefined) return void (hasWaited = true);
+    const ring = ringOf(replica);
+    const share = earlier.filter((record) => isOwed(world, name, replica, record, mark.isSet));
+    // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
+    isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
+    if (isChecked && hasWaited) coverage.count("ready-after-filling");
+    const contexts = Array.from(replica.placement.copies, ({ store }) => store.context);
+    const lacking = share.find(({ dot }) => !contexts.some((context) => context.hasCounter(dot.incarnation, dot.counter)));
+    if (lacking !== undefined) world.fail("ready-too-soon", `${name} is ready without ${ledger.label(lacking.dot)} of ${lacking.key}`);
+  };
+  return {
+    onEvent(event) {
+      filling?.onEvent(event);
+      probe();
+    },
+    onTick() {
+      filling?.onTick();
+      probe();
+    },
+  };
+}
+
+/** Whether the value belongs to the node's share, all other complete copies hold it, and the node sees one that it must wait for. */
+function isOwed({ disks }: World, name: string, replica: Replica, { dot, key, fate }: WriteRecord, wasFilling: boolean): boolean {
+  const ring = ringOf(replica);
+  const copies = [...disks].filter(([other, disk]) => other !== name && (!ring || disk.isComplete(ring.stores.partitionOf(key))));
+  if (fate !== "live" || !copies.every(([, disk]) => disk.isLive(dot))) return false;
+  const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
+  if (ring === undefined) return sources.some((peer) => hasMore(peer, wasFilling ? 0 : replica.store.count));
+  return sources.length > 0 && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
+}
+
+function hasMore({ isUp, summary }: ClusterMember, count: number): boolean {
+  return isUp && (summary?.count ?? 0) > count;
+}
