@@ -2,6 +2,7 @@
 import { createFilling, type Filling, type FillingMark } from "../../cluster/maintenance/filling.ts";
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
+import { partitionOf } from "../../core/partitions/slots.ts";
 import type { World } from "../world/world.ts";
 import type { WriteRecord } from "./ledger.ts";
 
@@ -11,14 +12,14 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
   if (filling === undefined && !mark.isSet) return undefined;
   const { ledger, events, coverage } = world;
   const startMs = events.nowMs;
-  const earlier = ledger.records.filter(({ fate }) => fate === "live");
+  const earlier = ledger.records.filter((record) => isSettled(world, name, record));
   let hasWaited = false;
   let isChecked = false;
   const probe = (): void => {
     if (isChecked || world.lastLossMs > startMs) return;
     if (filling?.notReady() !== undefined) return void (hasWaited = true);
     const ring = ringOf(replica);
-    const share = earlier.filter((record) => isOwed(world, name, replica, record, mark.isSet));
+    const share = earlier.filter((record) => record.fate === "live" && isOwed(replica, record, mark.isSet));
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
     isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
     if (isChecked && hasWaited) coverage.count("ready-after-filling");
@@ -38,11 +39,15 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
   };
 }
 
-/** Whether the value belongs to the node's share, all other complete copies hold it, and the node sees one that it must wait for. */
-function isOwed({ disks }: World, name: string, replica: Replica, { dot, key, fate }: WriteRecord, wasFilling: boolean): boolean {
+/** Whether all other complete copies hold the value, so that any source will do. */
+function isSettled({ disks, plan: { ring } }: World, name: string, { dot, key }: WriteRecord): boolean {
+  const copies = [...disks].filter(([other, disk]) => other !== name && (!ring || disk.isComplete(partitionOf(key, ring.partitions))));
+  return copies.length > 0 && copies.every(([, disk]) => disk.isLive(dot));
+}
+
+/** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
+function isOwed(replica: Replica, { key }: WriteRecord, wasFilling: boolean): boolean {
   const ring = ringOf(replica);
-  const copies = [...disks].filter(([other, disk]) => other !== name && (!ring || disk.isComplete(ring.stores.partitionOf(key))));
-  if (fate !== "live" || !copies.every(([, disk]) => disk.isLive(dot))) return false;
   const sources = replica.placement.peersServing(key).filter(({ isUp }) => isUp);
   if (ring === undefined) return sources.some((peer) => hasMore(peer, wasFilling ? 0 : replica.store.count));
   return sources.length > 0 && ring.table?.holders[ring.stores.partitionOf(key)]!.includes(replica.self.id) === true;
