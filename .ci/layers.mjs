@@ -95,7 +95,12 @@ const layers = {
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
       // Backup files are read and written on the machine that runs the command.
-      ...["lib/storage/backup/backup-format.ts", "lib/storage/backup/restore.ts", "lib/storage/atomic-file.ts"],
+      ...[
+        "lib/storage/backup/backup-format.ts",
+        "lib/storage/backup/restore.ts",
+        "lib/storage/backup/rescue.ts",
+        "lib/storage/atomic-file.ts",
+      ],
       // Settings are checked against the data folder and the installed etcd before a node starts.
       ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
       // The page and `concord doctor` share their findings.

@@ -7,7 +7,7 @@ import { ConcordError } from "../../lib/core/errors.ts";
 
 export const EXIT = {
   done: 0,
-  /** `get` or `del` did not find the key, or `scrub` found lost values that no peer has restored. */
+  /** `get` or `del` did not find the key, `scrub` found lost values that no peer has restored, or a rescue lost some. */
   keyMissing: 1,
   /** `doctor` found a problem that needs an operator. */
   needsFix: 1,

@@ -1,4 +1,5 @@
-/** `concord restore`: creates a data folder from a backup, or restores keys from a backup into a running cluster. */
+/** `concord restore`: creates a data folder from a backup or a damaged folder, or restores keys from a backup into a running cluster. */
+import { stat } from "node:fs/promises";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
@@ -18,9 +19,15 @@ export const restore = createCommand({
       "fit on one machine, restore one --share on each and start the nodes together.",
     "With --node, missing keys are written to a running node, which replicates them. Existing keys are unchanged unless you pass " +
       "--overwrite. Keys that have expired since the backup are not restored.",
+    "Given the damaged data folder of a stopped node instead of a backup, it rescues the intact keys into --data, and lists the lost " +
+      "ones. The damaged folder is only read. The new one replaces it, with the same identity. Exit code 1: something was lost.",
   ],
   args: {
-    file: { type: "positional", required: true, description: "A file written by concord backup or by a scheduled backup." },
+    file: {
+      type: "positional",
+      required: true,
+      description: "A file written by concord backup or by a scheduled backup, or a damaged data folder.",
+    },
     data: { type: "string", required: true, valueHint: "DIR", description: "The folder to restore into. It must be new or empty." },
     share: {
       type: "string",
@@ -46,8 +53,14 @@ export const restore = createCommand({
     ["concord restore monday.backup --data=data/node1", "restore a data folder"],
     ["concord serve --port=8001 --id=node1 --peers=http://localhost:8002", "start a node on that folder"],
     ["concord restore monday.backup --node=http://localhost:8001 --prefix=user/", "bring back deleted keys under user/ on all nodes"],
+    ["concord restore data/node1-damaged --data=data/node1", "rescue the intact keys of a damaged folder"],
   ],
   async run({ file, data, share, node, prefix = "", overwrite, json, ...connection }, { stdout, stderr }) {
+    if (data === "" && node === undefined) throw usageFailure("--data must be the name of a folder");
+    if ((await stat(file).catch(() => undefined))?.isDirectory() === true) {
+      if ((node ?? share) !== undefined) throw usageFailure(`${file} is a folder, which can only be rescued whole, with --data`);
+      return rescue(file, data, json, stdout);
+    }
     if (node !== undefined) {
       const { restoreInto } = await import("./restore-into.ts");
       const onWait = (why: string): void => void stderr.write(`concord restore: ${printable(why)}; waiting\n`);
@@ -62,7 +75,6 @@ export const restore = createCommand({
         `${counted(refused, "key")} rejected, such as ${JSON.stringify(rejections[0]?.key)}: ${rejections[0]?.why}`,
       );
     }
-    if (data === "") throw usageFailure("--data must be the name of a folder");
     const part = share === undefined ? undefined : readShare(share);
     const { restoreBackup } = await import("../../lib/storage/backup/restore.ts");
     const restored = await untilInterrupted(`${data} is unchanged`, (stopping) =>
@@ -76,6 +88,23 @@ export const restore = createCommand({
     return EXIT.done;
   },
 });
+
+async function rescue(from: string, data: string, json: boolean, stdout: { write(text: string): unknown }): Promise<number> {
+  const { rescueFolder } = await import("../../lib/storage/backup/rescue.ts");
+  const rescued = await untilInterrupted(`${data} is unchanged`, (stopping) =>
+    rescueFolder({ from, folder: data, stopping }).catch((error: unknown) => {
+      throw filesFailure(error);
+    }),
+  );
+  const [{ values }, lost, warnings] = [rescued, [...rescued.lost].sort(), [...rescued.warnings]];
+  const lines = [
+    `${data}: rescued ${counted(values, "value")} from ${from}; ${counted(lost.length, "key")} lost`,
+    ...lost.map((key) => `lost: ${printable(JSON.stringify(key))}`),
+    ...warnings,
+  ];
+  stdout.write(`${json ? JSON.stringify({ data, values, lost, warnings }) : lines.join("\n")}\n`);
+  return lost.length + warnings.length === 0 ? EXIT.done : EXIT.keyMissing;
+}
 
 function readShare(text: string): { readonly number: number; readonly of: number } {
   const [number = 0, of = 0] = /^(\d{1,3})\/(\d{1,3})$/.exec(text)?.slice(1).map(Number) ?? [];

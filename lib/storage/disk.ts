@@ -14,7 +14,7 @@ import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 import { ballastBytes, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
 
-export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage"> {}
+export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage" | "searches"> {}
 
 /** Rejects with ConcordError `foreign`, `newer-format`, `locked`, `damaged`, `disk-full` or `storage-failed`. */
 export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<DiskStorage> {
@@ -49,7 +49,7 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
       await storage.flush();
       return compaction;
     };
-    return Object.assign(storage, { compact, usage: below.usage });
+    return Object.assign(storage, { compact, usage: below.usage, searches: below.searches });
   } catch (error) {
     await medium.close();
     await below.close();

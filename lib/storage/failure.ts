@@ -28,7 +28,10 @@ const LARGEST_WRITE_BYTES = 32 * 1024 * 1024;
 
 /** Recovery advice for a folder whose data is unusable. */
 export function recoveryAdvice(folder: string): string {
-  return `move the folder away; then restore a backup (concord restore FILE --data=${folder}), or start again, so that this node copies the data from its peers`;
+  return (
+    `move the folder away; then restore a backup (concord restore FILE --data=${folder}), or start again, so that this node copies the data from its peers. ` +
+    `To keep its intact keys instead, run concord restore MOVED_FOLDER --data=${folder}`
+  );
 }
 
 export function damagedStore(folder: string, detail: string, cause?: unknown): ConcordError {

@@ -120,7 +120,7 @@ async function checkMarker(path: string): Promise<number | undefined> {
   return undefined;
 }
 
-function readMarker(path: string, text: string): number {
+export function readMarker(path: string, text: string): number {
   const { name, format } = parseMarker(path, text);
   if (name !== MARKER_NAME) {
     const message = `${path} is not a Concord data folder (its ${MARKER_FILE} names something else): name another folder`;

@@ -6,20 +6,22 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { startNode, type RunningNode } from "../../lib/server/serve.ts";
-import { contentsOf } from "./damage-data.ts";
+import { contentsOf, DAMAGED } from "./damage-data.ts";
 
 export interface DamageTask {
   readonly folder: string;
   /** The URL of a node with an undamaged copy of the data. */
   readonly peer: string;
   readonly expected: readonly (readonly [key: string, values: string])[];
+  /** The rescue has warned that keys may be missing without a name. */
+  readonly mayLackKeys?: boolean;
 }
 
 export interface DamageReport {
   /** The startup error, if any. */
   readonly refused: string | undefined;
-  /** The number of keys reported as damaged while the node had no peer. */
-  readonly quarantined: number;
+  /** The keys reported as damaged while the node had no peer. */
+  readonly quarantined: readonly string[];
   /** Reads that returned wrong data. */
   readonly wrong: readonly string[];
   /** The reason, if the node stopped by itself. */
@@ -35,11 +37,12 @@ for await (const line of createInterface({ input: process.stdin })) {
 }
 process.exit(0);
 
-async function check({ folder, peer, expected }: DamageTask): Promise<DamageReport> {
+async function check(task: DamageTask): Promise<DamageReport> {
+  const { folder, peer, expected } = task;
   try {
     const alone = await start(folder, []);
     const wrong: string[] = [];
-    const quarantined = checkKeys(alone, expected, wrong);
+    const quarantined = await checkKeys(alone, task, wrong);
     await alone.stop();
     const node = await start(folder, [peer]);
     await checkRepaired(node, expected, wrong);
@@ -48,7 +51,7 @@ async function check({ folder, peer, expected }: DamageTask): Promise<DamageRepo
     return { refused: undefined, quarantined, wrong, stopped };
   } catch (error) {
     if (!(error instanceof ConcordError)) throw error;
-    return { refused: `${error.code}: ${error.message}`, quarantined: 0, wrong: [], stopped: undefined };
+    return { refused: `${error.code}: ${error.message}`, quarantined: [], wrong: [], stopped: undefined };
   }
 }
 
@@ -56,20 +59,16 @@ function start(folder: string, peers: readonly string[]): Promise<RunningNode> {
   return startNode({ port: 0, name: "a", folder, peers, log: LOG, pingEveryMs: 50, timeoutMs: 2_000, tuning: { jitterMs: 0 } });
 }
 
-/** Each key must have its original values or be reported as damaged. Returns the number of damaged keys. */
-function checkKeys({ kv }: RunningNode, expected: DamageTask["expected"], wrong: string[]): number {
-  let quarantined = 0;
+/** Each key must have its original values or be reported as damaged. Returns the damaged keys. */
+async function checkKeys(node: RunningNode, { expected, mayLackKeys }: DamageTask, wrong: string[]): Promise<string[]> {
+  const contents = await contentsOf(node);
   for (const [key, values] of expected) {
-    try {
-      const shown = kv.siblings(key).map(({ value }) => Buffer.from(value).toString("utf8"));
-      if (shown.sort().join(" | ") !== values)
-        wrong.push(`alone: ${key} shows ${JSON.stringify(shown).slice(0, 80)}, not ${values.slice(0, 80)}`);
-    } catch (error) {
-      if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
-      quarantined++;
-    }
+    const shown = contents.get(key)!;
+    const isExcused = mayLackKeys === true && (key.startsWith("key ") ? shown === "" : shown.length < values.length);
+    if (shown !== values && shown !== DAMAGED && !isExcused)
+      wrong.push(`alone: ${key} shows ${shown.slice(0, 80)}, not ${values.slice(0, 80)}`);
   }
-  return quarantined;
+  return [...contents.keys()].filter((key) => contents.get(key) === DAMAGED);
 }
 
 async function checkRepaired(node: RunningNode, expected: DamageTask["expected"], wrong: string[]): Promise<void> {
@@ -78,19 +77,15 @@ async function checkRepaired(node: RunningNode, expected: DamageTask["expected"]
   for (const endMs = performance.now() + REPAIR_WITHIN_MS; performance.now() < endMs && differing !== undefined;) {
     node.tick();
     await sleep(20);
-    differing = difference(node.kv, wanted);
+    differing = await difference(node, wanted);
   }
   if (differing !== undefined) wrong.push(`with its peer: ${differing}`);
 }
 
-function difference(kv: RunningNode["kv"], wanted: ReadonlyMap<string, string>): string | undefined {
-  const { stopped, scrub } = kv.status();
+async function difference(node: RunningNode, wanted: ReadonlyMap<string, string>): Promise<string | undefined> {
+  const { stopped, scrub } = node.kv.status();
   if (stopped !== undefined) return `it stopped: ${stopped}`;
   if (scrub.waiting > 0) return `${scrub.waiting} keys await repair`;
-  try {
-    for (const [key, values] of contentsOf(kv)) if (values !== wanted.get(key)) return `${key} shows ${values.slice(0, 80)}`;
-  } catch (error) {
-    return String(error);
-  }
+  for (const [key, values] of await contentsOf(node)) if (values !== wanted.get(key)) return `${key} shows ${values.slice(0, 80)}`;
   return undefined;
 }

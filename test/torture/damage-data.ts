@@ -1,10 +1,24 @@
-/** The data for the damage suite: a few hundred keys with replaced, deleted, expiring, concurrent and large values. */
+/** The data for the damage suite: a few hundred keys with replaced, deleted, expiring, concurrent and large values, and collections. */
 import type { Kv, KvOperation } from "../../lib/core/interface/kv.ts";
+import { ConcordError } from "../../lib/core/errors.ts";
+import type { RunningNode } from "../../lib/server/serve.ts";
 
 const KEYS = 400;
 const HOUR_MS = 3_600_000;
 
-export async function fill(kv: Kv): Promise<void> {
+/** For each collection, the commands that add a member, remove one, and read all. */
+const COLLECTIONS = {
+  hash: [(i: number) => `HSET hash field${i} ${i}`, "HDEL hash field7", "HGETALL hash"],
+  set: [(i: number) => `SADD set member${i}`, "SREM set member7", "SMEMBERS set"],
+  stream: [(i: number) => `XADD stream ${i}-1 n ${i}`, "XDEL stream 7-1", "XRANGE stream - +"],
+} as const;
+const MEMBERS = 60;
+
+/** What `contentsOf` gives for a key that is refused. */
+export const DAMAGED = "(damaged)";
+
+export async function fill(node: RunningNode): Promise<void> {
+  const { kv } = node;
   const names = Array.from({ length: KEYS }, (_, i) => `key ${i}`);
   await writeAll(
     kv,
@@ -27,16 +41,32 @@ export async function fill(kv: Kv): Promise<void> {
     kv,
     names.filter((_, i) => i % 31 === 5).map((key) => ({ key, value: text("for an hour"), ttlMs: HOUR_MS })),
   );
+  for (const [add, remove] of Object.values(COLLECTIONS)) {
+    for (let i = 1; i <= MEMBERS; i++) await node.command(add(i));
+    await node.command(remove);
+  }
 }
 
-/** The siblings of each key, joined into one string. */
-export function contentsOf(kv: Kv): Map<string, string> {
+/** The siblings or members of each key, joined into one string. */
+export async function contentsOf(node: RunningNode): Promise<Map<string, string>> {
+  const { kv } = node;
   const contents = new Map<string, string>();
-  for (let i = 0; i < KEYS; i++) {
-    const values = kv.siblings(`key ${i}`).map(({ value }) => Buffer.from(value).toString("utf8"));
-    contents.set(`key ${i}`, values.sort().join(" | "));
+  for (let i = 0; i < KEYS; i++) contents.set(`key ${i}`, siblingsOf(kv, `key ${i}`));
+  for (const [key, [, , read]] of Object.entries(COLLECTIONS)) {
+    const reply = await node.command(read);
+    contents.set(key, reply.includes("damaged") ? DAMAGED : reply);
   }
   return contents;
+}
+
+function siblingsOf(kv: Kv, key: string): string {
+  try {
+    const values = kv.siblings(key).map(({ value }) => Buffer.from(value).toString("utf8"));
+    return values.sort().join(" | ");
+  } catch (error) {
+    if (error instanceof ConcordError && error.code === "damaged") return DAMAGED;
+    throw error;
+  }
 }
 
 async function writeAll(kv: Kv, operations: readonly KvOperation[]): Promise<void> {

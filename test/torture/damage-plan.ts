@@ -1,5 +1,7 @@
 /** Corrupts a data file according to a seed: flips bits, zeroes or overwrites pages, or truncates the file. */
 import { Prng } from "../../lib/sim/prng.ts";
+import { BRANCH, HEADER_BYTES } from "../../lib/storage/lmdb/page-check.ts";
+import { placesOf } from "../support/bytes.ts";
 
 const PAGE_BYTES = 4_096;
 
@@ -13,6 +15,20 @@ const KINDS = {
   "a byte of a page header": (file: Buffer, prng: Prng) => {
     const at = pageAt(file, prng);
     return flip(file, prng, 1, at, at + 64);
+  },
+  // A name occurs in a leaf, in the index, in free pages and perhaps in a branch.
+  "a bit of a name": (file: Buffer, prng: Prng) => {
+    const name = prng.pick([`ekey ${prng.between(10, 399)}`, `field${prng.between(10, 60)}`, `member${prng.between(10, 60)}`, "stream"]);
+    const places = placesOf(file, name);
+    const [offset, bit] = [prng.below(name.length), 1 << prng.below(8)];
+    for (const at of places.filter(() => prng.chance(name === "stream" ? 0.01 : 0.6))) file[at + offset]! ^= bit;
+    return file;
+  },
+  "a bit of a branch": (file: Buffer, prng: Prng) => {
+    const pages = Array.from({ length: file.length / PAGE_BYTES }, (_, page) => page * PAGE_BYTES);
+    for (const at of pages.filter((page) => file.readUInt16LE(page + 18) === BRANCH))
+      flip(file, prng, 1, at + HEADER_BYTES + file.readUInt16LE(at + 22), at + PAGE_BYTES);
+    return file;
   },
   "a zeroed sector": (file: Buffer, prng: Prng) => {
     const at = 512 * prng.below(Math.floor(file.length / 512));
@@ -35,6 +51,7 @@ export type DamageKind = keyof typeof KINDS;
 /** Bit flips are the most common real fault, so most seeds choose them. */
 const WEIGHTED: readonly DamageKind[] = [
   ...["one bit", "one bit", "a few bits", "a few bits", "bits of one page", "bits of one page", "a byte of a page header"],
+  ...["a bit of a name", "a bit of a name", "a bit of a name", "a bit of a branch"],
   ...["a zeroed sector", "a zeroed page", "a page over another", "truncation"],
 ] as DamageKind[];
 

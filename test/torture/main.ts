@@ -28,7 +28,11 @@ const kinds: Readonly<Record<string, Torture>> = {
     load: () => import("./power.ts"),
   },
   disk: { count: 60, what: "failing, full and slow disks, for each system call that writes", load: () => import("./disk.ts") },
-  damage: { count: 500, what: "data files with flipped, zeroed, overwritten and missing parts", load: () => import("./damage.ts") },
+  damage: {
+    count: 500,
+    what: "data files with flipped, zeroed, overwritten and missing parts, and their rescue",
+    load: () => import("./damage.ts"),
+  },
   backup: {
     count: 100,
     what: "backup and restore of a busy node, with concurrent compactions and kills",

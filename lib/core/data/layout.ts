@@ -10,8 +10,9 @@
  *   d <key>                records the deletion of a value that would have expired later
  *   k …                    summaries and indexes of collections (lib/core/collections/rows.ts)
  *   q <key>                quarantine mark: the writes that this key lost to disk damage, until it has a value again
+ *   u                      left by a rescue: rows may be missing, so the next opening scrubs the store, whatever its size
  *
- * All rows except d, e and q can be derived from the e rows, and are rebuilt if they disagree. The data file holds the e and i rows in a
+ * All rows except d, e, q and u can be derived from the e rows, and are rebuilt if they disagree. The data file holds the e and i rows in a
  * leaner form (lib/storage/lean/lean-storage.ts).
  */
 import { charsOfBytes } from "./bytes.ts";
@@ -29,6 +30,7 @@ export const INDEX = "i";
 export const MARK = "q";
 export const EXPIRY = "x";
 export const SEVERAL = "s";
+export const UNCHECKED: StorageKey = "u";
 
 /** The kind letter, the incarnation and the counter. */
 export const INDEX_KEY_BYTES = 1 + 8 + 4;

@@ -214,6 +214,8 @@ export class Scrub {
         const key = keyOfRow(value);
         const dot = dotOfKey(dotAtEnd(at));
         const record = damagedEntries.has(key) ? undefined : valueAt(store.reader, entryAt(key));
+        // The record is stored under a damaged key. Its true key reads as damaged until the fix removes both.
+        if (record === "damaged") damagedEntries.add(key);
         if (record !== undefined && record !== "damaged" && includesDot(dotsOf(decodeSiblings(record)), dot)) return;
         orphans.set(dotAtEnd(at), { dot, key });
       },

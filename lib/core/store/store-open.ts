@@ -5,7 +5,7 @@
  * dots must therefore be removed from the context. If it is known exactly which dots were lost, only those are removed (quarantine.ts).
  * Otherwise the context is reduced to the dots of the remaining entries, which loses any deletions that no other node has received yet.
  *
- * A small store is checked completely before use. A large one is opened immediately and scrubbed in the background (scrub.ts).
+ * A small or rescued store is checked completely before use. A large one is opened immediately and scrubbed in the background (scrub.ts).
  */
 import { rebuildDerived } from "../collections/rebuild.ts";
 import { TOTALS } from "../collections/rows.ts";
@@ -31,10 +31,12 @@ import {
   INDEX,
   indexAt,
   keyOfRow,
+  MARK,
   markAt,
   META,
   SEVERAL,
   severalAt,
+  UNCHECKED,
 } from "../data/layout.ts";
 import { encodeMark, joinMarks, readMark, UNKNOWN } from "../rows/mark.ts";
 import type { Storage, StorageChange, StorageKey } from "../ports.ts";
@@ -65,13 +67,16 @@ export interface Opened {
 
 /** Throws ConcordError: `malformed` for an entry that cannot be decoded, or an error from the storage. */
 export async function openStore(storage: Storage, options: StoreOptions): Promise<Opened> {
-  const loaded = await load(storage, options);
-  if (loaded.problem === undefined)
-    return { store: await withDerivedRows(storage, loaded.store), rebuilt: undefined, healed: loaded.healed };
-  await rebuild(storage, options);
-  const again = await load(storage, options);
-  if (again.problem !== undefined) throw new ConcordError("damaged", `the store cannot be rebuilt: ${again.problem}`);
-  return { store: await withDerivedRows(storage, again.store), rebuilt: loaded.problem, healed: again.healed };
+  const isRescued = valueAt(storage, UNCHECKED) !== undefined;
+  let loaded = await load(storage, options, isRescued);
+  const rebuilt = loaded.problem;
+  if (rebuilt !== undefined) {
+    await rebuild(storage, options);
+    loaded = await load(storage, options, false);
+  }
+  if (loaded.problem !== undefined) throw new ConcordError("damaged", `the store cannot be rebuilt: ${loaded.problem}`);
+  if (isRescued) await storage.write([{ key: UNCHECKED, value: undefined }]);
+  return { store: await withDerivedRows(storage, loaded.store), rebuilt, healed: loaded.healed };
 }
 
 /** An older version, or a rebuild, may have changed member entries without the rows that are derived from them. */
@@ -89,7 +94,7 @@ type Loaded =
   | { readonly store: Store; readonly problem: undefined; readonly healed: string | undefined }
   | { readonly problem: string; readonly store?: undefined };
 
-async function load(storage: Storage, options: StoreOptions): Promise<Loaded> {
+async function load(storage: Storage, options: StoreOptions, isRescued: boolean): Promise<Loaded> {
   try {
     const record = storage.get(META);
     if (record === undefined) {
@@ -101,7 +106,7 @@ async function load(storage: Storage, options: StoreOptions): Promise<Loaded> {
     const store = new Store(storage, options, meta, loadContext(storage));
     // Version 0.1.0 did not count removed dots, so initialise the count from the context.
     if (meta.gone === undefined) store.tally.gone = store.context.dotCount() - meta.count;
-    const finding = isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;
+    const finding = isRescued || isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;
     if (finding?.kind === "broken") return { problem: finding.problem };
     if (finding?.kind === "damaged") store.applyFix(finding.fix);
     const unaccounted = store.tally.unaccounted(store.context);
@@ -162,7 +167,9 @@ async function markLost(storage: Storage): Promise<void> {
       const mark = joinMarks(readMark(storage, at), { dots, isCertain: isWhole });
       return { key: at, value: encodeMark(mark) };
     });
-    if (marks.length > 0) await storage.write(marks);
+    // A record under a damaged key makes its true key read as damaged.
+    const removals = marks.map(({ key }) => ({ key: entryAt(key.slice(MARK.length)), value: undefined }));
+    if (marks.length > 0) await storage.write([...marks, ...removals]);
     from = next;
   }
 }

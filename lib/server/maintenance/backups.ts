@@ -7,6 +7,7 @@
 import { mkdir, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { BackupsView } from "../../core/interface/status.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import { backupOf, backupWithErrorReport, type BackupOptions } from "../../storage/backup/backup.ts";
@@ -149,7 +150,7 @@ export function backupNames(node: string): BackupNames {
 
 /** Explains a failure to a client, which cannot see the log. */
 function reasonOf(error: unknown): string {
-  if (error instanceof ConcordError && error.code === "damaged")
+  if (error instanceof DamagedRecordError)
     return `${error.message}; the node is scrubbing its data now: try again when concord scrub reports no lost keys`;
   return error instanceof Error ? error.message : String(error);
 }

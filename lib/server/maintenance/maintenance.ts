@@ -36,6 +36,7 @@ export async function healDamage(node: Node): Promise<void> {
 }
 
 export function createMaintenance({ node, plan, disk, ...deps }: MaintenanceDeps): Maintenance & NodePart {
+  if (disk !== undefined) disk.searches.areChecked = () => node.replica.scrubber.isRunning;
   const heal = (): Promise<void> => healDamage(node);
   const backups = createBackups({ ...deps, plan, heal });
   const compactions = createCompactions({ ...deps, disk, scrub: () => void node.scrub("damage") });

@@ -1,13 +1,16 @@
 /**
  * Paces a scrub: it runs in slices of a few milliseconds, with equally long pauses for other work. The next slice is only requested after
- * the previous one has run. Without this timer, a scrub advances by one slice per tick, as it does after startup.
+ * the previous one has run. Without this timer, a scrub advances by one slice per tick.
  */
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 
 /** About the length of a slice, which leaves half of the CPU to clients. */
 const PAUSE_MS = 5;
+/** Nobody waits for the scrub after startup. */
+const STARTUP_PAUSE_MS = 25;
 
 export interface ScrubPace {
+  start(): void;
   onEvent(event: ReplicaEvent): void;
   stop(): void;
 }
@@ -32,8 +35,13 @@ export function createScrubPace(node: PacedNode): ScrubPace {
     node.tick("scrub-slice");
   };
   return {
+    start() {
+      if (node.replica.scrubber.isRunning) timer ??= setInterval(requestSlice, STARTUP_PAUSE_MS);
+    },
     onEvent({ kind }) {
-      if (kind === "scrub-started") timer ??= setInterval(requestSlice, PAUSE_MS);
+      if (kind !== "scrub-started") return;
+      stop();
+      timer = setInterval(requestSlice, PAUSE_MS);
     },
     stop,
   };

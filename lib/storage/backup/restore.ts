@@ -56,19 +56,29 @@ const RESERVE_BYTES = 32 * 1024 * 1024;
 
 /** Rejects with ConcordError, and then leaves the folder unchanged. */
 export async function restoreBackup({ file, folder, stopping, share }: RestoreOptions): Promise<Restored> {
-  const wasThere = await checkEmpty(folder);
+  await checkEmpty(folder);
   const { bytes, hasAgreed, ...restored } = await checkBackup(file, stopping, share);
   const isPartitioned = restored.format === PARTITIONED_BACKUP;
   if (share !== undefined && !isPartitioned)
     throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
+  await createFolder(folder, bytes, async (unfinished) => {
+    const storage = await openLmdbStorage({ folder: unfinished, isLoading: true });
+    await writeRows(piecesOf(file, stopping, share), storage).finally(() => storage.close());
+    if (!hasAgreed) return [];
+    await writeWholeFile(join(unfinished, RESTORED_AGREED_FILE), agreedPart(piecesOf(file, stopping, undefined)));
+    return [RESTORED_AGREED_FILE];
+  });
+  return restored;
+}
+
+/** Creates a data folder for about `bytes` of rows, whole or not at all. `fill` resolves with the files that it wrote beside the database. */
+export async function createFolder(folder: string, bytes: number, fill: (unfinished: string) => Promise<string[]>): Promise<void> {
+  const wasThere = await checkEmpty(folder);
   const unfinished = join(folder, UNFINISHED);
   try {
     await mkdir(unfinished, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
     checkSpace(folder, LARGER_SHARE * bytes + RESERVE_BYTES);
-    await writeRows(piecesOf(file, stopping, share), unfinished);
-    if (hasAgreed) await writeWholeFile(join(unfinished, RESTORED_AGREED_FILE), agreedPart(piecesOf(file, stopping, undefined)));
-    await moveInto(folder, unfinished, hasAgreed);
-    return restored;
+    await moveInto(folder, unfinished, await fill(unfinished));
   } catch (error) {
     await rm(wasThere ? unfinished : folder, { recursive: true, force: true });
     throw error;
@@ -145,23 +155,20 @@ const READ_REASONS: Readonly<Record<string, string>> = {
   EISDIR: "it is a folder",
 };
 
-async function writeRows(pieces: AsyncIterable<Piece>, folder: string): Promise<void> {
-  const storage: Storage = await openLmdbStorage({ folder, isLoading: true });
-  try {
-    let [batch, bytes]: [StorageChange[], number] = [[], 0];
-    for await (const { rows } of pieces) {
-      for (const row of rows) {
-        batch.push(row);
-        bytes += row.value?.length ?? 0;
-      }
-      if (batch.length < BATCH_ROWS && bytes < BATCH_BYTES) continue;
-      await storage.write(batch);
-      [batch, bytes] = [[], 0];
+type Rows = { readonly rows: Iterable<StorageChange> };
+
+export async function writeRows(pieces: AsyncIterable<Rows> | Iterable<Rows>, storage: Storage): Promise<void> {
+  let [batch, bytes]: [StorageChange[], number] = [[], 0];
+  for await (const { rows } of pieces) {
+    for (const row of rows) {
+      batch.push(row);
+      bytes += row.value?.length ?? 0;
     }
+    if (batch.length < BATCH_ROWS && bytes < BATCH_BYTES) continue;
     await storage.write(batch);
-  } finally {
-    await storage.close();
+    [batch, bytes] = [[], 0];
   }
+  await storage.write(batch);
 }
 
 async function* agreedPart(pieces: AsyncIterable<Piece>): AsyncGenerator<Buffer, void, void> {
@@ -174,9 +181,9 @@ async function* agreedPart(pieces: AsyncIterable<Piece>): AsyncGenerator<Buffer,
 }
 
 /** The marker file is moved last. */
-async function moveInto(folder: string, unfinished: string, hasAgreed: boolean): Promise<void> {
+async function moveInto(folder: string, unfinished: string, others: readonly string[]): Promise<void> {
   await syncFile(join(unfinished, DATA_FILE));
-  for (const name of [DATA_FILE, ...(hasAgreed ? [RESTORED_AGREED_FILE] : []), MARKER_FILE]) {
+  for (const name of [DATA_FILE, ...others, MARKER_FILE]) {
     await rename(join(unfinished, name), join(folder, name));
     await syncFolder(folder);
   }

@@ -23,12 +23,18 @@ import { rest, withCopies, type RunningCopy } from "../backup/online-copy.ts";
 
 /** One open LMDB database. */
 export interface LmdbHandle extends Storage {
-  /** A write has detected damage. */
+  /** A read or write has found the tree damaged. */
   readonly isDamaged: () => boolean;
   readonly hasOldIndex: boolean;
 }
 
+/** Says when searches are verified (search-check.ts): always, until the node replaces the function. */
+export interface Searches {
+  areChecked: () => boolean;
+}
+
 export interface CompactableStorage extends Storage {
+  readonly searches: Searches;
   /** Rejects with `disk-full`, with `overloaded` if a compaction is running, or with the storage's error. The data is unchanged then. */
   readonly compact: (stopping: AbortSignal) => Promise<Compaction>;
   /** Undefined if the data file has an unknown LMDB version. */
@@ -49,6 +55,7 @@ export interface Compaction {
 
 export interface CompactableOptions {
   readonly first: LmdbHandle;
+  readonly searches: Searches;
   /** The folder of `first`. */
   readonly folder: string;
   readonly openLmdb: (folder: string, isLoading?: boolean) => Promise<LmdbHandle>;
@@ -151,6 +158,7 @@ export async function createCompactable(options: CompactableOptions): Promise<Co
   // Remove the remains of an interrupted compaction.
   await rm(newFolder, { recursive: true, force: true });
   return {
+    searches: options.searches,
     get: (key) => lmdb.get(key),
     range: (from, to, limit) => lmdb.range(from, to, limit),
     rangeBack: (from, to, limit) => lmdb.rangeBack!(from, to, limit),

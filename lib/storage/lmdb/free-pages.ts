@@ -21,16 +21,20 @@ export function readFreePages(path: string): FreePages | undefined {
   try {
     const meta = readMeta(file);
     if (meta === undefined) return undefined;
-    const free = new Map<number, number>();
-    if (meta.freeRoot !== NO_PAGE) {
-      for (const node of leavesBelow(file, meta, Number(meta.freeRoot))) {
-        if (node.key.readBigUInt64LE(0) < meta.txn) addList(listOf(file, meta, node), free);
-      }
-    }
-    return { pageBytes: meta.pageBytes, runs: joined(free), pages: meta.lastPage + 1 };
+    return { pageBytes: meta.pageBytes, runs: joined(freeRuns(file, meta, meta.txn)), pages: meta.lastPage + 1 };
   } finally {
     closeSync(file);
   }
+}
+
+/** The first page and the length of each run that was freed before the transaction `txn`. */
+export function freeRuns(file: number, meta: Meta, txn: bigint): Map<number, number> {
+  const free = new Map<number, number>();
+  if (meta.freeRoot === NO_PAGE) return free;
+  for (const node of leavesBelow(file, meta, Number(meta.freeRoot))) {
+    if (node.key.readBigUInt64LE(0) < txn) addList(listOf(file, meta, node), free);
+  }
+  return free;
 }
 
 /** LMDB takes its page size from the machine that created the file: 4 kB on most, 16 kB on Apple silicon, up to 64 kB. 4 kB if the file cannot be read. */

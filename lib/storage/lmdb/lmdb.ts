@@ -13,21 +13,23 @@
  * - After a failed write, all writes are rejected. The next opening decides whether that batch is stored.
  */
 import { join } from "node:path";
-import { open, type RootDatabase } from "lmdb";
+import { open, type RangeOptions, type RootDatabase } from "lmdb";
 import { charsOfBytes } from "../../core/data/bytes.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { RowPack } from "../../core/rows/row-pack.ts";
-import { createCompactable, type CompactableStorage, type LmdbHandle } from "./compaction.ts";
+import type { Row } from "../../core/rows/walk.ts";
+import { createCompactable, type CompactableStorage, type LmdbHandle, type Searches } from "./compaction.ts";
 import { lockedFolder, storageError } from "../failure.ts";
 import { openFolder } from "../folder.ts";
 import { checkFreeSpace } from "./free-space.ts";
 import { largeRecords, putAll, recordsBytes, sealBatch, type PackedKey, type SealedBatch } from "./lmdb-batch.ts";
 import { LeanStorage } from "../lean/lean-storage.ts";
 import { nextRound } from "../next-round.ts";
-import { DATA_FILE, forgetStarts } from "./probe.ts";
+import { DATA_FILE, recordStop } from "./probe.ts";
 import { MAP_BYTES } from "./probe-child.ts";
 import { checkKey, checkLimit, unseal } from "./record.ts";
+import { checkMiss, checkRange, SMALLEST_KEY, type RawReader } from "./search-check.ts";
 import { probeOrRemake } from "./unfinished.ts";
 
 export interface LmdbStorageOptions {
@@ -64,6 +66,13 @@ interface Reading {
   readonly transaction: Snapshot;
 }
 
+interface Range {
+  readonly from: StorageKey;
+  readonly to: StorageKey;
+  readonly limit: number;
+  readonly isBack: boolean;
+}
+
 /** The rows as they are stored. Do not call `write` or `close` while a write is under way. */
 type LmdbFile = Omit<LmdbHandle, "hasOldIndex">;
 
@@ -72,16 +81,18 @@ export async function openLmdbStorage({ folder, isLoading }: LmdbStorageOptions)
   const home = await openFolder(folder).catch((error: unknown) => {
     throw storageError(folder, error);
   });
+  const searches: Searches = { areChecked: () => true };
+  const openLmdb = (path: string, isNew?: boolean): Promise<LmdbHandle> => openLean(path, searches, isNew);
   let lmdb: LmdbHandle | undefined;
   try {
     await probeOrRemake(home.path, home.fresh);
     lmdb = await openLmdb(home.path, isLoading);
     await home.markAsOurs();
     const release = async (isDamaged: boolean): Promise<void> => {
-      if (!isDamaged) await forgetStarts(home.path);
+      await recordStop(home.path, isDamaged);
       home.release();
     };
-    return await createCompactable({ first: lmdb, folder: home.path, openLmdb, release });
+    return await createCompactable({ first: lmdb, folder: home.path, openLmdb, release, searches });
   } catch (error) {
     await lmdb?.close();
     home.release();
@@ -89,15 +100,23 @@ export async function openLmdbStorage({ folder, isLoading }: LmdbStorageOptions)
   }
 }
 
-/** The folder must be new or already probed. */
-async function openLmdb(path: string, isLoading = false): Promise<LmdbHandle> {
-  const database = openDatabase(path);
-  let file: LmdbFile | undefined;
+async function openLean(path: string, searches: Searches, isLoading = false): Promise<LmdbHandle> {
+  const file = await openLmdbFile(path, searches);
   try {
-    file = createLmdb(database, claim(database, path), path);
     return Object.assign(new LeanStorage(file, isLoading), { isDamaged: file.isDamaged });
   } catch (error) {
-    await (file ?? database).close();
+    await file.close();
+    throw error;
+  }
+}
+
+/** The folder must be new or already probed. */
+export async function openLmdbFile(path: string, searches: Searches): Promise<LmdbFile> {
+  const database = openDatabase(path);
+  try {
+    return createLmdb(database, claim(database, path), path, searches);
+  } catch (error) {
+    await database.close();
     throw error;
   }
 }
@@ -137,7 +156,7 @@ function readersOf(database: Database): string[] {
   return rows.map((row) => /^\s*(\d+)\s/.exec(row)?.[1]).filter((pid) => pid !== undefined);
 }
 
-function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string): LmdbFile {
+function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string, searches: Searches): LmdbFile {
   /** The snapshot that reads use. */
   let current: Reading = { transaction: firstSnapshot };
   let failure: ConcordError | undefined;
@@ -145,6 +164,7 @@ function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string)
 
   const checkOpen = (): void => {
     if (closing !== undefined) throw new ConcordError("stopping", `the storage in ${folder} is closed`);
+    if (failure?.code === "damaged") throw failure;
   };
 
   const read = <T>(action: () => T): T => {
@@ -152,8 +172,20 @@ function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string)
     try {
       return action();
     } catch (error) {
-      throw storageError(folder, error);
+      throw readError(error);
     }
+  };
+
+  /** A scrub repairs a damaged record. After damage to the tree itself, no read or write can be trusted. */
+  const readError = (cause: unknown): ConcordError => {
+    const error = storageError(folder, cause);
+    if (error !== cause && error.code === "damaged") failure = error;
+    return error;
+  };
+
+  const page = (range: Range): StoragePage => {
+    checkLimit(range.limit);
+    return read(() => getPage(database, current, range, searches.areChecked()));
   };
 
   const release = async (): Promise<void> => {
@@ -166,19 +198,13 @@ function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string)
       checkKey(key);
       checkOpen();
       try {
-        return getRecord(database, current, key);
+        return getRecord(database, current, key, searches.areChecked());
       } catch (error) {
-        throw storageError(folder, error);
+        throw readError(error);
       }
     },
-    range(from, to, limit) {
-      checkLimit(limit);
-      return read(() => getPage(database, current.transaction, from, to, limit));
-    },
-    rangeBack(from, to, limit) {
-      checkLimit(limit);
-      return read(() => getPageBack(database, current.transaction, from, to, limit));
-    },
+    range: (from, to, limit) => page({ from, to, limit, isBack: false }),
+    rangeBack: (from, to, limit) => page({ from, to, limit, isBack: true }),
     count(from, to, limit) {
       checkLimit(limit);
       return read(() => countRows(database, current.transaction, from, to, limit));
@@ -204,40 +230,47 @@ function createLmdb(database: Database, firstSnapshot: Snapshot, folder: string)
   };
 }
 
-function getRecord(database: Database, reading: Reading, key: StorageKey): Uint8Array | undefined {
+function getRecord(database: Database, reading: Reading, key: StorageKey, isChecked: boolean): Uint8Array | undefined {
   const record = database.get(key, reading);
+  if (record === undefined && isChecked) checkMiss(rawReader(database, reading), key);
   return record && unseal(key, record);
 }
 
 /** The cursor is closed before returning. An open cursor would pin every page that is freed meanwhile. */
-function getPage(database: Database, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
-  const rows: { readonly key: StorageKey; readonly value: Uint8Array }[] = [];
+function getPage(database: Database, reading: Reading, { from, to, limit, isBack }: Range, isChecked: boolean): StoragePage {
+  const rows: Row[] = [];
   if (from >= to) return { rows, more: false };
-  for (const { key, value } of database.getRange({ start: from, end: to, limit: limit + 1, transaction })) {
-    if (rows.length === limit) return { rows, more: true };
-    rows.push({ key, value: unseal(key, value) });
+  const [start, end] = isBack ? [to, from] : [from, to];
+  const options = { start, end, inclusiveEnd: isBack, reverse: isBack, limit: limit + 2, transaction: reading.transaction };
+  let more = false;
+  try {
+    for (const { key, value } of database.getRange(options)) {
+      // Backwards, lmdb includes `to` itself.
+      if (key === to) continue;
+      more = rows.length === limit;
+      if (more) break;
+      rows.push({ key, value: unseal(key, value) });
+    }
+  } finally {
+    // Also after a damaged record, because a scrub can remove only one that is still in order.
+    if (isChecked) checkRange(rawReader(database, reading), start, isBack, rows, more);
   }
-  return { rows, more: false };
+  return { rows, more };
 }
 
-/** Reads backwards from the last key before `to`. */
-function getPageBack(database: Database, transaction: Snapshot, from: StorageKey, to: StorageKey, limit: number): StoragePage {
-  const rows: { readonly key: StorageKey; readonly value: Uint8Array }[] = [];
-  if (from >= to) return { rows, more: false };
-  // lmdb includes `start` itself.
-  for (const { key, value } of database.getRange({
-    start: to,
-    end: from,
-    inclusiveEnd: true,
-    reverse: true,
-    limit: limit + 2,
-    transaction,
-  })) {
-    if (key >= to) continue;
-    if (rows.length === limit) return { rows, more: true };
-    rows.push({ key, value: unseal(key, value) });
-  }
-  return { rows, more: false };
+function rawReader(database: Database, reading: Reading): RawReader {
+  const { transaction } = reading;
+  // The default end of a reverse range is not a key of our encoding.
+  const keys: RawReader["keys"] = (start, reverse, limit) =>
+    database.getKeys({
+      start,
+      end: reverse ? SMALLEST_KEY : undefined,
+      inclusiveEnd: reverse,
+      reverse,
+      limit,
+      transaction,
+    } as RangeOptions);
+  return { get: (key) => database.get(key, reading), keys };
 }
 
 /** lmdb skips the keys natively, without copying them. */

@@ -13,7 +13,7 @@ import { open } from "node:fs/promises";
 import { nextRound } from "../next-round.ts";
 
 export const HEADER_BYTES = 24;
-const NODE_BYTES = 8;
+export const NODE_BYTES = 8;
 /** An overflow reference: first page, transaction id, page count. */
 const OVERFLOW_BYTES = 24;
 const META_MAGIC = 0xbeefc0de;

@@ -7,7 +7,7 @@
  *
  * The page structure is then validated separately (page-check.ts), because some damage crashes only a later write.
  *
- * Damage beyond the time limit is not found here. Checksums catch flipped bits, but a lost page may still crash the node. Starts are
+ * Damage beyond the time limit is not found here. Checksums and search-check.ts catch flipped bits, but a lost page may still crash the node. Starts are
  * therefore counted in a file that a clean shutdown removes, and the third unclean start in a row checks everything. A crash loop thus ends
  * in a clear error.
  */
@@ -62,9 +62,10 @@ async function hasData(folder: string): Promise<boolean> {
   }
 }
 
-/** Records a clean shutdown. */
-export async function forgetStarts(folder: string): Promise<void> {
-  await rm(join(folder, STARTS_FILE), { force: true }).catch(() => undefined);
+/** Records a clean shutdown, or makes the next start check the whole file. */
+export async function recordStop(folder: string, isDamaged: boolean): Promise<void> {
+  const path = join(folder, STARTS_FILE);
+  await (isDamaged ? writeFile(path, String(STARTS_MAX), { mode: 0o600 }) : rm(path, { force: true })).catch(() => undefined);
 }
 
 /** Returns the number of earlier starts since the last clean shutdown. Write errors are ignored. */

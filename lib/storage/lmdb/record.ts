@@ -70,10 +70,16 @@ function checksumIn(memory: Memory, from: number, end: number): number {
 
 /** Returns a view of the value. Throws DamagedRecordError. */
 export function unseal(key: StorageKey, record: Uint8Array): Uint8Array {
-  if (record.length < CHECKSUM_BYTES) throw new DamagedRecordError(key);
-  const value = record.subarray(CHECKSUM_BYTES);
-  if (storedChecksum(record) !== checksum(key, value)) throw new DamagedRecordError(key);
+  const value = valueIn(key, record);
+  if (value === undefined) throw new DamagedRecordError(key);
   return value;
+}
+
+/** Undefined if the record is damaged, or belongs to another key. */
+export function valueIn(key: StorageKey, record: Uint8Array): Uint8Array | undefined {
+  if (record.length < CHECKSUM_BYTES) return undefined;
+  const value = record.subarray(CHECKSUM_BYTES);
+  return storedChecksum(record) === checksum(key, value) ? value : undefined;
 }
 
 export function checkKey(key: StorageKey): void {

@@ -1,0 +1,166 @@
+/** A node finds a damaged key name, and `concord restore` rescues the intact keys of its folder. */
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { cp, rename } from "node:fs/promises";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { restore } from "../../cmd/commands/restore.ts";
+import { SCRUB_AT_OPEN_MAX } from "../../lib/core/store/store-open.ts";
+import type { ServeOptions } from "../../lib/server/serve.ts";
+import { rescueFolder } from "../../lib/storage/backup/rescue.ts";
+import { runCommand } from "../cmd/terminal.ts";
+import { hexOf, placesOf } from "../support/bytes.ts";
+import { startTestNode, until, type TestNode } from "../support/nodes.ts";
+import { freePorts } from "../support/ports.ts";
+import { RING, settled } from "../support/rings.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+
+const nameOf = (i: number): string => `user:${String(2 * i).padStart(6, "0")}`;
+const namesOf = (count: number): string[] => Array.from({ length: count }, (_, i) => nameOf(i));
+const rescue = (from: string, folder: string) => rescueFolder({ from, folder, stopping: new AbortController().signal });
+
+async function fill({ kv }: TestNode, keys: readonly string[]): Promise<void> {
+  for (let from = 0; from < keys.length; from += 1_000)
+    await kv.write(keys.slice(from, from + 1_000).map((key) => ({ key, value: Buffer.from("1") })));
+}
+
+/** Flips a bit in the last character of an entry's name, in every page that has it. The index has the name without the "e". */
+function flipName(folder: string, key: string, bit: number): void {
+  const path = join(folder, "data.mdb");
+  const file = readFileSync(path);
+  for (const at of placesOf(file, `e${key}`)) file[at + key.length]! ^= bit;
+  writeFileSync(path, file, { flag: "r+" });
+}
+
+/** The keys that read as absent, and those that are refused. */
+function readAll({ kv }: TestNode, keys: readonly string[]): { absent: string[]; refused: string[] } {
+  const [absent, refused]: [string[], string[]] = [[], []];
+  for (const key of keys) {
+    try {
+      if (kv.siblings(key).length === 0) absent.push(key);
+    } catch (error) {
+      if ((error as { code?: string }).code !== "damaged") throw error;
+      refused.push(key);
+    }
+  }
+  return { absent, refused };
+}
+
+async function reasonOfStop({ kv }: TestNode): Promise<string> {
+  await until("the node to stop", () => kv.status().stopped);
+  return kv.status().stopped!;
+}
+
+function filesIn(folder: string): unknown {
+  return readdirSync(folder).map((name) => [name, hexOf(readFileSync(join(folder, name)))]);
+}
+
+/** A node that is too large to be checked before it serves. It is damaged just after its start, where that check ends on any machine. */
+async function startDamaged(t: ExecutionContext, bit: number) {
+  const folder = join(await temporaryFolder(t), "node");
+  const keys = namesOf(SCRUB_AT_OPEN_MAX + 1_000);
+  const first = await startTestNode(t, { folder });
+  await fill(first, keys);
+  await first.stop();
+  const node = await startTestNode(t, { folder });
+  const lost = keys.at(-499)!;
+  flipName(folder, lost, bit);
+  return { folder, keys, node, lost };
+}
+
+test("a name that is damaged and still in order is refused at once, and then quarantined", async (t) => {
+  const { keys, node, lost } = await startDamaged(t, 1);
+  t.deepEqual(readAll(node, keys), { absent: [], refused: [lost] });
+  await until("the scrub", () => node.kv.status().scrub.last);
+  node.tick();
+  await node.kv.write([{ key: "later", value: Buffer.from("1") }]);
+  t.deepEqual(readAll(node, keys), { absent: [], refused: [lost] });
+  t.deepEqual(node.kv.status().scrub.waitingKeys, [lost]);
+});
+
+test("a name that is out of order hides no key, stops the node, and the advised command rescues all other keys", async (t) => {
+  const { folder, keys, node, lost } = await startDamaged(t, 0x40);
+  t.deepEqual(readAll(node, keys).absent, []);
+  const advice = /keys (are )?out of order.* concord restore MOVED_FOLDER --data=/;
+  t.regex(await reasonOfStop(node), advice);
+  await node.stop();
+  await t.throwsAsync(startTestNode(t, { folder }), { message: advice });
+
+  const moved = `${folder}-damaged`;
+  await rename(folder, moved);
+  const before = filesIn(moved);
+  const { exitCode, stdout } = await runCommand(restore, [moved, `--data=${folder}`]);
+  t.deepEqual([exitCode, stdout], [1, `${folder}: rescued ${keys.length - 1} values from ${moved}; 1 key lost\nlost: "${lost}"\n`]);
+  t.deepEqual(filesIn(moved), before);
+  t.deepEqual(readAll(await startTestNode(t, { folder }), keys), { absent: [], refused: [lost] });
+});
+
+test("the scrub after a start finds a damaged name without a read, a tick or a schedule", async (t) => {
+  const { node } = await startDamaged(t, 0x40);
+  t.regex(await reasonOfStop(node), /keys are out of order/);
+});
+
+const MODES: Record<string, Partial<ServeOptions>> = { "the default mode": {}, "a primary": { primary: true }, "a ring": RING };
+
+for (const [mode, options] of Object.entries(MODES)) {
+  test(`with ${mode}, a rescued node gets its lost key from a peer, and keeps the writes and deletions in its log`, async (t) => {
+    const home = await temporaryFolder(t);
+    const ports = await freePorts(2);
+    const peers = ports.map((port) => `http://localhost:${port}`);
+    const start = (at: number, folder: string) => startTestNode(t, { ...options, port: ports[at]!, peers, folder: join(home, folder) });
+    const startBoth = async (folder: string) => {
+      const nodes = await Promise.all([start(0, folder), start(1, "peer")]);
+      if (options === RING) await settled(nodes);
+      return nodes;
+    };
+    const exists = (node: TestNode, key: string) => node.command(`EXISTS ${key}`);
+    const agree = (nodes: readonly TestNode[]) =>
+      until("equal data", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash() && nodes[0]!.kv.status().scrub.waiting === 0, nodes);
+    const keys = namesOf(50);
+    const [lost, deleted] = [keys[20]!, keys[30]!];
+
+    let nodes = await startBoth("node");
+    for (const key of keys) await until(key, async () => (await nodes[0].command(`SET ${key} 1`)) === "OK", nodes);
+    await agree(nodes);
+    // A stop moves the keys into the data file. The peer's folder is put back later, so it misses what follows.
+    await Promise.all(nodes.map((node) => node.stop()));
+    await cp(join(home, "peer"), join(home, "peer-before"), { recursive: true });
+    nodes = await startBoth("node");
+    for (const line of [`DEL ${deleted}`, "SET late 1"]) await until(line, async () => !/error/.test(await nodes[0].command(line)), nodes);
+    await agree(nodes);
+    // A copy of an idle node is what a kill leaves.
+    await cp(join(home, "node"), join(home, "damaged"), { recursive: true });
+    await Promise.all(nodes.map((node) => node.stop()));
+    await rename(join(home, "peer"), join(home, "peer-after"));
+    await rename(join(home, "peer-before"), join(home, "peer"));
+
+    flipName(join(home, "damaged"), lost, 0x40);
+    t.deepEqual(await rescue(join(home, "damaged"), join(home, "new")), { values: 49, lost: new Set([lost]), warnings: new Set() });
+    nodes = await startBoth("new");
+    await agree(nodes);
+    await until("service", async () => !/error/.test(await exists(nodes[1], lost)), nodes);
+    t.deepEqual(await Promise.all([lost, deleted, "late"].map((key) => exists(nodes[1], key))), [
+      "(integer) 1",
+      "(integer) 0",
+      "(integer) 1",
+    ]);
+  });
+}
+
+test("a rescue finds the leaves below a lost root, and not the deleted keys in free pages", async (t) => {
+  const home = await temporaryFolder(t);
+  const [from, folder, keys] = [join(home, "damaged"), join(home, "new"), namesOf(2_000)];
+  const deleted = keys.slice(500, 1_500);
+  let node = await startTestNode(t, { folder: from });
+  await fill(node, keys);
+  await node.stop();
+  node = await startTestNode(t, { folder: from });
+  await node.kv.write(deleted.map((key) => ({ key, value: undefined })));
+  await node.stop();
+  const file = readFileSync(join(from, "data.mdb"));
+  t.true(file.includes(`e${deleted[500]}`));
+  for (let at = 0; at < file.length; at += 4_096) if (file.readUInt16LE(at + 18) === 1) file.fill(0, at, at + 4_096);
+  writeFileSync(join(from, "data.mdb"), file);
+  t.deepEqual(await rescue(from, folder), { values: 1_000, lost: new Set(), warnings: new Set() });
+  t.deepEqual(readAll(await startTestNode(t, { folder }), keys), { absent: deleted, refused: [] });
+  await t.throwsAsync(rescue(from, join(from, "inside")), { code: "invalid" });
+});
