@@ -117,10 +117,10 @@ export function sentError(error: ConcordError): SentError {
   return { code, message, operation, tokens, reason: error instanceof CollectionError ? error.reason : undefined };
 }
 
-/** Returns the result, or throws the error. */
 /** Why a node refuses the calls that were meant for another. Released nodes use the same words. */
 export const WRONG_NODE = "another node has its address";
 
+/** Returns the result, or throws the error. */
 export function unwrap({ result, error }: Outcome): unknown {
   if (error === undefined) return result;
   const { code, message, operation, tokens, reason } = error;
