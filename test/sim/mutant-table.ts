@@ -48,8 +48,8 @@ const durability: readonly Mutant[] = [
     name: "a batch without changes overtakes the batch in flight",
     from: 2,
     file: "lib/cluster/node/node.ts",
-    find: "return this.#inFlight === undefined && !this.#open.isEmpty;",
-    replace: "return (this.#inFlight === undefined || this.replica.placement.data.pendingRows === 0) && !this.#open.isEmpty;",
+    find: "return this.#inFlight === undefined && !this.#open.isEmpty",
+    replace: "return (this.#inFlight === undefined || this.replica.placement.data.pendingRows === 0) && !this.#open.isEmpty",
   },
   {
     name: "the node continues after a failed batch",
@@ -69,7 +69,7 @@ const durability: readonly Mutant[] = [
   {
     name: "lost entries are not detected, and the context still covers them",
     file: "lib/core/store/store-open.ts",
-    find: "const finding = isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;",
+    find: "const finding = isRescued || isScrubbedAtOpen(store) ? new Scrub(store).runToEnd() : undefined;",
     replace: "const finding = undefined;",
   },
 ];

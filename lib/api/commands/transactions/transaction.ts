@@ -76,9 +76,11 @@ export class Transaction {
       // The connection may have closed meanwhile.
       if (watched !== this.#watched) return OK;
       watched.claim ??= this.#store.keyspace.primacy?.claim;
-      const absent = names.filter((name) => !watched.tags.has(name) && reader.get(name) === undefined);
-      for (const name of names) watched.add(name, reader.get(name)?.tag);
-      const remote = absent.filter((name) => !this.#store.keyspace.isLocal(name));
+      const { keyspace } = this.#store;
+      const isNew = (name: string): boolean => !watched.tags.has(name);
+      const remote = names.filter((name) => isNew(name) && !keyspace.isLocal(name) && reader.get(name) === undefined);
+      // A primary's read has waited for its second copy. A key created meanwhile would have no event, so local keys are read again.
+      for (const name of names) watched.add(name, (keyspace.isLocal(name) ? keyspace.kv : reader).get(name)?.tag);
       return remote.length === 0 ? OK : this.#noteAbsence(remote, watched).then(() => OK);
     });
   }
