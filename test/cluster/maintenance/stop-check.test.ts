@@ -61,7 +61,7 @@ test("a peer with damaged keys does not count", async (t) => {
 });
 
 test("a peer that is leaving does not count, although its data is equal", async (t) => {
-  const { a, b, answerTo } = await createCluster({ a: {}, b: {} });
+  const { a, b, answerTo } = await createCluster({ a: { pushEveryMs: 50 }, b: {} });
   // Without a repair there is no receipt, so the peer keeps waiting.
   a.node.replica.copy.puller.pause(at(0));
   b.node.replica.copy.freeze.begin();
