@@ -71,6 +71,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a candidate fetches nothing from a lagging peer",
+    from: 29,
     file: "lib/cluster/primary/catch-up.ts",
     find: "peer.isEqualTo(this.#store.summary())",
     replace: "peer.standing?.readiness !== 4",
