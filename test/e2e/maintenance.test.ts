@@ -33,7 +33,8 @@ function untilReady(...nodes: NodeProcess[]): Promise<true> {
   return waitFor("readiness", async () => (await Promise.all(nodes.map(readinessOf))).every((text) => text === "ready"), { nodes });
 }
 
-for (const [mode, extra] of Object.entries(MODES))
+// The hanging proxy is a cut, which would make a second primary within the default `--failover`.
+for (const [mode, extra] of Object.entries({ ...MODES, "--primary": ["--primary", "--failover=30"] }))
   test.serial(`${mode}: an emptied node is not ready and its source must stay until it holds its share`, async (t) => {
     const { nodes, proxies } = await createProcessCluster(t, { count: 2, proxied: true, timeout: 60 });
     const [source, emptied, proxy] = [nodes[0]!, nodes[1]!, proxies[0]!];

@@ -64,7 +64,7 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "maintenance: a restart ends the wait of a filling node",
-    from: 75,
+    from: 143,
     file: FILLING,
     find: "if (!isEmpty && !isMarked) return",
     replace: "if (!isEmpty) return",

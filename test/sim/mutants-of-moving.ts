@@ -30,6 +30,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a receipt for any mark is accepted",
+    from: 8,
     file: MOVES,
     find: "freeze.isProvenBy(peer.report.receipts)",
     replace: "peer.report.receipts.length > 0",
@@ -37,6 +38,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a holder's old receipt counts for later marks",
+    from: 8,
     file: MOVES,
     find: "freeze.isProvenBy(peer.report.receipts)",
     replace: "(freeze.isProvenBy(peer.report.receipts) ? (this.senders ??= new Set()).add(peer.id) : this.senders)?.has(peer.id)",
@@ -91,6 +93,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a half-dropped copy is reopened at startup",
+    from: 5,
     file: "lib/core/partitions/open-partitions.ts",
     find: 'if (row !== undefined && row !== "damaged") return decodeCopy(row);',
     replace: 'if (row !== undefined && row !== "damaged" && decodeCopy(row).state !== "dropping") return decodeCopy(row);',
