@@ -36,3 +36,7 @@ for (const [title, seeds] of Object.entries(FOUND)) {
 test.serial("a ring's first node is not expected back after it has left without knowing any peer", async (t) => {
   t.is((await simulate(generatePlan(665, { ring: true }))).failure, undefined);
 });
+
+test.serial("a node that renews its id after a late ping of its earlier process may replace the old one in the table", async (t) => {
+  t.is((await simulate(generatePlan(146_356_510, { ring: true, zones: true }))).failure, undefined);
+});
