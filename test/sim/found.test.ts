@@ -38,5 +38,5 @@ test.serial("a ring's first node is not expected back after it has left without 
 });
 
 test.serial("a node that renews its id after a late ping of its earlier process may replace the old one in the table", async (t) => {
-  t.is((await simulate(generatePlan(146_356_510, { ring: true, zones: true }))).failure, undefined);
+  t.is((await simulate(generatePlan(146_356_510, { ring: "zones" }))).failure, undefined);
 });
