@@ -1,12 +1,9 @@
-/** `npm run build`: compiles the package into dist/. */
+/** `npm run build`: compiles the package into dist/. Every installation from git waits for it, so the types are checked by `npm run lint`. */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { buildBrowserFiles } from "./browser-files.mjs";
-import { bundleCommand, bundleLuaWorker } from "./bundle.mjs";
-
-const ENTRY_POINTS = ["lib/index", "lib/client/sdk/connect", "lib/client/adapters/keyv", "lib/client/adapters/unstorage"];
+import { bundleCommand, bundleLuaWorker, compileLibrary } from "./bundle.mjs";
 
 const STAMP = "node_modules/.concord-build";
 
@@ -15,19 +12,31 @@ if (existsSync(STAMP) && readFileSync(STAMP, "utf8") === fingerprint()) {
   console.error("dist/ is up to date");
   process.exit(0);
 }
-console.error("building dist/");
 rmSync("dist", { recursive: true, force: true });
-tsc(".ci/tsconfig.build.json", "--emitDeclarationOnly");
-// The declarations keep their comments for editors. The JavaScript is almost a megabyte smaller without them.
-tsc(".ci/tsconfig.build.json", "--declaration", "false", "--removeComments", "--noCheck");
-await bundleCommand();
+announce("the command and the library (1/4)");
+await Promise.all([bundleCommand(), compileLibrary()]);
 await bundleLuaWorker("dist/lib/api/commands/scripting");
-// The client and the adapters also ship as CommonJS, because Jest and older bundlers cannot require() ES modules.
+announce("the type declarations (2/4)");
+tsc(".ci/tsconfig.build.json");
+removeUnreachableDeclarations();
+// Jest and older bundlers cannot require() ES modules.
+announce("the client for CommonJS (3/4)");
 tsc(".ci/tsconfig.commonjs.json");
 writeFileSync("dist/commonjs/package.json", '{"type":"commonjs"}\n');
-removeUnreachableDeclarations();
-buildBrowserFiles();
+announce("the page (4/4)");
+(await import("./browser-files.mjs")).buildBrowserFiles();
 writeFileSync(STAMP, fingerprint());
+
+/** npm hides the output of a git dependency's `prepare`, so that script writes to the terminal directly. */
+function announce(step) {
+  const line = `concord: building ${step}`;
+  if (process.stderr.isTTY || process.env.npm_lifecycle_event !== "prepare") return console.error(line);
+  try {
+    writeFileSync("/dev/tty", `\r${line}\n`, { flag: "r+" });
+  } catch {
+    console.error(line);
+  }
+}
 
 /** A hash of the build's inputs and of dist/ itself, into which `npm test` also compiles. */
 function fingerprint() {
@@ -39,14 +48,15 @@ function fingerprint() {
   return hash.digest("hex");
 }
 
-function tsc(project, ...flags) {
-  const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", project, ...flags], { stdio: "inherit" });
+function tsc(project) {
+  const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", project], { stdio: "inherit" });
   if (status !== 0) process.exit(status ?? 1);
 }
 
 /** Declarations that no entry point reaches would be a third of the installed files. */
 function removeUnreachableDeclarations() {
-  const reachable = new Set(ENTRY_POINTS.map((path) => join("dist", `${path}.d.ts`)));
+  const { files: entryPoints } = JSON.parse(readFileSync(".ci/tsconfig.build.json", "utf8"));
+  const reachable = new Set(entryPoints.map((path) => join("dist", ".ci", path.replace(/\.ts$/, ".d.ts"))));
   for (const path of reachable)
     for (const [, imported] of readFileSync(path, "utf8").matchAll(/["'](\.{1,2}\/[^"']+)\.ts["']/g))
       reachable.add(join(dirname(path), `${imported}.d.ts`));

@@ -1,5 +1,5 @@
 /** Bundles the `concord` command and the tests with esbuild. Node loads a few large modules much faster than 600 small ones. */
-import { appendFileSync, copyFileSync, readFileSync } from "node:fs";
+import { appendFileSync, copyFileSync, readdirSync, readFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
@@ -42,6 +42,15 @@ const UNLISTED_IN_ENGINE = {
 export function bundleCommand() {
   const entryPoints = { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" };
   return Promise.all([build({ ...OPTIONS, entryPoints, outdir: "dist/cmd", minifyWhitespace: true }), bundleLuaWorker("dist/cmd")]);
+}
+
+/** One module per source file, so that stack traces are readable without source maps. */
+export function compileLibrary() {
+  const names = readdirSync("lib", { recursive: true }).filter((name) => /^(?!web\b).*(?<!\.d)\.ts$/.test(name));
+  const toJavaScript = ({ kind, path }) => (kind === "entry-point" ? undefined : { path: path.replace(/\.ts$/, ".js"), external: true });
+  const plugins = [{ name: "keep-imports", setup: (plugin) => plugin.onResolve({ filter: /\.ts$/ }, toJavaScript) }];
+  const entryPoints = names.map((name) => join("lib", name));
+  return build({ ...OPTIONS, entryPoints, plugins, outdir: "dist/lib", splitting: false, sourcemap: false });
 }
 
 /**

@@ -9,7 +9,7 @@ import { join } from "node:path";
 install(".");
 if (process.argv.includes("--bench")) install("test/bench");
 if (lastChangeIn(["lib/web", "lib/client/sdk", "lib/core"]) > modifiedMs("dist/page/index.html")) {
-  console.error("building the page");
+  console.error("building the page …");
   (await import("./browser-files.mjs")).buildBrowserFiles();
 }
 
@@ -21,8 +21,9 @@ function install(folder) {
       ? !(optional || devOptional || peer)
       : installed[path].version !== version || !existsSync(join(folder, path));
   const locked = Object.entries(packagesIn(join(folder, "package-lock.json"))).filter(([path]) => path !== "");
-  if (!locked.some(isMissing)) return;
-  console.error("installing dependencies");
+  const missing = locked.filter(isMissing);
+  if (missing.length === 0) return;
+  console.error(`installing ${missing.length} ${missing.length === 1 ? "package" : "packages"}, which can take a minute …`);
   // No install scripts: lmdb and esbuild ship prebuilt binaries, and our own `prepare` would compile the whole package.
   const args = [existsSync(join(folder, "node_modules")) ? "install" : "ci", "--ignore-scripts", "--loglevel=error"];
   const { status, error } = spawnSync("npm", args, { cwd: folder, stdio: ["ignore", 2, 2], shell: process.platform === "win32" });

@@ -21,8 +21,10 @@ const layers = {
   core: {
     from: [],
     node: {
+      "lib/core/collections/groups/members.ts": ["node:crypto"],
       "lib/core/collections/ids.ts": ["node:crypto"],
       "lib/core/data/digest.ts": ["node:crypto"],
+      "lib/core/data/reserved-keys.ts": ["node:buffer"],
       "lib/core/rows/row-table.ts": ["node:crypto"],
       "lib/core/wire/frame.ts": ["node:zlib"],
     },
@@ -40,19 +42,21 @@ const layers = {
   runtime: { from: ["core"], node: true },
   "net/auth": { from: ["core", "lib/storage/atomic-file.ts"], node: true },
   "net/transport": { from: ["core", "net/auth"], node: true },
-  "net/listener": { from: ["core", "net/auth", "api/http"], node: true },
+  "net/http": { from: ["core"] },
+  "net/listener": { from: ["core", "net/auth", "net/http"], node: true },
   "net/mqtt": {
-    from: ["core", "net/auth", "lib/api/http/peer/frame-budget.ts", "lib/runtime/install-command.ts", "lib/storage/atomic-file.ts"],
+    from: ["core", "net/auth", "lib/net/http/frame-budget.ts", "lib/runtime/install-command.ts", "lib/storage/atomic-file.ts"],
     node: true,
   },
-  "api/http": { from: ["core", "api/commands", "net/auth", "net/listener"], node: true },
+  "api/http": { from: ["core", "api/commands", "net/auth", "net/http", "net/listener"], node: true },
   "api/commands": { from: ["core", "lib/runtime/install-command.ts"], node: true },
   "api/redis": { from: ["core", "api/commands", "lib/net/auth/loopback.ts"], node: true },
-  "api/grpc": { from: ["core", "api/http", "api/commands", "net/listener"], node: true },
+  "api/grpc": { from: ["core", "api/http", "api/commands", "net/http", "net/listener"], node: true },
   // Also runs in browsers, except for client.ts and its imports (test/client/sdk/graph.test.ts).
   "client/sdk": {
     from: [
       "lib/net/auth/tls-reason.ts",
+      "lib/core/data/binary-keys.ts",
       "lib/core/errors.ts",
       "lib/core/json/json.ts",
       "lib/core/json/text.ts",
@@ -77,7 +81,8 @@ const layers = {
   server: {
     from: [
       ...[...PURE, "cluster/maintenance", "cluster/config", "storage", "runtime", "client/sdk", "agree"],
-      ...["net/auth", "net/transport", "net/listener", "net/mqtt", "api/http", "api/commands", "api/redis", "api/grpc"],
+      ...["net/auth", "net/transport", "net/http", "net/listener", "net/mqtt"],
+      ...["api/http", "api/commands", "api/redis", "api/grpc"],
     ],
     node: true,
   },
@@ -90,11 +95,13 @@ const layers = {
   },
   cmd: {
     from: [
-      ...["server", "api/http", "net/listener", "net/auth", "client/sdk", "client/formats", "cluster/config", "sim"],
+      ...["server", "api/http", "net/http", "net/listener", "net/auth", "client/sdk", "client/formats", "cluster/config", "sim"],
       ...["lib/core/errors.ts", "lib/core/policy/names.ts", "lib/core/json/json.ts", "lib/core/json/text.ts"],
       ...["lib/api/commands/cli-syntax.ts", "lib/api/redis/remote-command.ts", "lib/runtime/install-command.ts", "lib/runtime/log.ts"],
+      ...["lib/core/collections/groups/json.ts", "lib/core/collections/groups/members.ts", "lib/core/collections/stream-records.ts"],
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
+      ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/policy/slices.ts"],
       // Backup files are read and written on the machine that runs the command.
       ...[
         "lib/storage/backup/backup-format.ts",
@@ -106,7 +113,7 @@ const layers = {
       ...["lib/storage/folder.ts", "lib/agree/member/folder.ts", "lib/agree/member/program.ts"],
       // The page and `concord doctor` share their findings.
       ...["lib/web/run/findings.ts", "lib/web/run/primary.ts", "lib/web/run/verdict.ts", "lib/web/status.ts", "lib/web/format.ts"],
-      "lib/web/run/layout-findings.ts",
+      ...["lib/web/run/layout-findings.ts", "lib/web/run/voters.ts"],
     ],
     node: true,
   },

@@ -64,14 +64,14 @@ async function runQuickSteps() {
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests.
   await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
   await step("layers", ["node_modules/oxlint/bin/oxlint", "-c", ".ci/layers.mjs", "lib", "cmd"]);
-  await simulate(1, { "": 50, "--ring": 5, "--zones": 5, "--primary": 10 });
+  await simulate(1, { "": 50, "--ring": 5, "--zones": 5, "--primary": 10, "--voters": 5 });
 }
 
 async function runFullSteps() {
   await step("planted bugs", ["dist/scripts/test/sim/mutants.js"]);
   // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened.
-  await simulate(1, { "": 500, "--ring": 40, "--zones": 20, "--primary": 60 });
-  await simulate(Number(env.SEED), { "": 100, "--ring": 10, "--zones": 10, "--primary": 20 });
+  await simulate(1, { "": 500, "--ring": 40, "--zones": 20, "--primary": 60, "--voters": 60 });
+  await simulate(Number(env.SEED), { "": 100, "--ring": 10, "--zones": 10, "--primary": 20, "--voters": 10 });
 }
 
 async function simulate(from, seedsByMode) {

@@ -39,7 +39,7 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   primary: ["shows the primary, or hands the role to another node", async () => (await import("./commands/primary.ts")).primary],
   ring: ["shows which nodes hold which partitions", async () => (await import("./commands/ring.ts")).ring],
   doctor: ["checks all nodes and reports what to fix", async () => (await import("./commands/doctor.ts")).doctor],
-  keygen: ["generates a cluster key, or tokens for clients", async () => (await import("./commands/keygen.ts")).keygen],
+  keygen: ["generates a cluster key, or access tokens for clients", async () => (await import("./commands/keygen.ts")).keygen],
   certs: ["generates a CA and certificates for nodes", async () => (await import("./commands/certs.ts")).certs],
   repair: ["repairs a node from a peer now", async () => (await import("./commands/repair.ts")).repair],
   scrub: ["verifies a node's stored data and repairs damage", async () => (await import("./commands/scrub.ts")).scrub],
@@ -48,6 +48,16 @@ const COMMANDS: Readonly<Record<string, readonly [description: string, load: () 
   compact: ["shrinks a node's data file", async () => (await import("./commands/compact.ts")).compact],
   lesson: ["lists the lessons and checks their exercises", async () => (await import("./commands/lesson/lesson.ts")).lesson],
   simulate: ["tests the guarantees in simulated clusters", async () => (await import("./commands/simulate.ts")).simulateCommand],
+};
+
+const GROUPS = {
+  "more on keys": ["increment", "watch", "lock", "console"],
+  "concurrent writes": ["conflicts", "why", "resolve"],
+  membership: ["members", "may-stop", "leave", "forget"],
+  "primary and ring": ["primary", "ring"],
+  security: ["keygen", "certs"],
+  "backups and files": ["backup", "restore", "export", "import"],
+  "checks and maintenance": ["doctor", "repair", "scrub", "compact", "simulate"],
 };
 
 /** These run until they are stopped, even after the reader of their output has gone. */
@@ -156,13 +166,14 @@ function rootHelp(output: Terminal["stdout"]): Promise<string> {
     "Exit codes: 0 success; 1 key not found (simulate: guarantee violated; lesson: goal not reached; scrub: values lost; doctor: something to fix; may-stop: no; import: records rejected); 2 usage error; 3 node unreachable or request rejected; 4 storage failure.";
   const examples = [
     ["concord up", "start three nodes on this machine (in a clone of the repository: npm start)"],
+    ["concord put hello world && concord get hello", "in another terminal, write a key and read it"],
     ["concord --port=8001 --peers=URL,URL", "start one node (short for concord serve)"],
     ["concord --port=8081 --id=node1", "start one node with a prompt (short for concord console)"],
     ["concord --env-file=.env", "start one node from the variables in a file; every command accepts this flag"],
     ["node --import=tsx cmd/main.ts status", "run a command in a clone of the repository"],
     ["concord --version", "print the version"],
   ] as const;
-  return renderHelp(concord, [exitCodes], examples, output);
+  return renderHelp(concord, { notes: [exitCodes], examples, groups: GROUPS }, output);
 }
 
 function report(error: unknown): void {

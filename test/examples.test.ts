@@ -4,11 +4,13 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import test from "ava";
+import { SERVE_GROUPS } from "../cmd/commands/serve.ts";
 import { parseHelp } from "./released/flags.ts";
 import { parseLesson } from "./examples/lesson.ts";
-import { cloneFor, readText, testPage } from "./examples/test-lesson.ts";
+import { checkSession } from "./examples/readme.ts";
+import { cloneFor, readText } from "./examples/test-lesson.ts";
 
-testPage("README.md", { section: "A session", compiles: true });
+test("the README's session can be pasted whole", async (t) => checkSession(t, await cloneFor(t, { compiles: false })));
 
 test("each page with commands has a test file, which runs it", (t) => {
   const folders = readdirSync("examples").filter((name) => !name.includes("."));
@@ -41,6 +43,14 @@ test.serial("cmd/SETTINGS.md: every flag of serve and up is in the table, with i
       t.truthy(row, `${command} --${name}, default ${value || "none"}`);
     }
   }
+});
+
+test("cmd/SETTINGS.md: the flags of serve are in the same groups as in its help", (t) => {
+  const [, ...sections] = readText("cmd/SETTINGS.md").split("\n## concord up")[0]!.split("\n### ");
+  t.deepEqual(
+    sections.map((text) => [text.split("\n")[0]!.toLowerCase(), text.match(/(?<=^\| `--)(?!no-)[\w-]+/gm)?.toSorted()]),
+    Object.entries(SERVE_GROUPS).map(([heading, flags]) => [heading, flags.toSorted()]),
+  );
 });
 
 function isRowOf(line: string, name: string, value: string): boolean {

@@ -16,11 +16,13 @@ test("the linter rejects a higher layer, a built-in module, a library out of pla
     "cmd/a.ts": 'await import("../lib/core/a.ts");',
     "lib/cluster/repair/a.ts": 'import "node:fs";',
     "lib/core/a.ts": 'import type { A } from "../cluster/repair/a.ts";',
+    "lib/net/listener/a.ts": 'import type { A } from "../../api/http/a.ts";',
     "lib/sim/a.ts": 'export { a } from "../cluster/repair/a.ts";',
     "lib/storage/a.ts": 'import "lmdb";',
   };
   const folder = await temporaryFolder(t);
-  for (const [path, code] of Object.entries(planted)) {
+  // A layer without files would be missing from the allowed paths anyway.
+  for (const [path, code] of Object.entries({ ...planted, "lib/api/http/a.ts": "" })) {
     await mkdir(dirname(join(folder, path)), { recursive: true });
     await writeFile(join(folder, path), code);
   }

@@ -1,13 +1,12 @@
-/** Checks that all links and paths in the README pages exist, and that every page is linked. */
+/** Checks that all links and paths in the README pages exist. tidy.test.ts checks that the index reaches every page. */
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, posix } from "node:path";
 import test from "ava";
 import { ROOT as root } from "./support/launch.ts";
+import { linksIn, pages, resolve, withoutFences } from "./tidy/pages.ts";
 import { listFiles, readText } from "./tidy/tree.ts";
-
-const pages = ["README.md", ...["cmd", "lib", "test", "examples"].flatMap(listFiles).filter((path) => path.endsWith(".md"))];
 
 test("every relative link leads to a file and a heading that exist", (t) => {
   t.true(pages.length > 15, "the pages are found");
@@ -55,14 +54,6 @@ test("every relative link of a shipped page leads to a file that the package shi
   t.true(unpackedSize < 1_500_000, `the files outside dist/ take ${unpackedSize} bytes`);
 });
 
-test("every page is linked from another one", (t) => {
-  const linked = pages.flatMap((page) => linksIn(readText(page)).map((link) => resolve(page, link).path));
-  t.deepEqual(
-    pages.filter((page) => page !== "README.md" && !linked.includes(page)),
-    [],
-  );
-});
-
 test("the link checker detects broken links and headings", (t) => {
   const text = [
     "[a](#two-words)",
@@ -91,16 +82,6 @@ function brokenLinks(page: string, text: string): string[] {
   });
 }
 
-function linksIn(text: string): string[] {
-  const links = withoutFences(text).matchAll(/\]\(([^()\s]+)\)/g);
-  return [...links].map(([, link]) => link!).filter((link) => !/^[a-z]+:/.test(link));
-}
-
-function resolve(page: string, link: string): { readonly path: string; readonly heading: string | undefined } {
-  const [path = "", heading] = link.split("#");
-  return { path: path === "" ? page : posix.join(posix.dirname(page), path), heading };
-}
-
 /** The anchors that GitHub generates for headings. */
 function headingsOf(text: string): string[] {
   const counts = new Map<string, number>();
@@ -113,8 +94,4 @@ function headingsOf(text: string): string[] {
     counts.set(name, count + 1);
     return count === 0 ? name : `${name}-${count}`;
   });
-}
-
-function withoutFences(text: string): string {
-  return text.replace(/^```[^]*?^```$/gm, "");
 }

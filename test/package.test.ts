@@ -18,7 +18,15 @@ const manifest = JSON.parse(readFileSync("package.json", "utf8")) as Manifest;
 test("the client and the adapters load with require() and have types", async (t) => {
   const folder = await temporaryFolder(t);
   const built = join(folder, "dist/commonjs");
-  await run(process.execPath, ["node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.commonjs.json", "--outDir", built]);
+  await run(process.execPath, [
+    "node_modules/typescript/bin/tsc",
+    "-p",
+    ".ci/tsconfig.commonjs.json",
+    "--noCheck",
+    "false",
+    "--outDir",
+    built,
+  ]);
   writeFileSync(join(built, "package.json"), '{"type":"commonjs"}');
   writeFileSync(join(folder, "package.json"), readFileSync("package.json"));
   const program = `

@@ -3,11 +3,13 @@ import { readdirSync } from "node:fs";
 import { dirname } from "node:path";
 import test from "ava";
 import { longFunctionsIn } from "./tidy/function-size.ts";
+import { linksIn, pages, resolve } from "./tidy/pages.ts";
 import { importsOf } from "./tidy/source.ts";
 import { listFiles, readText } from "./tidy/tree.ts";
 
 /** The package exports, the web page and the command line. */
 const ENTRY_POINTS = /^(lib\/(index|client\/sdk\/connect|client\/adapters\/(keyv|unstorage)|web\/main)|cmd\/bin)\.tsx?$/;
+const INDEX = "lib/INDEX.md";
 
 const sourcesIn = (...folders: string[]): string[] => folders.flatMap(listFiles).filter((path) => /\.tsx?$/.test(path));
 const product = sourcesIn("cmd", "lib");
@@ -61,3 +63,23 @@ test("the project: lib has at most 12 folders, and a folder at most 24 files", (
   const crowded = [...new Set(folders)].filter((folder) => folders.filter((other) => other === folder).length > 24);
   t.deepEqual(crowded, []);
 });
+
+test("the manual: the index links every page, and the lessons through their list", (t) => {
+  const lessons = targetsOf("examples/README.md").filter((path) => /^examples\/\d/.test(path));
+  const reached = new Set(["README.md", INDEX, ...targetsOf(INDEX), ...lessons]);
+  const missing = pages.filter((page) => !reached.has(page));
+  t.deepEqual(missing, []);
+});
+
+test("the manual: each of the twelve pages in the reading order ends with a link to the next", (t) => {
+  const order = [...readText(INDEX).matchAll(/^\d+\. .*/gm)].flatMap(([line]) => targetsOf(INDEX, line));
+  t.is(order.length, 12);
+  const linked = new Set(targetsOf("README.md").filter((path) => path.endsWith(".md")));
+  t.deepEqual([...linked].sort(), [...order, INDEX].sort(), "the README links only these pages");
+  const next = order.flatMap((page) => targetsOf(page, readText(page).trimEnd().split("\n").at(-1)));
+  t.deepEqual(next, [...order.slice(1), INDEX]);
+});
+
+function targetsOf(page: string, text = readText(page)): string[] {
+  return linksIn(text).map((link) => resolve(page, link).path);
+}

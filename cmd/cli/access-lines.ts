@@ -18,13 +18,17 @@ export function accessLines(options: AccessOptions): string[] {
   );
   const peers = proofs.length === 0 ? "peers are not authenticated" : `peers ${proofs.join(" and ")}`;
   const clients =
-    tokenFile !== undefined ? "clients need a token" : insecure ? "clients are not authenticated" : "only local clients are accepted";
+    tokenFile !== undefined
+      ? "clients need an access token"
+      : insecure
+        ? "clients are not authenticated"
+        : "only local clients are accepted";
   const lines = [`${peers}, ${clients}`];
   if (isExposed && tls === undefined) {
-    lines.push("network traffic is not encrypted, including tokens and values; to encrypt it, run concord certs and use --tls-cert");
+    lines.push("network traffic is not encrypted, including access tokens and values; to encrypt it, run concord certs and use --tls-cert");
   }
   if (mqtt !== undefined && mqttBridge)
-    lines.push("any publisher on the broker can write to this node without a token; --no-mqtt-bridge prevents that");
+    lines.push("any publisher on the broker can write to this node without an access token; --no-mqtt-bridge prevents that");
   else if (mqtt !== undefined)
     lines.push(`clients of the broker can read${clusterKeyFile === undefined ? " and write" : ""} the messages between nodes`);
   return lines;

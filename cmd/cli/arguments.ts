@@ -5,8 +5,10 @@
  */
 import { homedir } from "node:os";
 import type { ArgDef, ArgsDef } from "citty";
-import { usageFailure } from "./exit.ts";
+import type { Environment } from "./environment.ts";
+import { EXIT, Failure, usageFailure } from "./exit.ts";
 import { suggest } from "./suggest.ts";
+import { shellWord } from "./terminal.ts";
 
 export interface ArgumentRules {
   readonly args: ArgsDef;
@@ -52,6 +54,21 @@ export function checkFlags(argv: readonly string[], { args, lists = [] }: Argume
     typed.set(name, typed.has(name) ? `${typed.get(name)},${checked}` : String(isNegated ? !checked : checked));
   }
   return { rawArgs: [...Array.from(typed, ([name, value]) => `--${name}=${value}`), "--", ...positionals, ...rest], typed };
+}
+
+/** npm keeps the flag of `npm start --primary` for itself, and leaves only a variable. Ignoring that would start the wrong mode. */
+export function checkNpmFlags(command: string, args: ArgsDef, typed: Checked["typed"], env: Environment): void {
+  if (env["npm_lifecycle_script"]?.endsWith(` cmd/main.ts ${command}`) !== true) return;
+  const kept = flagNames(args).flatMap((flag) => {
+    const value = env[`npm_config_${flag.replaceAll("-", "_")}`];
+    // Many .npmrc files have a timeout in milliseconds.
+    if (!value || typed.has(flag) || (flag === "timeout" && Number(value) >= 1_000)) return [];
+    if (value !== "true") return shellWord(`--${flag}=${value}`);
+    return args[flag]!.type === "boolean" || args[flag]!.valueHint?.startsWith("[") === true ? `--${flag}` : `--${flag}=VALUE`;
+  });
+  if (kept.length === 0) return;
+  const script = env["npm_lifecycle_event"] === "start" ? "start" : `run ${env["npm_lifecycle_event"]}`;
+  throw new Failure(EXIT.usage, `npm passes on only the flags after --, so run: npm ${script} -- ${kept.join(" ")}`);
 }
 
 /** Value hints that mark a flag as a path. */

@@ -11,7 +11,7 @@ export const CLIENT_FLAGS = {
     default: "http://127.0.0.1:8001",
     description: "The node to connect to.",
   },
-  "token-file": { type: "string", valueHint: "FILE", description: "File with the access token. The first token is used." },
+  "token-file": { type: "string", valueHint: "FILE", description: "File with the access token. The first one is used." },
   "tls-ca": {
     type: "string",
     valueHint: "ca.crt",
@@ -115,5 +115,5 @@ function adviceOn(problem: string, { node, "token-file": tokenFile, "tls-ca": tl
   if (!problem.startsWith("no node answers")) return undefined;
   if (protocol === "https:")
     return problem.includes("certificate") && tlsCa === undefined ? "pass the CA certificate with --tls-ca" : undefined;
-  return `start one with: concord serve --port=${port === "" ? "80" : port} --peers=, or choose another with --node`;
+  return `choose another node with --node=URL, or start this one. For a new single node: concord serve --port=${port === "" ? "80" : port} --peers=`;
 }

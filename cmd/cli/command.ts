@@ -1,10 +1,10 @@
 /** Defines a command on top of citty. A command returns its exit code; only cmd/main.ts ends the process. */
 import { parseArgs, type ArgDef, type ArgsDef } from "citty";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
-import { checkFlags, checkValue, exampleOf, flagNames, HELP_FLAG, type ArgumentRules, type Checked } from "./arguments.ts";
+import { checkFlags, checkNpmFlags, checkValue, exampleOf, flagNames, HELP_FLAG, type ArgumentRules, type Checked } from "./arguments.ts";
 import { environmentName, readVariable, type Environment } from "./environment.ts";
 import { Failure, usageFailure } from "./exit.ts";
-import { renderHelp, type Example } from "./help.ts";
+import { renderHelp, type Example, type HelpGroups } from "./help.ts";
 import { printableOutput, type Output } from "./terminal.ts";
 
 /** The parts of the process that a command may use. */
@@ -42,6 +42,7 @@ export interface CommandOptions<T extends ArgsDef> extends ArgumentRules {
   readonly details?: readonly string[] | undefined;
   readonly examples: readonly Example[];
   readonly args: T;
+  readonly groups?: HelpGroups | undefined;
   /** Pairs of flags that exclude each other. */
   readonly conflicts?: readonly (readonly [string, string])[] | undefined;
   /** Required flags that become optional when one of the listed flags is given. */
@@ -50,6 +51,8 @@ export interface CommandOptions<T extends ArgsDef> extends ArgumentRules {
   readonly otherVariables?: ((env: Environment, isGiven: (flag: string) => boolean) => Readonly<Record<string, OtherValue>>) | undefined;
   /** Flags that are never read from a variable: a variable meant for another command could make this command delete data. */
   readonly typed?: readonly string[] | undefined;
+  /** Flags whose empty value discards something. An empty variable is often an accident, so it counts as not set. */
+  readonly typedIfEmpty?: readonly string[] | undefined;
   run(values: Values<T>, terminal: Terminal, sources: Sources): Promise<number>;
 }
 
@@ -60,7 +63,7 @@ export interface Command {
 }
 
 export function createCommand<const T extends ArgsDef>(options: CommandOptions<T>): Command {
-  const { name, summary, details = [], examples, args } = options;
+  const { name, summary, details = [], examples, groups, args } = options;
   const flags = flagNames(args);
   return {
     flags,
@@ -69,7 +72,7 @@ export function createCommand<const T extends ArgsDef>(options: CommandOptions<T
         const flag = flags.find((one) => options.typed?.includes(one) !== true) ?? "node";
         const variables = `Flags can also be set by environment variables (--${flag} by ${environmentName(flag)}). The command line takes precedence.`;
         const command = { meta: { name: `concord ${name}`, description: summary }, args };
-        terminal.stdout.write(await renderHelp(command, [...details, variables], examples, terminal.stdout));
+        terminal.stdout.write(await renderHelp(command, { notes: [...details, variables], examples, groups }, terminal.stdout));
         return 0;
       }
       const { values, sources } = parse(argv, options, terminal.env);
@@ -94,6 +97,7 @@ function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptio
   const { args, conflicts = [], unless = {} } = options;
   const checked = checkFlags(argv, options);
   const { typed } = checked;
+  checkNpmFlags(options.name, args, typed, env);
   const isGiven = (flag: string): boolean => typed.has(flag) || readVariable(env, environmentName(flag)) !== undefined;
   const others = options.otherVariables?.(env, isGiven) ?? {};
   const sources = new Map(Array.from(typed.keys(), (flag) => [flag, `--${flag}`]));
@@ -104,6 +108,7 @@ function parse<T extends ArgsDef>(argv: readonly string[], options: CommandOptio
     const { variable, value } = own.value === undefined ? (others[flag] ?? own) : own;
     const isOverruled = typed.has(flag) || conflicts.some((pair) => pair.includes(flag) && pair.some((one) => isOn(one, typed)));
     if (value === undefined || isOverruled || options.typed?.includes(flag) === true) continue;
+    if (value === "" && options.typedIfEmpty?.includes(flag) === true) continue;
     fromEnvironment.set(flag, checkValue(variable, args[flag]!, value));
     sources.set(flag, variable);
   }
@@ -143,5 +148,5 @@ function plainTokenWarning({ node, "token-file": tokenFile }: Readonly<Record<st
   const urls = node.split(",").flatMap((one) => (URL.canParse(one) ? [new URL(one)] : []));
   const open = urls.find(({ protocol, hostname }) => protocol === "http:" && !isLoopback(hostname.replace(/^\[(.*)\]$/, "$1")));
   if (open === undefined) return undefined;
-  return `the token is sent to ${open.hostname} unencrypted; start the node with --tls-cert and use an https:// URL`;
+  return `the access token is sent to ${open.hostname} unencrypted; start the node with --tls-cert and use an https:// URL`;
 }

@@ -12,9 +12,10 @@ export function readVariable(env: Environment, variable: string): string | undef
   return text === undefined || isFromKubernetes(variable, text) ? undefined : text.replace(/^(["'])(.*)\1$/s, "$2");
 }
 
-/** For a service named concord, Kubernetes sets variables such as CONCORD_PORT=tcp://10.0.0.1:8001 in every container. */
+/** For a service named concord or concord-sentinel, Kubernetes sets variables such as CONCORD_PORT=tcp://10.0.0.1:8001. */
 function isFromKubernetes(variable: string, value: string): boolean {
-  return /^CONCORD_(?:SERVICE_(?:HOST|PORT)|PORT_[0-9])/.test(variable) || (variable === "CONCORD_PORT" && /^(?:tcp|udp):/.test(value));
+  const [, name = ""] = /^CONCORD_(?:SENTINEL_)?(.*)/.exec(variable) ?? [];
+  return /^(?:SERVICE_(?:HOST|PORT)|PORT_[0-9])/.test(name) || (name === "PORT" && /^(?:tcp|udp):/.test(value));
 }
 
 /** The CONCORD_ variables that belong to none of these flags. */

@@ -26,7 +26,7 @@ export const backup = createCommand({
     ["concord backup monday.backup", "back up the node on port 8001"],
     [
       "concord backup monday.backup --node=https://n1.example.org:8001 --tls-ca=ca.crt --token-file=tokens",
-      "back up a node that uses TLS and tokens (needs an rw token)",
+      "back up a node that uses TLS and access tokens (needs the role rw)",
     ],
     ["concord restore monday.backup --data=data/node1", "restore the backup"],
   ],

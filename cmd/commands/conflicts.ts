@@ -22,7 +22,10 @@ export const conflicts = createCommand({
   ],
   args: {
     prefix: { type: "string", valueHint: "user/", default: "", description: "Only keys with this prefix." },
-    json: { type: "boolean", description: "Prints one JSON object per line: key, siblings, rule, token, type, database." },
+    json: {
+      type: "boolean",
+      description: "Prints one JSON object per line: key, siblings, rule, token (the version token), type, database.",
+    },
     ...KEY_FLAGS,
     database: { ...KEY_FLAGS.database, description: "Only this database, from 0 to 15. Default: all." },
   },

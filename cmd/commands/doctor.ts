@@ -9,6 +9,7 @@ import { createClient, type NodeReport } from "../../lib/client/sdk/client.ts";
 import { findingsIn, type Finding } from "../../lib/web/run/findings.ts";
 import { primariesIn, twoPrimaries } from "../../lib/web/run/primary.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
+import { suggestVoters } from "../../lib/web/run/voters.ts";
 import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
 import { listed } from "../../lib/web/format.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
@@ -32,7 +33,7 @@ interface StatusDetails {
   readonly peers?: readonly Pick<NodeReport["peers"][number], "name" | "address" | "status" | "connects">[];
 }
 
-/** The result of probing a node without a token. */
+/** The result of probing a node without an access token. */
 export interface AccessProbe {
   readonly isPrimary: boolean;
   readonly reads: Access;
@@ -55,9 +56,9 @@ export const doctor = createCommand({
   summary: "checks all nodes and reports what to fix",
   details: [
     "Gets the status of all nodes through one of them. Checks for nodes that are down, cut off or reachable in one direction only, for data " +
-      "that differs, and for problems with the primary, clocks, versions, merge policies, certificates and disks.",
+      "that differs, and for problems with the primary, voters, clocks, versions, merge policies, certificates and disks.",
     "Without --primary, it warns if workers pop from one list or sorted set on several nodes.",
-    "It also tests whether each node allows reads and writes from this machine without a token. No data is changed.",
+    "It also tests whether each node allows reads and writes from this machine without an access token. No data is changed.",
     "Exit code 1: something needs to be fixed.",
   ],
   args: { json: { type: "boolean", description: "Prints the findings as JSON." }, ...CLIENT_FLAGS },
@@ -79,8 +80,8 @@ export const doctor = createCommand({
     const cluster = { ...reported, nodes };
     const examination = { cluster, access };
     const findings = findingsOf(examination);
-    if (json)
-      stdout.write(`${JSON.stringify({ verdict: verdictOf(cluster), nodes: rowsOf(examination), looks: findings }, undefined, 2)}\n`);
+    const looks = [...findings, ...suggestVoters(cluster)];
+    if (json) stdout.write(`${JSON.stringify({ verdict: verdictOf(cluster), nodes: rowsOf(examination), looks }, undefined, 2)}\n`);
     else stdout.write(render(examination, findings, stdout));
     return findings.some(({ isBad }) => isBad) ? EXIT.needsFix : EXIT.done;
   },
@@ -113,10 +114,10 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
 
 /** Whether the node runs, although the node at `queried` reports it as down. */
 function isCutOff({ state, why = "", address }: ClusterNode, { reads }: AccessProbe, queried: string): boolean {
-  const isStranger = /^it belongs to cluster|^it led to this node itself/.test(why);
+  const isRefused = /^it belongs to cluster|^it led to this node itself|^it runs without --voters/.test(why);
   // From here, another machine's localhost leads to some other node.
   const isElsewhere = isOwnMachine(address) && !isOwnMachine(queried);
-  return state === "down" && reads !== "not reached" && !isStranger && !isElsewhere;
+  return state === "down" && reads !== "not reached" && !isRefused && !isElsewhere;
 }
 
 /** Returns all findings, the serious ones first. */
@@ -138,7 +139,7 @@ function networkPartition(queried: Examined, cutOff: readonly Examined[]): Findi
   const text =
     `This machine reaches both sides, but ${name} does not (${reasons}). Check the network, the firewall, and the nodes' cluster keys and certificates. ` +
     `Do not forget, replace or recover any node. To see the other side, run doctor with --node=${cutOff[0]!.address}.`;
-  return { what: `A network partition separates ${name} from ${listed(cutOff.map(nameOf))}`, isBad: true, text };
+  return { what: `A network split separates ${name} from ${listed(cutOff.map(nameOf))}`, isBad: true, text };
 }
 
 /** A node cannot tell a partition from a loss. Its remedies for a loss would found a second etcd group, or give up copies that exist. */
@@ -253,10 +254,10 @@ function render(examination: Examination, findings: readonly Finding[], output: 
   ]);
   const [first = "", ...others] = table([heading, ...rows]);
   const lines = [...wrap(printable(verdictOf(examination.cluster)), width), "", paint("bold", first), ...others];
-  lines.push("", ...wrap("Reading and writing were tested without a token, from this machine.", width));
+  lines.push("", ...wrap("Reading and writing were tested without an access token, from this machine.", width));
   lines.push(...agreementLines(groupOf(examination.cluster), paint), "");
   if (findings.length === 0) lines.push(paint("green", "No problems found."));
-  for (const { what, text, isBad } of findings) {
+  for (const { what, text, isBad } of [...findings, ...suggestVoters(examination.cluster)]) {
     const mark = isBad ? "! " : "- ";
     const [head = "", ...rest] = wrap(`${mark}${printable(what)}`, width);
     lines.push(paint(isBad ? "red" : "yellow", head), ...[...rest, ...wrap(printable(text), width - 2)].map((line) => `  ${line}`));

@@ -1,4 +1,4 @@
-/** `concord keygen`: writes a new cluster key, or client tokens, to a file that only its owner can read. */
+/** `concord keygen`: writes a new cluster key, or access tokens, to a file that only its owner can read. */
 import { writeFileSync } from "node:fs";
 import { createClusterKey } from "../../lib/net/auth/cluster-key.ts";
 import { createToken } from "../../lib/net/auth/tokens.ts";
@@ -7,25 +7,25 @@ import { EXIT, Failure } from "../cli/exit.ts";
 
 export const keygen = createCommand({
   name: "keygen",
-  summary: "generates a cluster key, or tokens for clients",
+  summary: "generates a cluster key, or access tokens for clients",
   details: [
     "Creates FILE, readable only by you. An existing file is never overwritten. Give the same key to every node with " +
       "--cluster-key-file.",
-    "With --tokens it writes three tokens for --token-file: rw (read and write), ro (read only) and metrics (monitoring only).",
+    "With --tokens it writes three access tokens for --token-file: rw (read and write), ro (read only) and metrics (monitoring only).",
     "To rotate a key without downtime, finish each step on all nodes before the next: (1) add the new key as the second line of the " +
       "file, (2) move it to the first line, (3) remove the old key. Nodes reload the file automatically.",
   ],
   args: {
     file: { type: "positional", required: true, description: "The file to create." },
-    tokens: { type: "boolean", description: "Generates client tokens instead of a cluster key." },
+    tokens: { type: "boolean", description: "Generates access tokens instead of a cluster key." },
   },
   examples: [
     ["concord keygen cluster.key", "create a key for --cluster-key-file"],
-    ["concord keygen --tokens tokens", "create tokens for --token-file"],
+    ["concord keygen --tokens tokens", "create access tokens for --token-file"],
   ],
   async run({ file, tokens }, { stdout }) {
     const text = tokens
-      ? `# Client tokens. rw: read and write. ro: read only. metrics: monitoring, no access to data.\nrw ${createToken()}\nro ${createToken()}\nmetrics ${createToken()}\n`
+      ? `# Access tokens. rw: read and write. ro: read only. metrics: monitoring, no access to data.\nrw ${createToken()}\nro ${createToken()}\nmetrics ${createToken()}\n`
       : `${createClusterKey()}\n`;
     try {
       writeFileSync(file, text, { mode: 0o600, flag: "wx" });

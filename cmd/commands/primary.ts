@@ -11,6 +11,7 @@ export const primary = createCommand({
   summary: "shows the primary, or hands the role to another node",
   details: [
     "For a cluster whose nodes run with --primary. While the primary has a second copy, one failure loses no acknowledged write.",
+    "With --voters, it also shows which voters count, and how many more may fail.",
     "With a name, the primary holds new requests until that node has caught up, and then passes them on. Clients see no error. " +
       "If the node does not catch up in time, the role stays where it is.",
   ],

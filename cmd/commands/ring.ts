@@ -18,7 +18,7 @@ export const ring = createCommand({
   summary: "shows which nodes hold which partitions",
   details: [
     "For a cluster that was started with --copies. Keys are divided into partitions, and each partition is stored on several nodes. " +
-      "When a node joins or leaves, partitions move in the background.",
+      "When a node joins or leaves, partitions move in the background. To see the holders of one key, run concord why KEY.",
     "A partition is unavailable while all its holders are down. If they will never come back, remove them with concord forget, and " +
       "then declare the partition lost. It is served again, without the keys that only they held.",
   ],

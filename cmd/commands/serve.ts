@@ -8,6 +8,7 @@ import { accessLines } from "../cli/access-lines.ts";
 import { AGREE_ARGS, readAgree } from "../cli/agree-flags.ts";
 import { createCommand, type CommandOptions, type Sources, type Terminal, type Values } from "../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../cli/exit.ts";
+import type { HelpGroups } from "../cli/help.ts";
 import { isLoopback } from "../../lib/net/auth/loopback.ts";
 import { POLICY_NAMES } from "../../lib/core/policy/names.ts";
 import {
@@ -56,7 +57,7 @@ export const SERVE_ARGS = {
     type: "string",
     valueHint: "8001",
     required: true,
-    description: "The port to listen on. Optional with --mqtt, which then uses 50051.",
+    description: "The port to listen on.",
   },
   peers: {
     type: "string",
@@ -76,6 +77,12 @@ export const SERVE_ARGS = {
     description: "The cluster's name. Nodes with a different name are rejected. To merge two clusters, give their nodes the same name.",
   },
   ...PRIMARY_ARGS,
+  "sentinel-port": {
+    type: "string",
+    valueHint: "26379",
+    description:
+      "With --primary or --voters: a port that is only a Redis Sentinel, for clients that refuse a Sentinel on --port, such as StackExchange.Redis.",
+  },
   ...RING_ARGS,
   zone: ZONE_ARG,
   gossip: {
@@ -84,7 +91,7 @@ export const SERVE_ARGS = {
     description: "How many peers to ping in a cluster of more than 16 nodes. Default: from 5 (17 nodes) to 8 (200 nodes).",
   },
   pingfreq: { type: "string", valueHint: "10", default: "10", description: "Seconds between pings to the peers." },
-  timeout: { type: "string", valueHint: "15", default: "15", description: "Seconds without a response before a peer is considered down." },
+  timeout: { type: "string", valueHint: "15", default: "15", description: "Seconds of silence before a peer is down." },
   id: { type: "string", valueHint: "node1", description: "The node's name in logs and responses. Default: localhost and the port." },
   data: {
     type: "string",
@@ -108,7 +115,7 @@ export const SERVE_ARGS = {
   scrub: {
     type: "string",
     valueHint: '"0 3 * * *"',
-    description: "Cron schedule (UTC) for verifying and repairing the stored data. Default: only when damage is detected.",
+    description: "Cron schedule (UTC) for verifying and repairing the stored data. Default: at each start, and after damage.",
   },
   every: {
     type: "string",
@@ -138,7 +145,7 @@ export const SERVE_ARGS = {
     type: "string",
     valueHint: "FILE",
     description:
-      "File with client tokens, one per line: ro TOKEN or rw TOKEN. Without it, a node with a cluster key accepts only local clients.",
+      "File with access tokens, one per line: ro TOKEN or rw TOKEN. Without it, a node with a cluster key accepts only local clients.",
   },
   "tls-cert": {
     type: "string",
@@ -161,13 +168,13 @@ export const SERVE_ARGS = {
     type: "string",
     valueHint: "mqtt://localhost:1883",
     description:
-      "An MQTT broker through which to reach other nodes, and stores that publish to kvstore/replication. The value embedded starts a broker. Makes --peers optional.",
+      "An MQTT broker through which to reach other nodes, and stores that publish to kvstore/replication. The value embedded starts a broker. Makes --peers optional, and also --port, which is then 50051.",
   },
   "mqtt-bridge": {
     type: "boolean",
     default: true,
-    description:
-      "Exchanges writes with other stores on the topic kvstore/replication, without a token. On by default; --no-mqtt-bridge turns it off.",
+    description: "Exchanges writes with other stores on the topic kvstore/replication, without an access token.",
+    negativeDescription: "Turns that exchange off.",
   },
   "mqtt-ca": {
     type: "string",
@@ -202,12 +209,27 @@ export const SERVE_ARGS = {
   },
 } as const;
 
+/** cmd/SETTINGS.md has the same groups. */
+export const SERVE_GROUPS: HelpGroups<keyof typeof SERVE_ARGS> = {
+  membership: ["join", "cluster", "gossip"],
+  values: ["merge", "max-value"],
+  primary: ["primary", "voters", "failover", "sentinel-port"],
+  ring: ["copies", "partitions", "zone", "scan"],
+  "agreed keys": Object.keys(AGREE_ARGS) as (keyof typeof AGREE_ARGS)[],
+  network: ["host", "address", "peer-port", "peer-host", "idle"],
+  security: ["cluster-key-file", "token-file", "tls-cert", "tls-key", "tls-ca", "allow-origin", "insecure"],
+  backups: ["every", "keep", "backups"],
+  maintenance: ["scrub", "log"],
+  "other protocols": ["mqtt", "mqtt-bridge", "mqtt-ca", "clusterpb"],
+};
+
 /** How the flags of `concord serve` depend on each other and on variables. */
-export const SERVE_RULES: Pick<CommandOptions<typeof SERVE_ARGS>, "conflicts" | "unless" | "otherVariables" | "lists"> = {
+export const SERVE_RULES: Pick<CommandOptions<typeof SERVE_ARGS>, "conflicts" | "unless" | "otherVariables" | "lists" | "typedIfEmpty"> = {
   conflicts: [["data", "memory"]],
   unless: { peers: ["mqtt", "join"] },
   otherVariables: (env, isGiven) => ({ ...(isGiven("mqtt") && { port: PORT_WITH_BROKER }), ...flagsFromSeedVariables(env, isGiven) }),
   lists: ["peers", "join", "merge", "allow-origin"],
+  typedIfEmpty: ["voters"],
 };
 
 export const serve = createCommand({
@@ -222,11 +244,16 @@ export const serve = createCommand({
     "Exit code 4: the storage failed or could not be opened. The last line of output gives the reason.",
   ],
   args: SERVE_ARGS,
+  groups: SERVE_GROUPS,
   ...SERVE_RULES,
   examples: [
     ["concord serve --port=8001 --peers=http://localhost:8002,http://localhost:8003", "run one of three nodes"],
     ["concord serve --port=8001 --peers= --memory", "try a single node"],
     ["concord serve --port=8001 --peers=http://localhost:8002 --primary", "run one of two nodes that behave as one server"],
+    [
+      "concord serve --id=node1 --port=8001 --peers=http://localhost:8002,http://localhost:8003 --voters=node1,node2,node3",
+      "run one of three nodes that keep every acknowledged write through a failover",
+    ],
     ["concord serve --port=8004 --join=http://localhost:8001", "add a member without reconfiguring the others"],
     ["concord serve --port=8004 --join=http://localhost:8001 --copies=3", "add a member to a cluster that keeps each key on three nodes"],
     [
@@ -272,6 +299,7 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   const hasPeerListener = options.peerPort !== undefined || options.peerHostname !== undefined;
   const where = hasPeerListener ? `${node.url} for clients and ${node.address} for peers` : node.address;
   logInfo(`listens on ${where}, ${options.folder === undefined ? "keeps its data in memory" : `keeps its data in ${options.folder}`}`);
+  if (node.sentinelPort !== undefined) logInfo(`is a Redis Sentinel on port ${node.sentinelPort}`);
   // Under `concord up` with default settings, every node would print the same line, so skip it.
   const isDefaultLocalCluster = process.connected && options.clusterKeyFile === undefined;
   if (!isDefaultLocalCluster) for (const line of accessLines(options)) logInfo(line);
@@ -313,7 +341,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
   const { "cluster-key-file": clusterKeyFile, "token-file": tokenFile, insecure } = values;
   const isGuarded = clusterKeyFile !== undefined || insecure;
   const hostname = readHost("host", values.host, isGuarded);
-  const { "peer-host": peerHost, "peer-port": peerPort } = values;
+  const { "peer-host": peerHost, "peer-port": peerPort, "sentinel-port": sentinelPort } = values;
   const peerListener = {
     peerHostname: peerHost === undefined ? undefined : readHost("peer-host", peerHost, isGuarded),
     peerPort: peerPort === undefined ? undefined : readPort("peer-port", peerPort, 0),
@@ -324,6 +352,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     port,
     hostname,
     ...peerListener,
+    ...(sentinelPort !== undefined && { sentinelPort: readPort("sentinel-port", sentinelPort, 0) }),
     address: readAddress(values, peerListener.peerHostname ?? hostname, peerListener.peerPort ?? port),
     name: id,
     peers: readPeerUrls("peers", values.peers),

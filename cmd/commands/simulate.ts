@@ -8,6 +8,7 @@ import { FAULT_NAMES, formatFault, formatOperation, RING_FAULT_NAMES, type Fault
 import { runSeeds, shrinkFailure, type Campaign } from "../../lib/sim/campaign.ts";
 import type { Mode } from "../../lib/sim/coverage.ts";
 import { generatePlan, type PlanLimits } from "../../lib/sim/generate/generate.ts";
+import { VOTER_FAULT_NAMES } from "../../lib/sim/generate/voters.ts";
 import { RING_ROUNDS_MAX, ROUNDS_MAX, simulate, type Outcome } from "../../lib/sim/simulate.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, usageFailure } from "../cli/exit.ts";
@@ -15,7 +16,7 @@ import { judgeRule, SCHEDULES } from "./simulate-rule.ts";
 import type { Output } from "../cli/terminal.ts";
 
 /** Runs with at least this many seeds must reach full coverage. */
-const COVERAGE_FROM_SEEDS: Readonly<Record<Mode, number>> = { "full-copy": 400, ring: 400, primary: 60 };
+const COVERAGE_FROM_SEEDS: Readonly<Record<Mode, number>> = { "full-copy": 400, ring: 400, primary: 60, voters: 60 };
 
 /** Default for --seeds. */
 const SEEDS = 200;
@@ -39,6 +40,7 @@ export const simulateCommand = createCommand({
     ring: { type: "boolean", description: "Simulates rings, whose nodes join and leave while copies move." },
     zones: { type: "boolean", description: "Simulates rings whose nodes have zones, with outages of whole zones." },
     primary: { type: "boolean", description: "Simulates clusters with a primary, which fails or hands over while clients work." },
+    voters: { type: "boolean", description: "Simulates clusters with three or five voters, under any number of faults." },
     nodes: { type: "string", description: "Nodes per cluster, 1 to 9, or to 20 with --ring. Default: chosen by the seed.", valueHint: "3" },
     ops: { type: "string", description: "Client operations per run. Default: chosen by the seed.", valueHint: "100" },
     faults: { type: "string", description: "Comma-separated faults to inject, or none.", valueHint: "loss,crash" },
@@ -60,6 +62,10 @@ export const simulateCommand = createCommand({
     ["rule", "zones"],
     ["zones", "primary"],
     ["rule", "faults"],
+    ["rule", "voters"],
+    ["ring", "voters"],
+    ["zones", "voters"],
+    ["primary", "voters"],
   ],
   examples: [
     ["concord simulate --seeds=2000", "simulate 2,000 clusters"],
@@ -67,6 +73,7 @@ export const simulateCommand = createCommand({
     ["concord simulate --seeds=100 --nodes=5 --faults=split,restart-empty", "inject only some faults"],
     ["concord simulate --ring --seeds=500", "simulate 500 rings of 3 to 20 nodes"],
     ["concord simulate --primary --faults=none", "test the promise of a primary, with one failure at a time"],
+    ["concord simulate --voters --seeds=100", "test the promise of voters"],
     ["concord simulate --rule=data/rule.ts", "test your own merge rule and explain any failure step by step"],
     ["npm run sim -- --seeds 2000", "simulate 2,000 clusters in a clone of the repository"],
   ],
@@ -78,10 +85,13 @@ export const simulateCommand = createCommand({
     const isRing = values.ring === true || values.zones === true;
     const limits: PlanLimits = {
       ring: values.zones === true ? "zones" : isRing,
-      primary: values.primary,
+      primary: values.voters === true ? "voters" : values.primary,
       nodes: values.nodes === undefined ? undefined : integer("nodes", values.nodes, 1, isRing ? 20 : 9),
       operations: values.ops === undefined ? undefined : integer("ops", values.ops, 0, 10_000),
-      faults: values.faults === undefined ? undefined : faultsOf(values.faults, isRing ? RING_FAULT_NAMES : FAULT_NAMES),
+      faults:
+        values.faults === undefined
+          ? undefined
+          : faultsOf(values.faults, isRing ? RING_FAULT_NAMES : values.voters === true ? VOTER_FAULT_NAMES : FAULT_NAMES),
     };
     if (values.seed !== undefined) return replay(generatePlan(integer("seed", values.seed, 0, SEED_MAX), limits), stdout);
     const count = integer("seeds", values.seeds ?? String(SEEDS), 1, 10_000_000);
@@ -99,6 +109,7 @@ const SEED_MAX = Number.MAX_SAFE_INTEGER;
 
 function modeOf({ ring, primary }: Plan | PlanLimits): Mode {
   if (ring !== undefined && ring !== false) return "ring";
+  if (primary === "voters" || (typeof primary === "object" && primary.voters !== undefined)) return "voters";
   return primary !== undefined && primary !== false ? "primary" : "full-copy";
 }
 

@@ -3,12 +3,14 @@ import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
 import { rangesText } from "../../lib/web/format.ts";
 import { primarySummary, splitText } from "../../lib/web/run/primary.ts";
+import { pendingText, votersInEffect, votersSummary, voterStates } from "../../lib/web/run/voters.ts";
+import type { VotersReport } from "../../lib/web/status.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT } from "../cli/exit.ts";
 import { createPaint, printable, table, type Output, type Paint } from "../cli/terminal.ts";
 
-type Peer = NodeReport["peers"][number];
+type ReportedPeer = NodeReport["peers"][number];
 
 export const status = createCommand({
   name: "status",
@@ -78,13 +80,24 @@ function keysOf({ keys, count, agreedKeys = 0 }: NodeReport): string {
 export function primaryRows({ primary, clock }: NodeReport, paint: Paint): string[][] {
   if (primary === undefined) return [];
   const { name, role, term, failoverMs, hasSecondCopy, differing, splits, startedWithout } = primary;
-  const isWell = hasSecondCopy && (role === "primary" || role === "follower");
+  const [voters, pending] = [votersInEffect(primary), primary.voters?.pending];
+  const isWell = (hasSecondCopy || voters !== undefined) && (role === "primary" || role === "follower");
   return [
     ["primary", paint(isWell ? "green" : "red", escaped(primarySummary(primary)))],
     ["role", `${role} in term ${term}, with --primary=${escaped(name)} --failover=${failoverMs / 1_000}`],
+    ...(voters === undefined ? [] : voterRows(voters, paint)),
+    ...(pending === undefined ? [] : [["new voters", paint("yellow", escaped(pendingText(pending)))]]),
     ...differing.map((node) => ["differs", paint("red", escaped(`${node.name || node.address}: ${node.why}`))]),
     ...(startedWithout === undefined ? [] : [["started without", paint("yellow", escaped(`${startedWithout}, the last primary`))]]),
     ...splits.map((split) => ["two primaries", paint("yellow", escaped(splitText(split, clock?.nowMs ?? Date.now())))]),
+  ];
+}
+
+function voterRows(voters: VotersReport, paint: Paint): string[][] {
+  const colour = voters.spare > 0 ? "green" : voters.spare === 0 ? "yellow" : "red";
+  return [
+    ["voters", escaped(voterStates(voters.members))],
+    ["majority", paint(colour, votersSummary(voters))],
   ];
 }
 
@@ -210,7 +223,7 @@ export const RESULTS: Readonly<Record<string, string>> = {
   interrupted: "interrupted, will be repeated",
 };
 
-function rowOf({ name, address, status: state, sinceMs, roundTripMs, inSync, connects }: Peer, nowMs: number): string[] {
+function rowOf({ name, address, status: state, sinceMs, roundTripMs, inSync, connects }: ReportedPeer, nowMs: number): string[] {
   return [
     name === "" ? "-" : escaped(name),
     address,
@@ -221,14 +234,14 @@ function rowOf({ name, address, status: state, sinceMs, roundTripMs, inSync, con
   ];
 }
 
-const STATES: Readonly<Record<Peer["status"], string>> = { unknown: "unknown", alive: "up", suspect: "up, slow", dead: "down" };
+const STATES: Readonly<Record<ReportedPeer["status"], string>> = { unknown: "unknown", alive: "up", suspect: "up, slow", dead: "down" };
 
-const CONNECTS: Readonly<Record<NonNullable<Peer["connects"]>, string>> = {
+const CONNECTS: Readonly<Record<NonNullable<ReportedPeer["connects"]>, string>> = {
   peer: "reaches me, I cannot reach it",
   "this-node": "I reach it, it cannot reach me",
 };
 
-function paintRow(row: string, peer: Peer | undefined, paint: Paint): string {
+function paintRow(row: string, peer: ReportedPeer | undefined, paint: Paint): string {
   if (peer?.status === "dead") return paint("red", row);
   return peer?.status === "alive" && peer.inSync === true ? paint("green", row) : paint("yellow", row);
 }

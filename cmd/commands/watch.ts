@@ -29,7 +29,8 @@ export const watch = createCommand({
     types: { type: "boolean", description: "Prints the key's type before the value of a put." },
     json: {
       type: "boolean",
-      description: "Prints one JSON object per line: kind, id, key, token, and for a put also type, value, etag and more.",
+      description:
+        "Prints one JSON object per line: kind, id, key, token (the version token), and for a put also type, value, etag and more.",
     },
     ...KEY_FLAGS,
   },

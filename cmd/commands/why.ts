@@ -19,6 +19,7 @@ export interface Why {
   /** A string contains the original JSON text. */
   readonly value?: unknown;
   readonly contentType?: string;
+  readonly encoding?: string;
   readonly bytes?: number;
   readonly writes: readonly {
     readonly dot: string;
@@ -30,6 +31,7 @@ export interface Why {
     readonly seen?: readonly string[];
     readonly value?: unknown;
     readonly contentType?: string;
+    readonly encoding?: string;
     readonly bytes: number;
   }[];
   readonly gone: readonly {
@@ -130,9 +132,8 @@ function goneText({ dot, node = "", time = "", member = "" }: Why["gone"][number
   return [dot, printable(node), time, shortened(member)].filter((part) => part !== "").join("  ");
 }
 
-function valueOf({ value, contentType, bytes }: Pick<Why, "value" | "contentType" | "bytes">): string {
-  if (contentType !== undefined) return `${bytes} bytes of ${printable(contentType)}`;
-  if (value === undefined) return `${bytes} bytes of JSON`;
+function valueOf({ value, contentType = "JSON", encoding, bytes }: Pick<Why, "value" | "contentType" | "encoding" | "bytes">): string {
+  if (value === undefined || encoding !== undefined) return `${bytes} bytes of ${printable(contentType)}`;
   return shortened(typeof value === "string" ? value : JSON.stringify(value));
 }
 

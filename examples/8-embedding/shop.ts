@@ -15,7 +15,7 @@ const node = await createNode({
   name: `shop-${port}`,
   address: `http://localhost:${port}/kv`,
   peers: [`http://localhost:${other}/kv`],
-  folder: `data/shop-${port}`,
+  folder: `data/lesson-8/shop-${port}`,
   pingEveryMs: 1_000,
   timeoutMs: 5_000,
 });

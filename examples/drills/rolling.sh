@@ -12,6 +12,12 @@ shift
 for node in "$@"; do
   ${CONCORD:-concord} may-stop --wait --node="$node" > /dev/null
   sh -c "$command" sh "$node"
-  until curl --fail --silent --output /dev/null "$node/readyz"; do sleep 1; done
+  tries=0
+  until why=$(curl --fail-with-body --silent --show-error --max-time 10 "$node/readyz" 2>&1); do
+    # A new disk may take hours to fill, so this wait has no limit.
+    tries=$((tries + 1))
+    [ $((tries % 30)) -ne 0 ] || echo "still waiting for $node: $why" >&2
+    sleep 1
+  done
   echo "$node is ready"
 done

@@ -38,7 +38,7 @@ metadata:
 spec:
   serviceName: concord
   replicas: 3
-  # A new ring needs an answer from all CONCORD_PEERS.
+  # A new ring needs an answer from all CONCORD_PEERS, and new voters must all meet once.
   podManagementPolicy: Parallel
   # A rolling update would delete a ready pod while another is not ready. README.md restarts the pods safely.
   updateStrategy: { type: OnDelete }
@@ -86,7 +86,7 @@ spec:
             - { name: CONCORD_CLUSTER_KEY_FILE, value: /secrets/cluster.key }
             - { name: CONCORD_TOKEN_FILE, value: /secrets/tokens }
           ports: [{ name: concord, containerPort: 8001 }]
-          # Fails while a new or emptied node copies its share.
+          # Fails while a new or emptied node copies its share, and while a voter does not count.
           readinessProbe:
             httpGet: { path: /readyz, port: concord }
             periodSeconds: 2

@@ -8,7 +8,7 @@ groups:
         labels: { severity: urgent }
         annotations:
           summary: "{{ $labels.instance }} is not responding"
-          description: "The other nodes keep accepting writes. Restart this node; it catches up automatically."
+          description: "The other nodes keep accepting writes; with voters, while they are a majority. Restart this node; it catches up automatically."
       - alert: ConcordNodeTakesNoWrites
         expr: concord_ready == 0
         for: 2m
@@ -58,6 +58,27 @@ groups:
         annotations:
           summary: "The primary {{ $labels.instance }} has no second copy"
           description: "One more failure can lose acknowledged writes. concord doctor names the nodes that are down or behind."
+      - alert: ConcordNodeCutOff
+        expr: concord_voters_cut_off == 1
+        for: 1m
+        labels: { severity: urgent }
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests, because it reaches no majority of the voters, or no primary"
+          description: "concord status on that node names the voters that it misses. Start them, or restore the network."
+      - alert: ConcordNoSpareVoter
+        expr: concord_voters_spare == 0 and concord_voters > 2 and concord_primary == 1
+        for: 5m
+        labels: { severity: urgent }
+        annotations:
+          summary: "One more failure of a voter stops the cluster of {{ $labels.instance }}"
+          description: "concord doctor names the voters that are down or catching up. Stop no other node until they count again."
+      - alert: ConcordVotersPending
+        expr: concord_voters_pending == 1
+        for: 1h
+        labels: { severity: look }
+        annotations:
+          summary: "The --voters of {{ $labels.instance }} has not taken effect"
+          description: "concord status on that node says what the list waits for. All its voters must run with the same list."
       - alert: ConcordWasSplit
         expr: time() - max by (job) (concord_primary_split_timestamp_seconds) < 3600
         labels: { severity: look }

@@ -1,5 +1,5 @@
 /**
- * A BullMQ worker that books payments. Any number of workers may run, on any nodes of a cluster with `--primary`.
+ * A BullMQ worker that books payments. Any number of workers may run, on any nodes of a cluster with a primary.
  *
  *   node --import=tsx examples/queue/worker.ts ada 8001     its name, and the port of a node
  */

@@ -19,7 +19,7 @@ const node = await createNode({
   name,
   address: `${here}/kv`,
   peers: others.map((other) => `${other}/kv`),
-  folder: `data/list-${name}`,
+  folder: `data/shopping-list/${name}`,
   // Treat arrays as sets, so that concurrent additions and removals are all applied.
   merge: [{ prefix: "list/", policy: "union" }],
   pingEveryMs: 1_000,

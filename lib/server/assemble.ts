@@ -5,7 +5,7 @@
  */
 import { createRequire } from "node:module";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { Backend } from "../agree/member/backend.ts";
+import type { AgreementBackend } from "../agree/member/backend.ts";
 import { runCommandLine } from "../api/commands/cli-syntax.ts";
 import { createGrpcEndpoint } from "../api/grpc/handler.ts";
 import { createApp } from "../api/http/app.ts";
@@ -24,7 +24,6 @@ import type { Log, Random } from "../core/ports.ts";
 import { createClusterKv } from "../core/routing/cluster-kv.ts";
 import { adaptRouter } from "../core/routing/own-router.ts";
 import { Keyspace } from "../core/routing/keyspace.ts";
-import type { HttpServer } from "../net/listener/server.ts";
 import type { BrokerAccess } from "../net/mqtt/link.ts";
 import { createCronSchedule, createCronTicker } from "../runtime/cron.ts";
 import type { CopiedStorage } from "../storage/backup/online-copy.ts";
@@ -37,25 +36,29 @@ import { followAgreed } from "./agreed/events.ts";
 import { createAgreedKeys, type AgreedPlan } from "./agreed/keys.ts";
 import { linkToBroker } from "./broker.ts";
 import { createBulletin } from "./bulletin.ts";
-import { createCommands } from "./commands.ts";
+import { createCommands, type Commands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
 import { ringForwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
 import { lagOf } from "./forwarding/lag.ts";
 import { createLinks } from "./links.ts";
 import { fillingMarkIn } from "./maintenance/filling.ts";
+import { createLateRecords } from "./maintenance/late-records.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
 import { createMayStop } from "./maintenance/may-stop.ts";
 import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { readMembersFile, writeMembersFile } from "./members-file.ts";
+import type { Listeners } from "./listeners.ts";
 import { createMembers } from "./members.ts";
 import type { NodeTime } from "./node-time.ts";
 import { lineOf } from "./observability/log-lines.ts";
-import { createObserver } from "./observability/observer.ts";
+import { createObserver, type Observer } from "./observability/observer.ts";
 import { createReports } from "./observability/reports.ts";
 import { definedOf, primarySettingsOf, type NodeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
 import { primaryPartOf } from "./primary/part.ts";
 import { createSentinel } from "./primary/sentinel.ts";
+import { watchVoters } from "./primary/voter-watch.ts";
+import type { StoredVoters } from "./primary/voters.ts";
 import { previewChange } from "./preview.ts";
 import { partitionedLineOf, partitionedView } from "./ring/events.ts";
 import { placementOf, RING_LINK_LIMITS, type NodeData } from "./ring/open-data.ts";
@@ -73,10 +76,10 @@ export interface Resources {
   readonly peers: readonly string[];
   readonly log: Log;
   readonly access: NodeAccess;
-  readonly server: HttpServer;
+  readonly server: Listeners;
   readonly broker: BrokerAccess | undefined;
   /** The source of agreement, if any. */
-  readonly backend: Backend | undefined;
+  readonly backend: AgreementBackend | undefined;
   readonly agreedPlan: AgreedPlan;
   readonly time: NodeTime;
   readonly random: Random;
@@ -85,64 +88,58 @@ export interface Resources {
   readonly disk: DiskStorage | undefined;
   readonly data: NodeData;
   readonly policies: Policies;
+  readonly voters: StoredVoters | undefined;
 }
 
 export async function assemble(resources: Resources, options: NodeOptions): Promise<RunningNode> {
-  const { name, address, log, access, server, storage, time, policies, parts } = resources;
+  const { name, address, log, access, server, storage, disk, time, random, policies, parts } = resources;
   const core = createCore(resources, options);
-  const { node, kv, links, round, shutdown, valueBytesMax } = core;
+  const { node, kv, links, round, clock, publish, shutdown, valueBytesMax } = core;
   const [replica, gate, stopping] = [node.replica, round.gate, shutdown.signal];
-  const base = { ...resources, ...core, replica, gate, stopping, publish: createBulletin(node) };
-
-  const primary = primaryPartOf(base, options);
-  const lag = lagOf(base);
-  const forwarding = primary ?? ringForwardingOf(base, lag, options);
-  const ring = ringOperationsOf({ ...base, folder: options.folder }, lag);
-  const agreement = options.agree && createAgreement({ ...base, allAreKnown: () => !links.isStarting, onRound: () => round.check() });
-  const agreed = createAgreedKeys({ ...base, agreement, stored: forwarding?.stored ?? new Keyspace(kv) }, options);
-  parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring, lag);
+  const { primary, forwarding, ring, agreement, agreed } = addModes(resources, core, options);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
-  const broker = linkToBroker({ ...base, ...core.replicaOptions, options, kv: keyspace.copy, primacy: keyspace.primacy });
-  const { runner, broadcast } = createCommands({ ...base, keyspace, valueBytesMax, transport: links.transport, later });
-  const sentinel = primary && (await createSentinel({ node, part: primary, channels: runner.store.channels }));
-  const members = createMembers({ ...base, group: agreement });
+  const broker = brokerOf(resources, core, keyspace, options);
+  const { transport } = links;
+  const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later });
+  const sentinel = primary && (await createSentinel({ node, part: primary, channels: runner.store.channels, publish, server }));
+  const members = createMembers({ name, node, replica, links, clock, group: agreement });
   const view = resources.data.ring && partitionedView(resources.data.ring.stores);
   const follow = agreement && ((onPoll: () => void) => followAgreed({ agreement, router: agreed.router }, onPoll));
-  const observer = createObserver({ ...base, view, follow });
-  const backupRows = { agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
-  const maintenance = createMaintenance({ ...base, ...backupRows, plan: options.backups });
-  const mayStop = createMayStop(base, options.folder);
+  const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
+  const backups = { plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
+  const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, ...backups });
+  const mayStop = createMayStop({ node, clock, parts }, options.folder);
+  parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations) }));
+  parts.add(resources.voters && watchVoters({ primary: node.primary!, replica, log }));
   parts.add(sentinel, members, observer, maintenance, mayStop, broker && { about: () => ({ mqtt: broker.view() }) });
 
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
-  const clients = { kv: keyspace.kv, keyspace, policies, log, gate, valueBytesMax, stopping, meter: server.meter };
-  const guards = { browsers: browsersOf(address, options), access: access.incoming(log) };
+  // All three protocols admit their clients by these.
+  const admission = { gate, stopping, valueBytesMax, log };
+  const { meter } = server;
+  const incoming = access.incoming(log);
   const { cluster, logLineOf, http } = servicesOf(keyspace, ring, forwarding);
-  const about = { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster, sentinel: sentinel?.sentinel };
-  const store = { ...runner.store, ownKeys: options.scan === "slots" ? cluster.ownKeys : undefined };
-  const redis = createRedisServer({ ...clients, store, access: access.connecting(log), about });
-  const grpc = createGrpcEndpoint({ ...clients, commands: runner, clusterpb: options.clusterpb, access: guards.access, notReady });
-  const reports = createReports({ ...base, version: VERSION, keyspace, runner, redis, grpc, broker, notReady, lineOf: logLineOf }, options);
+  const redis = createRedisServer({
+    ...admission,
+    access: access.connecting(log),
+    store: { ...runner.store, ownKeys: options.scan === "slots" ? cluster.ownKeys : undefined },
+    about: { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster, sentinel: sentinel?.sentinel },
+    sentinelPort: sentinel?.ownPort,
+  });
+  const { clusterpb } = options;
+  const grpc = createGrpcEndpoint({ ...admission, access: incoming, meter, kv: keyspace.kv, commands: runner, clusterpb, notReady });
+  const self = { name, address, version: VERSION };
+  const reported = { node, kv, keyspace, runner, links, access, time, server, redis, grpc, broker, parts };
+  const reports = createReports({ ...self, ...reported, clock, log, notReady, lineOf: logLineOf }, options);
+  const guards = { access: incoming, browsers: browsersOf(address, options), meter };
+  const data = { keyspace, policies, commands: runner.store, events: observer };
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
   const preview = previewChange.bind(undefined, { members, ring, agreement });
   const operator = { maintenance, members, primary, preview, mayStop: mayStop.ask };
-  const app = createApp({ ...clients, ...guards, ...reports, ...peers, ...http, ...operator, commands: runner.store, events: observer });
+  const app = createApp({ ...admission, ...guards, ...data, ...reports, ...peers, ...http, ...operator });
 
-  node.listen({
-    onEvent: (event) => parts.onEvent(event),
-    onChanges(changes) {
-      kv.onChanges(changes);
-      if (observer.isOn) observer.onChanged(changes.map(({ key }) => key));
-    },
-    onArrivals(keys) {
-      kv.onArrivals(keys);
-      observer.onChanged(keys);
-    },
-    onPublish: (from, message) => broadcast.receive(from, message),
-    onFailure: core.fail,
-    messages: observer,
-  });
+  passOnEvents(core, parts, observer, broadcast);
   links.connect({ node, keyspace, broker });
   await parts.start({ keyspace, runner, opened: gate.opened });
 
@@ -151,17 +148,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   server.setOtherProtocolHandler?.(redis.accept);
   server.setGrpcHandler?.(grpc.handle);
   access.follow(log, server, redis);
-
-  const tick = (): void => {
-    node.tick();
-    time.onTick();
-    parts.notify("onTick");
-  };
-  // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
-  const ticker = (options.createTicker ?? createCronTicker)(tick);
-  parts.add({ stop: () => ticker.stop() });
-  if (options.scrub !== undefined) parts.add(createCronSchedule(options.scrub, () => void node.scrub("scheduled")));
-  tick();
+  startTicking(node, resources, options);
 
   let stopped: Promise<void> | undefined;
   return {
@@ -182,6 +169,59 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   };
 }
 
+/** Adds the modes that store keys elsewhere. Those that are off are undefined. */
+function addModes(resources: Resources, core: Core, options: NodeOptions) {
+  const { name, address, log, access, server, storage, disk, backend, agreedPlan, parts } = resources;
+  const { node, kv, links, round, clock, publish, valueBytesMax, fail } = core;
+  const [replica, gate] = [node.replica, round.gate];
+  const primary = primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
+  const lag = lagOf({ node, publish, valueBytesMax, log });
+  const forwarding = primary ?? ringForwardingOf({ address, access, server, node, kv, gate, log }, lag, options);
+  const ring = ringOperationsOf({ name, address, node, links, storage, disk, clock, folder: options.folder }, lag);
+  const allAreKnown = () => !links.isStarting;
+  const agreement = options.agree && createAgreement({ name, backend, replica, publish, log, allAreKnown, onRound: () => round.check() });
+  const stored = forwarding?.stored ?? new Keyspace(kv);
+  const agreed = createAgreedKeys({ name, agreedPlan, agreement, replica, kv, stored, clock, log, valueBytesMax, fail }, options);
+  parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring, lag);
+  return { primary, forwarding, ring, agreement, agreed };
+}
+
+function brokerOf({ broker, access, storage, log }: Resources, core: Core, keyspace: Keyspace, options: NodeOptions) {
+  const { node, clock, pingEveryMs, timeoutMs } = core;
+  const bridged = { kv: keyspace.copy, confirmed: () => keyspace.gate.confirmed() };
+  return linkToBroker({ broker, options, access, node, replica: node.replica, storage, clock, log, pingEveryMs, timeoutMs, ...bridged });
+}
+
+function passOnEvents({ node, kv, fail }: Core, parts: NodeParts, observer: Observer, broadcast: Commands["broadcast"]): void {
+  node.listen({
+    onEvent: (event) => parts.onEvent(event),
+    onChanges(changes) {
+      kv.onChanges(changes);
+      if (observer.isOn) observer.onChanged(changes.map(({ key }) => key));
+    },
+    onArrivals(keys) {
+      kv.onArrivals(keys);
+      observer.onChanged(keys);
+    },
+    onPublish: (from, message) => broadcast.receive(from, message),
+    onFailure: fail,
+    messages: observer,
+  });
+}
+
+function startTicking(node: Node, { time, parts }: Resources, options: NodeOptions): void {
+  const tick = (): void => {
+    node.tick();
+    time.onTick();
+    parts.notify("onTick");
+  };
+  // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
+  const ticker = (options.createTicker ?? createCronTicker)(tick);
+  parts.add({ stop: () => ticker.stop() });
+  if (options.scrub !== undefined) parts.add(createCronSchedule(options.scrub, () => void node.scrub("scheduled")));
+  tick();
+}
+
 /** What Redis clients, HTTP clients and the log get from a full copy, or from a ring. */
 function servicesOf({ kv }: Keyspace, admin: RingOperations | undefined, forwarding: Forwarding | undefined) {
   if (admin === undefined || forwarding === undefined)
@@ -193,13 +233,15 @@ function servicesOf({ kv }: Keyspace, admin: RingOperations | undefined, forward
 /** The longest that clients wait for the first round, unless the peer timeout is shorter. Users tend to retry after this time. */
 const FIRST_ROUND_MS_MAX = 5_000;
 
+type Core = ReturnType<typeof createCore>;
+
 /** Builds what all modes need: the replica, its links to the peers, its driver and its key-value interface. */
 function createCore(resources: Resources, options: NodeOptions) {
   const { name, address, log, access, storage, data, time, parts } = resources;
   const { folder, valueBytesMax = VALUE_BYTES_MAX } = options;
   const { clock } = time;
   const replicaOptions = { ...replicaOptionsOf(resources, options), hides: (key: string): boolean => parts.hides(key) };
-  const { timeoutMs } = replicaOptions;
+  const { pingEveryMs, timeoutMs } = replicaOptions;
   const replica = new Replica(placementOf(data, options), replicaOptions, resources.random, clock.now(), time.time);
   const links = createLinks({ address, timeoutMs, ...access.outgoing, replica, clock, log, limits: data.ring && RING_LINK_LIMITS });
   const node = new Node({
@@ -209,6 +251,7 @@ function createCore(resources: Resources, options: NodeOptions) {
     clock,
     defer: (run) => void setImmediate(run),
     later: (afterMs, run) => void setTimeout(run, afterMs),
+    saveVoterRecord: resources.voters?.save,
   });
   const sideOf = (peer: string) => links.sideOf(peer);
   const stores = data.ring && partitionedStores(data.ring.stores);
@@ -226,14 +269,15 @@ function createCore(resources: Resources, options: NodeOptions) {
     log.write("error", `this node has stopped: ${error.message}`);
     resolveFailed(error);
   };
-  return { node, kv, links, round, clock, replicaOptions, valueBytesMax, failed, fail, shutdown: new AbortController() };
+  const [publish, shutdown] = [createBulletin(node), new AbortController()];
+  return { node, kv, links, round, clock, publish, shutdown, pingEveryMs, timeoutMs, valueBytesMax, failed, fail };
 }
 
 function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {
   return { allowed: allowOrigins, trustsOwnMachine: tokenFile === undefined && insecure !== true, address };
 }
 
-function replicaOptionsOf({ name, address, id, peers }: Resources, options: NodeOptions): ReplicaOptions {
+function replicaOptionsOf({ name, address, id, peers, voters }: Resources, options: NodeOptions): ReplicaOptions {
   const { pingEveryMs, timeoutMs, join: others = [], cluster, gossipPeers, mqtt, folder } = options;
   const primary = primarySettingsOf(options);
   const joins = others.length > 0;
@@ -248,6 +292,7 @@ function replicaOptionsOf({ name, address, id, peers }: Resources, options: Node
     id,
     peers,
     primary,
+    voters: voters && { names: voters.names, record: voters.record },
     isInMemory: folder === undefined && options.storage === undefined,
     ...memberOptions,
   };

@@ -1,24 +1,22 @@
 /** Builds the link to an MQTT broker from the node's options. */
 import type { NodeAccess } from "./access.ts";
 import { readTlsCa } from "../net/auth/tls-files.ts";
-import type { Primacy } from "../core/interface/remote.ts";
 import type { Clock } from "../core/ports.ts";
 import { createBrokerLink, type BrokerAccess, type BrokerLink, type BrokerLinkDeps } from "../net/mqtt/link.ts";
 import { VALUE_BYTES_MAX } from "../cluster/config.ts";
 import type { Replica } from "../cluster/replica/replica.ts";
 import type { NodeOptions } from "./options.ts";
 
-export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs"> {
+export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs" | "confirmed"> {
   readonly broker: BrokerAccess | undefined;
   readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge" | "valueBytesMax">;
   readonly access: Pick<NodeAccess, "outgoing">;
   readonly replica: Pick<Replica, "self" | "store">;
   readonly clock: Clock;
-  readonly primacy: Primacy | undefined;
 }
 
 /** Returns undefined without the `mqtt` option. Throws `invalid` if the CA file cannot be read. */
-export function linkToBroker({ broker, options, access, replica, clock, primacy, ...deps }: BrokerParts): BrokerLink | undefined {
+export function linkToBroker({ broker, options, access, replica, clock, ...deps }: BrokerParts): BrokerLink | undefined {
   if (broker === undefined) return undefined;
   const ca = options.mqttCaFile === undefined ? undefined : readTlsCa(options.mqttCaFile);
   const { store } = replica;
@@ -28,7 +26,6 @@ export function linkToBroker({ broker, options, access, replica, clock, primacy,
     ...{ access: broker, self: replica.self, policies: store.policies, digestKey: store.options.digestKey, folder: options.folder, keys },
     // A collection's size is an estimate, and whatever fits into one value must pass.
     collectionBytesMax: 2 * (options.valueBytesMax ?? VALUE_BYTES_MAX),
-    confirmed: () => (primacy?.ownTerm === undefined ? undefined : primacy.confirmed(primacy.ownTerm)),
     hasBridge: options.mqttBridge !== false,
     // A broker that uses the cluster's CA may require a client certificate.
     tls: () => ({ ...tls?.(), ...(ca !== undefined && { ca }) }),

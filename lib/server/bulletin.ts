@@ -8,3 +8,12 @@ export function createBulletin(node: Pick<Node, "operate">): Publish {
   const all = {};
   return (fields) => node.operate({ type: "report", text: JSON.stringify(Object.assign(all, fields)) });
 }
+
+/** One field of what a member has published. Undefined if the text is not valid. */
+export function publishedField(report: string | undefined, name: string): unknown {
+  try {
+    return (JSON.parse(report ?? "{}") as Readonly<Record<string, unknown>>)[name];
+  } catch {
+    return undefined;
+  }
+}

@@ -26,7 +26,7 @@ export interface EmbedOptions extends Omit<NodeOptions, "tls" | "peers"> {
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- nothing else is assignable to the apps of all versions
 export type AnyHono = any;
 
-export interface EmbeddedNode extends Omit<RunningNode, "port" | "url">, Pick<Mounted, "listener" | "fetch"> {
+export interface EmbeddedNode extends Omit<RunningNode, "port" | "sentinelPort" | "url">, Pick<Mounted, "listener" | "fetch"> {
   /** Mount this in the program's own Hono app: `app.route("/kv", node.app)`. */
   readonly app: AnyHono;
 }

@@ -3,6 +3,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { formatIncarnation, incarnationIn } from "../core/data/dot.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { LeaveResult, ReplicaEvent } from "../core/interface/output.ts";
+import type { VotersStatus } from "../core/interface/voters.ts";
 import type { Clock } from "../core/ports.ts";
 import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
@@ -58,6 +59,8 @@ export interface Members {
   list(): { readonly cluster: { readonly name?: string; readonly id?: string }; readonly members: readonly MemberRow[] };
   /** Finds a member by name, address or id. Throws `invalid`. */
   find(name: string): MemberRow;
+  /** Why the member can neither leave nor be forgotten; undefined if it is no voter. */
+  whyStays(member: MemberRow): string | undefined;
   /** Resolves with true once the member has left, or with false if it is still leaving. Rejects with ConcordError if it cannot leave. */
   leave(name: string | undefined): Promise<boolean>;
   /** Throws ConcordError. */
@@ -151,19 +154,30 @@ export function createMembers(deps: MembersDeps): Members {
     );
   };
 
+  const whyStays = (member: MemberRow): string | undefined => whyVoterStays(member, list(), deps.node.primary?.status().voters);
+  const checkRemovable = (member: MemberRow): void => {
+    const why = whyStays(member);
+    if (why !== undefined) throw new ConcordError("invalid", why);
+  };
+
   return {
     list() {
       const { name, ids } = exchange.cluster;
       return { cluster: { ...(name !== "" && { name }), ...(ids.length > 0 && { id: formatIncarnation(ids[0]!) }) }, members: list() };
     },
     find,
+    whyStays,
     async leave(name) {
-      if (name === undefined) return own.request();
+      if (name === undefined) {
+        checkRemovable(list()[0]!);
+        return own.request();
+      }
       const awaited = forwarded.get(name);
       forwarded.delete(name);
       // It may have left between two requests of the caller, and is then no longer on the list.
       if (exchange.rows.some(({ id, belongs }) => belongs === "left" && formatIncarnation(id) === awaited)) return true;
       const row = find(name);
+      checkRemovable(row);
       if (row.asked === true) return own.request();
       const member = membership.find(row.addresses[0] ?? "");
       if (member?.isUp !== true)
@@ -183,9 +197,11 @@ export function createMembers(deps: MembersDeps): Members {
       // A node that has been silent for long is no longer listed, but is still in the etcd group.
       const isListed = list().some((row) => [row.name, row.id, ...row.addresses].includes(name.replace(/\/$/, "")));
       if (!isListed && group.forget(name)) return;
-      const { id, state, asked, addresses, name: memberName } = find(name);
+      const row = find(name);
+      checkRemovable(row);
+      const { id, asked, addresses, name: memberName } = row;
       if (asked === true) throw new ConcordError("invalid", "a node cannot forget itself: use concord leave");
-      if (state === "up" || state === "slow")
+      if (isUp(row))
         throw new ConcordError("invalid", `${memberName} is up: use concord leave, which first copies its data to another member`);
       deps.node.operate({ type: "forget", id: incarnationIn(id), address: addresses[0] ?? "" });
     },
@@ -193,6 +209,19 @@ export function createMembers(deps: MembersDeps): Members {
     onEvent: own.onEvent,
     left: own.left,
   };
+}
+
+/** A member whose name a running one has taken over is a replaced machine, and no longer the voter. */
+function whyVoterStays(member: MemberRow, rows: readonly MemberRow[], voters: VotersStatus | undefined): string | undefined {
+  const names = [...(voters?.members.map(({ name }) => name) ?? []), ...(voters?.pending?.names ?? [])];
+  const isReplaced = !isUp(member) && rows.some((row) => row.name === member.name && isUp(row));
+  if (isReplaced || !names.includes(member.name)) return undefined;
+  const remedy = `first restart the nodes with a --voters that omits it. To replace it, start a node with --id=${member.name} and an empty folder`;
+  return `${member.name} is a voter: ${remedy}`;
+}
+
+export function isUp({ state }: MemberRow): boolean {
+  return state === "up" || state === "slow";
 }
 
 /** This node's own leave. The replica decides (cluster/replica/leave.ts); this passes its result to the callers. */
@@ -217,7 +246,7 @@ function createOwnLeave({ replica: { membership }, node }: MembersDeps, group: G
     }
     const untilMs = performance.now() + GOODBYE_MS;
     do await pause(POLL_MS);
-    while (membership.members().some(({ isUp, ping }) => isUp && ping !== undefined) && performance.now() < untilMs);
+    while (membership.members().some((member) => member.isUp && member.ping !== undefined) && performance.now() < untilMs);
     setTimeout(resolveLeft, RESULT_RETENTION_MS);
   };
 

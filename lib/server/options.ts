@@ -1,7 +1,7 @@
 /** The startup options of a node, and their validation. */
 import { checkAgreeOptions, type AgreeOptions } from "../agree/member/options.ts";
 import type { ReplicaDefaults } from "../cluster/config.ts";
-import type { RingOptions } from "../cluster/ring/ring.ts";
+import type { RingOptions } from "../cluster/ring/jobs/parts.ts";
 import { COPIES_MAX } from "../cluster/ring/table.ts";
 import { NAME_BYTES_MAX } from "../core/data/codec.ts";
 import { DEFAULT_HOSTNAME } from "../net/listener/server.ts";
@@ -20,6 +20,7 @@ import { readBrokerAddress } from "../net/mqtt/broker-address.ts";
 import { isCronExpression, type CreateTicker } from "../runtime/cron.ts";
 import type { LogOptions } from "../runtime/log.ts";
 import type { BackupPlan } from "./maintenance/backups.ts";
+import { checkSentinelPort, checkVoters } from "./primary/voter-options.ts";
 
 export interface ServeOptions extends NodeOptions {
   /** 0 picks a free port. */
@@ -29,6 +30,8 @@ export interface ServeOptions extends NodeOptions {
   /** A separate port and interface for peers. By default peers use the same ones as clients. */
   readonly peerPort?: number | undefined;
   readonly peerHostname?: string | undefined;
+  /** A port on `hostname` that is only a Redis Sentinel, for clients that insist on one. Requires `primary` or `voters`, and no ring. */
+  readonly sentinelPort?: number | undefined;
   /** How long an idle connection stays open; 75 s by default. Clients and proxies should use a shorter keep-alive time. */
   readonly idleMs?: number | undefined;
   /** For tests: how long the headers of a request may take, and how often the files of keys, tokens and certificates are checked. */
@@ -68,7 +71,12 @@ export interface NodeOptions {
    * and `true` stands for "mymaster". Use the same on all nodes.
    */
   readonly primary?: boolean | string | undefined;
-  /** With `primary`: how long the primary may be silent before another node takes over; 3 s by default. */
+  /**
+   * The nodes, by `name`, of which a majority elects the primary and holds each write. Implies `primary`, and requires `folder`. Use the
+   * same list on all nodes. The folder keeps the list when the option is left out, and an empty array drops it.
+   */
+  readonly voters?: readonly string[] | undefined;
+  /** With `primary` or `voters`: how long the primary may be silent before another node takes over; 3 s by default. */
   readonly failoverMs?: number | undefined;
   /**
    * Partitions the data, and keeps each key on this many nodes. An existing data folder is converted, and stays partitioned from then on.
@@ -122,10 +130,15 @@ export interface NodeOptions {
 
 /** Throws `invalid` if an option has a value that is not allowed. */
 export function checkOptions(options: ServeOptions): void {
-  const { port, peerPort = 0, idleMs } = options;
-  for (const value of [port, peerPort])
+  const { port, peerPort = 0, sentinelPort = 0, idleMs } = options;
+  for (const value of [port, peerPort, sentinelPort])
     if (!Number.isInteger(value) || value < 0 || value > 65_535)
       throw invalid(`the port is ${value}; it must be an integer from 0 to 65535`);
+  if (sentinelPort !== 0 && [port, peerPort].includes(sentinelPort))
+    throw invalid(`the Sentinel port is ${sentinelPort}, which the node uses already: choose another, such as 26379`);
+  // A data folder may have voters, or be a ring's, so startup checks again.
+  const mayHavePrimary = Boolean(options.primary) || options.folder !== undefined;
+  if (options.sentinelPort !== undefined) checkSentinelPort(mayHavePrimary, options.copies !== undefined);
   checkMs("the idle timeout", idleMs);
   checkNodeOptions(options);
   checkAccess(options);
@@ -137,6 +150,7 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkMerge(merge);
   checkBroker(options);
   checkRing(options);
+  checkVoters(options);
   checkPrimary(options);
   if (options.clusterpb !== undefined && !CLUSTERPB_SCHEMAS.includes(options.clusterpb))
     throw invalid(`clusterpb must be ${CLUSTERPB_SCHEMAS.join(" or ")}, not ${JSON.stringify(options.clusterpb)}`);
@@ -153,7 +167,9 @@ export function checkNodeOptions(options: NodeOptions): void {
     throw invalid(`scrub is ${JSON.stringify(scrub)}, which is not a cron expression: write "0 3 * * *" for every day at 03:00 UTC`);
   }
   if (tokenFile !== undefined && clusterKeyFile === undefined) {
-    throw invalid("client tokens without a cluster key would let anyone connect as a peer: set a cluster key file too");
+    throw invalid(
+      "access tokens without a cluster key would let anyone connect as a peer: add --cluster-key-file=FILE (concord keygen FILE creates one)",
+    );
   }
 }
 
@@ -162,7 +178,7 @@ export function primarySettingsOf({ primary = false, failoverMs = FAILOVER_MS }:
   return primary === false ? undefined : { name: primary === true ? "mymaster" : primary, failoverMs };
 }
 
-function checkPrimary({ primary = false, failoverMs }: NodeOptions): void {
+function checkPrimary({ voters, primary = (voters?.length ?? 0) > 0, failoverMs }: NodeOptions): void {
   // Sentinel's events separate their fields with spaces.
   if (typeof primary !== "boolean" && !(typeof primary === "string" && /^[\p{L}\p{N}._-]{1,60}$/u.test(primary)))
     throw invalid(

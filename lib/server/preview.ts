@@ -3,11 +3,11 @@ import { NOT_PARTITIONED } from "../api/http/peer/ring.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { PlannedChange, Preview } from "../core/interface/preview.ts";
 import type { AgreementView } from "../core/interface/status.ts";
-import { LEAVE_FAILURE_MESSAGES, type MemberRow, type Members } from "./members.ts";
+import { isUp, LEAVE_FAILURE_MESSAGES, type MemberRow, type Members } from "./members.ts";
 import type { RingOperations } from "./ring/operations.ts";
 
 export interface PreviewDeps {
-  readonly members: Pick<Members, "list" | "find">;
+  readonly members: Pick<Members, "list" | "find" | "whyStays">;
   readonly ring: RingOperations | undefined;
   readonly agreement: { view(): AgreementView } | undefined;
 }
@@ -28,16 +28,13 @@ export async function previewChange({ members, ring, agreement }: PreviewDeps, c
   const member = isOnlyInGroup ? absentMember(name!) : name === undefined ? rows[0]! : members.find(name);
   const others = rows.filter(({ id, addresses }) => id !== member.id || addresses[0] !== member.addresses[0]);
   const preview = ring === undefined ? previewFullCopies(kind, member, others) : await ring.previewRemoval(kind, member);
-  const refusals = refusalsOf(kind, member, others);
+  const whyStays = members.whyStays(member);
+  const refusals = whyStays === undefined ? refusalsOf(kind, member, others) : [whyStays];
   return withGroup(refusals.length > 0 ? { ...preview, refusals } : preview, group, { kind, name: member.name });
 }
 
 function absentMember(name: string): MemberRow {
   return { id: "", name, addresses: [], state: "down", joined: false };
-}
-
-function isUp({ state }: MemberRow): boolean {
-  return state === "up" || state === "slow";
 }
 
 function refusalsOf(kind: Removal, member: MemberRow, others: readonly MemberRow[]): string[] {

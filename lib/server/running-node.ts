@@ -9,6 +9,8 @@ export interface RunningNode {
   /** The base URL for clients on this machine. */
   readonly url: string;
   readonly port: number;
+  /** The port that the option `sentinelPort` has opened. */
+  readonly sentinelPort?: number | undefined;
   /** The keys that this node stores. Reads are synchronous, and throw `elsewhere` for an agreed key or a key on another node of the ring. */
   readonly kv: Kv;
   /** Every key of the cluster, wherever it is stored. */

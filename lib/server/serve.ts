@@ -8,7 +8,6 @@ import { rejectWhileLoading } from "../api/redis/listener.ts";
 import { DEFAULT_DIGEST_KEY } from "../core/data/digest.ts";
 import { Policies } from "../core/policy/names.ts";
 import { RECENT_DELETIONS_MAX } from "../core/store/recent.ts";
-import { DEFAULT_HOSTNAME, listenHttp, type HttpServer } from "../net/listener/server.ts";
 import { openBrokerAccess, type BrokerAccess } from "../net/mqtt/link.ts";
 import { createSystemClock } from "../runtime/clock.ts";
 import { createLog } from "../runtime/log.ts";
@@ -22,11 +21,13 @@ import { openAccess, type NodeAccess } from "./access.ts";
 import { planAgreement } from "./agreed/agreement.ts";
 import { planAgreedKeys } from "./agreed/keys.ts";
 import { assemble } from "./assemble.ts";
+import { listen, type Listeners } from "./listeners.ts";
 import { revokeMayDelete } from "./maintenance/may-stop.ts";
 import { openNodeTime } from "./node-time.ts";
 import { baseUrl, checkOptions, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
 import { NodeParts } from "./parts.ts";
-import { combineListeners } from "./peer-listener.ts";
+import { checkSentinelPort } from "./primary/voter-options.ts";
+import { openVoters } from "./primary/voters.ts";
 import { openData } from "./ring/open-data.ts";
 import type { RunningNode } from "./running-node.ts";
 
@@ -48,7 +49,8 @@ export async function startNode(options: ServeOptions): Promise<RunningNode> {
   const { server, peerPort } = await listening;
   server.setOtherProtocolHandler?.(rejectWhileLoading);
   const scheme = access.tls === undefined ? "http" : "https";
-  return startOn({ server, access, peers, address: options.address ?? `${scheme}://localhost:${peerPort}` }, options);
+  const node = await startOn({ server, access, peers, address: options.address ?? `${scheme}://localhost:${peerPort}` }, options);
+  return { ...node, sentinelPort: server.sentinelPort };
 }
 
 /** Throws `invalid` if an address in `peers` or `join` is not valid. */
@@ -57,24 +59,8 @@ export function peersOf(options: Pick<NodeOptions, "peers" | "join" | "tls">): s
   return [...peers.map((peer) => baseUrl(peer, "peer", options)), ...others.map((peer) => baseUrl(peer, "the node to join", options))];
 }
 
-/** Binds one address for all traffic, or one for clients and one for peers. */
-async function listen(
-  { port, idleMs, headersMs, hostname = DEFAULT_HOSTNAME, peerPort, peerHostname }: ServeOptions,
-  tls: NodeAccess["tls"],
-): Promise<{ readonly server: HttpServer; readonly peerPort: number }> {
-  const server = await listenHttp({ hostname, port, idleMs, headersMs, tls });
-  if (peerPort === undefined && peerHostname === undefined) return { server, peerPort: server.port };
-  try {
-    const peers = await listenHttp({ hostname: peerHostname ?? hostname, port: peerPort ?? server.port, idleMs, tls, meter: server.meter });
-    return { server: combineListeners(server, peers), peerPort: peers.port };
-  } catch (error) {
-    await server.close(0);
-    throw error;
-  }
-}
-
 export interface StartContext {
-  readonly server: HttpServer;
+  readonly server: Listeners;
   readonly access: NodeAccess;
   readonly peers: readonly string[];
   readonly address: string;
@@ -97,14 +83,17 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const disk = folder === undefined || options.storage !== undefined ? undefined : await openDiskStorage({ folder });
     storage = withCopies(options.storage ?? disk ?? createMemoryStorage());
     if (folder !== undefined) await revokeMayDelete(folder);
+    const voters = folder === undefined || disk === undefined ? undefined : await openVoters(folder, storage, options, log);
     const policies = new Policies(options.merge);
     const { random } = resources;
     const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);
     const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies };
-    const data = await openData({ storage, disk, log, storeOptions }, options);
+    const data = await openData({ storage, disk, log, storeOptions: { ...storeOptions, beforeCorrection: voters?.suspend } }, options);
+    const primary = options.primary || voters !== undefined;
+    if (server.sentinelPort !== undefined) checkSentinelPort(primary !== false, data.ring !== undefined);
     const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, ...data, log });
     const backend = await openBackend?.({ address, log, keys: access.outgoing.keys });
-    return await assemble({ ...resources, agreedPlan, backend, id, storage, disk, data, policies, time }, options);
+    return await assemble({ ...resources, agreedPlan, backend, id, storage, disk, data, policies, time, voters }, { ...options, primary });
   } catch (error) {
     access.stop();
     parts.notify("drain");

@@ -54,13 +54,20 @@ const ROLES = [
   ...["leave-of-primary", "leave-of-follower", "hand-over-of-primary", "cut-off-of-follower"],
 ] as const;
 
+const VOTES = [
+  ...["isolate-of-primary", "isolate-of-follower", "firewall-of-primary", "firewall-of-follower", "lose-disk-of-primary", "handover"],
+  ...["primary-resigned", "voter-admitted", "voter-suspended", "voters-changed", "voters-replaced", "converted", "machine-replaced"],
+  ...["unknown-outcome", "cut-off", "majority-served"],
+] as const;
+
 /** What kind of cluster a run simulates. */
-export type Mode = "full-copy" | "ring" | "primary";
+export type Mode = "full-copy" | "ring" | "primary" | "voters";
 
 export type Covered =
   | "zone-outage"
   | "zone-outage-survived"
   | (typeof ROLES)[number]
+  | (typeof VOTES)[number]
   | (typeof MOVES)[number]
   | (typeof FAULTS)[number]
   | (typeof OPERATIONS)[number]
@@ -74,7 +81,12 @@ const RING_GROUPS: typeof GROUPS = {
   moves: MOVES,
 };
 
-const REQUIRED: Readonly<Record<Mode, typeof GROUPS>> = { "full-copy": GROUPS, ring: RING_GROUPS, primary: { roles: ROLES } };
+const REQUIRED: Readonly<Record<Mode, typeof GROUPS>> = {
+  "full-copy": GROUPS,
+  ring: RING_GROUPS,
+  primary: { roles: ROLES },
+  voters: { votes: VOTES },
+};
 
 export class Coverage {
   readonly #counts = new Map<Covered, number>();
@@ -99,7 +111,7 @@ export class Coverage {
 
   /** One line for each group. */
   lines(mode: Mode = "full-copy"): string[] {
-    return Object.entries({ ...GROUPS, ...(mode === "ring" && { moves: MOVES }), ...(mode === "primary" && { roles: ROLES }) }).map(
+    return Object.entries({ ...GROUPS, ...(mode === "ring" && { moves: MOVES }), ...(mode !== "ring" && REQUIRED[mode]) }).map(
       ([group, names]) => `${group}: ${names.map((name) => `${name} ${this.of(name)}`).join(", ")}`,
     );
   }

@@ -30,6 +30,8 @@ export interface PlannedNode {
   readonly joins?: boolean;
   /** Its `--zone`, at each start from this time on. */
   readonly zone?: { readonly name: string; readonly fromMs: number };
+  /** Its `--id`, if that is the name of another machine, which it replaces although that one still runs. */
+  readonly replaces?: string;
 }
 
 export interface PlannedRing {
@@ -47,13 +49,29 @@ export interface PlannedPrimary {
   readonly failoverMs: number;
   /** The plan has no faults but failures, and they happen one at a time. */
   readonly hasSingleFailures: boolean;
+  /** The `--voters` of each node that starts from that time on. Sorted by time. */
+  readonly voters?: readonly { readonly names: readonly string[]; readonly fromMs: number }[];
 }
 
-/** A failure of the node that has a role at that moment. `stall`: its disk stops. `cut-off`: from the primary. `stop`: as by SIGTERM. */
+/**
+ * A failure of the node that has a role at that moment. `stall`: its disk stops. `cut-off`: from the primary. `isolate`: from all nodes.
+ * `firewall`: the same, but connections are refused. `stop`: as by SIGTERM.
+ */
 export interface PlannedFailure {
   readonly kind: "failure";
   readonly atMs: number;
-  readonly how: "kill" | "lose-disk" | "pause" | "stall" | "fill-disk" | "cut-off" | "stop" | "leave" | "hand-over";
+  readonly how:
+    | "kill"
+    | "lose-disk"
+    | "pause"
+    | "stall"
+    | "fill-disk"
+    | "cut-off"
+    | "isolate"
+    | "firewall"
+    | "stop"
+    | "leave"
+    | "hand-over";
   readonly victim: "primary" | "follower";
   readonly forMs: number;
 }
@@ -119,6 +137,8 @@ export type PlannedFault =
       readonly shape: "cut-one-way" | "cut-asymmetric" | "split";
       readonly atMs: number;
       readonly untilMs: number;
+      /** Requests fail with "connection refused". */
+      readonly refuses?: boolean;
       /** Directed: from, to. */
       readonly links: readonly (readonly [string, string])[];
     }

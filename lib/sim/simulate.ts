@@ -19,7 +19,7 @@ import { Network } from "./world/network.ts";
 import { checkAllKnown, checkPeers, expectMeeting } from "./checks/peers.ts";
 import { machineAt } from "./world/address-aliases.ts";
 import type { Plan } from "./plan.ts";
-import { checkOnePrimary, playPrimary } from "./primary/primary.ts";
+import { playPrimary } from "./primary/primary.ts";
 import { checkRing, operateRing, whyUnsettled } from "./ring/convergence.ts";
 import { World, type Failure } from "./world/world.ts";
 
@@ -75,7 +75,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   expectMeeting(world, [...machines.values()]);
   for (const fault of plan.faults) if (fault.kind !== "failure") world.events.at(fault.atMs, () => faults.perform(fault));
   for (const operation of plan.operations) world.events.at(operation.atMs, () => clients.perform(operation));
-  if (plan.primary !== undefined) playPrimary(world, machines, faults);
+  const checkPrimary = plan.primary && playPrimary(world, network, machines, faults);
   if (hasCollections(plan)) scheduleCollectionClients(world, [...machines.values()]);
   if (hasExpiringCollections(plan)) scheduleExpiringClients(world, [...machines.values()]);
   if (hasStreamRecords(plan)) scheduleStreamClients(world, [...machines.values()]);
@@ -84,6 +84,7 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   await run(world, plan.endMs);
   faults.heal();
   const rounds = world.failure === undefined ? await converge(world, [...machines.values()]) : 0;
+  if (world.failure === undefined) checkPrimary?.();
   return { failure: world.failure, coverage: world.coverage, rounds, transcript: world.transcript ?? [] };
 }
 
@@ -121,7 +122,6 @@ async function converge(world: World, machines: readonly Machine[]): Promise<num
       for (const machine of machines) checkSwept(world, machine);
       await run(world, equalMs + ROUNDS_TO_KNOW_ALL * ROUND_MS);
       checkAllKnown(world, machines);
-      if (world.plan.primary !== undefined) checkOnePrimary(world, machines);
       return rounds;
     }
     if (rounds > (isRing ? RING_ROUNDS_MAX : ROUNDS_MAX)) break;
@@ -149,6 +149,6 @@ export function keepTicking(world: World, machine: Machine): void {
   world.events.after(world.prng.fork(`ticks of ${machine.name}`).between(1, 1_000), tick);
 }
 
-async function drain(): Promise<void> {
+export async function drain(): Promise<void> {
   for (let hop = 0; hop < HOPS; hop++) await RESOLVED;
 }

@@ -6,6 +6,8 @@ import { META } from "../core/data/layout.ts";
 import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
 import { storageError, recoveryAdvice } from "./failure.ts";
 import { growBallast } from "./ballast.ts";
+import { featuresOf, setFeatures } from "./folder.ts";
+import { hasNewKindRow } from "./new-kinds.ts";
 import { createAdmission, freeBytes, hasFreeSpace } from "./lmdb/free-space.ts";
 import { WAL_FILE, walFile } from "./wal/wal-file.ts";
 import { WAL_LIMITS } from "./wal/wal-segment.ts";
@@ -13,6 +15,7 @@ import { openWalStorage, type WalStorage } from "./wal/wal-storage.ts";
 import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 import { ballastBytes, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
+import { suspendVoter } from "./voter-record.ts";
 
 export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage" | "searches"> {}
 
@@ -30,12 +33,15 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     return freeBytes(file);
   };
   try {
+    let { hasNewKinds } = await featuresOf(folder);
     const storage = await openWalStorage({
       below,
       medium,
       hasSpace: (changes, valueBytes) => hasFreeSpace(file, changes, valueBytes),
       hasSpaceFor: createAdmission(file, reserve, pollFree),
       limits: { ...WAL_LIMITS, segmentBytes: walSegmentBytes(folder) },
+      prepare: (batches) =>
+        !hasNewKinds && (hasNewKinds = batches.some(hasNewKindRow)) ? setFeatures(folder, { hasNewKinds }) : undefined,
       keystone: META,
       salt: [a, b],
       damaged: (detail) => damagedWal(folder, path, detail),
@@ -51,6 +57,8 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     };
     return Object.assign(storage, { compact, usage: below.usage, searches: below.searches });
   } catch (error) {
+    // The operator will empty the WAL, and the next start cannot tell that writes are gone.
+    if (error instanceof ConcordError && error.code === "damaged") await suspendVoter(folder).catch(() => undefined);
     await medium.close();
     await below.close();
     throw storageError(folder, error);

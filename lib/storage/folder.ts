@@ -10,6 +10,7 @@
 import { mkdir, open, readdir, readFile, realpath, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
+import { replaceFileDurably } from "./atomic-file.ts";
 import { shrinkBallastUntil } from "./ballast.ts";
 import { diskSpace } from "./disk-space.ts";
 import { damagedStore, lockedFolder } from "./failure.ts";
@@ -18,6 +19,17 @@ import { DATA_FILE } from "./lmdb/probe.ts";
 
 /** The format that this program writes. It reads all older ones (README.md). */
 export const STORAGE_FORMAT = 5;
+
+/** What makes older releases reject a folder. They would serve one with voters without a majority, and misread the new kinds of entries. */
+export interface Features {
+  readonly hasVoters: boolean;
+  readonly hasNewKinds: boolean;
+}
+
+/** What each feature adds to the format's number. */
+const [VOTERS, NEW_KINDS] = [1, 2];
+const FORMAT_MAX = STORAGE_FORMAT + VOTERS + NEW_KINDS;
+
 export const MARKER_FILE = "concord-format.json";
 /** Lists the agreed prefixes (lib/server/agreed/folder.ts). */
 export const PREFIXES_FILE = "concord-agreed.json";
@@ -29,8 +41,8 @@ const HARMLESS = /^\.|^lost\+found$/;
 /** Only the node's user may access the data. */
 const FOLDER_MODE = 0o700;
 const FILE_MODE = 0o600;
-/** Enough for the draft on any file system. An older folder must open on a full disk too. */
-const MARKER_ROOM_BYTES = 64 * 1024;
+/** Enough for the draft of a small file on any file system. */
+const DRAFT_ROOM_BYTES = 64 * 1024;
 
 export interface Folder {
   /** The canonical path: absolute, without symbolic links. */
@@ -56,18 +68,55 @@ export async function openFolder(folder: string): Promise<Folder> {
   try {
     const format = await checkMarker(path);
     const markAsOurs = async (): Promise<void> => {
-      if (format === STORAGE_FORMAT) return;
-      if (format !== undefined) {
-        shrinkBallastUntil(path, () => diskSpace(path).freeBytes >= MARKER_ROOM_BYTES);
-        await draftMarker(path);
-      }
-      await placeMarker(path);
+      if (format === undefined) await placeMarker(path);
+      else if (format < STORAGE_FORMAT) await setFormat(path, STORAGE_FORMAT);
     };
     return { path, fresh: format === undefined, markAsOurs, release: () => held.delete(identity) };
   } catch (error) {
     held.delete(identity);
     throw error;
   }
+}
+
+/** Undefined if the marker is missing or cannot be read. */
+export async function formatOf(folder: string): Promise<number | undefined> {
+  try {
+    return readMarker(folder, await readFile(join(folder, MARKER_FILE), "utf8"));
+  } catch {
+    return undefined;
+  }
+}
+
+export async function featuresOf(folder: string): Promise<Features> {
+  const added = Math.max(0, ((await formatOf(folder)) ?? 0) - STORAGE_FORMAT);
+  return { hasVoters: (added & VOTERS) !== 0, hasNewKinds: (added & NEW_KINDS) !== 0 };
+}
+
+/** The last change of each folder's features. The voters and the storage may both ask for one at the same time. */
+const changing = new Map<string, Promise<void>>();
+
+/** Resolves when the marker is durable. The other feature stays as it is. */
+export function setFeatures(folder: string, features: Partial<Features>): Promise<void> {
+  const change = async (): Promise<void> => {
+    const { hasVoters, hasNewKinds } = { ...(await featuresOf(folder)), ...features };
+    await setFormat(folder, STORAGE_FORMAT + (hasVoters ? VOTERS : 0) + (hasNewKinds ? NEW_KINDS : 0));
+  };
+  const path = resolve(folder);
+  const done = (changing.get(path)?.then(change, change) ?? change()).finally(() => changing.get(path) === done && changing.delete(path));
+  changing.set(path, done);
+  return done;
+}
+
+/** Replaces the marker durably, if it names another format. */
+async function setFormat(folder: string, format: number): Promise<void> {
+  if ((await formatOf(folder)) === format) return;
+  makeRoomForSmallFile(folder);
+  await replaceFileDurably(join(folder, MARKER_FILE), markerText(format), join(folder, MARKER_DRAFT));
+}
+
+/** A node must start, and vote, on a full disk too. */
+export function makeRoomForSmallFile(folder: string): void {
+  shrinkBallastUntil(folder, () => diskSpace(folder).freeBytes >= DRAFT_ROOM_BYTES);
 }
 
 async function makeFolder(folder: string): Promise<void> {
@@ -129,9 +178,9 @@ export function readMarker(path: string, text: string): number {
   if (typeof format !== "number" || !Number.isSafeInteger(format) || format < 1) {
     throw damagedStore(path, `${MARKER_FILE} names no format`);
   }
-  if (format > STORAGE_FORMAT) {
+  if (format > FORMAT_MAX) {
     const message =
-      `${path} was written by a newer Concord (storage format ${format}; this one reads ${STORAGE_FORMAT} at most): ` +
+      `${path} was written by a newer Concord (storage format ${format}; this one reads ${FORMAT_MAX} at most): ` +
       "use that version, or name another folder";
     throw new ConcordError("newer-format", message);
   }
@@ -148,11 +197,15 @@ function parseMarker(path: string, text: string): { readonly name?: unknown; rea
   throw damagedStore(path, `${MARKER_FILE} has invalid content`);
 }
 
-async function draftMarker(path: string): Promise<void> {
+function markerText(format: number): string {
   const note = "The data of one Concord node. Do not edit; copy only while the node is stopped.";
+  return `${JSON.stringify({ name: MARKER_NAME, format, note })}\n`;
+}
+
+async function draftMarker(path: string): Promise<void> {
   const file = await open(join(path, MARKER_DRAFT), "w", FILE_MODE);
   try {
-    await file.writeFile(`${JSON.stringify({ name: MARKER_NAME, format: STORAGE_FORMAT, note })}\n`);
+    await file.writeFile(markerText(STORAGE_FORMAT));
     await file.sync();
   } finally {
     await file.close();

@@ -56,6 +56,34 @@ export function brief(text: string, charsMax = 28): string {
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}…`;
 }
 
+/** The reserved prefixes of a database and of a binary key's spelling (lib/core/data/reserved-keys.ts). */
+const RESERVED = /^(?:\u{10FFFF}\uFDD0d([1-9a-f]))?(?:\u{10FFFF}\uFDD0b)?/u;
+
+/** A stored key as its client knows it: "seat (db 3)". A name that is too long keeps the part that tells it from the `others`. */
+export function keyText(stored: string, charsMax = Infinity, others: readonly string[] = []): string {
+  const nameOf = (key: string): string[] => Array.from(visible(key.replace(RESERVED, "")));
+  const db = RESERVED.exec(stored)![1];
+  const suffix = db === undefined ? "" : ` (db ${Number.parseInt(db, 16)})`;
+  const [name, room] = [nameOf(stored), charsMax - suffix.length];
+  if (name.length <= room) return name.join("") + suffix;
+  const differsAt = Math.max(-1, ...others.map(nameOf).map((other) => name.findIndex((character, at) => character !== other[at])));
+  const head = Math.floor(room / 3);
+  const tail = room - head - 1;
+  const from = differsAt < head || differsAt >= name.length - tail ? name.length - tail : differsAt - Math.floor(tail / 2);
+  const kept = from <= head ? name : [...name.slice(0, head), "…", ...name.slice(from)];
+  return (kept.length > room ? [...kept.slice(0, room - 1), "…"] : kept).join("") + suffix;
+}
+
+/** A key for use inside a sentence. */
+export function briefKey(stored: string, others?: readonly string[]): string {
+  return keyText(stored, 32, others);
+}
+
+/** A node stores a bitmap as text if it is valid UTF-8. Real text has few control characters, such as the NULs of a PHP session. */
+export function looksBinary(text: string): boolean {
+  return text.replace(/[\u0000-\u0008\u000e-\u001f\u007f]+/g, "").length < 0.75 * text.length;
+}
+
 /** Compares keys in a node's order: by UTF-8 bytes, which is the same as by code points. */
 export function compareKeys(a: string, b: string): number {
   let at = 0;
@@ -70,4 +98,9 @@ export function rangesText(numbers: readonly number[]): string {
   const starts = numbers.flatMap((number, at) => (numbers[at - 1] === number - 1 ? [] : [at]));
   const lastOf = (run: number): number => numbers[(starts[run + 1] ?? numbers.length) - 1]!;
   return starts.map((at, run) => (lastOf(run) === numbers[at] ? String(numbers[at]) : `${numbers[at]}-${lastOf(run)}`)).join(", ");
+}
+
+export function sentence(text: string): string {
+  const capitalized = text.slice(0, 1).toUpperCase() + text.slice(1);
+  return /[.!?]$/.test(capitalized) ? capitalized : `${capitalized}.`;
 }

@@ -3,6 +3,7 @@ import { createContext } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { jsonOf, type ApiClient, type ApiFailure } from "./request.ts";
 import type { NodeReport } from "./status.ts";
+import { mayDiscard } from "./unsaved.tsx";
 
 /** One client per node, if `concord up` serves the page. A node's own page can reach only that node. */
 export const AllClients = createContext<readonly ApiClient[]>([]);
@@ -25,8 +26,8 @@ export function hrefOf({ view, item, db = 0 }: Place): string {
 
 export function useRoute(): Place {
   const [place, setPlace] = useState(readRoute);
-  useEffect(() => {
-    const update = (): void => setPlace(readRoute());
+  useLayoutEffect(() => {
+    const update = ({ oldURL }: HashChangeEvent): void => (mayDiscard() ? setPlace(readRoute()) : history.replaceState(null, "", oldURL));
     addEventListener("hashchange", update);
     return () => removeEventListener("hashchange", update);
   }, []);

@@ -10,6 +10,7 @@ import { RunView } from "./run/run-view.tsx";
 import { SeeView, type SeeViewProps } from "./see/see-view.tsx";
 import type { ClusterSnapshot } from "./see/cluster.ts";
 import { duration } from "./format.ts";
+import { mayDiscard } from "./unsaved.tsx";
 
 const VIEWS = [
   ["see", "See"],
@@ -27,21 +28,48 @@ export function Page({ client }: { readonly client: ApiClient }) {
   return cluster === "none" ? <Frame client={client} /> : <ClusterPage client={client} cluster={cluster} onGrown={setCluster} />;
 }
 
-function ClusterPage({ client, cluster: { nodes }, onGrown }: Omit<SeeViewProps, "clients"> & { readonly cluster: ClusterSnapshot }) {
-  const [at, setAt] = useState(0);
+function ClusterPage({
+  client,
+  cluster: { nodes },
+  onGrown,
+}: Omit<SeeViewProps, "clients" | "onMoment"> & { readonly cluster: ClusterSnapshot }) {
+  const [{ at, note }, choose] = useState({ at: 0, note: "" });
+  const [moment, setMoment] = useState("");
   const clients = useMemo(() => nodes.map(({ api, url }) => createApiClient(`${client.shownBase}/${api}`, url)), [client, nodes.length]);
+  const leave = async (): Promise<void> => {
+    const reply = await client.send({ method: "GET", path: "up" });
+    const states = reply.ok ? (jsonOf(reply) as ClusterSnapshot).nodes.slice(0, nodes.length).map(({ state }) => state) : [];
+    if (states[at] === "up" || !states.includes("up")) return;
+    const next = { at: states.indexOf("up"), note: `instead of ${nodes[at]!.name}, which did not respond` };
+    choose((chosen) => (chosen.at === at ? next : chosen));
+  };
   const choice = (
-    <select aria-label="Node" value={at} onChange={({ currentTarget }) => setAt(Number(currentTarget.value))}>
-      {nodes.map(({ name }, i) => (
-        <option key={name} value={i}>
-          {name}
-        </option>
-      ))}
-    </select>
+    <>
+      {" "}
+      <select
+        aria-label="Node"
+        value={at}
+        onChange={({ currentTarget }) => choose({ at: mayDiscard() ? Number(currentTarget.value) : at, note: "" })}
+      >
+        {nodes.map(({ name }, i) => (
+          <option key={name} value={i}>
+            {name}
+          </option>
+        ))}
+      </select>{" "}
+      <span role="status">{note}</span>
+    </>
   );
   return (
     <AllClients.Provider value={clients}>
-      <Frame key={at} client={clients[at]!} choice={choice} see={<SeeView client={client} clients={clients} onGrown={onGrown} />} />
+      <Frame
+        key={at}
+        client={clients[at]!}
+        choice={choice}
+        see={<SeeView client={client} clients={clients} onGrown={onGrown} onMoment={setMoment} />}
+        moment={moment}
+        onAway={() => void leave()}
+      />
     </AllClients.Provider>
   );
 }
@@ -52,9 +80,12 @@ interface FrameProps {
   readonly choice?: ComponentChildren;
   /** The "See" view, if available. */
   readonly see?: ComponentChildren;
+  readonly moment?: string;
+  /** Asks for another node, because this one does not respond. */
+  readonly onAway?: () => void;
 }
 
-function Frame({ client, choice, see }: FrameProps) {
+function Frame({ client, choice, see, moment, onAway }: FrameProps) {
   const place = useRoute();
   const status = useStatus(client);
   const { value, error } = status;
@@ -65,12 +96,16 @@ function Frame({ client, choice, see }: FrameProps) {
   useEffect(() => {
     document.title = value === undefined ? "Concord" : `${value.name} · Concord`;
   }, [value?.name]);
+  const isAway = error?.code === "away";
+  // Keys that are on the screen stay with their node: a form may be open, and another node may hold other values.
+  useEffect(() => void (isAway && (view === "run" || (view === "keys" && value === undefined)) && onAway?.()), [error, view]);
+  useEffect(() => void (isAway && view === "keys" && onAway?.()), [view]);
   return (
     <>
       <header>
         <h1>
           Concord {!isSeeView && (choice ?? <span>{value?.name}</span>)}
-          {isSeeView && <span>live</span>}
+          {isSeeView && moment && <span class={moment === "live" ? "" : "tag several"}>{moment}</span>}
         </h1>
         {value !== undefined && !isSeeView && (
           <HashBadge print={fingerprintsOf([value.hash]).get(value.hash)} isOld={error !== undefined} />
@@ -92,7 +127,9 @@ function Frame({ client, choice, see }: FrameProps) {
           <main>
             {isSeeView && see}
             {view === "run" && <RunView client={client} />}
-            {view === "keys" && value !== undefined && <KeysView client={client} hash={versionOf(value)} place={place} />}
+            {view === "keys" && value !== undefined && (
+              <KeysView client={client} hash={versionOf(value)} polledMs={status.updatedMs} place={place} />
+            )}
           </main>
         </>
       )}

@@ -37,6 +37,19 @@ export interface PrimaryReport {
   readonly copies: readonly string[];
   readonly splits: readonly SplitReport[];
   readonly waitsFor?: string | undefined;
+  readonly term: number;
+  /** Both are missing without voters. */
+  readonly voters?: VotersReport | undefined;
+  readonly whyCutOff?: string | undefined;
+}
+
+export interface VotersReport {
+  readonly isInEffect: boolean;
+  readonly members: readonly { readonly name: string; readonly state: "counts" | "joining" | "down" }[];
+  readonly needed: number;
+  /** How many more voters may fail. Negative without a majority. */
+  readonly spare: number;
+  readonly pending?: { readonly names: readonly string[]; readonly why: string } | undefined;
 }
 
 /** A period with two primaries. */

@@ -7,8 +7,9 @@ import { cpus, totalmem } from "node:os";
 const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>> = {
   cluster: () => import("./cluster/main.ts"),
   failover: () => import("./failover/main.ts"),
-  bullmq: () => import("./bullmq.ts"),
+  queues: () => import("./queues/main.ts"),
   collections: () => import("./collections/main.ts"),
+  groups: () => import("./collections/groups.ts"),
   repair: () => import("./repair.ts"),
   wire: () => import("./wire.ts"),
   ring: () => import("./ring/ring.ts"),

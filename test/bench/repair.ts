@@ -27,7 +27,7 @@ const LOAD_MS_MAX = 300_000;
 
 const CELL = fileURLToPath(new URL("./repair/cell-process.ts", import.meta.url));
 
-type Outcome = CellResult | { readonly failed: string };
+type CellOutcome = CellResult | { readonly failed: string };
 
 export async function run(): Promise<void> {
   const { keys, changes, seed } = readOptions();
@@ -67,7 +67,7 @@ function readOptions(): Omit<WorkloadOptions, "shape"> {
   return { keys, changes, seed: whole("seed", 1, 0) };
 }
 
-function shown(outcome: Outcome, payloadBytes: number): string {
+function shown(outcome: CellOutcome, payloadBytes: number): string {
   if ("failed" in outcome) return outcome.failed.padStart(10);
   const { bytes, messages, tookMs, cpuMs, wrong } = outcome;
   const times = (bytes / payloadBytes).toFixed(bytes < 10 * payloadBytes ? 1 : 0);
@@ -76,7 +76,7 @@ function shown(outcome: Outcome, payloadBytes: number): string {
   return columns.join(" ") + (wrong === undefined ? "" : `  WRONG: ${wrong}`);
 }
 
-async function runCell(system: SystemName, options: WorkloadOptions): Promise<Outcome> {
+async function runCell(system: SystemName, options: WorkloadOptions): Promise<CellOutcome> {
   const task = JSON.stringify({ ...options, system });
   const child = fork(CELL, [task], { execArgv: ["--import=tsx"], stdio: ["ignore", "ignore", "pipe", "ipc"] });
   let stderr = "";

@@ -125,6 +125,7 @@ test("unknown variables are found, and Kubernetes service variables are ignored"
     CONCORD_SERVICE_HOST: "10.0.0.1",
     CONCORD_PORT_8001_TCP: "tcp://10.0.0.1:8001",
     CONCORD_PORT: "tcp://10.0.0.1:8001",
+    CONCORD_SENTINEL_PORT: "tcp://10.0.0.2:26379",
   };
   const env = { CONCORD_PINGFRQ: "3", CONCORD_ZZ: "1", CONCORD_DATA: "d", HOME: "/", ...kubernetes };
   t.deepEqual(unknownVariables(env, ["pingfreq", "data"]), ["CONCORD_PINGFRQ", "CONCORD_ZZ"]);
@@ -176,4 +177,13 @@ test("all missing flags are named, unless another flag or variable makes them op
   t.is(await run("--port=1 --mqtt=embedded", {}, rules), "port=1 peers= mqtt=embedded");
   t.is(await run("--port=1", { CONCORD_MQTT: "embedded" }, rules), "port=1 peers= mqtt=embedded");
   t.is(await run("--port=1 --mqtt=embedded --peers=a", {}, rules), "port=1 peers=a mqtt=embedded");
+});
+
+test("flags that npm has kept for itself are refused with the right command, but npm's own settings are not", async (t) => {
+  const npm = { npm_lifecycle_event: "start", npm_lifecycle_script: "node cmd/main.ts demo" };
+  const kept = { ...npm, npm_config_port: "1", npm_config_data: "true", npm_config_memory: "true" };
+  t.regex(await run("folder", kept), /^2: .*: npm start -- --port=1 --data=VALUE --memory$/);
+  t.is(await run("--port=2", { ...npm, npm_config_port: "1" }), "port=2");
+  t.is(await run("--port=2", { ...kept, npm_lifecycle_script: "node app.js" }), "port=2");
+  t.is(await run("", { ...npm, npm_config_timeout: "60000" }, { args: { timeout: { type: "string" } } }), "");
 });

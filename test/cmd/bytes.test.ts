@@ -4,6 +4,7 @@ import test, { type ExecutionContext } from "ava";
 import { execute } from "../../cmd/commands/console/commands.ts";
 import { remoteBackend, localBackend } from "../../cmd/commands/console/backends.ts";
 import { get, ls, put } from "../../cmd/commands/keys/kv.ts";
+import { why } from "../../cmd/commands/why.ts";
 import { toFileBytes } from "../../cmd/cli/values.ts";
 import type { StoredValue } from "../../cmd/cli/values.ts";
 import type { RunningNode } from "../../lib/server/serve.ts";
@@ -94,7 +95,7 @@ function findEntry(list: unknown, key: string): JsonEntry {
 async function start(t: ExecutionContext): Promise<Fixture> {
   const node = await startTestNode(t);
   const env = { CONCORD_NODE: node.url };
-  return { node, run: ([name, ...argv], options) => runWithStreams({ put, get, ls }[name as "put"], argv, { env, ...options }) };
+  return { node, run: ([name, ...argv], options) => runWithStreams({ put, get, ls, why }[name as "put"], argv, { env, ...options }) };
 }
 
 /** Starts a watch and collects the latest event for each key. */
@@ -179,7 +180,7 @@ test("put warns on standard error about invalid JSON and binary data", async (t)
   for (const argv of [["world"], ['{"a":1}'], ["{a}", "--string"]]) t.is(await noticeFor(argv), "");
 });
 
-test("get on a terminal, ls and both consoles show text as text and binary data as its size", async (t) => {
+test("get on a terminal, ls, why and both consoles show text as text and binary data as its size", async (t) => {
   const { node, run } = await start(t);
   await send(node.url, "PUT", "/v1/kv/hello", { body: "world", headers: { "content-type": "application/x-www-form-urlencoded" } });
   await send(node.url, "PUT", "/v1/kv/logo", { body: PNG, headers: { "content-type": "image/png" } });
@@ -187,6 +188,8 @@ test("get on a terminal, ls and both consoles show text as text and binary data 
   t.is((await run(["get", "hello"], { isTTY: true })).stdout, "world\n");
   t.regex((await run(["get", "logo"], { isTTY: true })).stdout, /^16 bytes of image\/png/);
   t.is((await run(["ls", "--values"])).stdout, 'hello\t"world"\nlogo\t16 bytes of image/png\n');
+  t.regex((await run(["why", "hello"])).stdout, /^ {2}\* .* "world"$/m);
+  t.regex((await run(["why", "logo"])).stdout, /^ {2}\* .* 16 bytes of image\/png$/m);
   const client = createClient({ node: node.url });
   t.teardown(() => client.close());
   for (const backend of [localBackend(node), remoteBackend(client, "n", { url: node.url })]) {

@@ -49,7 +49,7 @@ test("keygen and certs create the files that a node and its clients need", async
 
 test("sending a token over unencrypted HTTP prints a warning", async (t) => {
   const warningFor = async (node: string) => (await runWithStreams(get, ["k", `--node=${node}`, "--token-file=/none"])).stderr;
-  t.regex(await warningFor("http://10.0.0.1:8001"), /^concord get: the token is sent to 10\.0\.0\.1 unencrypted/);
+  t.regex(await warningFor("http://10.0.0.1:8001"), /^concord get: the access token is sent to 10\.0\.0\.1 unencrypted/);
   for (const node of ["https://10.0.0.1:8001", "http://localhost:8001", "http://[::1]:8001"]) t.is(await warningFor(node), "");
 });
 
@@ -156,17 +156,17 @@ test("certs: supports names and addresses, reuses the CA, and rejects invalid ho
 
 test("serve logs who can access it and warns about unencrypted traffic", (t) => {
   const tls = { cert: "", key: "", ca: "" };
-  const open = "network traffic is not encrypted, including tokens and values; to encrypt it, run concord certs and use --tls-cert";
+  const open = "network traffic is not encrypted, including access tokens and values; to encrypt it, run concord certs and use --tls-cert";
   const ownMachine = "reachable from this machine only; any local program can read and write";
   t.deepEqual(accessLines({}), [ownMachine]);
   t.deepEqual(accessLines({ hostname: "::1", insecure: true }), [ownMachine]);
   t.deepEqual(accessLines({ clusterKeyFile: "k" }), ["peers sign with the cluster key, only local clients are accepted"]);
   t.deepEqual(accessLines({ hostname: "10.0.0.1", clusterKeyFile: "k", tokenFile: "t" }), [
-    "peers sign with the cluster key, clients need a token",
+    "peers sign with the cluster key, clients need an access token",
     open,
   ]);
   t.deepEqual(accessLines({ hostname: "10.0.0.1", clusterKeyFile: "k", tokenFile: "t", tls }), [
-    "peers sign with the cluster key and present a certificate, clients need a token",
+    "peers sign with the cluster key and present a certificate, clients need an access token",
   ]);
   t.deepEqual(accessLines({ hostname: "0.0.0.0", insecure: true }), ["peers are not authenticated, clients are not authenticated", open]);
 });

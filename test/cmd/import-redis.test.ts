@@ -6,6 +6,7 @@ import test from "ava";
 import { createClient } from "redis";
 import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
+import { startRedisServer } from "../api/redis/compare.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { freePort } from "../support/ports.ts";
@@ -56,6 +57,28 @@ test("databases are copied one by one or all together, and a stream keeps its la
   t.regex((await run(`--from=${url}`)).stdout, /^2 new, 1 changed, 3 equal/m);
   await run(`--from=${url}/2`, "--database=5", "--under=old:");
   t.deepEqual(await Promise.all(["KEYS *", "SELECT 5", "KEYS *"].map(send)), ["[$x $y]", "+OK", "[$old:x $old:y]"]);
+});
+
+test("groups come along with their consumers and pending records, and a repeated import changes nothing", async (t) => {
+  const port = await startRedisServer(t);
+  const node = await startTestNode(t);
+  const [redis, send] = [await connectLines(t, port), await connectLines(t, node.port)];
+  const lines = [
+    "XADD s 1 f a",
+    "XADD s 2 f b",
+    "XADD s 3 f c",
+    "XGROUP CREATE s g 0",
+    "XGROUP CREATE s \xff $",
+    "XGROUP CREATE e g $ MKSTREAM",
+  ];
+  lines.push("XREADGROUP GROUP g ann COUNT 2 STREAMS s >", "XCLAIM s g bob 0 2", "XGROUP CREATECONSUMER s g idle", "XDEL s 1");
+  for (const line of lines) t.notRegex(await redis(line), /^-/);
+  const run = () => runWithStreams(importCommand, [`--from=redis://127.0.0.1:${port}`, `--node=${node.url}`]);
+  t.like(await run(), { exitCode: 0 });
+  t.regex((await run()).stdout, /^0 new, 0 changed, 2 equal/m);
+  const comparable = (reply: string): string => reply.replace(/ \$(?:active-time|radix-tree-\w+) :\d+/g, "");
+  for (const line of ["XINFO STREAM s FULL", "XINFO STREAM e FULL", "XREADGROUP GROUP g ann STREAMS s s 0 >"])
+    t.is(comparable(await send(line)), comparable(await redis(line)));
 });
 
 test("an export keeps the databases apart", async (t) => {

@@ -152,7 +152,7 @@ test("an unreachable node exits with 3, and the error names the address and how 
     t.is(exitCode, 3);
     t.is(
       failure,
-      "no node answers at http://127.0.0.1:1 (connection refused); start one with: concord serve --port=1 --peers=, or choose another with --node",
+      "no node answers at http://127.0.0.1:1 (connection refused); choose another node with --node=URL, or start this one. For a new single node: concord serve --port=1 --peers=",
     );
   }
 });

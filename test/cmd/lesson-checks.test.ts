@@ -108,6 +108,7 @@ const WRONG: readonly WrongSolution[] = [
   },
   { writes: [[1, "key1", 1]], missing: ["these nodes are no ring", "these nodes are no ring"] },
   { writes: [[1, "last-job", 4]], missing: ["these nodes have no primary", "these nodes have no primary"] },
+  { writes: [[1, "last-job", 6]], missing: ["these nodes have no voters", "these nodes have no voters"] },
 ];
 
 async function startPair(t: ExecutionContext): Promise<TestNode[]> {

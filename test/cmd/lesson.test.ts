@@ -40,7 +40,7 @@ test("each listed lesson exists, starts with a guess, and ends with the same exe
     t.regex(end, new RegExp(`lesson ${number} --check`));
   }
   t.like(await runCommand(lesson, ["1"]), { exitCode: 0, failure: "" });
-  t.is((await runCommand(lesson, ["15"])).failure, 'there is no lesson "15"; the lessons are 0 to 14');
+  t.is((await runCommand(lesson, ["16"])).failure, 'there is no lesson "16"; the lessons are 0 to 15');
   t.regex((await runCommand(lesson, ["--check"])).failure, /^--check needs the number of a lesson/);
 });
 

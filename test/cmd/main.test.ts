@@ -35,6 +35,19 @@ test("--version, --help: on standard output, plain, exit code 0", async (t) => {
   t.deepEqual(await shell(`${concord} help serve`), await shell(`${concord} serve --help`));
 });
 
+for (const [command, basics, advanced] of [
+  ["", "up serve put get del ls status lesson", /^SECURITY\n\n {2}keygen /m],
+  ["serve", "--port --peers --pingfreq --timeout --id --data --memory", /^BACKUPS\n\n {2}--every=/m],
+  ["up", "--nodes --port --data --memory --pingfreq --timeout", /^RING\n\n {2}--copies=/m],
+] as const)
+  test(`the help of ${command || "concord"} has an example and the basics in its first 24 lines, and the rest under headings`, async (t) => {
+    const { stdout } = await shell(`${concord} ${command} --help`);
+    const screen = stdout.split("\n").slice(0, 24).join("\n");
+    t.regex(screen, /^ {2}# .*\n {2}concord /m);
+    t.regex(screen.match(/(?<=^ {2})[\w-]+(?==| {2})/gm)!.join(" "), new RegExp(`^${basics}`));
+    t.regex(stdout, advanced);
+  });
+
 test("a misspelt variable prints a warning, but another command's variable does not", async (t) => {
   const { stderr } = await shell(`${concord} keygen /nowhere/key`, { CONCORD_TOKNS: "1", CONCORD_PINGFREQ: "3" });
   t.deepEqual(stderr.trimEnd().split("\n"), [
@@ -137,7 +150,7 @@ test("a missing key is exit code 1, a missing node 3, each in one line", async (
   });
   const { code, stderr } = await shell(`${concord} get k --node http://127.0.0.1:1`);
   t.is(code, 3);
-  t.regex(stderr, /^concord get: no node answers at http:\/\/127\.0\.0\.1:1 \(connection refused\); start one with: .*\n$/);
+  t.regex(stderr, /^concord get: no node answers at http:\/\/127\.0\.0\.1:1 \(connection refused\); choose another node .*\n$/);
 });
 
 test("JSON without a newline, binary data and an empty file survive a round trip with < and >", async (t) => {

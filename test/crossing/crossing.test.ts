@@ -12,9 +12,11 @@ import { leave } from "../../cmd/commands/members.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { connect } from "../../lib/client/sdk/connect.ts";
 import { readEvents } from "../../lib/client/sdk/watch.ts";
+import { bytesOfName } from "../../lib/core/data/reserved-keys.ts";
 import { MEMBER_CHANGES_MAX } from "../../lib/core/interface/collections.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { grpcClient } from "../api/grpc/support.ts";
+import { pipeInto } from "../api/redis/compare.ts";
 import { connectResp, type Resp } from "../api/redis/resp-client.ts";
 import { runWithStreams } from "../cmd/terminal.ts";
 import { externalStore, openBroker } from "../net/mqtt/support.ts";
@@ -86,7 +88,7 @@ async function writeKinds(t: ExecutionContext, { port }: TestNode): Promise<void
   const redis = await connectResp(t, port);
   for (const { key, database = 0, type, writes } of KINDS) {
     await redis("SELECT", String(database));
-    const commands = writes.map(([name, ...words]) => [name!, key, ...words]);
+    const commands = writes.map(([name, ...words]) => [...name!.split(" "), bytesOfName(key), ...words]);
     // Each record takes a command, and MQTT would publish the states in between.
     const sent = type === "stream" ? [["MULTI"], ...commands, ["EXEC"]] : commands;
     t.notRegex(JSON.stringify(await Promise.all(sent.map((words) => redis(...words)))), /"-[A-Z]/, key);
@@ -97,9 +99,15 @@ function inDays(seconds: string): string {
   return Number(seconds) < 0 ? seconds : String(Math.round(Number(seconds) / DAY_SECONDS));
 }
 
+/** A consumer's own times come from the clock. */
+function withoutTimes(texts: unknown): unknown {
+  if (Array.isArray(texts)) return texts.map(withoutTimes);
+  return typeof texts === "string" ? texts.replace(/"(seen|active)Ms":\d+/g, '"$1Ms":0') : texts;
+}
+
 /** Like `t.deepEqual`, which would take minutes to describe the difference between large values. */
 function same(t: ExecutionContext, actual: unknown, expected: unknown, what: string): void {
-  const isSame = isDeepStrictEqual(actual, expected);
+  const isSame = isDeepStrictEqual(withoutTimes(actual), expected);
   t.true(isSame, isSame ? what : `${what} is ${JSON.stringify(actual)?.slice(0, 200)}, not ${JSON.stringify(expected)?.slice(0, 200)}`);
 }
 
@@ -112,7 +120,7 @@ async function holdsKinds(t: ExecutionContext, { port }: TestNode): Promise<void
       [["TTL"], [hasTtl === true ? "9" : "-1"]],
     ] as const;
     for (const [[name = "", ...words], expected] of [...about, ...reads]) {
-      const reply = wordsOf(await redis(name, key, ...words));
+      const reply = wordsOf(await redis(...name.split(" "), bytesOfName(key), ...words));
       same(t, name.endsWith("TTL") ? reply.map(inDays) : reply, expected, `${name} ${key}`);
     }
   }
@@ -199,6 +207,13 @@ test.serial("import --from", async (t) => {
   await holdsKinds(t, target);
 });
 
+// The target is a node for the same reason. test/cmd/export-redis.test.ts uses a real Redis.
+test.serial("export --format=redis", async (t) => {
+  const [source, target] = [await startFilled(t), await start(t)];
+  await pipeInto(target.port, (await runWithStreams(exportCommand, ["--format=redis", `--node=${source.url}`])).bytes);
+  await holdsKinds(t, target);
+});
+
 test.serial("MQTT, except for agreed keys, other databases and very large collections", async (t) => {
   const { url } = await openBroker(t);
   const other = await externalStore(t, url);
@@ -207,7 +222,7 @@ test.serial("MQTT, except for agreed keys, other databases and very large collec
   await waitFor("the last key", () => other.received.some(({ Key }) => Key === "last"));
   const published = new Map(other.received.map(({ Key, Versions }) => [Key, Versions[0]!["value"]]));
   for (const kind of KINDS) {
-    const isLeftOut = kind.database !== undefined || kind.key.startsWith(AGREED_PREFIX) || isLargerThan(2 * 1024 * 1024, kind);
+    const isLeftOut = kind.database !== undefined || bytesOfName(kind.key).startsWith(AGREED_PREFIX) || isLargerThan(2 * 1024 * 1024, kind);
     same(t, published.get(kind.key), isLeftOut ? undefined : textOf(kind), kind.key);
   }
   t.regex(node.lines.join("\n"), /is not published/);

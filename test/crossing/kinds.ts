@@ -4,11 +4,12 @@
 export type Words = readonly string[];
 
 export interface Kind {
+  /** As HTTP spells it. */
   readonly key: string;
   readonly database?: number;
   /** The reply to TYPE. */
   readonly type: string;
-  /** Redis commands, without the key, which follows each command's name. */
+  /** Redis commands, without the key, which follows each command's name. A subcommand is part of the name. */
   readonly writes: readonly Words[];
   /** Commands that read the value, each with its reply in order. */
   readonly reads: readonly (readonly [command: Words, reply: Words])[];
@@ -22,6 +23,10 @@ export const AGREED_PREFIX = "agreed:";
 /** TTLs are compared in whole days, so a slow run does not change them. */
 export const DAY_SECONDS = 86_400;
 const TTL = String(9 * DAY_SECONDS);
+
+function binaryKey(escaped: string): string {
+  return `\u{10FFFF}\uFDD0b${escaped}`;
+}
 
 function string(key: string, text: string, value: unknown = text): Kind {
   return { key, type: "string", writes: [["SET", text]], reads: [[["GET"], [text]]], value };
@@ -72,6 +77,44 @@ function trimmedStream(key: string, lengthMax: 0 | 1): Kind {
       [["XADD", lastId, "f", "again"], ["ERR The ID specified in XADD is equal or smaller than the target stream top item"]],
     ],
     value: [{ lastId, maxDeletedId: lastId, removed: 4 - lengthMax }, ...records],
+  };
+}
+
+/** A group that has not read yet. */
+function withGroup(kind: Kind): Kind {
+  const group = ["name", "g", "consumers", "0", "pending", "0", "last-delivered-id", "0-0", "entries-read", "0", "lag"];
+  return {
+    ...kind,
+    writes: [...kind.writes, ["XGROUP CREATE", "g", "0", "MKSTREAM", "ENTRIESREAD", "0"]],
+    reads: [...kind.reads, [["XINFO GROUPS"], [...group, String(kind.writes.length)]]],
+    value: [...(kind.value as unknown[]), { group: "g", lastDeliveredId: "0-0", entriesRead: 0 }],
+  };
+}
+
+/** A consumer has read two of three records. Both are pending, and the first is trimmed. Its own times are shown as 0. */
+function streamWithPending(key: string): Kind {
+  const { writes, value } = stream(key, FEW);
+  const [group, consumer, ids] = ["g", BINARY_AS_TEXT, ["1-0", "2-1"]];
+  const claim = ["XCLAIM", "g", BINARY, "0", ...ids, "TIME", "1000", "RETRYCOUNT", "4", "FORCE"];
+  return {
+    key,
+    type: "stream",
+    writes: [...writes, ["XGROUP CREATE", "g", "2-1", "ENTRIESREAD", "2"], claim, ["XTRIM", "MAXLEN", "2"]],
+    reads: [
+      [["XLEN"], ["2"]],
+      [
+        ["XPENDING", "g"],
+        ["2", ...ids, BINARY, "2"],
+      ],
+      [["XINFO GROUPS"], ["name", "g", "consumers", "1", "pending", "2", "last-delivered-id", "2-1", "entries-read", "2", "lag", "1"]],
+    ],
+    value: [
+      { lastId: "3-2", maxDeletedId: "0-0", removed: 1 },
+      ...(value as unknown[]).slice(1),
+      { group, lastDeliveredId: "2-1", entriesRead: 2 },
+      { group, consumer, seenMs: 0, activeMs: 0 },
+      ...ids.map((pending) => ({ group, pending, consumer, deliveredMs: 1_000, deliveries: 4 })),
+    ],
   };
 }
 
@@ -150,6 +193,10 @@ export const KINDS: readonly Kind[] = [
   stream("stream:wide", WIDE),
   trimmedStream("stream:trimmed", 1),
   trimmedStream("stream:empty", 0),
+  withGroup(stream("stream:group:empty", [])),
+  withGroup(stream("stream:group:many", MANY)),
+  streamWithPending("stream:pending"),
+  { ...withTtl(streamWithPending(binaryKey("stream:pending:\\xff"))), database: 3 },
   { ...stream("stream:binary", [BINARY]), value: [{ id: "1-0", fields: ["f", BINARY_AS_TEXT, "f", "again"] }] },
   withTtl(string("text:ttl", "brief")),
   withTtl({ ...string("counter:ttl", "3", 3), writes: [["INCRBY", "3"]] }),
@@ -157,6 +204,12 @@ export const KINDS: readonly Kind[] = [
   withFieldTtls(hash("hash:wide", WIDE)),
   { ...string("elsewhere", "three"), database: 3 },
   { ...withTtl(list("list:elsewhere", FEW)), database: 15 },
+  withTtl(string(binaryKey("\\xac\\xed\\x00\\x05t\\x00\\x03foo"), "bar")),
+  withFieldTtls(hash(binaryKey("hash:{\\xff}\\x5c/%"), FEW)),
+  zset(binaryKey("zset:\\xc3"), SOME),
+  stream(binaryKey("stream:\\x80"), FEW),
+  { ...withTtl(list(binaryKey("\\xff"), FEW)), database: 3 },
+  string(binaryKey(`${AGREED_PREFIX}\\xfe`), "ours"),
   withTtl(string(`${AGREED_PREFIX}text`, "ours")),
   { ...string(`${AGREED_PREFIX}counter`, "4", 4), writes: [["INCRBY", "4"]] },
   hash(`${AGREED_PREFIX}hash`, FEW),

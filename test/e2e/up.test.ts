@@ -1,11 +1,13 @@
 /** `concord up` from a user's view: start it, read its output, kill a node, restart the node with the printed command, and press Ctrl-C. */
 import { spawn, type ChildProcess } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { mkdirSync, readFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { readEvents } from "../../lib/client/sdk/watch.ts";
+import { savePrefixes } from "../../lib/server/agreed/folder.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
 import { send } from "../support/http.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { createClient } from "../support/patience.ts";
@@ -55,7 +57,7 @@ test.serial("up: the nodes see each other, a killed one is reported with how to 
   const port = await freeRange(2);
   const data = await temporaryFolder(t);
   const up = run(t, ["up", "--nodes=2", `--port=${port}`, `--data=${data}`, "--pingfreq=1", "--timeout=2"]);
-  const kill = await find(up, "the guide", /^ {2}kill (\d+)$/);
+  const kill = await find(up, "the guide", /^ {2}kill -9 (\d+)$/);
   const killed = Number(kill[1]);
   await find(up, "the last line of the guide", /^Ctrl-C stops all of them\.$/);
   await find(up, "a node's log line", /^node1 \| Peer http:\/\/localhost:\d+ is up$/);
@@ -106,6 +108,53 @@ test.serial("up: with a cluster key the nodes sign; when it is killed itself, it
   up.child.kill("SIGKILL");
   await waitFor("the nodes to end", () => !pids.some(isRunning));
   t.deepEqual(await up.exited, { code: null, signal: "SIGKILL" });
+});
+
+test.serial("up: each node gets a Sentinel port, and a bad one is reported in one line", async (t) => {
+  const port = await freeRange(4);
+  const start = (...flags: string[]) => run(t, ["up", "--nodes=2", `--port=${port}`, "--memory", "--page-port=0", ...flags]);
+  for (const [flags, message] of [
+    [[`--sentinel-port=${port + 2}`], /^concord up: .*requires a primary/],
+    [["--primary", `--sentinel-port=${port + 1}`], /^concord up: .*ports that no node uses/],
+  ] as const) {
+    const refused = start(...flags);
+    t.is((await refused.exited).code, 2);
+    t.regex(refused.lines[0]!, message);
+  }
+  const up = start("--primary", `--sentinel-port=${port + 2}`);
+  await find(up, "the guide", /^Ctrl-C stops all of them\.$/);
+  const ask = await connectLines(t, port + 2);
+  await waitFor("the other Sentinel", async () => (await ask("SENTINEL SENTINELS mymaster")).includes(`$port $${port + 3} `));
+});
+
+for (const [flag, mode, laterMode, note] of [
+  ["--primary", "primary", "default", /had a primary.*add --primary/],
+  ["--voters", "voters", "voters", /keeps --voters .* --data=DIR/],
+  ["--copies=1", "ring", "ring", /keeps --copies .* --data=DIR/],
+] as const)
+  test.serial(`up ${flag} names its mode, and a later run without the flag says what has become of it`, async (t) => {
+    const port = await freeRange(2);
+    const argv = ["up", `--port=${port}`, "--page-port=0", `--data=${await temporaryFolder(t)}`];
+    const linesOf = async (...flags: string[]): Promise<string> => {
+      const up = run(t, [...argv, "--nodes=2", ...flags]);
+      await find(up, "the guide", /^Ctrl-C stops all of them\.$/);
+      await waitFor("the node to serve", async () => (await fetch(`http://127.0.0.1:${port}/v1/kv/absent`)).status === 404);
+      up.child.kill("SIGINT");
+      await up.exited;
+      return up.lines.join("\n");
+    };
+    t.regex(await linesOf(flag), new RegExp(`^Mode: ${mode}\\. .*\nTwo nodes are up`, "m"));
+    t.regex(await linesOf(), new RegExp(`^Mode: ${laterMode}\\. .*\n.*${note.source}`, "m"));
+    await find(run(t, [...argv, "--nodes=1"]), "the warning", /with more nodes.*add --nodes=2/);
+  });
+
+test.serial("up: a folder with agreed keys is refused without --agree in one line, which names both remedies", async (t) => {
+  const data = await temporaryFolder(t);
+  mkdirSync(join(data, "node1"));
+  await savePrefixes(join(data, "node1"), ["lock:"]);
+  const up = run(t, ["up", `--port=${await freeRange(3)}`, `--data=${data}`]);
+  t.is((await up.exited).code, 2);
+  t.regex(up.lines.join("\n"), /^concord up: the folder .* with --agree: add that flag again\. .*--data=DIR$/);
 });
 
 test.serial("up: a port in use is reported in one line, before any node starts", async (t) => {

@@ -19,6 +19,9 @@ const FEW_KEYS = 5_000;
 /** The cost of each incarnation that either node knows. A node has one for each start after which it wrote. */
 const INCARNATION_BYTES = 16;
 
+/** The pong of the node with the longer name. Each capability that a node announces adds three bytes. */
+const PONG_BYTES = 182;
+
 test.serial(
   "an ordinary outage: a delta of 200 bytes and 16 for each incarnation, whatever changed; 10 keys take 2 kB with HTTP",
   async (t) => {
@@ -45,10 +48,10 @@ test.serial(
     checkReceipt(everything, t.is.bind(t));
 
     await wire.inSync();
-    while (wire.toStays.messages.length + wire.toReturns.messages.length < 2) await sleep(100);
+    while (wire.toStays.messages.length < 2 || wire.toReturns.messages.length < 2) await sleep(100);
     for (const crossing of [...wire.toStays.messages, ...wire.toReturns.messages]) {
       t.true((PINGS as readonly string[]).includes(crossing.kind));
-      t.true(crossing.protocolBytes <= 180, `${crossing.protocolBytes} bytes`);
+      t.true(crossing.protocolBytes <= PONG_BYTES, `${crossing.protocolBytes} bytes`);
     }
   },
 );

@@ -1,3 +1,3 @@
 import { testLesson } from "./test-lesson.ts";
 
-testLesson("1-three-nodes");
+testLesson("1-three-nodes", { compiles: true });

@@ -27,6 +27,9 @@ const FAULTS: Readonly<Record<string, readonly [metric: string, value: number]>>
   ConcordNoPrimary: ["concord_primary", 0],
   ConcordTwoPrimaries: ["concord_primary", 1],
   ConcordNoSecondCopy: ["concord_primary_second_copy", 0],
+  ConcordNodeCutOff: ["concord_voters_cut_off", 1],
+  ConcordNoSpareVoter: ["concord_voters_spare", 0],
+  ConcordVotersPending: ["concord_voters_pending", 1],
   ConcordWasSplit: ["concord_primary_split_timestamp_seconds", 4_000],
   ConcordPartitionsShort: ["concord_ring_partitions_short", 1],
   ConcordNodesDiffer: ["concord_peer_lag_seconds", 700],
@@ -42,10 +45,10 @@ interface Sample {
   readonly value: number;
 }
 
-/** The samples with the labels that Prometheus adds. */
-function samplesIn(text: string, instance: string): Sample[] {
+/** The samples with the labels that Prometheus adds. The rules for a primary expect one cluster in a job. */
+function samplesIn(text: string, instance: string, job: string): Sample[] {
   return Array.from(`${text}\nup 1`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm), ([, metric, own, value]) => {
-    const labels = [`job="concord",instance="${instance}"`, own ?? []].flat().join();
+    const labels = [`job="${job}",instance="${instance}"`, own ?? []].flat().join();
     return { metric: metric!, labels, value: Number(value) };
   });
 }
@@ -85,13 +88,17 @@ test("each alert is silent on healthy nodes, and fires alone on its fault", asyn
   await until("all copies", async () => (await scrape(member!)).includes("\nconcord_ring_partitions_short 0\n"));
   for (const node of pair)
     await until("a second copy", async () => (await scrape(node)).includes("\nconcord_primary_second_copy 1\n"), pair);
-  const texts = await Promise.all(nodes.map(scrape));
+  const voters = ["a", "b", "c"];
+  const three = await startCluster(t, 3, (at) => ({ name: voters[at]!, folder: join(home, voters[at]!), voters }));
+  for (const node of three)
+    await until("all voters", async () => /_second_copy 1\n[^]*\nconcord_voters_spare 1\n[^]*_pending 0/.test(await scrape(node)), three);
+  const texts = await Promise.all([...nodes, ...three].map(scrape));
   t.notRegex(texts[1]!, /^concord_(?:certificate_expiry_timestamp_seconds|disk_free_bytes|primary) /m);
   t.notRegex(texts[2]!, /^concord_agree_(?:quota_bytes|restarts_total) /m, "an external etcd has neither");
 
   // The disk of this machine may really be nearly full.
   const healthy = withValue(
-    texts.flatMap((text, i) => samplesIn(text, `n${i}`)),
+    texts.flatMap((text, i) => samplesIn(text, `n${i}`, i < nodes.length ? "concord" : "voters")),
     "concord_disk_free_bytes",
     1e10,
   );

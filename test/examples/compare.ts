@@ -45,7 +45,7 @@ export class Translation {
     const ported = this.#ports(line, FIRST_LESSON_PORT, this.#firstPort);
     return ported.replace(/\bkill (-\w+ )?([^;&|]*)/g, (all, signal: string | undefined, pids: string) => {
       // Pid files under data/ always belong to the lesson.
-      if (/^\$\(cat data\/[\w-]+\/concord-pid\)\s*$/.test(pids)) return all;
+      if (/^\$\(cat data\/[\w/-]+\/concord-pid\)\s*$/.test(pids)) return all;
       const real = pids
         .trim()
         .split(" ")

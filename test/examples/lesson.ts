@@ -6,7 +6,6 @@
  *   ```text            the complete output of the commands above
  *   ```text terminal 1 lines that this terminal prints, in any order and with others between them
  *   ```ts data/x.ts    the contents to write to this file
- *   ```console         a transcript: commands after "$ ", each followed by its output. With "&" it keeps running and may print more
  *
  * Commands without a text block below them must print nothing. All other blocks are ignored.
  */
@@ -40,13 +39,10 @@ export interface Fence {
 
 /** With `section`, parses only the text under that heading. */
 export function parseLesson(text: string, section?: string): Step[] {
-  const fences = readFences(text.split("\n"), section).filter(
-    ({ language, file }) => /^(sh|text|console)$/.test(language) || file !== undefined,
-  );
+  const fences = readFences(text.split("\n"), section).filter(({ language, file }) => /^(sh|text)$/.test(language) || file !== undefined);
   const steps: Step[] = [];
   fences.forEach((fence, i) => {
     const { terminal, lines } = fence;
-    if (fence.language === "console") return void steps.push(...stepsOf(fence));
     const inside = { from: fence.from, to: fence.to, hasFence: true };
     if (fence.file !== undefined) return void steps.push({ kind: "file", terminal: fence.file, lines, expected: [], place: inside });
     if (fence.language === "text") {
@@ -64,19 +60,6 @@ export function parseLesson(text: string, section?: string): Step[] {
     steps.push({ kind: "commands", terminal, lines: joined(lines), expected, place: { ...place, hasFence: output !== undefined } });
   });
   return steps;
-}
-
-function stepsOf({ lines, from }: Fence): Step[] {
-  const starts = lines.flatMap((line, i) => (line.startsWith("$ ") ? [i] : []));
-  return starts.flatMap((start, i): Step[] => {
-    const end = starts[i + 1] ?? lines.length;
-    const [command, expected] = [lines[start]!.slice(2), lines.slice(start + 1, end)];
-    const place = { from: from + start + 1, to: from + end, hasFence: true };
-    if (!command.endsWith(" &")) return [{ kind: "commands", terminal: "", lines: [command], expected, place }];
-    const terminal = `of line ${from + start}`;
-    const begin: Step = { kind: "start", terminal, lines: [command.slice(0, -2)], expected: [], place };
-    return [begin, { kind: "excerpt", terminal, lines: [], expected, place }];
-  });
 }
 
 /** Replaces the expected output of these steps in the text. */

@@ -23,13 +23,13 @@ const NOT_RUN: Readonly<Record<string, string>> = {
 };
 
 const AGREE = "lib/agree/README.md";
+const COMMAND_LINE = "cmd/README.md";
 const MEMBER = "lib/agree/member/README.md";
 const GRPC = "lib/api/grpc/README.md";
 const MEMBERSHIP = "lib/cluster/membership/README.md";
 const MQTT = "lib/net/mqtt/README.md";
 const PRIMARY = "lib/server/primary/README.md";
 const REDIS = "lib/api/redis/README.md";
-const REQUESTS = "lib/cluster/ring/REQUESTS.md";
 const RING = "lib/cluster/ring/README.md";
 
 /** Repeats an action until the command that runs in the background has noticed it. */
@@ -56,12 +56,14 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   await scene.page("lib/api/commands/scripting/README.md");
   // The page's session would expire if this machine paused between two commands.
   scene.replace({ "ttl=1.5": "ttl=90.5" });
+  await scene.page("lib/api/http/README.md");
   await scene.page("lib/api/http/v1/README.md");
   await scene.page("lib/server/observability/README.md");
   await notices(scene, "event: push", () => put(scene, "hello"));
 
   await scene.node(8003);
   t.deepEqual(await scene.page("lib/client/README.md", { before: "Keyv" }), ["Ada", "user/ada { name: 'Ada' }"]);
+  t.deepEqual(await scene.page("README.md"), ["{ name: 'Ada' }"]);
   const use = "await cache.set('a', 1); await storage.setItem('b', 2); console.log(await cache.get('a'), await storage.getItem('b'));";
   t.deepEqual(await scene.page("lib/client/README.md", { from: "Keyv", around: ["", use] }), ["1 2"]);
 
@@ -78,10 +80,18 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   await scene.page("lib/storage/README.md", { from: "concord restore" });
 });
 
+test.serial("the first page: the command in a clone, and two nodes", async (t) => {
+  const scene = await Scene.open(t);
+  // Each example has its own shell, so this one must also call the function. The quotes keep the scene from replacing its name.
+  scene.replace({ '"$@"; }': '"$@"; }; "concord" put --help' });
+  t.regex((await scene.page(COMMAND_LINE, { before: "concord serve" })).join(), /concord put/);
+  await scene.page(COMMAND_LINE, { from: "concord serve", before: "concord console" });
+});
+
 test.serial("the pages that start one node: the console, embedding and gRPC", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "--port=8081": "--port=8001 --first-port=8001", "3000": "8004" });
-  await scene.page("cmd/README.md");
+  await scene.page(COMMAND_LINE, { from: "concord console" });
   t.deepEqual(await scene.page("lib/server/README.md", { before: "createNode" }), ["world"]);
   const show = "await node.ready; console.log(node.kv.status().address); process.exit();";
   const embedded = await scene.page("lib/server/README.md", { from: "createNode", around: ["", show] });
@@ -121,7 +131,12 @@ test.serial("the pages of concord up and of agreed keys, on three nodes with etc
   const scene = await Scene.open(t);
   await scene.page(MEMBER, { from: "npm start", before: "concord serve" });
   await scene.page(MEMBER, { from: "concord status", before: "concord serve" });
+  t.regex(scene.lastLines.join("\n"), /^Mode: default\..* Keys under "lock:" are agreed\.$/m);
   await waitFor("the prefix to be agreed", async () => (await put(scene, "lock:first")).ok);
+  scene.replace({ "name:ada": "lock:ada" });
+  const reserve = () => scene.page(AGREE, { from: "If-None-Match", before: "concord lock" });
+  await reserve();
+  await t.throwsAsync(reserve, { message: /error: 412/ });
   for (const script of ["make-report.sh", "nightly.sh"]) {
     scene.write(script, "#!/bin/sh\necho fence $CONCORD_FENCE\n");
     chmodSync(scene.path(script), 0o755);
@@ -142,7 +157,7 @@ test.serial("the other ways to start agreed keys", async (t) => {
     await scene.stop();
     await scene.prepare("rm -r data");
   };
-  await restart(AGREE, "concord serve", "concord lock");
+  await restart(AGREE, "concord serve", "If-None-Match");
   await restart(MEMBER, "concord serve", "concord status");
 
   const { cert, key, ca } = (await certificatesFor(t, ["localhost"])).paths("localhost");
@@ -169,11 +184,11 @@ const PATIENT = "slotsRefreshTimeout: 60_000";
 
 test.serial("the ring page", async (t) => {
   const scene = await Scene.open(t);
-  t.regex((await scene.page(RING, { before: "concord forget" })).join("\n"), /3 copies of each/);
+  t.regex((await scene.page(RING, { before: "createCluster" })).join("\n"), /3 copies of each/);
   scene.replace({ "}]);": `}], { ${PATIENT} });` });
   const imports = 'import { Cluster } from "ioredis"; import { createCluster } from "redis";';
   const use = 'console.log(await ioredis.ping(), await nodeRedis.sendCommand(undefined, true, ["PING"])); process.exit();';
-  t.deepEqual(await scene.page(REQUESTS, { before: "dnsLookup", around: [imports, use] }), ["PONG PONG"]);
+  t.deepEqual(await scene.page(RING, { from: "createCluster", before: "dnsLookup", around: [imports, use] }), ["PONG PONG"]);
   await scene.stop();
 
   // With one copy of each key, the loss of one node loses partitions.
@@ -219,7 +234,9 @@ test.serial("the cluster client with TLS and a token", async (t) => {
     const { nodes = [], moves = [] } = JSON.parse((await scene.prepare(`${status} || echo {}`)).at(-1)!) as Partial<RingReport>;
     return moves.length === 0 && nodes.filter(({ partitions }) => partitions.length === 4).length === 2;
   });
-  t.deepEqual(await scene.page(REQUESTS, { from: "dnsLookup", around: [imports, use] }), ["localhost,localhost Bern"]);
+  t.deepEqual(await scene.page(RING, { from: "dnsLookup", before: "concord forget", around: [imports, use] }), [
+    "localhost,localhost Bern",
+  ]);
 });
 
 test.serial("the page that replaces Redis and Sentinel", async (t) => {
@@ -232,9 +249,19 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
   const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
   const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);
   await waitFor("two followers", allFollow);
-  await scene.page(PRIMARY, { from: "SENTINEL", around: ["", "redis.disconnect(); process.exit();"] });
+  await scene.page(PRIMARY, { from: "SENTINEL", before: "--voters", around: ["", "redis.disconnect(); process.exit();"] });
   t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
   t.like(await primaryStatus(urls[0]!), { role: "primary" });
+  await scene.page("lib/api/redis/APPLICATIONS.md", { around: ["", "process.exit();"] });
+  t.deepEqual(await getJson(scene, "/v1/kv/bull:mail:wait"), ["welcome-7"]);
+});
+
+test.serial("the section about voters", async (t) => {
+  const scene = await Scene.open(t);
+  await scene.page(PRIMARY, { from: "--voters" });
+  const voters = async () => (await primaryStatus({ url: `http://127.0.0.1:${scene.port(8001)}` })).voters;
+  await waitFor("three voters", async () => (await voters())?.spare === 1);
+  t.like(await voters(), { isInEffect: true, needed: 2 });
 });
 
 test.serial("every command and program in the reference pages has run", (t) => {

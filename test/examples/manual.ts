@@ -56,7 +56,9 @@ function commandsIn(script: string): Pick<Example, "text" | "shown">[] {
 export const EXAMPLES: readonly Example[] = ["cmd", "lib"]
   .flatMap(listFiles)
   .filter((path) => path.endsWith(".md"))
-  .flatMap((page) => examplesIn(page, readText(page)));
+  .flatMap((page) => examplesIn(page, readText(page)))
+  // readme.ts runs the README's commands.
+  .concat(examplesIn("README.md", readText("README.md")).filter(({ kind }) => kind === "program"));
 
 /** The examples that have succeeded in this process. */
 export const DONE = new Set<Example>();
@@ -160,9 +162,9 @@ export class Scene {
   async #program(example: Example, [first, last]: readonly [string, string] = ["", ""]): Promise<string[]> {
     const source = this.#adapt({ ...example, text: [first, example.text, last].join("\n") })
       .replaceAll("node_modules/concord/", "")
-      .replace(/from "concord(?:\/(\w+))?"/g, (_, part?: string) => {
+      .replace(/(?<=from |import\()"concord(?:\/(\w+))?"/g, (_, part?: string) => {
         const path = part === undefined ? "index" : part === "client" ? "client/sdk/connect" : `client/adapters/${part}`;
-        return `from "${moduleUrl(`lib/${path}.ts`)}"`;
+        return `"${moduleUrl(`lib/${path}.ts`)}"`;
       });
     this.write("program.mjs", (await transform(source, { loader: "ts", target: "es2023" })).code);
     return this.#toEnd(example, `node ${LOADER.join(" ")} program.mjs`);

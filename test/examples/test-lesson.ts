@@ -42,6 +42,8 @@ async function runPage(t: ExecutionContext, path: string, { section, compiles = 
   t.deepEqual(metered, [], "these curl commands print a progress meter on a terminal: add -s");
   const repairs = steps.flatMap(({ expected }) => expected.filter((line) => /^last (repair|sent) +(?!none yet|nothing yet| )/.test(line)));
   t.deepEqual(repairs, [], "the direction of a repair is random, so these lines cannot be checked: remove them");
+  t.notRegex(text, /^until /m, "this wait has no limit: use examples/wait.sh");
+  t.notRegex(text, /rm -rf? data(?!\/\w)/, "a page may delete only a folder of its own");
   const outputs = new Map<Step, readonly string[]>();
   const clone = await cloneFor(t, { compiles });
   await runSteps(steps, {
@@ -55,7 +57,7 @@ async function runPage(t: ExecutionContext, path: string, { section, compiles = 
   else for (const [step, printed] of outputs) compare(t, path, step, printed);
   if (outputs.size > 0 && !isUpdate) return;
   const pictures = [...text.matchAll(/!\[[^\]]*\]\(([\w-]+\.svg)\)/g)].map(([, name = ""]) => name);
-  for (const name of pictures) comparePicture(t, path, name, clone.read(`data/${name}`));
+  for (const name of pictures) comparePicture(t, path, name, clone.read(`data/lesson-${/\d+/.exec(path)?.[0]}/${name}`));
 }
 
 /**

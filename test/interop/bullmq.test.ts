@@ -2,11 +2,13 @@
 import test, { type ExecutionContext } from "ava";
 import * as bullmq6 from "bullmq";
 import * as bullmq5 from "bullmq5";
+import { connectResp, itemsOf } from "../api/redis/resp-client.ts";
+import { startTestNode } from "../support/nodes.ts";
 import { withTeardown } from "../support/teardown.ts";
-import { waitFor } from "../support/wait.ts";
-import { FEATURES, Rig, type BullMq, type Closable } from "./bullmq/features.ts";
+import { FEATURES, Rig, type BullMq } from "./bullmq/features.ts";
+import { mixedJobs, withSentinels, type Route } from "./bullmq/mixed-jobs.ts";
 import { startPrimaryCluster, type PrimaryCluster } from "./failover/cluster.ts";
-import { keepSending, throughFailover, type Queue } from "./failover/scenario.ts";
+import { throughFailover } from "./failover/scenario.ts";
 
 type Nodes = PrimaryCluster["sentinels"];
 
@@ -15,11 +17,7 @@ async function nodesAnswering(nodes: Nodes, path: string, status: number): Promi
   return nodes.filter((_, at) => responses[at]?.status === status);
 }
 
-/** Resolves with the options for ioredis. */
-type Route = (cluster: PrimaryCluster) => Promise<object>;
-
 const throughFollower: Route = async ({ sentinels }) => (await nodesAnswering(sentinels, "/primary", 503))[0]!;
-const withSentinels: Route = async ({ name, sentinels }) => ({ name, sentinels });
 
 // A cluster loses its primary once, so each version reaches it in another way.
 const VERSIONS = [
@@ -37,6 +35,38 @@ for (const [name, bullmq, route] of VERSIONS)
     await useAllFeatures(t, bullmq, [...survivors, survivors[0]!]);
   });
 
+async function longQueue(t: ExecutionContext, jobs: number) {
+  const { port } = await startTestNode(t);
+  const send = await connectResp(t, port);
+  const queue = new bullmq6.Queue("long", { connection: { host: "127.0.0.1", port } });
+  t.teardown(() => queue.close());
+  // Through `add` this would take minutes.
+  for (let first = 0; first < jobs; first += 1_000) {
+    const ids = Array.from({ length: 1_000 }, (_, at) => String(first + at));
+    await Promise.all([...ids.map((id) => send("HSET", `bull:long:${id}`, "name", "job")), send("LPUSH", "bull:long:wait", ...ids)]);
+  }
+  t.is(await queue.getWaitingCount(), jobs);
+  return { queue, send };
+}
+
+test.serial("the manual's two ways to empty a queue in steps stay within a script's limits", async (t) => {
+  const { queue, send } = await longQueue(t, 3_000);
+  t.is((await queue.clean(0, 100, "wait")).length, 100);
+  await queue.obliterate({ force: true });
+  t.is(await send("DBSIZE"), ":0");
+});
+
+test.serial("a queue is drained although its script names over 100,000 keys, and scripts on other keys go on", async (t) => {
+  const { queue, send } = await longQueue(t, 17_000);
+  let isDrained = false;
+  const drained = queue.drain().finally(() => (isDrained = true));
+  let scripts = 0;
+  while (!isDrained) t.is(await send("EVAL", "return redis.call('INCR', KEYS[1])", "1", "other"), `:${++scripts}`);
+  await drained;
+  t.true(scripts > 10, `${scripts} scripts`);
+  t.deepEqual([await queue.getWaitingCount(), itemsOf(await send("KEYS", "bull:long:[0-9]*"))], [0, []]);
+});
+
 async function useAllFeatures(t: ExecutionContext, bullmq: BullMq, nodes: Nodes): Promise<void> {
   for (const [feature, use] of Object.entries(FEATURES)) {
     const name = `${feature} on ${new Set(nodes).size} nodes`;
@@ -46,31 +76,4 @@ async function useAllFeatures(t: ExecutionContext, bullmq: BullMq, nodes: Nodes)
       t.deepEqual(rig.errors, [], name);
     });
   }
-}
-
-/** Jobs of four kinds. One counts as done when the listener has received its event. */
-function mixedJobs({ Queue, Worker, QueueEvents, FlowProducer }: BullMq, route: Route): Queue {
-  return async (t, cluster, ledger) => {
-    const options = { connection: await route(cluster) };
-    const keep = <Part extends Closable>(part: Part): Part => {
-      t.teardown(() => part.close(true));
-      return part.on("error", ledger.note);
-    };
-    const [queue, flows] = [keep(new Queue("jobs", options)), keep(new FlowProducer(options))];
-    // A job whose worker never got the reply is found by the check for stalled jobs, by default after a minute.
-    const settings = { ...options, concurrency: 10, stalledInterval: 2_000, lockDuration: 10_000, maxStalledCount: 10 };
-    const process = ({ data: { n }, attemptsMade }: { data: { n: number }; attemptsMade: number }): Promise<number> =>
-      n % 4 === 2 && attemptsMade === 0 ? Promise.reject(new Error("the first attempt fails")) : Promise.resolve(n);
-    const worker = keep(new Worker("jobs", process, settings));
-    const events = keep(new QueueEvents("jobs", { ...options, lastEventId: "0-0" }));
-    events.on("completed", ({ returnvalue }: { readonly returnvalue: number }) => ledger.done.add(returnvalue));
-    await worker.waitUntilReady();
-    await waitFor("the worker to be listed", async () => (await queue.getWorkersCount()) === 1);
-    keepSending(t, ledger, (n) => {
-      // A follower answers UNKNOWN for a result that was on its way to the primary, and BullMQ counts that as a failed attempt.
-      const opts = { attempts: 3, ...[{ priority: 1 + (n % 3) }, { delay: 300 }, { backoff: 100 }][n % 4] };
-      const job = { name: "job", queueName: "jobs", data: { n }, opts };
-      return n % 4 < 3 ? queue.add(job.name, job.data, opts) : flows.add({ ...job, children: [{ ...job, data: { n: -1 } }] });
-    });
-  };
 }

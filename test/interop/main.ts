@@ -9,6 +9,7 @@ const SECTIONS: Readonly<Record<string, () => Promise<{ readonly section: Sectio
   grpc: () => import("./grpc.ts"),
   redis: () => import("./redis.ts"),
   applications: () => import("./applications.ts"),
+  voters: () => import("./voters.ts"),
   locks: () => import("./locks.ts"),
   mqtt: () => import("./mqtt.ts"),
   package: () => import("./package.ts"),

@@ -21,6 +21,7 @@ const UNITS = [
   "unit/type/list-3",
   "unit/type/zset",
   "unit/type/stream",
+  "unit/type/stream-cgroups",
   "unit/hyperloglog",
   "unit/bitops",
   "unit/bitfield",
@@ -50,7 +51,8 @@ export const section: Section = {
 
 /** The known reasons for failures, with a pattern for the test's output. */
 const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
-  ["consumer groups are left out, and their tests leave keys behind", /consumer groups are left out|MOVE basic usage/],
+  ["a consumer that waits on a deleted stream gets Redis 7.2's error, not 7.0's", /'(?:NOGROUP|WRONGTYPE) .*no longer exists/],
+  ["INFO has no counts of errors", /errorrstat/],
   ["LCS and SWAPDB are not supported", /ERR SWAPDB is not supported|unknown command 'LCS'/],
   [
     "Redis's administration: DUMP, DEBUG, CONFIG SET, CLIENT UNBLOCK",
@@ -61,7 +63,7 @@ const REASONS: readonly (readonly [why: string, found: RegExp])[] = [
   ["a score is printed with the fewest digits", /ZM?SCORE - .*Expected '0\.\d+' to be equal to '0\.\d+'/],
   ["adding a member that is already there aborts a WATCH", /SMOVE only notify dstset/],
   ["GET and MGET of a set give its JSON", /MGET against non-string key/],
-  ["trimming with ~ is exact", /XADD with LIMIT delete entries no more than limit|XTRIM with MAXLEN option basic test/],
+  ["trimming with ~ is exact", /X(?:ADD|TRIM) with LIMIT delete entries no more than limit|XTRIM with MAXLEN option basic test/],
   ["PFCOUNT does not store its result", /PFCOUNT cache invalidation/],
   ["INFO has no count of changes since the last snapshot", /only increase dirty/],
   ["counters are limited to 2^53 - 1", /the sum would be over 2\^53/],
@@ -126,7 +128,7 @@ async function skipSetupSteps(folder: string): Promise<void> {
   const [server, helper] = [join(folder, "tests/support/server.tcl"), join(folder, "tests/test_helper.tcl")];
   await writeFile(server, readFileSync(server, "latin1").replace("    r function flush\n", ""), "latin1");
   const layout =
-    "    if {[lindex $args 0] eq {config} && [regexp {ziplist|listpack|intset|list-compress|set save} $args]} { return {layout 0} }\n";
+    "    if {[lindex $args 0] eq {config} && [regexp {ziplist|listpack|intset|list-compress|set save|node-max-entries 2$} $args]} { return {layout 0} }\n";
   const text = readFileSync(helper, "latin1");
   if (!text.includes(layout))
     await writeFile(

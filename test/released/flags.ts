@@ -19,7 +19,7 @@ export type Commands = Readonly<Record<string, CommandSyntax>>;
 /** Reads citty's layout, and the layout of 0.1.0 and 0.2.0. */
 export function parseHelp(help: string): CommandSyntax {
   const [, usage = ""] = /^(?:Usage\n +|USAGE )concord \S+([^]*?)\n\n/m.exec(help) ?? [];
-  const [, list = ""] = /^(?:Flags\n|OPTIONS\n\n)([^]*?)\n\n/m.exec(help) ?? [];
+  const list = Array.from(help.matchAll(/^(?:Flags\n|[A-Z ]+\n\n)( {2}--[^]*?)\n\n/gm), ([, group]) => group).join("\n");
   // A flag starts near the margin, and its description continues further to the right.
   const flags = list.split(/^ {2}(?=--)/m).map((text) => text.replace(/\s+/g, " "));
   const words = usage.split(/\s/).map((word) => word.replace(/^<(.*)>$/, "$1"));

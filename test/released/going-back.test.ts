@@ -7,6 +7,7 @@ import { Redis } from "ioredis";
 import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
+import { connect } from "../../lib/client/sdk/connect.ts";
 import { MEMBERS_FILE } from "../../lib/server/members-file.ts";
 import { STORAGE_FORMAT } from "../../lib/storage/folder.ts";
 import { runCommand } from "../cmd/terminal.ts";
@@ -21,6 +22,7 @@ import { BEFORE_COLLECTIONS, releasedProgram, releases, storageFormatOf } from "
 
 const [, SECOND] = BEFORE_COLLECTIONS;
 const THIRD = "6f2023e";
+const FOURTH = "c86a3e5";
 
 const run = ({ url }: NodeProcess, command: string): Promise<string> => runRemoteCommand({ url }, command);
 
@@ -44,12 +46,12 @@ async function machines(t: ExecutionContext, count: number, release: string = SE
   });
 }
 
-async function expectRefusal(t: ExecutionContext, release: string, folder: string): Promise<void> {
+async function expectRefusal(t: ExecutionContext, release: string, folder: string, format = STORAGE_FORMAT): Promise<void> {
   const old = new NodeProcess(t, await freePort(), { folder, program: await releasedProgram(t, release) });
   await old.launch();
   const isServing = async () => (await old.status()) !== undefined;
   await waitFor("the release to start or to refuse", async () => old.lines.some((line) => line.includes("newer")) || isServing());
-  t.regex(old.lines.join("\n"), new RegExp(`newer Concord \\(storage format ${STORAGE_FORMAT}; this one reads \\d at most\\)`));
+  t.regex(old.lines.join("\n"), new RegExp(`newer Concord \\(storage format ${format}; this one reads \\d at most\\)`));
 }
 
 test.serial("a release reads a folder that this version has opened if it has the same format, and else refuses it unchanged", async (t) => {
@@ -174,4 +176,44 @@ test.serial("a member of 0.3.0 prevents streams, and one that joins later gets n
   await b.old.end("SIGTERM");
   await sameHash([a.today, await b.today.start()]);
   t.is(await run(b.today, "XLEN events"), "(integer) 1");
+});
+
+test.serial("a member of 0.4.0 prevents consumer groups, and one that joins later gets no data until it is upgraded", async (t) => {
+  const [a, b] = (await machines(t, 2, FOURTH)) as [Machine, Machine];
+  await allUp(await Promise.all([a.today.start(), b.old.start()]));
+  await waitFor("streams to be accepted", async () => (await run(a.today, "XADD events 1 f v")) === '"1-0"');
+  const refusal = /cannot have consumer groups: .* upgrade it/;
+  t.regex(await run(a.today, "XGROUP CREATE events g 0"), refusal);
+  const group = [{ group: "g", lastDeliveredId: "0-0", entriesRead: null }];
+  for (const options of [{}, { type: "stream" }] as const)
+    await t.throwsAsync(connect(a.today.url).put("events", group, options), { message: refusal });
+  await b.old.end("SIGTERM");
+  await b.today.start();
+  await waitFor("groups to be accepted", async () => (await run(a.today, "XGROUP CREATE events g 0")) === "OK");
+  await sameHash([a.today, b.today]);
+  await b.today.end("SIGTERM");
+  await expectRefusal(t, FOURTH, b.old.options.folder!, 7);
+  await rm(b.old.options.folder!, { recursive: true });
+  await b.old.start();
+  const attention = async () => (await a.today.client.status()).attention?.join() ?? "";
+  await waitFor("the older member to be refused", async () => (await attention()).includes("without consumer groups"));
+  await waitFor("the release to see its peer", async () => (await b.old.client.status()).peers[0]?.status === "alive");
+  await send(b.old.url, "POST", `/repair?peer=http://localhost:${a.today.port}`);
+  await waitFor("a repair to end", async () => (await b.old.client.status()).lastRepair, { nodes: [b.old] });
+  t.is(await run(b.old, "DBSIZE"), "(integer) 0");
+  await b.old.end("SIGTERM");
+  await sameHash([a.today, await b.today.start()]);
+  t.regex(await run(b.today, "XREADGROUP GROUP g ann STREAMS events >"), /1-0/);
+});
+
+test.serial("0.4.0 refuses a backup with a consumer group, and the folders that are restored or rescued from it", async (t) => {
+  const node = await (await machines(t, 1))[0]!.today.start();
+  await run(node, "XGROUP CREATE events g 0 MKSTREAM");
+  const [file, folder, rescued] = [join(await temporaryFolder(t), "backup"), await temporaryFolder(t), await temporaryFolder(t)];
+  t.like(await runCommand(backup, [file, `--node=${node.url}`]), { exitCode: 0 });
+  const argv = [...(await releasedProgram(t, FOURTH)), "restore", file, `--data=${folder}`];
+  t.regex(spawnSync(process.execPath, argv, { encoding: "utf8" }).stderr, /it holds consumer groups/);
+  t.like(await runCommand(restore, [file, `--data=${folder}`]), { exitCode: 0 });
+  t.like(await runCommand(restore, [folder, `--data=${rescued}`]), { exitCode: 0 });
+  for (const one of [folder, rescued]) await expectRefusal(t, FOURTH, one, 7);
 });

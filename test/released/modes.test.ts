@@ -151,3 +151,15 @@ test.serial("6f2023e, ring: types and databases work through an older holder, or
   t.like(await runCommand(why, [String(tag), `--node=${old.url}`]), { exitCode: 0 });
   await t.throwsAsync(direct.database(3).get("k"), { message: /"db" is unknown.*upgrade it/ });
 });
+
+test.serial("c86a3e5, ring: a consumer group is refused whoever holds its stream, and other commands go on", async (t) => {
+  const cluster = await ModeCluster.create(t, "ring", await temporaryFolder(t), 3);
+  await cluster.start(await releasedProgram(t, "c86a3e5"));
+  await cluster.start(undefined, [0]);
+  const client = await connectLines(t, cluster.ports[0]!);
+  for (let tag = 0; tag < 16; tag++) {
+    const [, created, length] = await Promise.all([`XADD s${tag} 1 f v`, `XGROUP CREATE s${tag} g 0`, `XLEN s${tag}`].map(client));
+    t.regex(created!, /^-ERR .*(?:upgrade it|holds the key does not know XGROUP)/);
+    t.is(length, ":1");
+  }
+});

@@ -206,8 +206,7 @@ async function responsesOf(program: readonly string[], name: string): Promise<Re
 }
 
 function commandsOf(program: readonly string[]): Commands {
-  const [, list = ""] = /^(?:Commands\n|COMMANDS\n\n)([^]*?)\n\n/m.exec(run(program, "--help")) ?? [];
-  const names = Array.from(list.matchAll(/^ {2}([\w-]+)/gm), ([, name = ""]) => name);
+  const names = Array.from(run(program, "--help").matchAll(/^ {2}([a-z][\w-]*) {2}/gm), ([, name = ""]) => name);
   return Object.fromEntries(names.map((name) => [name, parseHelp(run(program, name, "--help"))]));
 }
 

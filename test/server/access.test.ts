@@ -174,7 +174,7 @@ test("startup rejects a public interface without a key, tokens without a key, an
       refused(/would let anyone on that network read and change the data: set a cluster key/),
     );
   }
-  await t.throwsAsync(startTestNode(t, { tokenFile: await tokenFile(t) }), refused(/client tokens without a cluster key/));
+  await t.throwsAsync(startTestNode(t, { tokenFile: await tokenFile(t) }), refused(/access tokens without a cluster key/));
   await t.throwsAsync(startTestNode(t, { clusterKeyFile: "/no/such/file" }), refused(/there is no such file/));
   const key = await clusterKeyFile(t);
   for (const options of [{ clusterKeyFile: key }, { insecure: true }]) {

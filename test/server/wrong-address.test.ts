@@ -3,7 +3,7 @@ import test from "ava";
 import { ClusterMember } from "../../lib/cluster/membership/member.ts";
 import { incarnationIn } from "../../lib/core/data/dot.ts";
 import { OnceClient } from "../../lib/net/transport/once.ts";
-import { Peer } from "../../lib/server/forwarding/peer.ts";
+import { ForwardingPeer } from "../../lib/server/forwarding/peer.ts";
 import type { MemberRow } from "../../lib/server/members.ts";
 import { flushMicrotasks } from "../support/driven-nodes.ts";
 import { send } from "../support/http.ts";
@@ -67,7 +67,7 @@ test("a forwarded call that meets the wrong node is refused, and the next one us
   member.id = incarnationIn(members.find(({ asked }) => asked)!.id);
   const client = new OnceClient({ address: "http://localhost:1", bytesMax: 1_000 });
   t.teardown(() => client.close());
-  const peer = new Peer(member, client);
+  const peer = new ForwardingPeer(member, client);
   t.is(await peer.clientAddress(), undefined);
   // The pool reuses a connection only from the next turn on.
   await flushMicrotasks();

@@ -6,6 +6,7 @@ import { AssertionError } from "node:assert";
 import fc from "fast-check";
 import { runSeeds } from "../../lib/sim/campaign.ts";
 import type { FaultName } from "../../lib/sim/plan.ts";
+import { play } from "../cluster/primary/scenario.ts";
 import { LAWS } from "../core/collections/schedule-laws.ts";
 import { CRASHED, type MutantResult } from "./mutant-verdict.ts";
 
@@ -18,6 +19,7 @@ export interface Search {
   readonly ring?: boolean | "zones" | undefined;
   readonly primary?: boolean | undefined;
   readonly laws?: boolean | undefined;
+  readonly scenario?: string | undefined;
 }
 
 let current = { seeds: 0, seed: 0 };
@@ -26,10 +28,11 @@ let current = { seeds: 0, seed: 0 };
 process.on("unhandledRejection", (error) => report({ ...current, check: CRASHED, detail: String(error) }));
 process.on("message", (request: Search) => void search(request));
 
-async function search({ bug, from, count, faults, ring, primary, laws }: Search): Promise<void> {
+async function search({ bug, from, count, faults, ring, primary, laws, scenario }: Search): Promise<void> {
   Object.assign(globalThis, { plantedBug: bug });
   const onSeed = (done: number): void => void (current = { seeds: done + 1, seed: from + done });
   onSeed(0);
+  if (scenario !== undefined) return report({ ...current, check: (await play(scenario)).violation, detail: scenario });
   if (laws === true) return report(await checkLaws(from, Math.min(count, LAW_SEEDS_MAX)));
   // Four nodes are enough for every move, and keep a run short.
   const limits = ring !== undefined ? { faults, ring, nodes: 4 } : { faults, primary };

@@ -10,6 +10,7 @@ import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { MAINTENANCE_MUTANTS } from "./mutants-of-maintenance.ts";
 import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
+import { VOTER_MUTANTS } from "./mutants-of-voters.ts";
 import { ZONE_MUTANTS } from "./mutants-of-zones.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
 import { PEER_MUTANTS } from "./mutants-of-peers.ts";
@@ -351,6 +352,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...MOVING_MUTANTS,
   ...ZONE_MUTANTS,
   ...PRIMARY_MUTANTS,
+  ...VOTER_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,
   ...COLLECTION_MUTANTS,

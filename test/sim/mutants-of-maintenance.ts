@@ -38,7 +38,7 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
     name: "maintenance: a full disk counts as a copy",
     from: 157,
     file: REPLICA,
-    find: "!hasDiskSpace(placement.reader, SPACE_BYTES)",
+    find: "isNearlyFull(placement.reader)",
     replace: "false",
   },
   {

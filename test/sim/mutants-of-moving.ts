@@ -62,9 +62,9 @@ const bugs: readonly Mutant[] = [
   {
     name: "a copy is ready after a repair that did not join",
     from: 7,
-    file: "lib/cluster/ring/ring.ts",
-    find: 'if (result === "joined") this.#moves.onJoined(copy);',
-    replace: "this.#moves.onJoined(copy);",
+    file: "lib/cluster/ring/jobs/copy-outputs.ts",
+    find: 'if (result === "joined") moves.onJoined(copy);',
+    replace: "moves.onJoined(copy);",
     faults: ["crash-in-move"],
   },
   {
@@ -108,9 +108,9 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "silence counts as the absence of a ring",
-    file: "lib/cluster/ring/ring.ts",
-    find: "!this.#leave.isLeaving && this.#whyNotFounding() === undefined",
-    replace: "!this.#leave.isLeaving",
+    file: "lib/cluster/ring/jobs/reconciler.ts",
+    find: "leave.isLeaving || whyNotFounding(node, stores, peers.live) !== undefined",
+    replace: "leave.isLeaving",
     faults: ["restart-empty", "split"],
   },
   {

@@ -10,14 +10,14 @@ const bugs: readonly Mutant[] = [
     name: "a candidate serves before it has repaired",
     from: 33,
     file: ELECTION,
-    find: "catchUp.isDone(peer)",
-    replace: "sameClaim(peer.standing.claim, this.claim)",
+    find: "catchUp.isDone(peer) || catchUp.hasFailed(peer)",
+    replace: "sameClaim(peer.state.claim, this.claim)",
   },
   {
     name: "a batch of an older claim is confirmed",
     from: 16,
     file: MODE,
-    find: "extras?.claim !== undefined && sameClaim(extras.claim, tenure.claim)",
+    find: "extras?.claim !== undefined && sameClaim(extras.claim, leader.claim)",
     replace: "true",
   },
   {
@@ -37,9 +37,9 @@ const bugs: readonly Mutant[] = [
     name: "a node takes over while a peer still reaches the primary",
     from: 12,
     file: ELECTION,
-    find: "const reached = peers.filter((peer) => peer.isReached(now.monotonicMs));",
-    replace: `const all = peers.filter((peer) => peer.isReached(now.monotonicMs));
-    const reached = all.filter((peer) => followerOfUnreached(all, this.#deps.self.instance) === undefined || peer.standing.role !== "follower");`,
+    find: "reached: this.reachedOf(peers, now.monotonicMs),",
+    replace: `reached: this.reachedOf(peers, now.monotonicMs).filter(
+      (peer, _, all) => followerOfUnreached(all, this.#deps.self.instance) === undefined || peer.state.role !== "follower"),`,
   },
   {
     name: "a node acts on its timers after a pause",
@@ -52,7 +52,7 @@ const bugs: readonly Mutant[] = [
     name: "the role is handed over before the successor has caught up",
     from: 3,
     file: ELECTION,
-    find: "tenure.confirmedBy(successor, nowMs) < this.#deps.copy.pusher.position",
+    find: "state.confirmedBy(successor, nowMs) < pusher.position || !state.isDrained",
     replace: "false",
   },
   {
@@ -74,7 +74,7 @@ const bugs: readonly Mutant[] = [
     from: 29,
     file: "lib/cluster/primary/catch-up.ts",
     find: "peer.isEqualTo(this.#store.summary())",
-    replace: "peer.standing?.readiness !== 4",
+    replace: "peer.state?.priority !== 4",
   },
 ];
 

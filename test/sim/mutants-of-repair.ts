@@ -14,6 +14,8 @@ export interface Mutant {
   readonly primary?: boolean;
   /** The bug is sought with the laws of test/core/collections/schedule-laws.ts instead of the simulator. */
   readonly laws?: boolean;
+  /** The bug is sought with this scenario of test/cluster/primary/ instead. */
+  readonly scenario?: string;
   /** The first seed to try. Default: 1. Set it to a seed that is known to catch the bug, to save time. */
   readonly from?: number;
 }

@@ -43,7 +43,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a node reports only its own zone",
-    file: `${RING}/ring.ts`,
+    file: `${RING}/jobs/reports.ts`,
     find: "zoneList.receive(ping.extras?.zones ?? [])",
     replace: "zoneList.receive((ping.extras?.zones ?? []).filter(({ id }) => id === peer.id))",
     faults: [],

@@ -104,16 +104,17 @@ async function runMutant(mutant: Mutant): Promise<Row> {
 }
 
 function searchFor(mutant: Mutant): Promise<MutantResult | string> {
-  const { name, file, find, replace, from = 1, faults, ring, primary, laws } = mutant;
-  const search = { bug: name, from, count: SEEDS_MAX, faults, ring, primary, laws };
+  const { name, file, find, replace, from = 1, faults, ring, primary, laws, scenario } = mutant;
+  const search = { bug: name, from, count: SEEDS_MAX, faults, ring, primary, laws, scenario };
   if (!isolated.has(mutant)) return shared.search(search);
   const own = createCopy("own", new Map([[file, textOf(file).replace(find, () => replace)]]));
   return own.search(search).finally(() => own.close());
 }
 
-async function runUnchanged(seed: number, { faults, ring, primary, laws }: Mutant): Promise<string | undefined> {
-  const name = `${seed} ${ring} ${primary} ${laws} ${faults?.join(" ") ?? ""}`;
-  if (!unchanged.has(name)) unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults, ring, primary, laws }));
+async function runUnchanged(seed: number, { faults, ring, primary, laws, scenario }: Mutant): Promise<string | undefined> {
+  const name = `${seed} ${ring} ${primary} ${laws} ${scenario} ${faults?.join(" ") ?? ""}`;
+  if (!unchanged.has(name))
+    unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults, ring, primary, laws, scenario }));
   return failedCheckOf(unchanged.get(name)!);
 }
 

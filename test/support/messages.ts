@@ -5,7 +5,7 @@ import { Context } from "../../lib/core/data/context.ts";
 import { compareDots, COUNTER_MAX, type Dot } from "../../lib/core/data/dot.ts";
 import type { Sibling, Siblings } from "../../lib/core/data/entry.ts";
 import type { Extras } from "../../lib/core/wire/extras.ts";
-import type { Standing } from "../../lib/core/wire/heartbeat.ts";
+import type { ElectionState } from "../../lib/core/wire/heartbeat.ts";
 import type {
   BundlePart,
   CopyMessage,
@@ -139,16 +139,16 @@ function bundle<Kind extends string>(kind: Kind, shared: fc.Arbitrary<CopyMessag
 }
 
 const claim = record({ term: fc.nat(), id: chars(8), instance: chars(8) });
-const service = record({
+const report = record({
   ...{ sinceMs: fc.nat(), isHolding: fc.boolean(), hasSecondCopy: fc.boolean() },
   followers: fc.array(chars(8), { maxLength: 3 }),
   copies: fc.array(chars(8), { maxLength: 3 }),
 });
-const standing: fc.Arbitrary<Standing> = record({
-  ...{ instance: chars(8), number: fc.nat(), claim, readiness: fc.nat({ max: 255 }), successor: chars(8) },
+const electionState: fc.Arbitrary<ElectionState> = record({
+  ...{ instance: chars(8), number: fc.nat(), claim, priority: fc.nat({ max: 255 }), successor: chars(8) },
   role: fc.constantFrom("searching", "follower", "candidate", "primary"),
   cause: fc.constantFrom("election", "takeover", "handover", "merge"),
-  service: fc.option(service, { nil: undefined }),
+  report: fc.option(report, { nil: undefined }),
   split: fc.option(record({ kept: name, yielded: name, fromMs: fc.nat(), untilMs: fc.nat() }), { nil: undefined }),
 });
 
@@ -166,7 +166,7 @@ const plainMessage: fc.Arbitrary<Message> = fc.oneof(
     publications: fc.array(record({ channel: bytes, message: bytes }), { maxLength: 3 }),
   }),
   record({ kind: fc.constant("publish-ack" as const), exchange }),
-  record({ kind: fc.constantFrom("heartbeat" as const, "heartbeat-ack" as const), exchange, standing, summary }),
+  record({ kind: fc.constantFrom("heartbeat" as const, "heartbeat-ack" as const), exchange, state: electionState, summary }),
   request,
   answer,
 );
@@ -201,6 +201,13 @@ const ring: fc.Arbitrary<RingReport> = record({
   receipts: fc.array(chars(8), { maxLength: 2 }),
 });
 
+const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 3 });
+const voter = record({
+  ...{ name, wanted: few(name), counts: fc.boolean(), losses: fc.nat(), hasSpace: fc.boolean(), clockMs: fc.nat() },
+  list: fc.option(record({ term: fc.nat(), seats: few(record({ name, epoch: fc.nat() })) }), { nil: undefined }),
+  admissions: few(record({ instance: chars(8), losses: fc.nat(), epoch: fc.nat() })),
+});
+
 export const anyExtras: fc.Arbitrary<Extras> = optional(
   record({
     id: chars(8),
@@ -210,6 +217,8 @@ export const anyExtras: fc.Arbitrary<Extras> = optional(
     ring,
     claim,
     primary: record({ name, failoverMs: ms }),
+    hasVoters: fc.constant(true),
+    voter,
   }),
 );
 

@@ -102,7 +102,7 @@ export class Wire {
     }
   }
 
-  /** Like `outage`, but with a network partition instead of a restart. */
+  /** Like `outage`, but with a network split instead of a restart. */
   async split(meanwhile: () => Promise<void>): Promise<Counted> {
     const links = [this.toStays, this.toReturns];
     await Promise.all(links.map(({ proxy }) => proxy.close()));

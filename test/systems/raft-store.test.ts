@@ -24,7 +24,8 @@ test("four nodes, started one after another, are one store that outlives its fir
     return { at: `localhost:${port}`, raftPort, node };
   };
   const first = await launch("app1");
-  t.regex(await settled(`${first.at}/key/key1`), /^404/);
+  await settled(`${first.at}/readyz`);
+  t.regex(await curl(`${first.at}/key/key1`), /^404/);
   t.is(await curl(`${first.at}/key -d '{"key1":"value1"}'`), '200 {"key1":"value1"}');
   t.regex(await curl(`${first.at}/key -d '{"a":"1","b":"2"}'`), /^400 \{"message":/);
   const others = [];

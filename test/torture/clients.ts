@@ -7,7 +7,7 @@
 import { Agent, request } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../lib/sim/prng.ts";
-import type { Ledger, Outcome, Write } from "./ledger.ts";
+import type { Ledger, LedgerOutcome, Write } from "./ledger.ts";
 
 export interface ClientsOptions {
   readonly urls: readonly string[];
@@ -119,7 +119,7 @@ async function send(ledger: Ledger, write: Write, url: string, headers: Record<s
  * After a 503 the outcome is unknown. A 404 is definite: the node had seen everything in the token and held nothing to delete. Any other
  * delete is an ordinary write and returns 200.
  */
-function outcomeOf(response: HttpResponse | NoResponse): Exclude<Outcome, "under way"> {
+function outcomeOf(response: HttpResponse | NoResponse): Exclude<LedgerOutcome, "under way"> {
   if (response === "not sent") return "refused";
   if (response === "no answer" || response.status >= 500) return "unknown";
   if (response.status === 404) return "found nothing";

@@ -15,7 +15,7 @@
  * timeout, or never. It takes effect at most once, and not after its value was read or its node died. It cannot replace writes that began
  * after that.
  */
-export type Outcome = "under way" | "acknowledged" | "unknown" | "refused" | "found nothing";
+export type LedgerOutcome = "under way" | "acknowledged" | "unknown" | "refused" | "found nothing";
 
 export interface Write {
   readonly node: number;
@@ -27,7 +27,7 @@ export interface Write {
   readonly isBlind: boolean;
   readonly begun: number;
   ended: number;
-  outcome: Outcome;
+  outcome: LedgerOutcome;
   /** The latest time at which it can have taken effect. */
   doneBy: number;
 }
@@ -83,7 +83,7 @@ export class Ledger {
     return write;
   }
 
-  end(write: Write, outcome: Exclude<Outcome, "under way">): void {
+  end(write: Write, outcome: Exclude<LedgerOutcome, "under way">): void {
     write.outcome = outcome;
     write.ended = ++this.#now;
     if (outcome === "found nothing") this.#checkNothing(write);
@@ -158,7 +158,7 @@ export class Ledger {
 
   counts(): LedgerCounts {
     const writes = [...this.#keys.values()].flatMap((history) => history.writes);
-    const of = (outcome: Outcome): number => writes.filter((write) => write.outcome === outcome).length;
+    const of = (outcome: LedgerOutcome): number => writes.filter((write) => write.outcome === outcome).length;
     return { writes: writes.length, acknowledged: of("acknowledged"), unknown: of("unknown"), reads: this.#reads };
   }
 

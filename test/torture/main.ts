@@ -50,6 +50,11 @@ const kinds: Readonly<Record<string, Torture>> = {
     what: "a cluster with a primary under single failures, which must lose nothing, and network splits",
     load: () => import("./primary/campaign.ts"),
   },
+  voters: {
+    count: 24,
+    what: "three and five voters under overlapping kills, pauses, cuts and lost disks; counts the late merges",
+    load: () => import("./primary/voters.ts"),
+  },
   ring: {
     count: 22,
     what: "nine nodes of a ring under load: joins, leaves, forgets, wipes, kills, pauses and cuts",

@@ -5,7 +5,7 @@
  * Keys with a single write are omitted, because their loss is trivial to detect.
  */
 import { brotliCompressSync, brotliDecompressSync } from "node:zlib";
-import { Ledger, type Outcome, type Write } from "./ledger.ts";
+import { Ledger, type LedgerOutcome, type Write } from "./ledger.ts";
 
 type Contents = readonly (readonly [key: string, values: readonly string[]])[];
 
@@ -13,7 +13,7 @@ type LedgerEvent =
   | readonly ["now", at: number]
   | readonly ["begin", node: number, key: string, value: string | null, saw: readonly string[] | "what is there"]
   /** `begun` is the index of the write's "begin" event. */
-  | readonly ["end", begun: number, outcome: Exclude<Outcome, "under way">]
+  | readonly ["end", begun: number, outcome: Exclude<LedgerOutcome, "under way">]
   | readonly ["died", node: number]
   | readonly ["read", node: number, key: string, shown: readonly string[], begun: number]
   | readonly ["settle", contents: Contents];

@@ -58,13 +58,18 @@ export class Site {
     return () => directions.forEach(([from, to]) => from.ip(`neigh del ${to.address} dev eth0`));
   }
 
-  /** A firewall that silently drops what `from` sends to this port of `to`. Returns a function that removes it. */
-  block(from: Machine, to: Machine, port: number): () => void {
-    const rule = `to ${to.address} ipproto tcp dport ${port} table 7`;
+  /** A firewall that silently drops what `from` sends to `to`, or to one of its ports. Returns a function that removes it. */
+  block(from: Machine, to: Machine, port?: number): () => void {
+    const rule = `to ${to.address}${port === undefined ? "" : ` ipproto tcp dport ${port}`} table 7`;
     from.ip(`neigh replace ${NET}.253 lladdr ${UNUSED_MAC} dev eth0 nud permanent`);
     from.ip(`route replace default via ${NET}.253 table 7`);
-    from.ip(`rule add ${rule}`);
-    return () => from.ip(`rule del ${rule}`);
+    return from.addRule(rule);
+  }
+
+  /** Like `block`, but each packet is answered with a reset: it is delivered to `from` itself, where nothing listens at that address. */
+  refuse(from: Machine, to: Machine): () => void {
+    from.ip("route replace local default dev lo table 8");
+    return from.addRule(`to ${to.address} table 8`);
   }
 }
 
@@ -74,6 +79,7 @@ export class Machine {
   /** An idle process that keeps the namespace alive. */
   readonly #holder: ChildProcess;
   readonly #number: number;
+  #rules = 0;
 
   constructor(number: number) {
     this.#number = number;
@@ -106,6 +112,13 @@ export class Machine {
     const tc = (command: string): void => call("nsenter", [...this.wrap.slice(1), "tc", "qdisc", ...command.split(" ")]);
     tc(`add dev eth0 root tbf rate ${kilobits}kbit burst 4k latency 2s`);
     return () => tc("del dev eth0 root");
+  }
+
+  /** Returns a function that removes this rule. Without its number, that would remove any rule that matches. */
+  addRule(rule: string): () => void {
+    const priority = 30_000 - ++this.#rules;
+    this.ip(`rule add priority ${priority} ${rule}`);
+    return () => this.ip(`rule del priority ${priority}`);
   }
 
   move(address: string): void {

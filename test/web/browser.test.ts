@@ -242,7 +242,7 @@ test.serial("with 100,000 keys, the keyboard reaches the last one and only visib
     await until("more is read", async () => (await page.getByRole("treeitem").last().getAttribute("id")) !== before);
   }
   t.true((await page.getByRole("treeitem").count()) < 100);
-  await page.getByLabel("Search the keys").fill("k09999");
+  await page.getByLabel("Search the keys").fill("k09999*");
   await keyRow(page, "k099999").waitFor();
   await page.keyboard.press("Tab");
   await page.keyboard.press("Tab");
@@ -295,6 +295,13 @@ test.serial("the Run view shows cluster health, findings and repairs", async (t)
 
   await page.getByRole("link", { name: "Resolve" }).click();
   await page.getByRole("treeitem", { name: /^a\s*2 values/ }).waitFor();
+
+  await page.getByRole("link", { name: "Run" }).click();
+  await verdict.waitFor();
+  await node1.stop();
+  await verdict.getByText("no longer reports").waitFor();
+  await page.getByRole("link", { name: `Ask ${nodes[1].name}` }).click();
+  await page.getByText(`Requests to ${nodes[1].name}`).waitFor();
   t.deepEqual(faults, []);
 });
 

@@ -118,6 +118,21 @@ test.serial("an edit keeps line ends and binary names", async (t) => {
   t.deepEqual(faults, []);
 });
 
+test.serial("a stream with a consumer group lists its records, and an edit keeps the group", async (t) => {
+  const lines = ["XADD s 1 f a", "XGROUP CREATE s g 0", "XREADGROUP GROUP g ann STREAMS s >"];
+  const { page, faults, redis } = await openKeys(t, lines);
+  await keyRow(page, "s").click();
+  await memberRow(page, "1-0").waitFor();
+  t.deepEqual(await page.getByRole("group", { name: "Consumer groups" }).locator("td").allTextContents(), ["g", "1", "1", "0", "1-0"]);
+  await button(page, "Edit as JSON").click();
+  const editor = page.getByRole("textbox", { name: "Value" });
+  await until("the editor has the group", async () => (await editor.inputValue()).includes("deliveries"));
+  await editor.fill((await editor.inputValue()).replace("[", '[{"id":"2-0","fields":["f","b"]},'));
+  await button(page, "Save").click();
+  await memberRow(page, "2-0").waitFor();
+  t.deepEqual([await redis("XLEN s"), await redis("XPENDING s g"), faults], [":2", "[:1 $1-0 $1-0 [[$ann $1]]]", []]);
+});
+
 test.serial("each type can be created, and an edit never changes a type", async (t) => {
   const { page, faults, redis } = await openKeys(t, ["SELECT 2"], "#keys@2");
   await page.getByRole("link", { name: "New" }).click();
@@ -125,6 +140,8 @@ test.serial("each type can be created, and an edit never changes a type", async 
   await page.getByRole("textbox", { name: "Value" }).fill("1");
   await button(page, "Write").click();
   await page.getByRole("alert").getByText("A URL cannot name").waitFor();
+  // Another type replaces the typed value.
+  page.once("dialog", (dialog) => void dialog.accept());
   for (const type of ["counter", "hash", "list", "set", "stream", "zset"]) {
     await page.getByRole("link", { name: "New" }).click();
     await page.getByLabel("Key", { exact: true }).fill(type);
@@ -191,6 +208,8 @@ test.serial("keys are found by database, pattern and type, and conflicts in ever
   await untilListed(page, ["user:1:name", "user:1:tags"]);
   for (const line of ["SELECT 0", "DEL user:1:name", "SET a:1:new 1"]) await redis(line);
   await untilListed(page, ["a:1:new", "user:1:tags"]);
+  await page.getByLabel("Search the keys").fill("2:tag");
+  await untilListed(page, ["user:2:tags"]);
   await page.getByLabel("Search the keys").fill("");
   await page.getByLabel("Only this type").selectOption("set");
   await untilListed(page, ["user:1:tags", "user:2:tags"]);
@@ -201,6 +220,10 @@ test.serial("keys are found by database, pattern and type, and conflicts in ever
   const url = `${node.url}/v1/kv/seat?db=3`;
   const token = (await fetch(url)).headers.get("concord-token")!;
   for (const body of ["ada", "ben"]) await fetch(url, { method: "PUT", headers: { "concord-token": token }, body });
+  // Every poll misses the conflict, as when it is resolved to the value that the last poll saw.
+  const json: unknown = await (await fetch(`${node.url}/status`)).json();
+  await page.route("**/status", (route) => route.fulfill({ json }));
+  await page.reload();
   await page.getByRole("link", { name: "Run" }).click();
   await page.getByRole("link", { name: "Resolve" }).click();
   await keyRow(page, "seat").getByText("db 3").click();
@@ -244,5 +267,49 @@ test.serial("a large collection is paged and searched, and never read whole", as
   t.deepEqual(await page.locator(".members .mono").allTextContents(), ["job2999", "job1999", "job999"]);
   t.false(paths.some((path) => path === "/v1/read" || path.startsWith("/v1/kv/")));
   t.is(await button(page, "Edit as JSON").count(), 0);
+  t.deepEqual(faults, []);
+});
+
+test.serial("a binary key is listed and edited under its spelling", async (t) => {
+  const { page, faults, holds } = await openKeys(t, ["HSET \xff\\ a 1", "SET text 1"]);
+  const name = "\\xff\\x5c";
+  await untilListed(page, ["text", name]);
+  await page.locator(".row").last().click();
+  await page.reload();
+  await add(page, "field", ["b", "2"]);
+  await holds("HGET \xff\\ b", "$2");
+  t.deepEqual(faults, []);
+});
+
+test.serial("a HyperLogLog, a bitmap and JSON are readable, and a folder of one key shows that key", async (t) => {
+  const lines = ["PFADD seen a b c", "SETBIT bits 7 1", "SETBIT bits 100 1", 'SET json {"a":[1.0,2]}', "SADD only:this:one a"];
+  const { page, faults } = await openKeys(t, lines, "#keys/seen");
+  await page.getByText("about 3 distinct elements").waitFor();
+  await keyRow(page, "bits").click();
+  await page.locator("details", { hasText: "2 of 104 bits set" }).getByText("7, 100").waitFor();
+  await keyRow(page, "json").click();
+  await page.getByText('{ "a": [1.0, 2] }').waitFor();
+  await keyRow(page, "only:this:one").getByText("set").click();
+  await memberRow(page, "a").waitFor();
+  t.deepEqual(faults, []);
+});
+
+test.serial("the page asks before it loses another field, a newer value, a field's TTL or typed text", async (t) => {
+  const { page, faults, redis, holds } = await openKeys(t, ["HSET h a 1 b[0] 2", "HEXPIRE h 5000 FIELDS 1 a", "SET other 1"], "#keys/h");
+  const asks = async (action: () => Promise<void>, question: RegExp, answer: "accept" | "dismiss" = "dismiss"): Promise<void> => {
+    const asked = page.waitForEvent("dialog").then((dialog) => (t.regex(dialog.message(), question), dialog[answer]()));
+    await Promise.all([asked, action()]);
+  };
+  await asks(() => button(page, "Edit as JSON").click(), /TTLs/);
+  await memberRow(page, "a").getByRole("button", { name: "Edit" }).click();
+  t.is(await page.locator("textarea:focus").inputValue(), "1");
+  await asks(() => submit(page, ["b[0]", "mine"]), /already exists, with "2"/);
+  await asks(() => keyRow(page, "other").click(), /unsaved/);
+  await asks(() => button(page, "New field").click(), /unsaved/);
+  await redis("HSET h a theirs");
+  await asks(() => submit(page, ["a"]), /changed this field to "theirs"/);
+  await asks(() => submit(page, ["b[0]"]), /already exists, with "2"/, "accept");
+  await holds("HGETALL h", "[$b[0] $mine]");
+  t.regex(page.url(), /#keys\/h$/);
   t.deepEqual(faults, []);
 });

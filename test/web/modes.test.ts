@@ -1,9 +1,11 @@
 /** The page for a ring and for agreed keys, in a real browser and with nodes in this process. */
+import { join } from "node:path";
 import test from "ava";
 import type { Page } from "playwright-core";
 import { send } from "../support/http.ts";
 import { until } from "../support/nodes.ts";
 import { RING, ringReport, settled, writeAtHolders } from "../support/rings.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { needTool } from "../torture/tools.ts";
 import { findCovered } from "./covered.ts";
 import { button, keyRow, openStage, PHONE, showLatest } from "./open-stage.ts";
@@ -68,7 +70,7 @@ test.serial("zones: each node shows its zone, and the Run view what the loss of 
   t.deepEqual(faults, []);
 });
 
-test.serial("a primary: its mark follows a handover, and the headline names the second copy", async (t) => {
+test.serial("a primary: its mark follows a handover, and the captions name forwarding and the second copy", async (t) => {
   const { page, faults, nodes } = await openStage(t, 3, { primary: true, failoverMs: 60_000 });
   const marked = () => page.locator(".node:has(.tag.leader) h2").innerText();
   await showLatest(page, '.tag.leader:text-is("primary")', 1, nodes);
@@ -83,6 +85,35 @@ test.serial("a primary: its mark follows a handover, and the headline names the 
   await page.getByRole("link", { name: "Run" }).click();
   await page.locator(".verdict", { hasText: `The primary is ${name}, with a second copy on ` }).waitFor();
   t.is(await page.locator("tr:has(.tag.leader) strong").innerText(), name);
+
+  await page.getByRole("link", { name: "See" }).click();
+  const captionOf = async (key: string, at: string): Promise<string> => {
+    await send(at, "PUT", `/v1/kv/${key}`, { body: "1" });
+    await showLatest(page, `.node:has-text("${key}")`, 3, nodes);
+    // A repair may follow the write.
+    while (!(await headline(page)).includes(`writes ${key}`)) await button(page, "One step back").click();
+    return page.locator(".say p").last().innerText();
+  };
+  const follower = nodes.find((node) => node.name === first)!;
+  t.regex(await captionOf("far", follower.url), new RegExp(`${first} forwarded it to the primary. The reply waits until a second node`));
+  t.regex(await captionOf("near", url), /^The write's ID is \w+\. The reply waits/);
+  t.deepEqual(faults, []);
+});
+
+test.serial("voters: the page shows which of them count, and a node without a majority", async (t) => {
+  const [home, voters] = [await temporaryFolder(t), ["node1", "node2", "node3"]];
+  const { page, faults, nodes } = await openStage(t, 3, (name) => ({ voters, folder: join(home, name) }));
+  const card = page.getByRole("region", { name: "Voters" });
+  const shows = (text: RegExp) => until(String(text), async () => text.test((await card.allInnerTexts()).join()), nodes);
+  await page.getByRole("link", { name: "Run" }).click();
+  await shows(/3 of 3 voters count, so 1 more may fail/);
+  await nodes[2]!.stop();
+  await shows(/no more may fail[^]*node2\s+counts\s+node3\s+out of reach/);
+  await nodes[1]!.stop();
+  await page.locator("tr", { hasText: "node1" }).getByText("refuses requests").waitFor();
+  t.regex(await page.locator(".verdict").innerText(), /1 of 3 voters counts, and a majority is 2\. node1 refuses requests\./);
+  await page.getByRole("link", { name: "See" }).click();
+  await showLatest(page, '.node[aria-label="node1"] .tag:text-is("no majority")', 1, nodes.slice(0, 1));
   t.deepEqual(faults, []);
 });
 

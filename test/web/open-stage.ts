@@ -65,7 +65,7 @@ export const button = (page: Page, name: string) => page.getByRole("button", { n
 
 /** A key in the list of the Keys view. */
 export const keyRow = (page: Page, name: string) =>
-  page.getByRole("treeitem").filter({ has: page.locator(".name").and(page.getByText(name, { exact: true })) });
+  page.getByRole("treeitem").filter({ has: page.locator(".name bdi").and(page.getByText(name, { exact: true })) });
 
 /** Skips the slow playback until the elements are there. Meanwhile it ticks the given nodes. */
 export function showLatest(page: Page, selector: string, count: number, nodes: readonly TestNode[] = []): Promise<void> {

@@ -1,6 +1,8 @@
 /** The See view on a projector and on a phone, in a real browser and with nodes in this process. */
 import { join } from "node:path";
 import test from "ava";
+import { inDatabase } from "../../lib/core/data/reserved-keys.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { findCovered } from "./covered.ts";
 import { button, LAPTOP, openStage, PHONE, showLatest, SMALL } from "./open-stage.ts";
@@ -130,5 +132,33 @@ test.serial("links that have no button of their own are cut by a click or from a
   await button(page, "Replay").waitFor();
   toggleLink(4);
   await button(page, "Pause").waitFor();
+  t.deepEqual(faults, []);
+});
+
+test.serial("among many long names, a card shows the latest change and the conflict, and the past is never called live", async (t) => {
+  const key = inDatabase(3, "seat");
+  const { page, faults, nodes, supervisor } = await openStage(t, 2, {}, async ([first]) => {
+    await first!.kv.write(
+      Array.from({ length: 30 }, (_, i) => ({ key: `cache:product:${100 + i}:details:en-GB`, value: Buffer.from("1") })),
+    );
+    for (const text of ["1", "2"]) await first!.kv.write([{ key, value: Buffer.from(text), beside: true }]);
+  });
+  const [card, header] = [page.getByRole("region", { name: "node1" }), page.locator("h1")];
+  const redis = await connectLines(t, nodes[0]!.port);
+  for (const line of ["SELECT 3", "SET \xffid 7"]) await redis(line);
+  await showLatest(page, '.node .new:has-text("xffid")', 2);
+  t.is(await page.locator(".say p").first().innerText(), "node1 writes \\xffid (db 3) = 7.");
+  const names = await card.locator(".key").allTextContents();
+  t.deepEqual(names.slice(0, 3), ["\\xffid (db 3)", "seat (db 3)", "cache:p…duct:100:deta…"]);
+  t.deepEqual(await findCovered(page, true), []);
+  await header.getByText("live").waitFor();
+
+  await button(page, "One step back").click();
+  await supervisor.do("node1", "stop");
+  await card.getByText("now stopped").waitFor();
+  await header.getByText("2 steps behind").waitFor();
+  await page.getByRole("link", { name: "Run" }).click();
+  await page.getByText("Requests to node2").waitFor();
+  t.regex(await header.innerText(), /instead of node1/);
   t.deepEqual(faults, []);
 });

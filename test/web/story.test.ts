@@ -110,6 +110,8 @@ test("keys that differ between nodes are identified", (t) => {
     holding("nb", { a: "1/a1", b: "9/b1", d: "4/b2" }, ""),
   ] as NodeSnapshot[];
   t.deepEqual([...differingKeys({ nodes, wires: {} })].sort(), ["b", "c", "d"]);
+  const large = nodes.map((node) => ({ ...node, keys: 300, recent: ["d"] }));
+  t.deepEqual([...differingKeys({ nodes: large, wires: {} })], ["b", "d"], "c may only be missing from a preview");
 });
 
 const LABEL = "x".repeat(19);
@@ -248,7 +250,7 @@ test("long keys and values are truncated in descriptions", (t) => {
   } as const;
   const state = { nodes: [writer], wires: {} };
   const step = { id: "1", kind: "write", data: { from: "n", puts: [key] }, messages: [], before: state, after: state } as const;
-  t.is(describeStep(step).what, `n writes ${"k".repeat(28)}… = "${"v".repeat(27)}….`);
+  t.is(describeStep(step).what, `n writes ${"k".repeat(10)}…${"k".repeat(21)} = "${"v".repeat(27)}….`);
 });
 
 test("a late push is shown with its writes, and is not told as a new write", (t) => {
@@ -261,4 +263,22 @@ test("a late push is shown with its writes, and is not told as a new write", (t)
     story.steps.map(({ messages }) => messages.length),
     [0, 1, 1],
   );
+});
+
+test("a write that only removes a member has IDs of its own", (t) => {
+  const { steps } = addEvents(startPair({ k: "[1,2]/a2" }, "a1–2"), store("na", { k: "[2]/a2" }, "a1–4"));
+  t.regex(describeStep(steps[1]!).why, /IDs a3–4\./);
+});
+
+test("captions tell a split from a takeover, and which copies a reply waits for", (t) => {
+  const leads = (node: string, more: Partial<NodeSnapshot> = {}) =>
+    ["store", { node, change: { nodes: { [node]: { role: "primary", ...more } } } }] as const;
+  const whyOf = (...events: readonly (readonly [string, ClusterEvent["data"]])[]) =>
+    describeStep(addEvents(startPair(), ...events).steps.at(-1)!).why;
+  t.regex(whyOf(leads("na"), leads("nb")), /only for its side/);
+  t.regex(whyOf(leads("na"), becomes("na", "stopped"), leads("nb")), /decides all requests/);
+  t.regex(whyOf(leads("na"), leads("nb", { spareVoters: 0 })), /majority/);
+  const write = store("na", { k: "1/a1" }, "a1");
+  t.regex(whyOf(leads("na", { hasSecondCopy: false }), write), /without a second copy/);
+  t.regex(whyOf(leads("na", { spareVoters: 0 }), write), /until a majority/);
 });

@@ -11,7 +11,8 @@ import { filled, refreshed, spansIn, startRows, toggled, type MoreRow, type Page
 import { fingerprintsOf } from "../../lib/web/fingerprint.ts";
 import { findingsIn } from "../../lib/web/run/findings.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
-import type { ClusterNode, NodeReport, PrimaryReport } from "../../lib/web/status.ts";
+import { suggestVoters } from "../../lib/web/run/voters.ts";
+import type { ClusterNode, NodeReport, PrimaryReport, VotersReport } from "../../lib/web/status.ts";
 import { compareKeys, duration, listed, size, visible } from "../../lib/web/format.ts";
 import { SEED, holds } from "../support/property.ts";
 
@@ -254,7 +255,7 @@ test("findings include their cause, and serious ones come first", (t) => {
 function withPrimary(name: string, primary: string | undefined, more: Partial<PrimaryReport> = {}): ClusterNode {
   const role = primary === undefined ? "searching" : primary === name ? "primary" : "follower";
   const known = primary === undefined ? undefined : { name: primary, address: `http://${primary}` };
-  const report = { role, primary: known, failoverMs: 3_000, hasSecondCopy: true, copies: ["b"], splits: [], ...more } as const;
+  const report = { role, primary: known, term: 1, failoverMs: 3_000, hasSecondCopy: true, copies: ["b"], splits: [], ...more } as const;
   return node(name, {}, { primary: report });
 }
 
@@ -280,6 +281,39 @@ test("the summary and the findings name the primary, and what is wrong with it",
   const splits = [{ kept: "a", yielded: "b", fromMs: NOW_MS - 90_000, untilMs: NOW_MS - 60_000 }];
   const merged = findingsOf(withPrimary("a", "a", { splits }), withPrimary("b", "a", { splits }));
   t.regex(merged, /^There were two primaries: a and b from 11:58:30 to 11:59:00 \(30 s\)\. Their writes were merged/);
+});
+
+function votersOf(...states: VotersReport["members"][number]["state"][]): VotersReport {
+  const needed = Math.floor(states.length / 2) + 1;
+  const members = states.map((state, at) => ({ name: "abcde"[at]!, state }));
+  return { isInEffect: true, members, needed, spare: states.filter((state) => state === "counts").length - needed };
+}
+
+test("with voters, a primary of an older term is no second primary, unless it has dropped the list", (t) => {
+  const voters = votersOf("counts", "counts", "counts");
+  const [old, next] = [withPrimary("a", "a", { voters }), withPrimary("b", "b", { voters, term: 2, hasSecondCopy: false })];
+  t.regex(verdictOf({ nowMs: NOW_MS, nodes: [old, next] }), /The primary is b\. 3 of 3 voters count, so 1 more may fail\.$/);
+  t.is(findingsOf(old, next), "");
+  t.regex(findingsOf(withPrimary("a", "a"), next), /^! a and b are primaries at the same time/);
+});
+
+test("the findings name voters that do not count, an even number, and a list that waits", (t) => {
+  const of = (voters: VotersReport): string => findingsOf(withPrimary("a", "a", { voters }));
+  t.regex(of(votersOf("counts", "counts", "joining")), /^! One more failure stops the cluster: c is catching up\./);
+  t.regex(of(votersOf("counts", "counts", "counts", "counts", "down")), /^Not all voters count: e is out of reach\./);
+  t.regex(of(votersOf("counts", "counts", "counts", "counts")), /^There are 4 voters: .* than 3 would/);
+  const waiting = { ...votersOf("counts", "counts", "counts"), pending: { names: ["a", "b", "d"], why: "d is down" } };
+  t.regex(of(waiting), /^! a waits for a new list of voters: --voters=a,b,d is not in effect yet: d is down\. Until then the old list/);
+  t.regex(of({ ...waiting, isInEffect: false }), /Until then a network split can make two primaries/);
+});
+
+test("voters are suggested from three nodes on, in an odd number", (t) => {
+  const flagFor = (...names: string[]) =>
+    suggestVoters({ nowMs: NOW_MS, nodes: names.map((name) => withPrimary(name, "a")) })[0]?.text.match(/--voters=\S+/)?.[0];
+  t.deepEqual(
+    [flagFor("a", "b"), flagFor("d", "c", "b", "a"), flagFor(..."abcdef".split("")), flagFor("a", "a", "b")],
+    [undefined, "--voters=a,b,c", "--voters=a,b,c,d,e", "--voters=node1,node2,node3"],
+  );
 });
 
 test("pops from one queue are a finding only if several nodes serve them in the same period", (t) => {

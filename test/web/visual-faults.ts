@@ -50,6 +50,7 @@ const FIND_FAULTS = `(() => {
       const contrast = (a + 0.05) / (b + 0.05);
       if (contrast < (parseFloat(style.fontSize) >= 24 ? 3 : 4.5)) faults.push("contrast " + contrast.toFixed(1) + ": " + element.textContent.slice(0, 40));
     }
+    if (element.matches(".name, .key, .mono") && style.overflowY === "hidden" && style.lineHeight === "normal") faults.push("underscores may be cut off: " + element.textContent);
     const name = element.getAttribute("aria-label") ?? element.labels?.[0]?.textContent ?? element.textContent;
     if (element.matches("button, a, input, select, textarea, [role=img]") && name.trim() === "") faults.push("without a name: " + element.outerHTML.slice(0, 80));
   }

@@ -3,7 +3,7 @@ import type { Client } from "../../../lib/client/sdk/client.ts";
 import type { NodeStatus, RunningNode } from "../../../lib/server/serve.ts";
 import type { NodeConnection } from "../../cli/client.ts";
 import { isText, jsonOf, sizeOf, storedOf, type StoredValue } from "../../cli/values.ts";
-import type { Backend, Version } from "./commands.ts";
+import type { ConsoleStore, Version } from "./commands.ts";
 
 /** The console shows only alive and dead. Every other status counts as dead. */
 function nodesOf(self: string, peers: NodeStatus["peers"]): { readonly name: string; readonly status: string }[] {
@@ -22,7 +22,7 @@ function formatValue(value: StoredValue): string {
   return isText(value) ? jsonOf(value) : sizeOf(value);
 }
 
-export function localBackend({ kv, keys, name, command }: Pick<RunningNode, "kv" | "keys" | "name" | "command">): Backend {
+export function localBackend({ kv, keys, name, command }: Pick<RunningNode, "kv" | "keys" | "name" | "command">): ConsoleStore {
   return {
     async get(key) {
       const { shown: value, writes } = await keys.why(key);
@@ -42,7 +42,7 @@ export function localBackend({ kv, keys, name, command }: Pick<RunningNode, "kv"
   };
 }
 
-export function remoteBackend(client: Client, name: string, connection: NodeConnection): Backend {
+export function remoteBackend(client: Client, name: string, connection: NodeConnection): ConsoleStore {
   return {
     async get(key) {
       const found = await client.read(key);

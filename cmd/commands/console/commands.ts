@@ -11,7 +11,7 @@ export interface Version {
   readonly counter: number;
 }
 
-export interface Backend {
+export interface ConsoleStore {
   /** Returns undefined if the key does not exist. `text` is JSON, or a description of binary data. */
   get(key: string): Promise<{ readonly text: string; readonly versions: readonly Version[] } | undefined>;
   /** `text` is JSON. */
@@ -35,7 +35,7 @@ interface Command {
   readonly usage: string;
   readonly description: string;
   readonly takesKey: boolean;
-  run(backend: Backend, key: string, value: string): Promise<Answer>;
+  run(backend: ConsoleStore, key: string, value: string): Promise<Answer>;
 }
 
 const NOT_FOUND = "Key not found.";
@@ -98,7 +98,7 @@ const ALIASES: Readonly<Record<string, string>> = { set: "put", del: "delete", q
 const COMPLETIONS_MAX = 50;
 
 /** Errors from the node are returned as text, so the console keeps running. */
-export async function execute(backend: Backend, line: string): Promise<Answer> {
+export async function execute(backend: ConsoleStore, line: string): Promise<Answer> {
   const [, name = "", key = "", value = ""] = /^\s*(\S*)\s*(\S*)\s*([\s\S]*?)\s*$/.exec(line) ?? [];
   if (name === "") return { text: "" };
   const command = commandNamed(name);
@@ -115,7 +115,7 @@ export async function execute(backend: Backend, line: string): Promise<Answer> {
   }
 }
 
-async function runRedisCommand(backend: Backend, line: string): Promise<Answer> {
+async function runRedisCommand(backend: ConsoleStore, line: string): Promise<Answer> {
   try {
     return { text: printable(await backend.run(line), { keepLines: true }) };
   } catch (error) {
@@ -130,7 +130,7 @@ async function redisCommandNames(): Promise<readonly string[]> {
 }
 
 /** Returns the completions for the last word of the line, and that word. */
-export async function complete(backend: Backend, line: string): Promise<[string[], string]> {
+export async function complete(backend: ConsoleStore, line: string): Promise<[string[], string]> {
   const [, name = "", space = "", key = "", more = ""] = /^\s*(\S*)(\s*)(\S*)(\s*)/.exec(line) ?? [];
   if (space === "") {
     const names = [...Object.keys(COMMANDS), ...Object.keys(ALIASES)].sort();

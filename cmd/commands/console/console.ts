@@ -6,11 +6,11 @@
  */
 import { createInterface, type Interface } from "node:readline";
 import { createCommand, type Sources, type Terminal, type Values } from "../../cli/command.ts";
-import { complete, execute, type Backend } from "./commands.ts";
+import { complete, execute, type ConsoleStore } from "./commands.ts";
 import { remoteBackend, localBackend } from "./backends.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
 import { withClient } from "../../cli/client.ts";
-import { readOptions, SERVE_ARGS } from "../serve.ts";
+import { readOptions, SERVE_ARGS, SERVE_GROUPS } from "../serve.ts";
 import { findNeighbours, FIRST_PORT, rememberNeighbours } from "./neighbours.ts";
 import { rememberCommand } from "../../cli/last-command.ts";
 import { mergeLines } from "../../cli/merge-lines.ts";
@@ -49,6 +49,7 @@ export const consoleCommand = createCommand({
       "line, shows no prompt, and exits at the end of the input.",
   ],
   args,
+  groups: SERVE_GROUPS,
   conflicts: [["data", "memory"]],
   lists: ["peers", "join", "merge", "allow-origin"],
   examples: [
@@ -111,7 +112,7 @@ async function withOwnNode(values: Values<typeof args> & { readonly port: string
 
 /** Executes commands one at a time, until the input ends, the user types exit, or a signal arrives. */
 async function runPrompt(
-  backend: Backend,
+  backend: ConsoleStore,
   { stdin, stdout, stderr, exit }: Terminal,
   onOpen?: (prompt: Interface) => void,
 ): Promise<number> {

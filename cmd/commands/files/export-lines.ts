@@ -1,6 +1,8 @@
 /**
  * Streams the lines of GET /v1/export. If the connection breaks, it resumes after the last complete line, on the same node or another one.
  * That also covers a slow consumer, such as a pager, for which the node closes the idle connection.
+ *
+ * A collection that comes in parts is complete only with its last line, so it may start again.
  */
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import { ClientError } from "../../../lib/client/sdk/error.ts";
@@ -9,26 +11,37 @@ import { EXIT, Failure } from "../../cli/exit.ts";
 export interface ExportedLines {
   /** Complete lines, with their line ends. */
   readonly bytes: Buffer;
+  /** The keys that end in these lines. */
   readonly count: number;
 }
 
 const NEW_LINE = 0x0a;
 
+/** The end of a line that the next one continues. No value can end like this, because its own brace would follow. */
+const MORE = Buffer.from(',"more":true}');
+
 /** Long enough for a node to restart. */
 const RETRY_FOR_MS = 30_000;
 const RETRY_DELAY_MS = 500;
 
-export async function* exportedLines(client: Client, prefix: string, onWait: (reason: string) => void): AsyncGenerator<ExportedLines> {
+export async function* exportedLines(
+  client: Client,
+  prefix: string,
+  inParts: boolean,
+  onWait: (reason: string) => void,
+): AsyncGenerator<ExportedLines> {
   const path = `/v1/export?prefix=${encodeURIComponent(prefix)}`;
+  let [asksForParts, hasStarted] = [inParts, false];
   let last: string | undefined;
   let failingSinceMs: number | undefined;
   for (;;) {
     let hasProgressed = false;
     try {
       const after = last === undefined ? "" : `&after=${Buffer.from(last, "utf8").toString("base64url")}`;
-      for await (const lines of completeLines(client.stream(path + after))) {
-        last = keyOfLast(lines.bytes);
-        hasProgressed = true;
+      for await (const lines of completeLines(client.stream(path + after + (asksForParts ? "&inParts" : "")))) {
+        last = lines.lastKey ?? last;
+        hasStarted = true;
+        hasProgressed ||= lines.count > 0;
         yield lines;
       }
       return;
@@ -37,7 +50,12 @@ export async function* exportedLines(client: Client, prefix: string, onWait: (re
       if (cause instanceof ClientError && cause.code === "no-such-route")
         throw new Failure(EXIT.refused, `${client.node} does not support exports; upgrade it`);
       const isClientError = cause instanceof ClientError && cause.status !== undefined && cause.status < 500;
-      if (isClientError || last === undefined) throw error;
+      // An older node refuses the parameter.
+      if (isClientError && cause.status === 400 && asksForParts) {
+        asksForParts = false;
+        continue;
+      }
+      if (isClientError || !hasStarted) throw error;
       failingSinceMs = hasProgressed ? undefined : (failingSinceMs ?? performance.now());
       // The first retry is immediate and silent: usually only the connection was lost.
       if (failingSinceMs === undefined) continue;
@@ -48,7 +66,7 @@ export async function* exportedLines(client: Client, prefix: string, onWait: (re
   }
 }
 
-async function* completeLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<ExportedLines> {
+async function* completeLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<ExportedLines & { readonly lastKey: string | undefined }> {
   let pending: Uint8Array[] = [];
   for await (const chunk of chunks) {
     const end = chunk.lastIndexOf(NEW_LINE) + 1;
@@ -58,9 +76,11 @@ async function* completeLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator
     }
     const bytes = Buffer.concat([...pending, chunk.subarray(0, end)]);
     pending = end === chunk.length ? [] : [chunk.subarray(end)];
-    let count = 0;
-    for (let at = bytes.indexOf(NEW_LINE); at >= 0; at = bytes.indexOf(NEW_LINE, at + 1)) count++;
-    yield { bytes, count };
+    let [count, lastEnd] = [0, 0];
+    for (let at = bytes.indexOf(NEW_LINE); at >= 0; at = bytes.indexOf(NEW_LINE, at + 1)) {
+      if (MORE.compare(bytes, Math.max(0, at - MORE.length), at) !== 0) [count, lastEnd] = [count + 1, at + 1];
+    }
+    yield { bytes, count, lastKey: count === 0 ? undefined : keyOfLast(bytes.subarray(0, lastEnd)) };
   }
 }
 

@@ -9,9 +9,10 @@ import { EXIT, usageFailure } from "../../cli/exit.ts";
 import { printableOutput } from "../../cli/terminal.ts";
 import { exportedLines, type ExportedLines } from "./export-lines.ts";
 import { createProgress, type Progress } from "./progress.ts";
+import { RedisWriter } from "./redis-writer.ts";
 import { toFile, toOutput } from "./target.ts";
 
-const LOSSY_NAMES = Object.keys(LOSSY_FORMATS).join(", ");
+const LOSSY_NAMES = [...Object.keys(LOSSY_FORMATS), "redis"].join(", ");
 
 export const exportCommand = createCommand({
   name: "export",
@@ -20,6 +21,7 @@ export const exportCommand = createCommand({
     "The default format is JSON Lines and keeps everything: exact bytes, media types, remaining lifetimes, conflicting values and merge policies. Its last line holds " +
       "the key count and a checksum, so concord import notices a truncated file. Writes made during the export may or may not be included.",
     "--format=json, csv and env are for people and other programs. They report on standard error what they leave out or change. In csv, an apostrophe is put before cells that a spreadsheet would run as formulas.",
+    "--format=redis writes commands for redis-cli --pipe, which fill an empty Redis 7 or Valkey with all types, TTLs, databases and consumer groups. It counts on standard error what Redis cannot hold.",
     "For a snapshot of a whole node, use concord backup.",
   ],
   args: {
@@ -40,6 +42,7 @@ export const exportCommand = createCommand({
     ["concord export --prefix=user/ | gzip > users.jsonl.gz", "the users, compressed"],
     ["concord export --prefix=user/ --format=csv --out=users.csv", "for a spreadsheet"],
     ["concord export --prefix=app/ --format=env --out=.env", "app/PORT as PORT"],
+    ["concord export --format=redis | redis-cli --pipe", "into Redis"],
   ],
   async run({ prefix, database, out, format = "lines", json, ...connection }, { stdout, stderr }) {
     const stored = databasePrefix(databaseIn(database) ?? 0);
@@ -55,6 +58,7 @@ export const exportCommand = createCommand({
         for await (const received of linesUnder(
           client,
           [stored + prefix, ...(isWhole && writer.keepsDatabases ? [OTHER_DATABASES] : [])],
+          writer.takesParts === true,
           progress,
         )) {
           const lines = withoutPrefix(withoutLostKeys(received), stored);
@@ -85,9 +89,11 @@ export const exportCommand = createCommand({
 interface Writer {
   /** Keys keep the prefix of their database, from which an import restores it. */
   readonly keepsDatabases: boolean;
+  /** A large collection may come as several lines. */
+  readonly takesParts?: boolean;
   readonly begin: string;
   add(lines: ExportedLines): string | Uint8Array;
-  end(lostKeys: number): string;
+  end(lostKeys: number): string | Uint8Array;
   warnings(): string[];
 }
 
@@ -105,6 +111,21 @@ function createWriter(name: string, prefix: string): Writer {
       warnings: () => [],
     };
   }
+  if (name === "redis") {
+    const redis = new RedisWriter();
+    return {
+      keepsDatabases: true,
+      takesParts: true,
+      begin: "",
+      add: ({ bytes }) =>
+        Buffer.from(
+          splitLines(bytes).reduce((text, line) => text + redis.write(line), ""),
+          "latin1",
+        ),
+      end: () => Buffer.from(redis.end(), "latin1"),
+      warnings: () => describeWarnings(redis.warnings),
+    };
+  }
   const format = Object.hasOwn(LOSSY_FORMATS, name) ? LOSSY_FORMATS[name] : undefined;
   if (format === undefined) throw usageFailure(`--format=${name} is unknown; the formats are ${LOSSY_NAMES} and lines`);
   const lossy = new LossyWriter(format, prefix);
@@ -113,12 +134,21 @@ function createWriter(name: string, prefix: string): Writer {
     begin: format.begin,
     add: ({ bytes }) => splitLines(bytes).reduce((text, line) => text + lossy.write(line), ""),
     end: () => format.end,
-    warnings: () => [...lossy.warnings].map(([message, { count, key }]) => `${message} (${count}, such as ${JSON.stringify(key)})`),
+    warnings: () => describeWarnings(lossy.warnings),
   };
 }
 
-async function* linesUnder(client: Client, prefixes: readonly string[], progress: Progress): AsyncGenerator<ExportedLines> {
-  for (const prefix of prefixes) yield* exportedLines(client, prefix, progress.logWait);
+function describeWarnings(warnings: LossyWriter["warnings"]): string[] {
+  return [...warnings].map(([message, { count, key }]) => `${message} (${count}, such as ${JSON.stringify(key)})`);
+}
+
+async function* linesUnder(
+  client: Client,
+  prefixes: readonly string[],
+  inParts: boolean,
+  progress: Progress,
+): AsyncGenerator<ExportedLines> {
+  for (const prefix of prefixes) yield* exportedLines(client, prefix, inParts, progress.logWait);
 }
 
 /** Every line starts with its key, and a database's prefix has no character that JSON escapes. */
@@ -135,8 +165,9 @@ function splitLines(bytes: Buffer): string[] {
 /** A node exports a key whose value it has lost as `{"key":…,"waiting":true}`. */
 function withoutLostKeys(lines: ExportedLines): ExportedLines {
   if (!lines.bytes.includes('"waiting":true}\n')) return lines;
-  const kept = splitLines(lines.bytes).filter((line) => !/^\{"key":"(?:[^"\\]|\\.)*","waiting":true\}$/.test(line));
-  return { bytes: Buffer.from(kept.map((line) => `${line}\n`).join("")), count: kept.length };
+  const all = splitLines(lines.bytes);
+  const kept = all.filter((line) => !/^\{"key":"(?:[^"\\]|\\.)*","waiting":true\}$/.test(line));
+  return { bytes: Buffer.from(kept.map((line) => `${line}\n`).join("")), count: lines.count - (all.length - kept.length) };
 }
 
 /** Undefined if the node is too old to count. */

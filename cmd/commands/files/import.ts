@@ -3,7 +3,8 @@ import { FORMATS, FORMAT_NAMES } from "../../../lib/client/formats/formats.ts";
 import { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { isRecord, type Parsed, type Rejection } from "../../../lib/client/formats/records.ts";
 import type { Client } from "../../../lib/client/sdk/client.ts";
-import { databasePrefix, splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
+import { BINARY_KEYS } from "../../../lib/core/data/binary-keys.ts";
+import { binaryPrefix, databasePrefix, splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
 import { environmentName } from "../../cli/environment.ts";
 import { databaseIn, SEVERAL_NODES, withFailoverClient } from "../../cli/client.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
@@ -139,7 +140,7 @@ function applyPrefixes(parsed: Parsed, { prefix, under }: Flags, target: number 
   if (database === 0 && target === undefined && prefix === "" && under === "") return parsed;
   if (database !== 0 && target !== undefined)
     return { line: parsed.line, key: name, why: `the key belongs to database ${database}; import without --database` };
-  const key = under + name;
+  const key = name.startsWith(BINARY_KEYS) ? binaryPrefix(under) + name.slice(BINARY_KEYS.length) : under + name;
   if (!key.startsWith(prefix)) return undefined;
   databases.add(target ?? database);
   return { ...parsed, key: databasePrefix(target ?? database) + key };

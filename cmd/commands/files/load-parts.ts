@@ -2,7 +2,7 @@
 import type { Parts } from "../../../lib/client/formats/collection-parts.ts";
 import type { ImportMode, ImportRequests } from "./requests.ts";
 
-export type Outcome = "new" | "changed" | "equal" | "kept" | { readonly why: string };
+export type LoadOutcome = "new" | "changed" | "equal" | "kept" | { readonly why: string };
 
 const INTERRUPTED =
   "the key holds only the first parts of this collection, as an interrupted import leaves it; delete the key and try again";
@@ -17,7 +17,7 @@ export async function refusalOf(requests: ImportRequests, { lines }: Parts): Pro
   return undefined;
 }
 
-export async function loadParts(requests: ImportRequests, key: string, parts: Parts, mode: ImportMode): Promise<Outcome> {
+export async function loadParts(requests: ImportRequests, key: string, parts: Parts, mode: ImportMode): Promise<LoadOutcome> {
   const exported = await requests.exported(key);
   const held = exported === undefined ? "nothing" : parts.compare(exported);
   if (held === "equal") return "equal";

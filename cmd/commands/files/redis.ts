@@ -3,20 +3,20 @@
  *
  * The package `redis` is optional, and only this file uses it.
  */
-import { isUtf8 } from "node:buffer";
 import type * as Redis from "redis";
 import type { Parsed, Report } from "../../../lib/client/formats/records.ts";
 import { fieldsOfBytes } from "../../../lib/client/formats/values.ts";
 import { jsonOfBytes, textOfBytes } from "../../../lib/core/collections/member-json.ts";
-import { DATABASES, databasePrefix } from "../../../lib/core/data/reserved-keys.ts";
+import { DATABASES, databasePrefix, nameOfBytes } from "../../../lib/core/data/reserved-keys.ts";
 import { installCommand } from "../../../lib/runtime/install-command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
 import type { Input } from "./input.ts";
+import { groupElementsOf } from "./redis-groups.ts";
 
 /** Sends a command. Strings in the reply are Buffers. */
 type Send = (...words: readonly (string | Buffer)[]) => Promise<unknown>;
 
-interface Source {
+interface RedisSource {
   readonly send: Send;
   readonly hasFieldTtls: boolean;
 }
@@ -107,7 +107,7 @@ async function loadClient(): Promise<typeof Redis> {
   }
 }
 
-async function* readKeys(source: Source, prefix: string): AsyncGenerator<readonly Parsed[]> {
+async function* readKeys(source: RedisSource, prefix: string): AsyncGenerator<readonly Parsed[]> {
   let cursor = "0";
   do {
     const [next, keys] = (await source.send("SCAN", cursor, "COUNT", String(SCAN_COUNT))) as [Buffer, Buffer[]];
@@ -120,12 +120,11 @@ async function* readKeys(source: Source, prefix: string): AsyncGenerator<readonl
 }
 
 /** Undefined for a key that was deleted or expired since the scan. */
-async function readKey(source: Source, name: Buffer, prefix: string): Promise<Parsed | undefined> {
+async function readKey(source: RedisSource, name: Buffer, prefix: string): Promise<Parsed | undefined> {
   const [type, ttlMs] = await Promise.all([source.send("TYPE", name), source.send("PTTL", name)]);
   const kind = String(type);
   if (kind === "none" || ttlMs === GONE) return undefined;
-  const key = name.toString("utf8");
-  if (!isUtf8(name)) return { line: 0, key: name.toString("latin1"), why: "the key is not UTF-8 text" };
+  const key = nameOfBytes(name);
   const read = READERS[kind];
   if (read === undefined) return { line: 0, key, why: `the Redis type ${kind} is not supported` };
   const fields = await read(source, name);
@@ -133,7 +132,7 @@ async function readKey(source: Source, name: Buffer, prefix: string): Promise<Pa
   return fields === undefined ? undefined : { line: 0, key: prefix + key, fields: `${fields.slice(0, -1)}${ttl}}` };
 }
 
-type ReadValue = (source: Source, name: Buffer) => Promise<string | undefined>;
+type ReadValue = (source: RedisSource, name: Buffer) => Promise<string | undefined>;
 
 const READERS: Readonly<Record<string, ReadValue>> = {
   async string({ send }, name) {
@@ -164,10 +163,12 @@ const READERS: Readonly<Record<string, ReadValue>> = {
     return `"value":{${members.map(([member, score]) => `${textOf(member)}:${scoreOf(score)}`).join(",")}},"collection":"zset"}`;
   },
   async stream({ send }, name) {
+    // The groups come first, so that no position is ahead of the records that were read.
+    const groups = await groupElementsOf(send, name);
     const records = (await send("XRANGE", name, "-", "+")) as [id: Buffer, fields: Buffer[]][];
     const texts = records.map(([id, fields]) => `{"id":${textOf(id)},"fields":[${fields.map(jsonOfBytes).join(",")}]}`);
     const head = streamHeadIn((await send("XINFO", "STREAM", name)) as Buffer[], String(records.at(-1)?.[0]));
-    return `"value":[${[...head, ...texts].join(",")}],"collection":"stream"}`;
+    return `"value":[${[...head, ...texts, ...groups].join(",")}],"collection":"stream"}`;
   },
 };
 

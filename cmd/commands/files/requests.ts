@@ -86,7 +86,7 @@ export function createRequests({ client, hasFailover, onWait }: RequestOptions, 
 
   /** A key sorts before all others that start with it. */
   async function exported(key: string): Promise<string | undefined> {
-    for await (const { bytes } of exportedLines(client, key, onWait)) {
+    for await (const { bytes } of exportedLines(client, key, false, onWait)) {
       const line = bytes.toString("utf8", 0, bytes.indexOf("\n"));
       return line.startsWith(`{"key":${JSON.stringify(key)},`) ? line : undefined;
     }

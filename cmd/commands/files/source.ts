@@ -11,13 +11,13 @@ import { firstBytes, type Bytes } from "../../../lib/client/formats/encoding.ts"
 import type { Terminal } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
 
-export interface Source {
+export interface ImportInput {
   readonly name: string;
   readonly bytes: Bytes;
   readonly close: () => Promise<void>;
 }
 
-type Content = Omit<Source, "name">;
+type Content = Omit<ImportInput, "name">;
 
 const CHUNK_BYTES = 256 * 1024;
 
@@ -25,7 +25,7 @@ const CHUNK_BYTES = 256 * 1024;
 const IN_MEMORY_BYTES_MAX = 16 * 1024 * 1024;
 
 /** Throws Failure. */
-export async function openSource(file: string | undefined, { stdin }: Terminal): Promise<Source> {
+export async function openSource(file: string | undefined, { stdin }: Terminal): Promise<ImportInput> {
   if (file === undefined && stdin.isTTY === true) throw usageFailure("the FILE is missing: name one, or - for standard input");
   const isStdin = file === undefined || file === "-";
   const name = isStdin ? "standard input" : file;

@@ -131,7 +131,7 @@ export const get = createCommand({
     ["concord get hello --node=http://localhost:8003", "read from another node"],
     [
       "concord get hello --node=https://localhost:8001 --tls-ca=certs/ca.crt --token-file=tokens",
-      "read from a node that uses TLS and tokens",
+      "read from a node that uses TLS and access tokens",
     ],
   ],
   async run({ key, json, exact, type, members, match, limit, reverse, ...connection }, { stdout }) {

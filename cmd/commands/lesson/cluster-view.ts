@@ -67,7 +67,7 @@ function startedSince(view: ClusterView, why: Why): ClusterNode[] {
 
 /** The nodes that were down during the key's latest write, and have started since. */
 export function stoppedDuringWrite(view: ClusterView, why: Why): ClusterNode[] {
-  const down = downAt(view, writtenMs(why));
+  const down = downDuringWrite(view, why);
   return startedSince(view, why).filter((node) => down.includes(node));
 }
 
@@ -86,8 +86,9 @@ function writtenMs({ writes, gone }: Why): number {
   return Math.max(...[...writes, ...gone].map(({ time }) => (time === undefined ? -Infinity : Date.parse(time))));
 }
 
-/** The nodes that a peer saw as down at this time. A peer that has restarted since then no longer knows. */
-function downAt({ nodes }: ClusterView, timeMs: number): ClusterNode[] {
+/** The nodes that a peer saw as down during the key's latest write. A peer that has restarted since then no longer knows. */
+export function downDuringWrite({ nodes }: ClusterView, why: Why): ClusterNode[] {
+  const timeMs = writtenMs(why);
   const peers = nodes.flatMap(({ status }) => status?.history?.peers ?? []);
   const down = peers.filter(({ spans }) => spans.findLast(({ fromMs }) => fromMs <= timeMs)?.is === "away");
   return nodes.filter((node) => down.some(({ name }) => name === node.name));

@@ -14,7 +14,7 @@ import {
   WRITTEN_APART,
   type Exercise,
 } from "./exercises.ts";
-import { QUEUE } from "./queue-exercises.ts";
+import { CUT_CABLE, QUEUE } from "./queue-exercises.ts";
 import { RING } from "./ring-exercises.ts";
 
 export interface Lesson {
@@ -41,4 +41,5 @@ export const LESSONS: readonly Lesson[] = [
   { title: "Agreed keys", folder: "12-agreed-keys", exercises: AGREED_KEYS },
   { title: "More than one machine holds", folder: "13-more-than-one-machine-holds", exercises: RING },
   { title: "A queue through a failover", folder: "14-a-queue-through-a-failover", exercises: QUEUE },
+  { title: "A cut cable, and voters", folder: "15-a-cut-cable-and-voters", exercises: CUT_CABLE },
 ];

@@ -1,9 +1,10 @@
-/** The exercises of the lesson on a queue and a failover. */
+/** The exercises of the lessons on a queue: through a failover, and through a cut cable. */
 import { listed } from "../../../lib/web/format.ts";
-import { stoppedDuringWrite, type ClusterView, type Missing } from "./cluster-view.ts";
+import { votersInEffect } from "../../../lib/web/run/voters.ts";
+import { downDuringWrite, stoppedDuringWrite, type ClusterView, type Missing } from "./cluster-view.ts";
 import type { Exercise } from "./exercises.ts";
 
-/** The lesson numbers its jobs with this counter, and sends four. */
+/** Both lessons number their jobs with this counter. The first sends four. */
 const COUNTER = "last-job";
 const JOBS_MIN = 4;
 
@@ -51,4 +52,40 @@ async function firstNodeIsBack(view: ClusterView): Promise<Missing> {
 export const QUEUE: readonly Exercise[] = [
   withPrimary("Every job is in done once, and none is left in jobs or working.", allJobsAreDone),
   withPrimary("node1 is back, and is the primary again, with a second copy.", firstNodeIsBack),
+];
+
+const ORDERS = ["apples", "bread", "cheese", "dates", "eggs", "figs"];
+
+function withVoters(goal: string, judge: (view: ClusterView) => Promise<Missing>): Exercise {
+  return {
+    goal,
+    async check(view) {
+      const report = view.nodes[0]?.status?.primary;
+      if (votersInEffect(report) === undefined) return "these nodes have no voters: start them with the second command of this lesson";
+      return report?.whyCutOff ?? judge(view);
+    },
+  };
+}
+
+async function allOrdersAreStored(view: ClusterView): Promise<Missing> {
+  const stored = Object.values((await view.read("orders"))?.value ?? {});
+  const [missing, repeated] = [
+    ORDERS.filter((one) => !stored.includes(one)),
+    ORDERS.filter((one) => stored.indexOf(one) < stored.lastIndexOf(one)),
+  ];
+  if (missing.length > 0) return `no job orders ${listed(missing)}`;
+  return repeated.length > 0 ? `more than one job orders ${listed(repeated)}` : undefined;
+}
+
+async function majorityWentOn(view: ClusterView): Promise<Missing> {
+  const down = view.nodes.filter(({ state }) => state === "down");
+  if (down.length === 0) return "all voters are up";
+  const why = await view.why(COUNTER);
+  const wasDown = why.writes.length > 0 && downDuringWrite(view, why).some((node) => down.includes(node));
+  return wasDown ? undefined : "no job was sent since the others noticed that it is down";
+}
+
+export const CUT_CABLE: readonly Exercise[] = [
+  withVoters("Each of the six orders is stored once.", allOrdersAreStored),
+  withVoters("One voter is down, and a job was accepted without it.", majorityWentOn),
 ];

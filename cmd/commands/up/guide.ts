@@ -5,12 +5,19 @@ import type { Program } from "./plan.ts";
 
 const WORDS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"];
 
-export function renderGuide(children: readonly ChildNode[], program: Program, page: string, paint: Paint): string {
+export function renderGuide(
+  children: readonly ChildNode[],
+  program: Program,
+  page: string,
+  paint: Paint,
+  mode: readonly string[] = [],
+): string {
   const alone = children.length === 1;
   const nodes = children.map(({ plan, pid }) => [`  ${plan.name}`, plan.url, `pid ${pid}`, plan.folder ?? "in memory"]);
   const steps = alone ? stepsAlone(children, program) : stepsTogether(children, program);
   return [
     "",
+    ...mode,
     alone ? "One node is up:" : `${capitalise(WORDS[children.length] ?? String(children.length))} nodes are up and see each other:`,
     ...table(nodes),
     "",
@@ -54,8 +61,9 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
     },
     ...lockSteps(first.plan.argv, here, there),
     {
-      description: `stop ${second.plan.name} and write while it is down`,
-      commands: [`kill ${second.pid}`, writeCommand(here, "missed", "while away")],
+      description: `kill ${second.plan.name} and write while it is down`,
+      // After SIGTERM it could still answer the read below, if the commands are pasted together.
+      commands: [`kill -9 ${second.pid}`, writeCommand(here, "missed", "while away")],
     },
     {
       description: "restart it in the background and read the write that it missed",

@@ -7,6 +7,8 @@ export interface ClusterOptions {
   readonly nodes: number;
   /** The first node's port. The others use the following ports. */
   readonly port: number;
+  /** The first node's Sentinel port, likewise. */
+  readonly sentinelPort?: number | undefined;
   /** The parent of the nodes' data folders. Undefined keeps all data in memory. */
   readonly folder: string | undefined;
   readonly pingEverySeconds: number;
@@ -27,6 +29,7 @@ export interface ClusterOptions {
 export interface NodePlan {
   readonly name: string;
   readonly port: number;
+  readonly sentinelPort?: number | undefined;
   readonly url: string;
   readonly folder: string | undefined;
   readonly zone?: string | undefined;
@@ -46,13 +49,18 @@ export interface Program {
   readonly shown: string;
 }
 
+export function nodeName(index: number): string {
+  return `node${index + 1}`;
+}
+
 export function planCluster(options: ClusterOptions, program: Program): NodePlan[] {
   const ports = Array.from({ length: options.nodes }, (_, i) => options.port + i);
   const urls = ports.map((port) => `http://localhost:${port}`);
   return ports.map((port, i) => {
-    const name = `node${i + 1}`;
+    const name = nodeName(i);
     const folder = options.folder === undefined ? undefined : join(options.folder, name);
     const zone = options.zones?.[i % options.zones.length];
+    const sentinelPort = options.sentinelPort === undefined ? undefined : options.sentinelPort + i;
     const argv = [
       "serve",
       `--port=${port}`,
@@ -62,6 +70,7 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
       `--timeout=${options.timeoutSeconds}`,
       ...folderFlags(folder, name),
       ...(options.primary ?? []),
+      ...(sentinelPort === undefined ? [] : [`--sentinel-port=${sentinelPort}`]),
       ...(options.ring ?? []),
       ...(zone === undefined ? [] : [`--zone=${zone}`]),
       ...(options.agree ?? []),
@@ -69,8 +78,12 @@ export function planCluster(options: ClusterOptions, program: Program): NodePlan
       ...(options.clusterKeyFile === undefined ? [] : [`--cluster-key-file=${options.clusterKeyFile}`]),
     ];
     const commandLine = [program.shown, ...argv.map(shellWord)].join(" ");
-    return { name, port, url: urls[i] ?? "", folder, zone, argv, commandLine };
+    return { name, port, sentinelPort, url: urls[i] ?? "", folder, zone, argv, commandLine };
   });
+}
+
+export function hasFlag({ argv }: NodePlan, flag: string): boolean {
+  return argv.some((word) => word.split("=")[0] === `--${flag}`);
 }
 
 function folderFlags(folder: string | undefined, name: string): string[] {

@@ -64,7 +64,13 @@ export function createReporter(supervisor: Supervisor): Reporter {
         const data = { atMs, node: name, is: state, why };
         if (state === "wiped") return { name: "node", data, change: { nodes: { [name]: emptyIn(timeline.now) } } };
         const isLost = state === "stopped" && plans.some((plan) => plan.name === name && plan.folder === undefined);
-        const node = { state, ours: true, letter: letters.of(name), ...(isLost && emptyIn(timeline.now)) };
+        const node = {
+          state,
+          ours: true,
+          letter: letters.of(name),
+          ...(state === "starting" && withoutRole(timeline.now)),
+          ...(isLost && emptyIn(timeline.now)),
+        };
         return { name: "node", data, change: { nodes: { [name]: node } } };
       });
     },
@@ -167,6 +173,11 @@ function emptyIn({ nodes }: ClusterView): Partial<NodeView> {
   return partitions === undefined ? NO_DATA : { ...NO_DATA, partitions, copies: [] };
 }
 
+/** A node that starts again is not the primary that it was. */
+function withoutRole({ nodes }: ClusterView): Partial<NodeView> {
+  return nodes.some(({ role }) => role !== undefined) ? { role: "searching", forwardsTo: "" } : {};
+}
+
 type Part = Readonly<Record<string, unknown>> & { readonly kind?: string; readonly puts?: string[]; readonly deletes?: string[] };
 
 /** Shows a bundle of a ring as the message that it carries. Only pushes and their acknowledgements share a bundle. */
@@ -211,8 +222,8 @@ function createTranslation(supervisor: Supervisor, letters: ReturnType<typeof cr
       readonly shown?: Shown;
     };
     if (writesAs !== undefined) letters.bind(plan.name, writesAs);
-    const named = shown?.map(({ key, values }) => ({
-      key,
+    const named = shown?.map(({ values, ...about }) => ({
+      ...about,
       values: values.map((value) => ({ ...value, dot: letters.nameDot(value.dot) })),
     }));
     seenBy.set(plan.name, seen);
@@ -225,6 +236,10 @@ function createTranslation(supervisor: Supervisor, letters: ReturnType<typeof cr
     if (name === "reset" || name === "overrun") return undefined;
     const { machineMs: _, way, peer, name: peerName, seen, ...rest } = data;
     const other = nameOf(peer, peerName);
+    if (name === "forward-started" || name === "forward-ended") {
+      const change = { nodes: { [plan.name]: { forwardsTo: name === "forward-started" ? other : "" } } };
+      return { name, data: { ...rest, node: plan.name, peer: other }, change };
+    }
     if (!MESSAGES.has(name)) return { name, data: { ...rest, node: plan.name, peer: other } };
     if (way !== "sent") return undefined;
     const to = plans.find((one) => one.name === other);

@@ -10,7 +10,7 @@ import { Readable } from "node:stream";
 import { admit } from "../../../lib/api/http/admission.ts";
 import { guardBrowsers } from "../../../lib/api/http/browsers.ts";
 import { createHono, keyOf, parseUrl, rawUrl, type Handler, type HttpContext } from "../../../lib/api/http/exchange/context.ts";
-import { HttpError, httpErrorOf } from "../../../lib/api/http/exchange/errors.ts";
+import { HttpError, httpErrorOf } from "../../../lib/net/http/errors.ts";
 import { errorResponse, json, respondWithStream } from "../../../lib/api/http/exchange/response.ts";
 import { createEventStreams, STREAM_LIMITS } from "../../../lib/api/http/exchange/event-stream.ts";
 import { createPageRoute } from "../../../lib/api/http/page-route.ts";

@@ -4,7 +4,7 @@
  */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { HttpError } from "../../../lib/api/http/exchange/errors.ts";
+import { HttpError } from "../../../lib/net/http/errors.ts";
 import type { ChildNode, Ended } from "./child.ts";
 import { reasonOf } from "./guide.ts";
 import { isTaken } from "./ports.ts";

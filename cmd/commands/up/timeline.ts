@@ -25,6 +25,9 @@ export interface NodeView {
   readonly values?: number;
   readonly seen?: string;
   readonly shown?: unknown;
+  readonly role?: string;
+  /** The primary from which it awaits the answer to a write, or "". */
+  readonly forwardsTo?: string;
   /** Only in a ring. */
   readonly partitions?: number;
   readonly copies?: readonly unknown[];

@@ -7,6 +7,7 @@
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
 import { createClient, type NodeReport, type NodeStatus } from "../../../lib/client/sdk/client.ts";
 import { checkProgram } from "../../../lib/agree/member/program.ts";
+import { checkSentinelPort, checkVoters } from "../../../lib/server/primary/voter-options.ts";
 import { AGREE_ARGS, isAgreeOn, runsMember } from "../../cli/agree-flags.ts";
 import { createCommand, type Terminal, type Values } from "../../cli/command.ts";
 import { EXIT, Failure, nodeFailure, usageFailure } from "../../cli/exit.ts";
@@ -19,8 +20,10 @@ import { createPaint, type Colour, type Paint } from "../../cli/terminal.ts";
 import { startChild, type ChildNode } from "./child.ts";
 import { createSupervisor, type Supervisor } from "./supervisor.ts";
 import { endedLine, reasonOf, renderGuide } from "./guide.ts";
+import { checkEarlierRun, START_AFRESH } from "./earlier-run.ts";
+import { modeLines } from "./mode.ts";
 import { isTaken } from "./ports.ts";
-import { planCluster, programOf, type NodePlan, type Program } from "./plan.ts";
+import { nodeName, planCluster, programOf, type NodePlan, type Program } from "./plan.ts";
 import type { PageServer } from "./server.ts";
 
 /** Each node uses about 80 MB. */
@@ -34,7 +37,7 @@ const SYNC_WITHIN_MS = 5_000;
 /** Longer than a node's own grace period for open requests. */
 const STOP_WITHIN_MS = 20_000;
 
-type Peer = NodeStatus["peers"][number];
+type PeerOfNode = NodeStatus["peers"][number];
 
 const COLOURS: readonly Colour[] = ["cyan", "magenta", "green", "blue", "yellow"];
 
@@ -73,6 +76,16 @@ const args = {
   },
   etcd: AGREE_ARGS.etcd,
   ...PRIMARY_ARGS,
+  voters: {
+    ...PRIMARY_ARGS.voters,
+    valueHint: "[node1,node2,node3]",
+    description: "Has a majority of the nodes, or of the listed ones, elect the primary and hold each write, as in concord serve.",
+  },
+  "sentinel-port": {
+    type: "string",
+    valueHint: "26379",
+    description: "The first node's port that is only a Redis Sentinel, as in concord serve. The other nodes use the following ports.",
+  },
   ...RING_ARGS,
   zones: ZONES_ARG,
   "page-port": {
@@ -97,13 +110,21 @@ export const up = createCommand({
       "connections between them. The page is reachable from this machine only.",
   ],
   args,
+  groups: {
+    primary: ["primary", "voters", "failover", "sentinel-port"],
+    ring: ["copies", "partitions", "zones", "scan"],
+    "agreed keys": ["agree", "etcd"],
+    "other settings": ["merge", "page-port", "cluster-key-file"],
+  },
   conflicts: [["data", "memory"]],
   lists: ["merge"],
+  typedIfEmpty: ["voters"],
   examples: [
-    ["npm start", "start three nodes on ports 8001 to 8003"],
-    ["npm start -- --nodes=5 --port=9001", "start five nodes on ports 9001 to 9005"],
-    ["npm start -- --primary", "start three nodes that behave as one server"],
-    ["npm start -- --agree", "start three nodes whose keys under lock: are linearizable"],
+    ["concord up", "start three nodes on ports 8001 to 8003"],
+    ["npm start -- --nodes=5 --port=9001", "in a clone: start five nodes on ports 9001 to 9005 (npm needs the --)"],
+    ["concord up --primary", "start three nodes that behave as one server"],
+    ["concord up --voters", "start three nodes that behave as one server, also in a network split"],
+    ["concord up --agree", "start three nodes whose keys under lock: are linearizable"],
     ["concord up --nodes=5 --copies=3", "start five nodes that keep each key on three of them"],
     ["concord up --memory", "start three nodes that write nothing to disk"],
     ["concord keygen cluster.key && concord up --cluster-key-file=cluster.key", "start three nodes that sign their messages"],
@@ -121,6 +142,7 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   const paint = createPaint(stdout);
   const print = (line: string): void => void stdout.write(`${line}\n`);
   const logError = (line: string): void => void stderr.write(`concord up: ${line}\n`);
+  for (const warning of await checkEarlierRun(plans)) logError(warning);
   print(paint("gray", `starting ${plans.length} ${plans.length === 1 ? "node" : "nodes"} …`));
   let isUp = false;
   let endAll: (isLeft: false) => void = () => undefined;
@@ -128,9 +150,7 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   const supervisor = createSupervisor({
     plans,
     planNext: (nodes) =>
-      nodes < NODES_MAX && plans[0]!.port + nodes <= PORT_MAX
-        ? readPlans({ ...values, nodes: String(nodes + 1) }, program).at(-1)
-        : undefined,
+      nodes < NODES_MAX && plans[0]!.port + nodes <= PORT_MAX ? readPlans(values, program, nodes + 1 - plans.length).at(-1) : undefined,
     start: (plan) => startChild(plan, program, env, prefixed(print, plan, plan.port - plans[0]!.port, plans, paint)),
     stop: (child) => stopAll([child], logError),
     onLost(child, end) {
@@ -159,7 +179,7 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
     if (stop.isRequested) return EXIT.done;
     if (outcome === false) print(`not all nodes are connected after ${CONNECT_WITHIN_MS / 1_000} s; check their logs above`);
     await page.begin();
-    print(renderGuide(children, program, page.url, paint));
+    print(renderGuide(children, program, page.url, paint, await askForMode(plans[0]!)));
     if ((await Promise.race([stop.requested, noneLeft])) !== false) return EXIT.done;
     throw new Failure(EXIT.storage, "all nodes of this cluster have stopped");
   } finally {
@@ -188,8 +208,9 @@ async function openPage(
   }
 }
 
-function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
-  const nodes = readCount("nodes", values.nodes, 1, NODES_MAX);
+/** `added`: the nodes that the page has added. They are no voters. */
+function readPlans(values: Values<typeof args>, program: Program, added = 0): NodePlan[] {
+  const nodes = readCount("nodes", values.nodes, 1, NODES_MAX) + added;
   const port = readPort("port", values.port, 1);
   if (port + nodes - 1 > PORT_MAX) throw usageFailure(`--port=${port} is too high for ${nodes} nodes; the highest port is ${PORT_MAX}`);
   if (values.data === "") throw usageFailure("--data must be the name of a folder; to run without one, use --memory");
@@ -207,11 +228,36 @@ function readPlans(values: Values<typeof args>, program: Program): NodePlan[] {
   const merge = isChosen ? values.merge : [values.merge, "lock:=agreed"].filter((part) => part !== "").join(",");
   const ring = ringFlags(readRing(values));
   const zones = readZones(values.zones);
-  const primary = primaryFlags(readPrimary(values));
+  const primary = readPrimaryFlags(values, nodes - added, folder);
+  const sentinelPort = readSentinelPort(values, nodes - added);
   return planCluster(
-    { primary, ring, zones, nodes, port, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree },
+    { primary, ring, zones, nodes, port, sentinelPort, folder, pingEverySeconds, timeoutSeconds, clusterKeyFile, merge, agree },
     program,
   );
+}
+
+function readSentinelPort({ "sentinel-port": given, port }: Values<typeof args>, nodes: number): number | undefined {
+  if (given === undefined) return undefined;
+  const first = readPort("sentinel-port", given, 1);
+  if (first + nodes - 1 > PORT_MAX || Math.abs(first - Number(port)) < nodes)
+    throw usageFailure(`--sentinel-port=${first} must begin ${nodes} ports that no node uses, up to ${PORT_MAX}: choose another one`);
+  return first;
+}
+
+/** Validates the voters here, so that an error appears once instead of once per node. */
+function readPrimaryFlags(values: Values<typeof args>, nodes: number, folder: string | undefined): string[] {
+  const names = Array.from({ length: nodes }, (_, i) => nodeName(i));
+  const settings = readPrimary(values, names);
+  try {
+    const ring = readRing(values);
+    checkVoters({ ...settings, ...ring, folder });
+    if (values["sentinel-port"] !== undefined) checkSentinelPort(Boolean(settings.primary), ring.copies !== undefined);
+  } catch (error) {
+    throw nodeFailure(error);
+  }
+  const unknown = settings.voters?.find((name) => !names.includes(name));
+  if (unknown !== undefined) throw usageFailure(`--voters names ${unknown}, but the nodes are ${names.join(", ")}: list some of those`);
+  return primaryFlags(settings);
 }
 
 /** A lone node runs without etcd. */
@@ -234,8 +280,15 @@ function readKeyFile(path: string | undefined): string | undefined {
 
 /** Checks the ports first, to print one clear error instead of one failure per node. */
 async function checkPorts(plans: readonly NodePlan[], pagePort = 0): Promise<void> {
-  if (plans.some(({ port }) => port === pagePort)) throw usageFailure(`--page-port=${pagePort} is the port of a node: choose another one`);
+  if (plans.some(({ port, sentinelPort }) => port === pagePort || sentinelPort === pagePort))
+    throw usageFailure(`--page-port=${pagePort} is the port of a node: choose another one`);
   if (pagePort > 0 && (await isTaken(pagePort))) throw new Failure(EXIT.usage, `--page-port=${pagePort} is in use: choose another one`);
+  for (const { sentinelPort } of plans)
+    if (sentinelPort !== undefined && (await isTaken(sentinelPort)))
+      throw new Failure(
+        EXIT.usage,
+        `port ${sentinelPort} is in use: stop the program that is listening there, or choose another --sentinel-port`,
+      );
   const taken: number[] = [];
   for (const { port } of plans) if (await isTaken(port)) taken.push(port);
   if (taken.length === 0) return;
@@ -262,13 +315,13 @@ function prefixed(
 /** Resolves with true once all nodes see each other and are in sync, or have had SYNC_WITHIN_MS to get there. False on timeout. */
 async function waitUntilConnected(children: readonly ChildNode[]): Promise<boolean> {
   await Promise.all(children.map((child) => child.listening));
-  const clients = children.map(({ plan }) => createClient({ node: `http://127.0.0.1:${plan.port}`, timeoutMs: CONNECT_WITHIN_MS }));
+  const clients = children.map(({ plan }) => clientOf(plan));
   const startMs = performance.now();
   let connectedMs = Infinity;
   try {
     while (performance.now() - startMs < CONNECT_WITHIN_MS) {
       const states = await Promise.all(clients.map((client) => client.status().catch(() => undefined)));
-      const peers = states.flatMap((state): readonly (Peer | undefined)[] => state?.peers ?? [undefined]);
+      const peers = states.flatMap((state): readonly (PeerOfNode | undefined)[] => state?.peers ?? [undefined]);
       if (peers.every((peer) => peer?.status === "alive")) connectedMs = Math.min(connectedMs, performance.now());
       const isInSync = peers.every((peer) => peer?.status === "alive" && peer.inSync === true) && states.every(isSettled);
       const canAgree = states.every((state) => state?.agreement === undefined || (state.ready && state.agreement.hasMajority));
@@ -282,6 +335,22 @@ async function waitUntilConnected(children: readonly ChildNode[]): Promise<boole
   }
 }
 
+/** Empty if the node does not answer. */
+function askForMode(plan: NodePlan): Promise<string[]> {
+  const client = clientOf(plan);
+  return client
+    .status()
+    .then(
+      (status) => modeLines(status, plan),
+      () => [],
+    )
+    .finally(() => client.close());
+}
+
+function clientOf({ port }: NodePlan): ReturnType<typeof createClient> {
+  return createClient({ node: `http://127.0.0.1:${port}`, timeoutMs: CONNECT_WITHIN_MS });
+}
+
 /** A partitioned node has its table, and all partitions are on their holders. */
 function isSettled(state: NodeReport | undefined): boolean {
   return state?.partitions === undefined || (state.partitions.short.length === 0 && state.moves?.length === 0);
@@ -292,7 +361,9 @@ async function firstExit(children: readonly ChildNode[]): Promise<Failure> {
   return Promise.race(
     children.map(async (child) => {
       const end = await child.ended;
-      return new Failure(end.exitCode ?? EXIT.storage, `${child.plan.name} ${reasonOf(end)} during startup; see its log above`);
+      // The flags have been validated, so a usage error usually means that they do not fit the folder.
+      const advice = end.exitCode === EXIT.usage && child.plan.folder !== undefined ? `. ${START_AFRESH}` : "";
+      return new Failure(end.exitCode ?? EXIT.storage, `${child.plan.name} ${reasonOf(end)} during startup; see its log above${advice}`);
     }),
   );
 }

@@ -1,5 +1,5 @@
 /**
- * Simulates network partitions for `concord up`. It is preloaded into each child node (child.ts) and is not part of a normal `concord
+ * Simulates network splits for `concord up`. It is preloaded into each child node (child.ts) and is not part of a normal `concord
  * serve`.
  *
  * A wire is cut at both ends, because each node opens its own connections. Open sockets are destroyed and new connections fail, so the node
@@ -13,23 +13,26 @@ export interface CutPorts {
   readonly cutPorts: readonly number[];
 }
 
-const sockets = new Set<Socket>();
+/** The port of each socket. `remotePort` is undefined while a connection is being opened, so such a socket would survive a cut. */
+const ports = new Map<Socket, number>();
 let cutPorts: ReadonlySet<number> = new Set();
 
 const destroySocket = (socket: Socket): void => void socket.destroy(Object.assign(new Error("the wire is cut"), { code: "EHOSTUNREACH" }));
 
 subscribe("net.client.socket", (message) => {
   const { socket } = message as { readonly socket: Socket };
-  sockets.add(socket);
-  socket.once("close", () => sockets.delete(socket));
-  // The event fires during the connection attempt, so destroy the socket on the next tick.
-  socket.on("connectionAttempt", (_address: string, port: number) => cutPorts.has(port) && process.nextTick(destroySocket, socket));
+  socket.once("close", () => ports.delete(socket));
+  socket.on("connectionAttempt", (_address: string, port: number) => {
+    ports.set(socket, port);
+    // The event fires during the connection attempt, so destroy the socket on the next tick.
+    if (cutPorts.has(port)) process.nextTick(destroySocket, socket);
+  });
 });
 
 process.on("message", (message: Partial<CutPorts>) => {
   if (message.cutPorts === undefined) return;
   cutPorts = new Set(message.cutPorts);
-  for (const socket of sockets) if (cutPorts.has(socket.remotePort ?? 0)) destroySocket(socket);
+  for (const [socket, port] of ports) if (cutPorts.has(port)) destroySocket(socket);
   process.send?.({ appliedCuts: true }, () => undefined);
 });
 // The channel must not keep the process alive.

@@ -4,14 +4,14 @@
  */
 import { isEtcdError } from "../client/error.ts";
 import type { Operation } from "../client/messages.ts";
-import type { Backend } from "./commit.ts";
+import type { EtcdAccess } from "./commit.ts";
 import { LIMITS } from "./checks.ts";
 
 /** Keys times revisions. Beyond it the keys count as created, so the client repeats its transaction. */
 const READS_MAX = 32 * LIMITS.keys;
 
 /** Resolves with a function that reports whether any of the keys, 128 at most, has existed since this call. */
-export async function noteAbsence({ link, names }: Backend, keys: readonly string[]): Promise<() => Promise<boolean>> {
+export async function noteAbsence({ link, names }: EtcdAccess, keys: readonly string[]): Promise<() => Promise<boolean>> {
   const readsAt = (revision?: number): Operation[] => keys.map((key) => ({ range: { key: names.keys + key, revision, countOnly: true } }));
   const read = async (success: readonly Operation[]) => {
     const { header, results } = await link.read((client, options) => client.txn({ success }, options));

@@ -6,7 +6,7 @@ import { OTHER_DATABASES } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Put } from "../../core/interface/operation.ts";
 import type { StorageChange } from "../../core/ports.ts";
-import type { Backend } from "./commit.ts";
+import type { EtcdAccess } from "./commit.ts";
 import { listRecords } from "./list.ts";
 import { encodeRecord, parseRecord } from "./record.ts";
 
@@ -15,7 +15,7 @@ const KEY = "k";
 const PAGE = { limit: 1_024, bytesMax: 512 * 1024 };
 
 /** All keys are read at one revision. Throws ConcordError. */
-export async function* backupRows(backend: Backend, prefixes: readonly string[]): AsyncGenerator<StorageChange[], void, void> {
+export async function* backupRows(backend: EtcdAccess, prefixes: readonly string[]): AsyncGenerator<StorageChange[], void, void> {
   if (prefixes.length === 0) return;
   yield prefixes.map((prefix) => ({ key: PREFIX + keyToBytes(prefix), value: new Uint8Array(0) }));
   let revision: string | undefined;

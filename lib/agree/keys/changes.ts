@@ -6,7 +6,7 @@ import type { KvEvent } from "../../core/interface/kv.ts";
 import type { KeyWatcher, Outage } from "../../core/interface/remote.ts";
 import { isEtcdError } from "../client/error.ts";
 import { prefixEnd, type Header, type WatchEvent } from "../client/messages.ts";
-import type { Backend } from "./commit.ts";
+import type { EtcdAccess } from "./commit.ts";
 import { decodeRecord, nameAfter, tagOf, tokenOf, viewOf } from "./record.ts";
 
 const RETRY_MS = 200;
@@ -14,12 +14,12 @@ const RETRY_MS = 200;
 const OUTAGE_MS = 3_000;
 
 export class Changes {
-  readonly #backend: Backend;
+  readonly #backend: EtcdAccess;
   readonly #watchers = new Set<{ readonly prefix: string; readonly watcher: KeyWatcher }>();
   #stream: AbortController | undefined;
   #outage: Outage | undefined;
 
-  constructor(backend: Backend) {
+  constructor(backend: EtcdAccess) {
     this.#backend = backend;
   }
 

@@ -1,5 +1,5 @@
 /** What a request to agreed keys may contain. */
-import { checkNotReserved } from "../../core/data/reserved-keys.ts";
+import { isBinaryKey } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
 import type { KeyOperation, Put } from "../../core/interface/operation.ts";
@@ -9,10 +9,21 @@ import { tagOfToken } from "./record.ts";
 /** etcd accepts 128 operations and 1.5 MiB in a transaction. The rest of the bytes is for keys and metadata. */
 export const LIMITS = { keys: 128, bytes: 1024 * 1024 } as const;
 
+export interface WriteRules {
+  readonly valueBytesMax: number;
+  /** The address of a member that does not know binary keys. */
+  readonly olderMember?: (() => string | undefined) | undefined;
+}
+
 /** Throws `invalid` or `too-large`. */
-export function checkOperations(operations: readonly KeyOperation[], valueBytesMax: number): void {
+export function checkOperations(operations: readonly KeyOperation[], { valueBytesMax, olderMember }: WriteRules): void {
   for (const [at, operation] of operations.entries()) {
-    checkNotReserved(checkKey(operation.key));
+    const isBinary = isBinaryKey(checkKey(operation.key));
+    const older = isBinary && operation.kind !== "delete" && operation.kind !== "check" ? olderMember?.() : undefined;
+    if (older !== undefined) {
+      const message = `this cluster cannot have binary keys yet: ${older} last ran a version without them; upgrade it, or forget it`;
+      throw new ConcordError("invalid", message, { operation: at });
+    }
     if ("ttlMs" in operation) checkTtl(operation.ttlMs);
     if ("token" in operation && operation.token !== undefined) tagOfToken(operation.key, operation.token);
     if (operation.kind === "put") checkPut(operation, Math.min(valueBytesMax, LIMITS.bytes), at);

@@ -12,7 +12,7 @@ import { decodeRecord, encodeRecord, type Names, type StoredRecord } from "./rec
 import { SharedTransactions } from "./shared-transactions.ts";
 
 /** What the parts of this folder share. */
-export interface Backend {
+export interface EtcdAccess {
   readonly link: Link;
   readonly reads: SharedTransactions;
   readonly leases: Leases;
@@ -27,17 +27,17 @@ export type Held = ReadonlyMap<string, StoredRecord | undefined>;
 export type Change = Put | Delete;
 
 /** Reads the keys at one revision. */
-export async function readRecords({ link, reads, names }: Backend, keys: readonly string[]): Promise<Held> {
+export async function readRecords({ link, reads, names }: EtcdAccess, keys: readonly string[]): Promise<Held> {
   if (keys.length === 0) return new Map();
   if (keys.length === 1) return heldOf(keys, (await reads.add(keys[0]!, readsOf(names, keys)[0]!)).results);
   return heldOf(keys, (await link.read((client, options) => client.txn({ success: readsOf(names, keys) }, options))).results);
 }
 
 export class Committer {
-  readonly #backend: Backend;
+  readonly #backend: EtcdAccess;
   readonly #puts = new SharedTransactions((success) => this.#backend.link.send((client, options) => client.txn({ success }, options)));
 
-  constructor(backend: Backend) {
+  constructor(backend: EtcdAccess) {
     this.#backend = backend;
   }
 

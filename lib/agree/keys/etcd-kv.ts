@@ -7,16 +7,16 @@ import type { Clock } from "../../core/ports.ts";
 import type { Transact } from "../../core/transactions/transactions.ts";
 import { noteAbsence } from "./absence.ts";
 import { Changes } from "./changes.ts";
-import type { Backend } from "./commit.ts";
+import type { EtcdAccess } from "./commit.ts";
 import { Leases } from "./leases.ts";
 import { Link, type LinkDeps } from "./link.ts";
 import { countRecords, listRecords } from "./list.ts";
-import { LIMITS } from "./checks.ts";
+import { LIMITS, type WriteRules } from "./checks.ts";
 import { DEFAULT_NAMESPACE, namesIn, tagOf, tokenOf, viewOf, type StoredRecord } from "./record.ts";
 import { SharedTransactions } from "./shared-transactions.ts";
 import { Writes } from "./writes.ts";
 
-export interface EtcdKvOptions extends LinkDeps {
+export interface EtcdKvOptions extends LinkDeps, Pick<WriteRules, "olderMember"> {
   readonly clock: Clock;
   /** This node's name. */
   readonly writer: string;
@@ -30,7 +30,7 @@ export interface EtcdKvOptions extends LinkDeps {
 export class EtcdKv implements Source {
   readonly kind = "agreed";
   readonly limits = LIMITS;
-  readonly backend: Backend;
+  readonly backend: EtcdAccess;
   readonly #writes: Writes;
   readonly #changes: Changes;
   readonly #majority: () => number;
@@ -40,7 +40,7 @@ export class EtcdKv implements Source {
     const link = new Link(options);
     const reads = new SharedTransactions((success) => link.read((client, call) => client.txn({ success }, call)));
     this.backend = { link, reads, clock, writer, leases: new Leases(link, clock), names: namesIn(namespace) };
-    this.#writes = new Writes(this.backend, valueBytesMax);
+    this.#writes = new Writes(this.backend, { valueBytesMax, olderMember: options.olderMember });
     this.#changes = new Changes(this.backend);
     this.#majority = majority;
   }

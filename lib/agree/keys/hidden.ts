@@ -1,5 +1,5 @@
 /** Finds ordinary keys under agreed prefixes. A node that runs without `--agree`, or joins late, can bring them; no client sees them. */
-import { DATABASES, databasePrefix, splitDatabase } from "../../core/data/reserved-keys.ts";
+import { binaryPrefix, DATABASES, databasePrefix, splitDatabase } from "../../core/data/reserved-keys.ts";
 import type { Kv } from "../../core/interface/kv.ts";
 import type { Prefixes } from "./prefixes.ts";
 
@@ -10,8 +10,9 @@ const SEARCH_EVERY_MS = 2_000;
 /** The first keys of the node's own store, in any database, that have the prefix and that `counts` accepts. */
 export function storedUnder(kv: Kv, prefix: string, counts: (key: string) => boolean, limit: number): string[] {
   const found: string[] = [];
-  for (let database = 0; database < DATABASES && found.length < limit; database++) {
-    const start = databasePrefix(database) + prefix;
+  const starts = prefix === "" ? [""] : [prefix, binaryPrefix(prefix)];
+  for (const start of Array.from({ length: DATABASES }, (_, database) => starts.map((one) => databasePrefix(database) + one)).flat()) {
+    if (found.length >= limit) break;
     for (let page = kv.list({ prefix: start, limit }); ; page = kv.list({ prefix: start, limit: 256, after: page.cursor })) {
       found.push(...[...page.entries.map(({ key }) => key), ...(page.waiting ?? [])].filter(counts));
       if (page.cursor === undefined || found.length >= limit) break;

@@ -1,6 +1,6 @@
 /** The number of agreed keys, for the status. A count walks etcd's whole index, so it is repeated only after changes, and seldom. */
 import { prefixEnd } from "../client/messages.ts";
-import type { Backend } from "./commit.ts";
+import type { EtcdAccess } from "./commit.ts";
 
 const PAUSE_MS_MIN = 1_000;
 /** Keeps counting below one percent of etcd's time. */
@@ -10,11 +10,11 @@ const PAUSE_MS_MAX = 60_000;
 export class KeyCount {
   /** Undefined until etcd has answered. */
   value: number | undefined;
-  readonly #backend: Backend;
+  readonly #backend: EtcdAccess;
   #revision: number | undefined;
   #dueMs = 0;
 
-  constructor(backend: Backend) {
+  constructor(backend: EtcdAccess) {
     this.#backend = backend;
   }
 

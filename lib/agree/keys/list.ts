@@ -4,7 +4,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { KvCountOptions } from "../../core/interface/kv.ts";
 import type { RemoteRangeOptions } from "../../core/interface/remote.ts";
 import { prefixEnd } from "../client/messages.ts";
-import type { Backend } from "./commit.ts";
+import type { EtcdAccess } from "./commit.ts";
 import { decodeRecord, nameAfter, revisionOfTag, tagOf, type StoredRecord } from "./record.ts";
 
 export interface RecordPage {
@@ -25,7 +25,7 @@ const FIRST_STEP = 16;
 const STEP_MAX = 1_024;
 const STEP_BYTES = 4 * 1024 * 1024;
 
-export async function listRecords({ link, names }: Backend, options: RemoteRangeOptions): Promise<RecordPage> {
+export async function listRecords({ link, names }: EtcdAccess, options: RemoteRangeOptions): Promise<RecordPage> {
   const { reverse = false, after } = options;
   const folderOf = (key: string): string | undefined => folderIn(key, options);
   const beyond = (span: Span, name: string): Span => spanAfter(span, names.keys + name, folderOf(name) === name, reverse);
@@ -62,7 +62,7 @@ export async function listRecords({ link, names }: Backend, options: RemoteRange
   return page(undefined);
 }
 
-export async function countRecords({ link, names }: Backend, options: KvCountOptions): Promise<number> {
+export async function countRecords({ link, names }: EtcdAccess, options: KvCountOptions): Promise<number> {
   const success = spansOf(names.keys, options).map((span) => ({ range: { ...span, countOnly: true } }));
   const { results } = await link.read((client, call) => client.txn({ success }, call));
   return results.reduce((sum, { count }) => sum + count, 0);

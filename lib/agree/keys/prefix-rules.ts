@@ -1,5 +1,6 @@
 /** When an agreed prefix may come into use. Pure. */
-import { splitDatabase } from "../../core/data/reserved-keys.ts";
+import { keyToBytes } from "../../core/data/layout.ts";
+import { userKeyOf } from "../../core/data/reserved-keys.ts";
 
 /**
  * - `occupied`: the node has stored the prefix, and still holds keys under it.
@@ -25,14 +26,14 @@ export interface Reporter {
 
 export interface Obstacle {
   readonly why: string;
-  /** It usually passes within a second, without an operator. */
+  /** It usually passes within seconds, without an operator. */
   readonly isPassing: boolean;
 }
 
-/** A prefix applies in every Redis database. */
+/** A prefix applies in every Redis database, and to the bytes of a binary key. */
 export function isUnderAny(prefixes: readonly string[], key: string): boolean {
-  const name = splitDatabase(key).key;
-  return prefixes.some((prefix) => name.startsWith(prefix));
+  const bytes = userKeyOf(keyToBytes(key));
+  return prefixes.some((prefix) => bytes.startsWith(keyToBytes(prefix)));
 }
 
 /** Undefined unless the value is a report. */
@@ -53,7 +54,8 @@ export function haveToldAll(peers: readonly Reporter[]): boolean {
 
 /**
  * Undefined if the prefix may become active: no node will ever again accept or show a key under it by itself. `nodes` are all members,
- * including this one. A node that is down counts by its last report, because it has stored the prefix durably.
+ * including this one. A node that is down counts by its last report, because it has stored the prefix durably. `store` is "" until
+ * etcd has answered this node.
  */
 export function obstacleTo(prefix: string, store: string, nodes: readonly Reporter[]): Obstacle | undefined {
   const stateOf = ({ report }: Reporter): PrefixState | undefined => report?.states.find(([name]) => name === prefix)?.[1];
@@ -70,10 +72,14 @@ export function obstacleTo(prefix: string, store: string, nodes: readonly Report
     return lasting(`ordinary keys with this prefix are still stored on ${occupied}: ${steps}`);
   }
   const foreign = namesOf(({ report }) => report !== undefined && report.store !== "" && report.store !== store);
-  if (foreign !== "") return lasting(`${foreign} and this node use different etcd clusters: give all nodes the same --agree`);
-  const isSilent = (node: Reporter): boolean => stateOf(node) === undefined || node.report?.store !== store;
+  if (foreign !== "" && store !== "")
+    return lasting(`${foreign} and this node use different etcd clusters: give all nodes the same --agree`);
+  const isSilent = (node: Reporter): boolean => store === "" || stateOf(node) === undefined || node.report?.store !== store;
   const down = namesOf((node) => isSilent(node) && !node.isUp);
   if (down !== "") return lasting(`it has not reached ${down}: start each with --agree, or remove it with concord forget`);
+  const plain = namesOf(({ report }) => report === undefined);
+  if (plain !== "") return lasting(`it has not been confirmed by ${plain}: every node must run with --agree`);
   const silent = namesOf(isSilent);
-  return silent === "" ? undefined : { why: `it has not been confirmed by ${silent}: every node must run with --agree`, isPassing: true };
+  const advice = "each node does so once it has reached etcd. Try again soon, or see concord status there";
+  return silent === "" ? undefined : { why: `it has not been confirmed by ${silent} yet: ${advice}`, isPassing: true };
 }

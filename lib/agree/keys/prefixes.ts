@@ -9,13 +9,13 @@
 import { ConcordError } from "../../core/errors.ts";
 import type { Log } from "../../core/ports.ts";
 import { prefixEnd } from "../client/messages.ts";
-import type { Backend } from "./commit.ts";
+import type { EtcdAccess } from "./commit.ts";
 import { haveToldAll, isUnderAny, obstacleTo, parsePrefixReport } from "./prefix-rules.ts";
 import type { Obstacle, PrefixReport, PrefixState, Reporter } from "./prefix-rules.ts";
 import { nameAfter } from "./record.ts";
 
 export interface PrefixDeps {
-  readonly backend: Backend;
+  readonly backend: EtcdAccess;
   readonly log: Log;
   /** From the flags and from the data folder. */
   readonly initial: readonly string[];
@@ -50,7 +50,7 @@ export class Prefixes {
   #saved: readonly string[] = [];
   #active: readonly string[] = [];
   #store = "";
-  #published = "";
+  #published: PrefixReport | undefined;
   #obstacles = new Map<string, Obstacle>();
   #running: Promise<void> = Promise.resolve();
   #next: Promise<void> | undefined;
@@ -73,6 +73,13 @@ export class Prefixes {
       `this new node serves no keys until it has learnt which of them are agreed, and neither etcd nor ${names} has told it: ` +
       "start the missing nodes, or remove them with concord forget"
     );
+  }
+
+  /** Whether a pending prefix can become active without an operator. It uses the latest reports, because a round needs etcd. */
+  get isActivating(): boolean {
+    const nodes = [{ name: this.#deps.backend.writer, isUp: true, report: this.#published }, ...this.#peers()];
+    const needsOperator = (prefix: string) => this.#deps.hasTriedAll() && obstacleTo(prefix, this.#store, nodes)?.isPassing === false;
+    return this.#known.some((prefix) => this.isPending(prefix) && !needsOperator(prefix));
   }
 
   /** Call before the first ping, so that the peers never take this node for one without `--agree`. */
@@ -196,9 +203,8 @@ export class Prefixes {
     // Without `store`, the report does not let the others activate a prefix.
     const [store, prefixes] = isPrepared ? [this.#store, this.#saved] : ["", this.#known];
     const report = { store, states: prefixes.map((prefix) => [prefix, stateOf(prefix)] as const), doubt: this.#doubt() };
-    const text = JSON.stringify(report);
-    if (text !== this.#published) this.#deps.publish(report);
-    this.#published = text;
+    if (JSON.stringify(report) !== JSON.stringify(this.#published)) this.#deps.publish(report);
+    this.#published = report;
     return report;
   }
 

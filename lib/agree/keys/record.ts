@@ -105,7 +105,7 @@ export function tokenOf(key: string, tag: string): string {
 export function tagOfToken(key: string, token: string): string {
   const [, tag = ""] = token.split(".");
   if (token === tokenOf(key, tag)) return tag;
-  throw new ConcordError("invalid", "the token was not issued by this cluster for this key; read the key again and use the new token");
+  throw new ConcordError("invalid", "the version token was not issued by this cluster for this key; read the key for a new one");
 }
 
 export function viewOf(clusterId: string, key: string, record: StoredRecord, expiresInMs: number | undefined): KvValue {

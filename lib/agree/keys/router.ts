@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
+import { binaryPrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { KeyOperation } from "../../core/interface/operation.ts";
@@ -31,7 +31,7 @@ export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: Ord
   const refusing = createRefusingSource(prefixes);
   const mayHold = (prefix: string): boolean => {
     const start = prefix === OTHER_DATABASES ? "" : splitDatabase(prefix).key;
-    return prefixes.known.some((one) => one.startsWith(start) || start.startsWith(one));
+    return prefixes.known.flatMap((one) => [one, binaryPrefix(one)]).some((one) => one.startsWith(start) || start.startsWith(one));
   };
   return {
     route(key) {

@@ -10,8 +10,8 @@ import type { RemoteWriteOptions } from "../../core/interface/remote.ts";
 import { remoteRetryLimit, snapshotOf, type Conflict } from "../../core/transactions/backend.ts";
 import { checkConditions, type Draft, type Snapshot } from "../../core/transactions/draft.ts";
 import { Transactions } from "../../core/transactions/transactions.ts";
-import { checkKeyCount, checkOperations } from "./checks.ts";
-import { Committer, readRecords, type Backend, type Change, type Held } from "./commit.ts";
+import { checkKeyCount, checkOperations, type WriteRules } from "./checks.ts";
+import { Committer, readRecords, type EtcdAccess, type Change, type Held } from "./commit.ts";
 import { revisionOfTag, tagOf, tagOfToken, tokenOf, viewOf, type StoredRecord } from "./record.ts";
 
 /** For each operation. */
@@ -25,17 +25,17 @@ const NO_REVISION = -1;
 
 export class Writes {
   readonly transactions: Transactions;
-  readonly #backend: Backend;
-  readonly #valueBytesMax: number;
+  readonly #backend: EtcdAccess;
+  readonly #rules: WriteRules;
   readonly #committer: Committer;
   /** The record behind each value that a transaction has read. A put needs it to keep the lease. */
   readonly #records = new WeakMap<KvValue, StoredRecord>();
   /** What each committed draft has stored. */
   readonly #stored = new WeakMap<Draft, Snapshot>();
 
-  constructor(backend: Backend, valueBytesMax: number) {
+  constructor(backend: EtcdAccess, rules: WriteRules) {
     this.#backend = backend;
-    this.#valueBytesMax = valueBytesMax;
+    this.#rules = rules;
     this.#committer = new Committer(backend);
     this.transactions = new Transactions({
       nowMs: () => backend.clock.now().wallMs,
@@ -55,7 +55,7 @@ export class Writes {
   }
 
   async write(operations: readonly KeyOperation[], options: RemoteWriteOptions): Promise<Written> {
-    checkOperations(operations, this.#valueBytesMax);
+    checkOperations(operations, this.#rules);
     return (await this.#tryWithoutReading(operations, options)) ?? this.#transact(operations, options);
   }
 
@@ -115,7 +115,7 @@ export class Writes {
     const reads = [...draft.reads()];
     // The draft of a store of whole values has only puts and deletes.
     const changes = [...draft.writes().values()] as Change[];
-    checkOperations(changes, this.#valueBytesMax);
+    checkOperations(changes, this.#rules);
     const revisions = new Map(reads.map(([key, value]) => [key, value === undefined ? 0 : this.#revisionOf(value.tag)]));
     const records = new Map(reads.map(([key, value]) => [key, value && this.#records.get(value)]));
     const outcome = await this.#committer.commit(changes, revisions, records);
@@ -168,7 +168,7 @@ function checkPreconditions(operations: readonly KeyOperation[], values: Pick<Sn
     for (const [at, operation] of operations.entries()) {
       const tag = values.get(operation.key)?.tag;
       if ("token" in operation && operation.token !== undefined && tag !== undefined && tagOfToken(operation.key, operation.token) !== tag)
-        throw new ConcordError("condition-failed", "the agreed key has changed since the token was issued; read it again", {
+        throw new ConcordError("condition-failed", "the agreed key has changed since the version token was issued; read it again", {
           operation: at,
         });
     }

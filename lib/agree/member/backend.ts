@@ -1,13 +1,13 @@
 /** The interface between a node and its source of agreement: its own etcd member (member.ts) or an existing cluster (external.ts). */
 import type { AgreementView } from "../../core/interface/status.ts";
 import type { EtcdClient } from "../client/client.ts";
-import type { Peer, Report } from "./report.ts";
+import type { AgreementPeer, Report } from "./report.ts";
 
 /** The cluster, as the node knows it. */
 export interface Nodes {
   /** The node's own id in hexadecimal. */
   ownId(): string;
-  peers(): readonly Peer[];
+  peers(): readonly AgreementPeer[];
   /** Whether every known node has answered or failed to, since this one started. */
   hasTriedAll(): boolean;
   /** The ids of nodes that have left, were forgotten or were replaced. */
@@ -17,7 +17,7 @@ export interface Nodes {
   publish(report: Omit<Report, "prefixes">): void;
 }
 
-export interface Backend {
+export interface AgreementBackend {
   /** The same for the life of the node. Its calls fail while there is no member to answer them. */
   readonly client: EtcdClient;
   /** Does one round of work, and resolves with the time until the next. Rounds do not overlap. */

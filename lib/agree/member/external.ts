@@ -7,7 +7,7 @@ import { readTextFile } from "../../net/auth/secret-file.ts";
 import { EtcdClient, type EtcdMember, type EtcdStatus } from "../client/client.ts";
 import { isEtcdError } from "../client/error.ts";
 import { DEFAULT_NAMESPACE } from "../keys/record.ts";
-import type { Backend, Nodes } from "./backend.ts";
+import type { AgreementBackend, Nodes } from "./backend.ts";
 import type { AgreeOptions } from "./options.ts";
 import { versionProblem } from "./program.ts";
 import { hasSpaceAlarm } from "./upkeep.ts";
@@ -17,7 +17,7 @@ const POLL_MS = 1_000;
 const CALL = { timeoutMs: 2_000 };
 
 /** Rejects with `invalid` if a file is unusable, or if etcd refuses the login or is too old. An etcd that is down may still come up. */
-export async function openExternal(options: AgreeOptions): Promise<Backend> {
+export async function openExternal(options: AgreeOptions): Promise<AgreementBackend> {
   const { endpoints = [], loginFile } = options;
   const client = new EtcdClient({
     endpoints,
@@ -33,7 +33,7 @@ export async function openExternal(options: AgreeOptions): Promise<Backend> {
 
 const CERTIFICATE_HINT = "if etcd requires a client certificate, check --agree-cert and --agree-key";
 
-class External implements Backend {
+class External implements AgreementBackend {
   readonly client: EtcdClient;
   readonly #namespace: string;
   /** Undefined also if etcd shows it only to root. The releases that do so are all new enough. */

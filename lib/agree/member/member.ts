@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { ConcordError } from "../../core/errors.ts";
 import type { AgreementView } from "../../core/interface/status.ts";
 import { EtcdClient, type EtcdStatus } from "../client/client.ts";
-import type { Backend, Nodes } from "./backend.ts";
+import type { AgreementBackend, Nodes } from "./backend.ts";
 import type { MemberFolder } from "./folder.ts";
 import { VOTERS_MAX } from "./group-change.ts";
 import { Leader } from "./leader.ts";
@@ -30,7 +30,7 @@ const KEYS = { key: "concord/keys/", end: "concord/keys0", limit: 1, keysOnly: t
 /** A member that is changing state is polled quickly for this long. */
 const BUSY_MS = 10_000;
 
-export class EtcdMember implements Backend {
+export class EtcdMember implements AgreementBackend {
   readonly client: EtcdClient;
   readonly #settings: MemberSettings;
   readonly #folder: MemberFolder;

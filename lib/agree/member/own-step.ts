@@ -1,10 +1,10 @@
 /** Decides what a node does with its own etcd member: found a group, join one, run, or start over. Pure. */
 import { VOTERS_MAX } from "./group-change.ts";
-import type { Group, GroupMember, MemberReport, Peer } from "./report.ts";
+import type { Group, GroupMember, MemberReport, AgreementPeer } from "./report.ts";
 
 export interface OwnSituation {
   readonly report: MemberReport;
-  readonly peers: readonly Peer[];
+  readonly peers: readonly AgreementPeer[];
   /** It chose the group's id, and has not yet seen its member serve. */
   readonly isFounding: boolean;
   /** An etcd member has called at this node's port, so a group counts on a member at this address. */
@@ -53,13 +53,13 @@ export function nextOwnStep(situation: OwnSituation): OwnStep {
 }
 
 /** The value of `roster` in a report. Undefined while a node that may know a group is silent. */
-export function rosterOf(ownId: string, peers: readonly Peer[]): string | undefined {
+export function rosterOf(ownId: string, peers: readonly AgreementPeer[]): string | undefined {
   if (peers.some(({ isUp, report }) => !isUp || report.member === undefined)) return undefined;
   return [ownId, ...peers.map(({ id }) => id)].sort().join();
 }
 
 /** The nodes that belong to a group that is neither the own one nor its predecessor or successor. */
-export function rivalsOf(own: Group | undefined, peers: readonly Peer[]): Peer[] {
+export function rivalsOf(own: Group | undefined, peers: readonly AgreementPeer[]): AgreementPeer[] {
   return peers.filter(({ report }) => {
     const other = report.member?.group;
     if (own === undefined || other === undefined) return false;
@@ -75,8 +75,11 @@ function withoutGroup({ report: own, peers, isExpected }: OwnSituation, others: 
   const silent = peers.filter(({ isUp }) => !isUp);
   if (silent.length > 0)
     return wait(`the etcd group is formed once all nodes are up. Start ${namesOf(silent)}, or remove it with concord forget`);
-  const lacking = peers.filter(({ report }) => report.member === undefined);
+  const unreported = peers.filter(({ report }) => report.member === undefined);
+  // A node with --agree reports its prefixes from its first ping on, and its member only after a write to disk.
+  const lacking = unreported.filter(({ report }) => report.prefixes === undefined || report.external !== undefined);
   if (lacking.length > 0) return wait(`the etcd group is formed once all nodes run with --agree. Restart ${namesOf(lacking)} with it`);
+  if (unreported.length > 0) return wait(`the etcd group is being formed, and waits for ${namesOf(unreported)}`);
   if (isExpected) return wait("an etcd group has a member at this address, and its nodes have not answered yet. Name one in --join");
   const [first] = [own, ...others].filter(({ mayFound }) => mayFound).sort(byAddress);
   if (first === undefined)
@@ -102,7 +105,7 @@ function withData(situation: OwnSituation, fellows: readonly MemberReport[], mem
  * A node that was started alone, and then meets another group. Groups never merge, but one without keys can be given up. One with keys
  * stops serving beside a larger group, because both would grant the same lock.
  */
-function besideRivals(own: MemberReport, rivals: readonly Peer[]): OwnStep | undefined {
+function besideRivals(own: MemberReport, rivals: readonly AgreementPeer[]): OwnStep | undefined {
   const isPreferred = ({ voters, hasKeys, group }: MemberReport) =>
     voters > 1 || hasKeys === true || (hasKeys === false && group!.id < own.group!.id);
   const preferred = reportsOf(rivals.filter(({ isUp }) => isUp)).find(isPreferred)?.group;
@@ -124,7 +127,7 @@ function byAddress(a: MemberReport, b: MemberReport): number {
   return `${a.address} ${a.name}` < `${b.address} ${b.name}` ? -1 : 1;
 }
 
-function reportsOf(peers: readonly Peer[]): MemberReport[] {
+function reportsOf(peers: readonly AgreementPeer[]): MemberReport[] {
   return peers.flatMap(({ report }) => report.member ?? []);
 }
 

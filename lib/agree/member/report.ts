@@ -44,7 +44,7 @@ export interface Report {
 }
 
 /** A node of the cluster, as this one sees it. */
-export interface Peer {
+export interface AgreementPeer {
   /** Empty until it has answered. */
   readonly id: string;
   readonly name: string;

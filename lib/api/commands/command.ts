@@ -60,7 +60,7 @@ export interface CommandContext {
   readonly ownKeys?: (() => Promise<(key: string) => boolean>) | undefined;
 }
 
-/** May be called again after a conflict. It must not throw after it has written. */
+/** May be called again after a conflict. If it throws, nothing is written. */
 export type Body = (draft: CommandContext) => Promise<Reply>;
 
 /** Group commit (transactions/group-commit.ts). */
@@ -95,6 +95,11 @@ export interface Pop {
   readonly destination?: Buffer;
   /** Only for streams, whose readers remove nothing and so need no turns: whether the key at this index has something to read. */
   readonly hasNews?: (stream: Collection, index: number) => boolean;
+  /**
+   * For a consumer: its group's name, and an item for each consumer of that group who would find something. Its wait also ends when a key
+   * is deleted or gets another type. `take` then throws.
+   */
+  readonly group?: { readonly name: string; news(stream: Collection): Iterator<unknown> };
   /** Pops from a key that has members. */
   take(draft: CommandContext, key: Buffer): Promise<Taken>;
 }
@@ -243,14 +248,16 @@ export const EXPIRY_OPTIONS: readonly string[] = ["EX", "PX", "EXAT", "PXAT"];
 /** The store's own limit (lib/cluster/node/kv.ts). */
 const TTL_MS_MAX = 100 * 366 * 86_400_000;
 
-/** Returns milliseconds from now. Throws CommandError. */
+/** Returns milliseconds from now, at most the limit: programs write "never" as their longest duration. Throws CommandError. */
 export function timeToLive(unit: string, arg: Buffer | undefined, nowMs: number, command: string): number {
   if (arg === undefined) throw syntaxError(`${unit} needs a time`);
   // An integer beyond 2^53 is still valid in Redis, so it must not get the "not an integer" error.
-  const [large, sign] = /^(-?)\d{17,19}$/.exec(arg.toString("latin1")) ?? [];
-  const number = large === undefined ? parseInteger(arg) : sign === "-" ? -Infinity : Infinity;
+  const text = arg.toString("latin1");
+  const number = /^-?\d{16,19}$/.test(text) ? Number(text) : parseInteger(arg);
   const ms = unit.startsWith("P") ? number : number * 1000;
   const ttlMs = unit.endsWith("AT") ? ms - nowMs : ms;
-  if (ttlMs <= TTL_MS_MAX) return ttlMs;
-  throw new CommandError(`ERR invalid expire time in '${command.toLowerCase()}' command: the maximum is 100 years`);
+  if (ms > -(2 ** 63) && ttlMs + nowMs <= 2 ** 63) return Math.min(ttlMs, TTL_MS_MAX);
+  throw new CommandError(
+    `ERR invalid expire time in '${command.toLowerCase()}' command: the deadline in milliseconds must fit into 64 bits`,
+  );
 }

@@ -8,6 +8,10 @@ import { KEY_COMMANDS } from "./keys.ts";
 import { NUMBER_COMMANDS } from "./numbers.ts";
 import { COMBINATION_COMMANDS } from "./collections/combinations.ts";
 import { FIELD_EXPIRY_COMMANDS } from "./collections/field-expiry.ts";
+import { CLAIM_COMMANDS } from "./collections/groups/claims.ts";
+import { GROUP_READ_COMMANDS } from "./collections/groups/deliveries.ts";
+import { INFO_COMMANDS } from "./collections/groups/info.ts";
+import { XGROUP } from "./collections/groups/xgroup.ts";
 import { HASH_COMMANDS } from "./collections/hashes.ts";
 import { LIST_COMMANDS } from "./collections/lists.ts";
 import { POP_COMMANDS } from "./collections/pops.ts";
@@ -40,6 +44,10 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ...POP_COMMANDS,
     ...STREAM_COMMANDS,
     ...STREAM_READ_COMMANDS,
+    XGROUP,
+    ...GROUP_READ_COMMANDS,
+    ...CLAIM_COMMANDS,
+    ...INFO_COMMANDS,
     ...SORT_COMMANDS,
     ...MULTI_KEY_COMMANDS,
     PUBLISH,

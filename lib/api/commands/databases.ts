@@ -1,8 +1,18 @@
 /**
- * The databases 1 to 15 are key prefixes (lib/core/data/reserved-keys.ts). A command's keys get their prefix when it arrives, so that
- * commands, transactions and routing need not know about databases.
+ * The databases 1 to 15 are key prefixes, and a binary key has a text spelling (lib/core/data/reserved-keys.ts). A command's keys get their
+ * stored form when it arrives, so that commands, transactions and routing need not know about either.
  */
-import { DATABASES, databasePrefix, splitDatabase } from "../../core/data/reserved-keys.ts";
+import { BINARY_KEYS } from "../../core/data/binary-keys.ts";
+import {
+  bytesOfName,
+  DATABASES,
+  databasePrefix,
+  isMemberKey,
+  nameOfBytes,
+  needsSpelling,
+  splitDatabase,
+  userKeyOf,
+} from "../../core/data/reserved-keys.ts";
 import { keyPositionsOf, parseInteger, type Command } from "./command.ts";
 import { CommandError } from "./reply.ts";
 
@@ -17,12 +27,20 @@ export function parseDatabase(arg: Buffer): number {
 
 /** An empty key stays empty, so that it is refused as in database 0. */
 export function storedKey(database: number, key: Buffer): Buffer {
-  return database === 0 || key.length === 0 ? key : Buffer.concat([PREFIXES[database]!, key]);
+  const name = needsSpelling(key) ? Buffer.from(nameOfBytes(key)) : key;
+  return database === 0 || key.length === 0 ? name : Buffer.concat([PREFIXES[database]!, name]);
 }
 
 /** The key as its client spells it. */
 export function clientKey(stored: Buffer): Buffer {
-  return stored.subarray(PREFIXES[databaseOf(stored)]?.length ?? 0);
+  const bytes = stored.toString("latin1");
+  const original = isMemberKey(bytes) ? bytes : userKeyOf(bytes);
+  return original === bytes ? stored : Buffer.from(original, "latin1");
+}
+
+/** For a reply: the key with this name in its database. */
+export function keyReply(name: string): string | Buffer {
+  return name.startsWith(BINARY_KEYS) ? Buffer.from(bytesOfName(name), "latin1") : name;
 }
 
 export function databaseOf(stored: Buffer): number {
@@ -31,8 +49,11 @@ export function databaseOf(stored: Buffer): number {
 
 /** The arguments with each key replaced by its stored form. */
 export function argumentsIn(database: number, command: Pick<Command, "keys" | "keyPositions">, args: readonly Buffer[]): readonly Buffer[] {
-  if (database === 0) return args;
-  const stored = [...args];
-  for (const at of keyPositionsOf(command, args)) stored[at] = storedKey(database, args[at]!);
-  return stored;
+  let stored: Buffer[] | undefined;
+  for (const at of keyPositionsOf(command, args)) {
+    // The number of arguments has not been checked yet.
+    const key = args[at] && storedKey(database, args[at]);
+    if (key !== args[at]) (stored ??= [...args])[at] = key!;
+  }
+  return stored ?? args;
 }

@@ -19,10 +19,14 @@ const STEPS_PER_CHARACTER = 16;
 /** Throws CommandError. */
 export function parseGlob(pattern: string): Glob {
   if (pattern.length > PATTERN_CHARS_MAX) throw new CommandError(`ERR a pattern is limited to ${PATTERN_CHARS_MAX} characters`);
-  const [prefix = ""] = /^[^*?[\\]*/.exec(pattern) ?? [];
+  const prefix = literalPrefixOf(pattern);
   if (pattern === `${prefix}*`) return { prefix, matches: (text) => text.startsWith(prefix) };
   const parts = partsOf([...pattern]);
   return { prefix, matches: (text) => text.startsWith(prefix) && matchesAll(parts, [...text]) };
+}
+
+export function literalPrefixOf(pattern: string): string {
+  return /^[^*?[\\]*/.exec(pattern)![0];
 }
 
 /** Only the last star is tried again, so the time is not exponential. The limit on steps keeps it from being quadratic. */

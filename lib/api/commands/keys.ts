@@ -1,5 +1,6 @@
 /** Commands for keys of any type: deletion, expiry and listing. */
 import { take } from "../../core/collections/view.ts";
+import { BINARY_KEYS } from "../../core/data/binary-keys.ts";
 import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/reserved-keys.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
@@ -18,7 +19,8 @@ import {
   type Command,
   type CommandContext,
 } from "./command.ts";
-import { parseGlob, type Glob } from "./glob.ts";
+import { keyReply } from "./databases.ts";
+import { parseKeyPattern, type KeyPattern } from "./key-patterns.ts";
 import { OK, CommandError, sizeOfReply, Status, type Reply } from "./reply.ts";
 import { changeKey } from "./transactions/atomic.ts";
 import { createPacer, nextTurn } from "./turns.ts";
@@ -280,21 +282,23 @@ export async function countKeys(keyspace: Keyspace, database: number): Promise<n
   return Math.max(0, keys - (await keyspace.count({ prefix: OTHER_DATABASES }, between)).count);
 }
 
+const EVERY_KEY: KeyPattern = { prefixes: [""], matches: () => true };
+
 async function countOwnKeys(store: CommandContext): Promise<number> {
   let count = 0;
-  for await (const keys of matchingKeys(store, parseGlob("*"))) count += keys.length;
+  for await (const keys of matchingKeys(store, EVERY_KEY)) count += keys.length;
   return count;
 }
 
 async function scan(store: CommandContext, [cursor, ...options]: readonly Buffer[]): Promise<Reply> {
-  const { values, keyspace, cursors, database } = store;
-  let glob: Glob | undefined;
+  const { values, cursors, database } = store;
+  let pattern = EVERY_KEY;
   let limit = 10;
   let kind: string | undefined;
   for (let at = 0; at < options.length; at += 2) {
     const [word, value] = [optionName(options[at]), options[at + 1]];
     if (value === undefined) throw syntaxError(`${word.slice(0, 40)} needs a value`);
-    if (word === "MATCH") glob = parseGlob(value.toString("utf8"));
+    if (word === "MATCH") pattern = parseKeyPattern(value);
     else if (word === "COUNT") limit = parseInteger(value);
     else if (word === "TYPE") kind = value.toString("latin1").toLowerCase();
     else throw syntaxError("SCAN takes MATCH, COUNT and TYPE");
@@ -303,41 +307,50 @@ async function scan(store: CommandContext, [cursor, ...options]: readonly Buffer
   const after = cursors.resolve(cursor!.toString("latin1"));
   const prefix = databasePrefix(database);
   const isOwn = await store.ownKeys?.();
-  const page = await keyspace.list({
-    ...PAGE,
-    limit: Math.min(limit, PAGE.limit),
-    ...(after === undefined ? {} : { after: prefix + after }),
-    prefix: prefix + (glob?.prefix ?? ""),
-  });
+  const page = await scanPage(store, pattern, after, Math.min(limit, PAGE.limit));
   const wanted = asDrafted(store, page.entries, after === undefined ? prefix : undefined)
     .filter(({ key, value }) => kind === undefined || values.kindOf(key, value) === kind)
     .map(({ key }) => key.slice(prefix.length))
-    .filter((key) => glob?.matches(key) !== false && isOwn?.(key) !== false);
-  return [cursors.issue(page.cursor?.slice(prefix.length)), wanted];
+    .filter((key) => pattern.matches(key) && isOwn?.(key) !== false);
+  return [cursors.issue(page.cursor?.slice(prefix.length)), wanted.map(keyReply)];
+}
+
+/** When the text keys end, the same page goes on with the binary keys. The name in a cursor therefore tells its range. */
+async function scanPage({ keyspace, database }: CommandContext, { prefixes }: KeyPattern, after: string | undefined, limit: number) {
+  const base = databasePrefix(database);
+  const [first, second] = after?.startsWith(BINARY_KEYS) === true ? prefixes.slice(-1) : prefixes;
+  const page = await keyspace.list({ ...PAGE, limit, prefix: base + first!, ...(after !== undefined && { after: base + after }) });
+  if (page.cursor !== undefined || second === undefined) return page;
+  const rest = await keyspace.list({ ...PAGE, limit: Math.max(1, limit - page.entries.length), prefix: base + second });
+  return { entries: [...page.entries, ...rest.entries], cursor: rest.cursor };
 }
 
 async function allKeys(store: CommandContext, [pattern]: readonly Buffer[]): Promise<Reply> {
   const keys = new Set<string>();
   const budget = new ReplyBudget();
-  for await (const matching of matchingKeys(store, parseGlob(pattern!.toString("utf8")))) {
+  for await (const matching of matchingKeys(store, parseKeyPattern(pattern!))) {
     budget.spend(0, sizeOfReply(matching));
     for (const key of matching) keys.add(key);
     if (keys.size > KEYS_MAX) throw new CommandError(`ERR more than ${KEYS_MAX} keys match: use SCAN`);
   }
-  return [...keys];
+  return [...keys].map(keyReply);
 }
 
-/** Yields pages of keys as the client names them, and lets other clients run in between. */
-async function* matchingKeys(store: CommandContext, glob: Glob): AsyncGenerator<string[]> {
+/** Yields pages of key names without the database prefix, and lets other clients run in between. */
+async function* matchingKeys(store: CommandContext, pattern: KeyPattern): AsyncGenerator<string[]> {
   const isOwn = await store.ownKeys?.();
   const prefix = databasePrefix(store.database);
-  const nextPage = store.keyspace.pager({ prefix: prefix + glob.prefix, ...PAGE });
-  for (let isFirst = true; ; isFirst = false) {
-    const { entries, cursor } = await nextPage();
-    const keys = asDrafted(store, entries, isFirst ? prefix : undefined).map(({ key }) => key.slice(prefix.length));
-    yield keys.filter((key) => glob.matches(key) && isOwn?.(key) !== false);
-    if (cursor === undefined) return;
-    await nextTurn();
+  let isFirst = true;
+  for (const start of pattern.prefixes) {
+    const nextPage = store.keyspace.pager({ prefix: prefix + start, ...PAGE });
+    for (;;) {
+      const { entries, cursor } = await nextPage();
+      const keys = asDrafted(store, entries, isFirst ? prefix : undefined).map(({ key }) => key.slice(prefix.length));
+      isFirst = false;
+      yield keys.filter((key) => pattern.matches(key) && isOwn?.(key) !== false);
+      if (cursor === undefined) break;
+      await nextTurn();
+    }
   }
 }
 
@@ -367,8 +380,9 @@ async function randomKey({ keyspace, database }: CommandContext): Promise<Reply>
   let shared = 0;
   while (shared < first.length && first[shared] === last[shared]) shared++;
   const [from, to] = [first, last].map((key) => key.charCodeAt(shared) || 0) as [number, number];
-  const place = String.fromCharCode(from + Math.floor(Math.random() * (to - from + 1)));
+  // All other characters count as one beside ASCII. Otherwise one binary key, which sorts last, would be picked nearly always.
+  const place = String.fromCharCode(from + Math.floor(Math.random() * ((from < 0x80 ? Math.min(to, 0x80) : to) - from + 1)));
   const start = shared === first.length ? first : first.slice(0, shared) + place;
   const { entries } = await keyspace.list({ prefix, start, ...PAGE, limit: 100 });
-  return (entries[Math.floor(Math.random() * entries.length)]?.key ?? first).slice(prefix.length);
+  return keyReply((entries[Math.floor(Math.random() * entries.length)]?.key ?? first).slice(prefix.length));
 }

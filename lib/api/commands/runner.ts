@@ -20,6 +20,7 @@ import { checkArity, runRouted, type CommandContext } from "./command.ts";
 import { COMMANDS } from "./commands.ts";
 import { Counters } from "./counters.ts";
 import { createCursors } from "./cursors.ts";
+import { argumentsIn } from "./databases.ts";
 import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
 import { RecentPops } from "./recent-pops.ts";
@@ -78,7 +79,7 @@ export function createCommandRunner({
   const values = createValues(keys, policies);
   const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key), pause: takeTurns }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
-  const cursors = createCursors(keyspace.primacy === undefined ? 0 : Math.floor(Math.random() * 2 ** 40));
+  const cursors = createCursors(keyspace.isOneServer ? Math.floor(Math.random() * 2 ** 40) : 0);
   const store: CommandContext = {
     ...{ keyspace, replication, routed: createCommandRouting(keyspace), absences: new Absences(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, signal: undefined },
@@ -101,7 +102,7 @@ export function createCommandRunner({
       if (command === undefined) throw new CommandError(unknownCommandMessage(name.toUpperCase()));
       checkArity(command, args);
       try {
-        const reply = await runRouted({ ...store, hasLeft }, command, args.map(bytesOf));
+        const reply = await runRouted({ ...store, hasLeft }, command, argumentsIn(0, command, args.map(bytesOf)));
         return reply === NULL_ARRAY ? null : reply;
       } catch (error) {
         throw toCommandError(error) ?? error;

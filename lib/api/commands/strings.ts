@@ -236,7 +236,7 @@ function setOptions(args: readonly Buffer[], nowMs: number): SetOptions {
     const word = optionName(args[at]);
     if (EXPIRY_OPTIONS.includes(word)) {
       ttlMs = timeToLive(word, args[++at], nowMs, "SET");
-      if (parseInteger(args[at]!) <= 0) throw new CommandError("ERR invalid expire time in 'set' command");
+      if (Number(String(args[at])) <= 0) throw new CommandError("ERR invalid expire time in 'set' command");
     } else if (!["NX", "XX", "GET", "KEEPTTL"].includes(word)) throw syntaxError(`SET has no option ${JSON.stringify(word.slice(0, 40))}`);
     words.add(word);
   }
@@ -285,7 +285,7 @@ function getAndTouch(store: CommandContext, [key, option, time]: readonly Buffer
   if (option !== undefined && !persists && !EXPIRY_OPTIONS.includes(word))
     throw syntaxError("GETEX takes EX, PX, EXAT or PXAT with a time, or PERSIST");
   const ttlMs = option === undefined || persists ? undefined : timeToLive(word, time, store.nowMs(), "GETEX");
-  if (ttlMs !== undefined && parseInteger(time!) <= 0) throw new CommandError("ERR invalid expire time in 'getex' command");
+  if (ttlMs !== undefined && Number(String(time)) <= 0) throw new CommandError("ERR invalid expire time in 'getex' command");
   return changeKey(store, key!, (current, name) => {
     const isUnchanged = current === undefined || option === undefined || (persists && current.expiresInMs === undefined);
     return { write: isUnchanged ? undefined : expiring(name, ttlMs), reply: readToChange(store, name, current) };

@@ -2,7 +2,6 @@
 
 const PLACES = "geo commands are left out: keep geohashes as scores in a sorted set";
 const SWAP = "a database is a key prefix: use MOVE for each key";
-const GROUPS = "consumer groups are left out: read a stream with XREAD, or share work through a list with BLMOVE";
 const SHARDS = "channels are not sharded: use the command without the S";
 const FUNCTIONS = "functions are left out: send the script with EVAL";
 const ACLS = "ACLs are left out: give clients tokens with --token-file";
@@ -11,7 +10,6 @@ const DUMPS = "Redis's serialisation format is left out: use concord export and 
 const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^GEO[A-Z_]+$/, PLACES],
   [/^SWAPDB$/, SWAP],
-  [/^X(?:GROUP|READGROUP|ACK|CLAIM|AUTOCLAIM|PENDING)$/, GROUPS],
   [/^S(?:SUBSCRIBE|UNSUBSCRIBE|PUBLISH)$/, SHARDS],
   [/^(?:FUNCTION|FCALL(?:_RO)?)$/, FUNCTIONS],
   [/^ACL$/, ACLS],

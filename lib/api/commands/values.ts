@@ -94,10 +94,10 @@ export function createValues(kv: KeyAccess, policies: Policies): Values {
 
 const QUOTE = 0x22;
 
-/** Keys must be UTF-8. Throws CommandError. */
+/** Takes a key in its stored form (databases.ts). Other bytes would silently name another key. Throws CommandError. */
 export function keyOf(arg: Buffer): string {
   const key = arg.toString("utf8");
-  if (key.includes("\ufffd") && !isUtf8(arg)) throw new CommandError("ERR keys must be UTF-8 text: encode other bytes as hex or base64");
+  if (key.includes("\ufffd") && !isUtf8(arg)) throw new CommandError("ERR a binary key came through an older node: upgrade that node");
   return key;
 }
 

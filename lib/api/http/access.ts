@@ -15,7 +15,7 @@ import { digestOf, isSigned } from "../../net/auth/signature.ts";
 import type { Role, Tokens } from "../../net/auth/tokens.ts";
 import type { Seal, Verifier } from "../../net/auth/verifier.ts";
 import { rawUrl, type HttpContext, type Middleware } from "./exchange/context.ts";
-import { HttpError, RETRY, type HeaderValues } from "./exchange/errors.ts";
+import { HttpError, RETRY, type HeaderValues } from "../../net/http/errors.ts";
 import { errorResponse, json, respond } from "./exchange/response.ts";
 import { expectBody, hasBody, readBodyBytes } from "./exchange/body.ts";
 import { requiredAccess, type RouteMatch, type Who } from "./routes.ts";

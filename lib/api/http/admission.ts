@@ -1,8 +1,9 @@
 /** Hono middleware that decides whether a request is accepted on this port under the current load, and when it starts. */
 import { isSigned } from "../../net/auth/signature.ts";
 import { turnOf } from "../../net/listener/pipelining.ts";
-import type { Bindings, Middleware } from "./exchange/context.ts";
-import { HttpError } from "./exchange/errors.ts";
+import type { Bindings } from "../../net/listener/app.ts";
+import type { Middleware } from "./exchange/context.ts";
+import { HttpError } from "../../net/http/errors.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { onlyWrites, type Route, type RouteMatch } from "./routes.ts";
 

@@ -11,7 +11,7 @@ import { admit } from "./admission.ts";
 import { cors, guardBrowsers, type BrowsersOptions } from "./browsers.ts";
 import { createClientFileRoute } from "./client-file.ts";
 import { createHono, keyOf, parseUrl, type Handler, type HttpContext, type HttpEnv, type Middleware } from "./exchange/context.ts";
-import { HttpError, httpErrorOf } from "./exchange/errors.ts";
+import { HttpError, httpErrorOf } from "../../net/http/errors.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { UnreadBudget } from "./exchange/unread-budget.ts";
 import { createBodies } from "./exchange/body.ts";

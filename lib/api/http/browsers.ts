@@ -11,7 +11,7 @@
 import type { IncomingMessage } from "node:http";
 import { isFromLoopback, isOwnHost } from "../../net/auth/own-machine.ts";
 import type { Middleware } from "./exchange/context.ts";
-import { CLOSE, HttpError } from "./exchange/errors.ts";
+import { CLOSE, HttpError } from "../../net/http/errors.ts";
 import { errorResponse } from "./exchange/response.ts";
 
 export interface BrowsersOptions {

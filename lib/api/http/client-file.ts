@@ -2,7 +2,7 @@
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
 import type { Handler } from "./exchange/context.ts";
-import { HttpError } from "./exchange/errors.ts";
+import { HttpError } from "../../net/http/errors.ts";
 import { errorResponse, respond } from "./exchange/response.ts";
 import { matchesTag } from "./v1/conditions.ts";
 

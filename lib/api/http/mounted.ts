@@ -8,8 +8,8 @@ import { Hono } from "hono";
 import { nonLocalReason } from "../../net/auth/own-machine.ts";
 import { handleRequest } from "../../net/listener/adapter.ts";
 import { Meter } from "../../net/listener/meter.ts";
-import type { Bindings, FetchApp } from "./exchange/context.ts";
-import { RETRY } from "./exchange/errors.ts";
+import type { Bindings, FetchApp } from "../../net/listener/app.ts";
+import { RETRY } from "../../net/http/errors.ts";
 import { isBodyConsumed, rebuildRequest } from "./exchange/parsed-body.ts";
 
 export interface Mounted {

@@ -2,7 +2,7 @@
 import type { Kv } from "../../core/interface/kv.ts";
 import type { NamedNode } from "../../core/interface/primary.ts";
 import { namedHandlers, type Handler, type HttpContext } from "./exchange/context.ts";
-import { HttpError, RETRY } from "./exchange/errors.ts";
+import { HttpError, RETRY } from "../../net/http/errors.ts";
 import { errorResponse, json, respond, respondWithStream } from "./exchange/response.ts";
 
 export interface Health {

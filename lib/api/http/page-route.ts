@@ -7,8 +7,9 @@
 import { createHash } from "node:crypto";
 import type { Log } from "../../core/ports.ts";
 import { createBuiltFile } from "./built-file.ts";
-import type { Bindings, Handler } from "./exchange/context.ts";
-import { HttpError, type HeaderValues } from "./exchange/errors.ts";
+import type { Bindings } from "../../net/listener/app.ts";
+import type { Handler } from "./exchange/context.ts";
+import { HttpError, type HeaderValues } from "../../net/http/errors.ts";
 import { errorResponse, respond } from "./exchange/response.ts";
 import { matchesTag } from "./v1/conditions.ts";
 

@@ -1,11 +1,10 @@
 /** The app that runs while the port is bound but the data is not open yet. It holds requests, but answers health checks, or it would look hung. */
-import { createHono, type FetchApp } from "./exchange/context.ts";
-import { HttpError, RETRY } from "./exchange/errors.ts";
+import { createHono } from "./exchange/context.ts";
+import type { FetchApp } from "../../net/listener/app.ts";
+import { HttpError, RETRY } from "../../net/http/errors.ts";
+import { WAITING_MAX } from "../../net/http/limits.ts";
 import { errorResponse } from "./exchange/response.ts";
 import { alive, notReady } from "./operator.ts";
-
-/** Opening the data usually takes less than a second. */
-export const WAITING_MAX = 1_000;
 
 export function createStartupApp(ready: Promise<FetchApp>): FetchApp {
   let waiting = 0;

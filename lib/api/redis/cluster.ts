@@ -5,7 +5,7 @@
  * first holder of some partitions and a further holder of others. No node answers MOVED, so a client with old slots is only slower.
  */
 import { createHash } from "node:crypto";
-import { keyToBytes } from "../../core/data/layout.ts";
+import { bytesOfName } from "../../core/data/reserved-keys.ts";
 import type { RingRoutes } from "../../core/interface/ring-status.ts";
 import { slotOf, SLOTS, slotsOf } from "../../core/partitions/slots.ts";
 import { MANY, NO_KEYS, optionName } from "../commands/command.ts";
@@ -81,7 +81,7 @@ export function clusterSupportOf(ring: { routes(localAddress: string | undefined
 function ownKeysIn(routes: RingRoutes): (key: string) => boolean {
   const isOwn = new Uint8Array(SLOTS);
   for (const [first, last] of layoutOf(routes).shards[0]!.ranges) isOwn.fill(1, first, last + 1);
-  return (key) => isOwn[slotOf(keyToBytes(key))] === 1;
+  return (key) => isOwn[slotOf(bytesOfName(key))] === 1;
 }
 
 async function cluster(routes: () => Promise<RingRoutes>, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {

@@ -6,9 +6,9 @@
  * With a primary, pipelined commands run in batches instead (commands/routing/pipeline.ts).
  */
 import type { Socket } from "node:net";
+import { ConcordError } from "../../core/errors.ts";
 import { OverBudgetError } from "../../core/interface/reply-budget.ts";
 import type { Log } from "../../core/ports.ts";
-import { confirming } from "../../core/routing/confirmed.ts";
 import type { Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
 import { checkArity, effectOf, runRouted, type Command, type Effect, type CommandContext } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
@@ -78,11 +78,16 @@ const PIPELINED_ARGUMENTS_MAX = 10_000;
 
 const LINGER_MS = 500;
 
+/** A node without a majority keeps a new subscriber for this long. Clients reconnect at once, and some crash if SUBSCRIBE fails. */
+const CUT_OFF_SUBSCRIBER_MS = 1_000;
+
 /** Finds out whether the machine of a waiting client has gone. */
 const KEEP_ALIVE_MS = 60_000;
 
 const SUBSCRIBED_MODE_HINT =
   "a subscribed client can only send (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
+
+const ONLY_SENTINEL_HINT = "this port is only a Sentinel; use the address from SENTINEL GET-MASTER-ADDR-BY-NAME";
 
 const INTERNAL = new CommandError("ERR internal error; see the node's log");
 
@@ -361,6 +366,10 @@ export class Connection implements Session, Subscriber, Client {
     this.#begunMs = performance.now();
     const name = word!.toString("latin1").toUpperCase();
     const command = COMMANDS.get(name);
+    if (this.about.mode === "sentinel" && !this.about.commands.has(name) && !HTTP_WORDS.has(name)) {
+      this.#reply(this.#errorReply(new CommandError(`ERR unknown command '${name.slice(0, 40)}': ${ONLY_SENTINEL_HINT}`)));
+      return true;
+    }
     if (!this.transaction.isOpen) this.#queuedDatabase = undefined;
     if (this.transaction.isOpen && SESSION_TABLE.get(name)?.runsInsideMulti !== true && !HTTP_WORDS.has(name)) {
       this.#queue(name, command, args);
@@ -449,7 +458,7 @@ export class Connection implements Session, Subscriber, Client {
       if (!(error instanceof OverBudgetError) || command.inPages === undefined) throw error;
       // A read starts only after all earlier replies, so it can write its own.
       const pages = command.inPages(this.store, args);
-      const sent = this.#output.sendPages(async (onPage) => confirming(this.store.keyspace.primacy, "read", () => pages(onPage)));
+      const sent = this.#output.sendPages(async (onPage) => this.store.keyspace.gate.confirming("read", () => pages(onPage)));
       return sent.then(() => ALREADY_SENT);
     };
     try {
@@ -492,6 +501,8 @@ export class Connection implements Session, Subscriber, Client {
     try {
       this.#login.check(needed);
       checkArity(command, args);
+      const whyCutOff = this.store.keyspace.gate.whyCutOff();
+      if (whyCutOff !== undefined) throw new ConcordError("unavailable", whyCutOff);
       if (this.#hasNoDatabase && this.#queuedDatabase === undefined && !WITHOUT_DATABASE.has(command.name))
         throw new CommandError("ERR no database is selected, because the last SELECT failed: send SELECT with a number from 0 to 15");
     } catch (error) {
@@ -518,7 +529,19 @@ export class Connection implements Session, Subscriber, Client {
     if (endsTransaction) this.#transactionBytes = 0;
     const reply = this.#measure(name, undefined, () => command.run(this, argumentsIn(this.store.database, command, args)));
     if (command.waits === true && reply instanceof Promise) this.#beginWait();
+    if (this.subscriptions.count > 0 && name.endsWith("SUBSCRIBE") && this.#isCutOff)
+      setTimeout(() => this.#isCutOff && this.end(), CUT_OFF_SUBSCRIBER_MS).unref();
     return reply;
+  }
+
+  get #isCutOff(): boolean {
+    return this.store.keyspace.gate.whyCutOff() !== undefined;
+  }
+
+  /** Most Sentinel clients look for another master after READONLY. ioredis does so only when its connection closes. */
+  #sendAway({ message }: ConcordError): CommandError {
+    this.#isEnding = true;
+    return new CommandError(`READONLY ${message}`);
   }
 
   #reply(reply: Reply): void {
@@ -566,6 +589,7 @@ export class Connection implements Session, Subscriber, Client {
 
   #errorReply(error: unknown): CommandError {
     this.#deps.counts.refused++;
+    if (error instanceof ConcordError && error.code === "unavailable" && this.#isCutOff) return this.#sendAway(error);
     const commandError = toCommandError(error);
     if (commandError !== undefined) return commandError;
     const text = error instanceof Error ? (error.stack ?? error.message) : String(error);

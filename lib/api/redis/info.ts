@@ -2,13 +2,11 @@
 import { DATABASES } from "../../core/data/reserved-keys.ts";
 import { MANY, NO_KEYS, optionName, parseInteger } from "../commands/command.ts";
 import { parseGlob } from "../commands/glob.ts";
+import { REDIS_VERSION } from "../commands/redis-version.ts";
 import { CommandError, OK, type Reply } from "../commands/reply.ts";
 import { replicationInfo, sentinelInfo } from "./sentinel/commands.ts";
 import type { ConnectionContext, Session, SessionCommand } from "./session-types.ts";
 import { SLOW_COMMANDS_MAX, type CommandStatistics } from "./statistics.ts";
-
-/** Clients use the version to decide which commands they can send. */
-export const REDIS_VERSION = "7.2.0";
 
 const KEY_EVENTS = "notify-keyspace-events";
 const SLOW_THRESHOLD = "slowlog-log-slower-than";
@@ -56,7 +54,7 @@ const SECTIONS: Readonly<Record<string, (session: ConnectionContext) => Fields |
   Server: ({ about }) => ({
     redis_version: REDIS_VERSION,
     concord_version: about.version,
-    redis_mode: about.cluster.mode,
+    redis_mode: about.mode,
     process_id: process.pid,
     tcp_port: about.port,
     uptime_in_seconds: Math.floor(about.uptimeMs() / 1000),
@@ -107,12 +105,15 @@ const SECTIONS: Readonly<Record<string, (session: ConnectionContext) => Fields |
   },
 };
 
+const SENTINEL_SECTIONS = new Set(["Server", "Clients", "Stats", "Sentinel", "CPU"]);
+
 async function info(session: ConnectionContext, args: readonly Buffer[]): Promise<Reply> {
   const wanted = args.length === 0 ? ["DEFAULT"] : args.map(optionName);
   const isWanted = (name: string): boolean =>
     wanted.some((word) => [name.toUpperCase(), "ALL", "EVERYTHING"].includes(word) || (word === "DEFAULT" && name !== "Commandstats"));
   const sections: string[] = [];
   for (const [name, read] of Object.entries(SECTIONS)) {
+    if (session.about.mode === "sentinel" && !SENTINEL_SECTIONS.has(name)) continue;
     const fields = isWanted(name) ? await read(session) : undefined;
     if (fields === undefined) continue;
     const lines = Object.entries(fields).map(([field, value]) => `${field}:${value}\r\n`);

@@ -53,8 +53,10 @@ export class Login {
     const tokens = access.tokens();
     const role = dataRoleOf(tokens, token);
     if (role === undefined) {
-      access.onDenied(from, "the token is not in this node's token file");
-      throw new CommandError("WRONGPASS invalid username-password pair: the token is not in this node's token file");
+      const isForMetrics = tokens?.roleOf(token) === "metrics";
+      const problem = isForMetrics ? "the token is only for metrics: use one with ro or rw" : "the token is not in this node's token file";
+      access.onDenied(from, problem);
+      throw new CommandError(`WRONGPASS invalid username-password pair: ${problem}`);
     }
     [this.#token, this.#role, this.#roleSource] = [token, role, tokens];
   }

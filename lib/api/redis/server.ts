@@ -10,12 +10,14 @@ import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { Connection, type CommandCounts, type ConnectionDeps } from "./connection.ts";
 import { INFO } from "./info.ts";
 import { isRedis } from "./listener.ts";
+import { onSentinelPort, type SentinelPort } from "./sentinel/port.ts";
 import type { CommandInfo, NodeInfo } from "./session-types.ts";
 import { SESSION_COMMANDS } from "./session.ts";
 import { Statistics } from "./statistics.ts";
 
 export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
   readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "cluster" | "sentinel">;
+  readonly sentinelPort?: SentinelPort | undefined;
   readonly valueBytesMax: number;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
@@ -43,13 +45,14 @@ const STALLED_MS = 10_000;
 const SHUTDOWN_GRACE_MS = 6_000;
 
 export function createRedisServer(deps: RedisDeps): RedisServer {
-  const { store, access, gate, log, stopping, valueBytesMax } = deps;
+  const { store, access, gate, log, stopping, valueBytesMax, sentinelPort } = deps;
   const { kv } = store.keyspace;
   const startedMs = performance.now();
   const sockets = new Map<Socket, Connection>();
   const offered = [...SESSION_COMMANDS.filter((command) => !CLUSTER_COMMANDS.includes(command)), ...deps.about.cluster.commands];
   const about: NodeInfo = {
     ...deps.about,
+    mode: deps.about.cluster.mode,
     uptimeMs: () => performance.now() - startedMs,
     clientsMax: CONNECTIONS_MAX,
     clients: () => [...sockets].filter(([socket]) => !socket.destroyed).map(([, connection]) => connection),
@@ -67,12 +70,18 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
   const memory = new ClientMemory();
   const connectionDeps: ConnectionDeps = { counts, store, access, gate, about, log, limits, memory, afterInput: createAfterInput() };
+  const sentinelDeps = sentinelPort && { ...connectionDeps, ...onSentinelPort(connectionDeps, sentinelPort) };
   let lastId = 0;
 
   stopping.addEventListener("abort", () => {
     store.blocking.stop();
     for (const connection of sockets.values()) connection.end();
     setTimeout(() => destroyAll(sockets), SHUTDOWN_GRACE_MS).unref();
+  });
+
+  // Sentinel clients ask for the master again only when they reconnect. Before the gate opens, commands wait for the first election.
+  store.keyspace.gate.onCutOff(() => {
+    if (gate.isOpen) for (const connection of sockets.values()) connection.end();
   });
 
   return {
@@ -86,7 +95,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
         return true;
       }
       about.statistics.connections++;
-      const connection = new Connection(++lastId, socket, connectionDeps);
+      const connection = new Connection(++lastId, socket, (socket.localPort === sentinelPort?.port && sentinelDeps) || connectionDeps);
       sockets.set(socket, connection);
       socket.on("close", () => sockets.delete(socket));
       socket.setTimeout(STALLED_MS);

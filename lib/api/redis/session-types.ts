@@ -61,6 +61,8 @@ export interface Activity {
 export interface NodeInfo {
   readonly version: string;
   readonly port: number;
+  /** What the port calls itself. */
+  readonly mode: ClusterSupport["mode"] | "sentinel";
   /** False when the data is in memory only. */
   readonly isDurable: boolean;
   readonly cluster: ClusterSupport;
@@ -72,7 +74,7 @@ export interface NodeInfo {
   readonly statistics: Statistics;
   readonly census: Census;
   peersUp(): number;
-  /** Every command, for COMMAND. */
+  /** Every command of the port, for COMMAND. */
   readonly commands: ReadonlyMap<string, CommandInfo>;
 }
 

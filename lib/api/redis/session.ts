@@ -4,9 +4,10 @@
 import { subscribe, runPubsub, unsubscribe } from "../commands/pubsub/commands.ts";
 import type { Subscriptions } from "../commands/pubsub/channels.ts";
 import { ALL_KEYS, MANY, NO_KEYS, syntaxError, parseInteger, optionName, type Command } from "../commands/command.ts";
+import { REDIS_VERSION } from "../commands/redis-version.ts";
 import { OK, CommandError, Status, type Reply } from "../commands/reply.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
-import { INFO_COMMANDS, REDIS_VERSION } from "./info.ts";
+import { INFO_COMMANDS } from "./info.ts";
 import { CLIENT, clientName } from "./introspection/client.ts";
 import { COMMAND } from "./introspection/command.ts";
 import { SENTINEL_COMMANDS } from "./sentinel/commands.ts";
@@ -153,8 +154,8 @@ function hello(session: Session, [version, ...options]: readonly Buffer[]): Repl
     ["version", REDIS_VERSION],
     ["proto", protocol],
     ["id", session.id],
-    ["mode", session.about.cluster.mode],
-    ["role", "master"],
+    ["mode", session.about.mode],
+    ...(session.about.mode === "sentinel" ? [] : [["role", "master"] as const]),
     ["modules", []],
   ]);
 }

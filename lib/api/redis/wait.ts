@@ -59,7 +59,7 @@ export class WriteTracker {
     }
     if (keyspace.storesAll) return;
     const keys = keysOf(command, args);
-    for (const key of keys.length === 0 && keyspace.primacy !== undefined ? [ANY_KEY] : keys) {
+    for (const key of keys.length === 0 && keyspace.isOneServer ? [ANY_KEY] : keys) {
       const source = keyspace.sources.of(key.toString("utf8"));
       if (source === keyspace.sources.local) this.#hasLocal = true;
       else if (!this.#remote.has(source)) this.#remote.set(source, Buffer.from(key));

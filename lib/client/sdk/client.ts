@@ -53,10 +53,11 @@ export interface NodeReport extends NodeStatus, Partial<RingStatus> {
   readonly clock?: ClockView;
   /** The value of --primary, if the node runs with it. */
   readonly primaryName?: string;
-  /** Present if the node runs with --primary and is not partitioned. */
-  readonly primary?: PrimaryStatus;
+  /** Present if the node runs with --primary and is not partitioned. `whyCutOff`: why a node with voters refuses requests. */
+  readonly primary?: PrimaryStatus & { readonly whyCutOff?: string | undefined };
   /** Present if the node runs with --agree. */
   readonly agreement?: AgreementView;
+  readonly agreedPrefixes?: readonly { readonly prefix: string; readonly state: string }[];
   /** The number of keys in etcd, which `keys` does not include. It may be a few seconds old. */
   readonly agreedKeys?: number;
   /** Present if the node uses an MQTT broker. */

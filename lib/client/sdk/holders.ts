@@ -5,6 +5,7 @@
  * A node marks the responses that it had to forward, and only then does the client ask for the routes. An address is used after a request
  * without the token has shown that it leads to the expected node. From here it may lead nowhere, or to another program.
  */
+import { originalBytes } from "../../core/data/binary-keys.ts";
 import { partitionOfSlot, slotOf } from "../../core/partitions/hash-slot.ts";
 import type { RingRoutes } from "../../core/interface/ring-status.ts";
 import { ClientError } from "./error.ts";
@@ -83,7 +84,7 @@ export function goingToHolders(nodes: Nodes, transport: Transport, refreshAfterM
 function serversOf(request: NodeRequest, partitions: readonly (readonly string[])[]): readonly string[] {
   if (partitions.length === 1) return ON_KEYS.test(request.path) ? partitions[0]! : [];
   const key = partitions.length === 0 ? undefined : keyOf(request);
-  return key === undefined ? [] : partitions[partitionOfSlot(slotOf(key), partitions.length)]!;
+  return key === undefined ? [] : partitions[partitionOfSlot(slotOf(originalBytes(key)), partitions.length)]!;
 }
 
 /** The key that a request is about, as a byte string. */

@@ -33,6 +33,8 @@ export class ClusterMember {
   storesMembers: boolean | undefined;
   /** Whether it has announced that it knows streams. Saved with the member list. */
   storesStreams = false;
+  /** The same for consumer groups. */
+  storesGroups = false;
   /** The last reported status. Only changes are reported. */
   status: MemberStatus = "unknown";
   /** The wall time at which the peer last went up or down. */

@@ -101,7 +101,7 @@ export class Pinger {
       const isPinged = this.#gossip?.isPinged(member.id) !== false;
       if (!isPinged) member.detector.onGossip(this.#gossip?.isUp(member.id, now));
       // In a large cluster this node never hears from most members, and assumes that they run the version of their neighbours.
-      if (!isPinged && member.isUp) member.storesMembers = member.storesStreams = true;
+      if (!isPinged && member.isUp) member.storesMembers = member.storesStreams = member.storesGroups = true;
       const isReachableByOthers = this.#gossip?.isSeenElsewhere(member) === true;
       if (isReachableByOthers && member.isUp) member.detector.graceMs = this.#options.timeoutMs / 2;
       const suffix = isReachableByOthers ? "; other nodes can reach it" : "";
@@ -346,6 +346,7 @@ export class Pinger {
     member.takesDeltas = pong.extras?.takesDeltas === true;
     member.storesMembers = pong.extras?.storesMembers === true;
     member.storesStreams = pong.extras?.storesStreams === true;
+    member.storesGroups = pong.extras?.storesGroups === true;
     member.answeredPingMs = sentMs;
     // A node of 0.4.0 shows only by its mark that it is leaving.
     member.unfit = pong.extras?.mark === undefined ? pong.extras?.unfit : "leaving";
@@ -425,7 +426,13 @@ export class Pinger {
       address,
       instance,
       summary,
-      extras: { id, reads: NEWEST_MESSAGE, storesStreams: true, ...(kind === "pong" && { takesDeltas: true, storesMembers: true }) },
+      extras: {
+        id,
+        reads: NEWEST_MESSAGE,
+        storesStreams: true,
+        storesGroups: true,
+        ...(kind === "pong" && { takesDeltas: true, storesMembers: true }),
+      },
     };
   }
 

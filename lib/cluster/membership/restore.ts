@@ -44,10 +44,11 @@ function restoreMove(membership: Membership, member: ClusterMember, from: string
 
 /** A list without a cluster name was saved by 0.2.0, so its members count as that old until they say otherwise. */
 export function restoreSupport(membership: Membership, { cluster, members }: Remembered): void {
-  for (const { id, storesMembers, storesStreams } of members) {
+  for (const { id, storesMembers, storesStreams, storesGroups } of members) {
     const member = membership.findNode({ id, instance: "" });
     if (member === undefined) continue;
     member.storesMembers = cluster.name === undefined ? false : storesMembers;
     member.storesStreams = storesStreams === true;
+    member.storesGroups = storesGroups === true;
   }
 }

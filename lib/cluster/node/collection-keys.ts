@@ -1,7 +1,8 @@
 /** The rows that lists and counts read: clients' keys, with one row for each collection and none for its members. */
 import { LISTED, MIXED } from "../../core/collections/rows.ts";
+import { BINARY_KEY_BYTES } from "../../core/data/binary-keys.ts";
 import { ENTRY, keyToBytes, prefixEnd, SEVERAL } from "../../core/data/layout.ts";
-import { OTHER_DATABASES, RESERVED } from "../../core/data/reserved-keys.ts";
+import { AFTER_BINARY_KEYS, OTHER_DATABASES, RESERVED } from "../../core/data/reserved-keys.ts";
 import { MergedReader, type RangeReader } from "../../core/partitions/merged-reader.ts";
 import type { StorageKey, StoragePage } from "../../core/ports.ts";
 
@@ -12,7 +13,8 @@ const NO_ROWS: StoragePage = { rows: [], more: false };
 
 /** Whether a list or a watch with this prefix covers the key. Both are byte strings. */
 export function isCoveredBy(prefix: string, key: string): boolean {
-  return key.startsWith(prefix) && (!key.startsWith(RESERVED) || prefix.startsWith(keyToBytes(OTHER_DATABASES)));
+  const isInDatabase0 = !key.startsWith(RESERVED) || key.startsWith(BINARY_KEY_BYTES);
+  return key.startsWith(prefix) && (isInDatabase0 || prefix.startsWith(keyToBytes(OTHER_DATABASES)));
 }
 
 /** Each call must stay within one row letter. `prefix`: that of the list. */
@@ -51,10 +53,10 @@ function renamed(storage: RangeReader, kind: StorageKey, letter: StorageKey): Ra
 }
 
 function withoutReserved(storage: RangeReader): RangeReader {
-  /** The parts of a range before and after the reserved keys. */
+  /** The parts of a range before and after the reserved keys that are not binary keys of database 0. */
   const partsOf = (from: StorageKey, to: StorageKey): (readonly [StorageKey, StorageKey])[] => {
-    const start = from[0]! + RESERVED;
-    const end = prefixEnd(start);
+    const start = from[0]! + AFTER_BINARY_KEYS;
+    const end = prefixEnd(from[0]! + RESERVED);
     return [[from, to < start ? to : start] as const, [from > end ? from : end, to] as const].filter(([first, last]) => first < last);
   };
   const page = (read: RangeReader["range"], isReverse: boolean): RangeReader["range"] => {

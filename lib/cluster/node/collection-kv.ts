@@ -1,6 +1,7 @@
 /** The part of a node's Kv that knows about collections: what a key with member entries shows, and what a write to one needs. */
 import { deadlineIn } from "../../core/collections/deadline.ts";
 import { deadlineKey } from "../../core/collections/entries.ts";
+import { withRecentPages } from "../../core/collections/recent-pages.ts";
 import { decodeSummary, SUMMARY } from "../../core/collections/rows.ts";
 import { KeyState } from "../../core/collections/state.ts";
 import type { Dot } from "../../core/data/dot.ts";
@@ -18,7 +19,7 @@ import { valueAt } from "../../core/rows/walk.ts";
 import { hasLostMembers, lostMembersError } from "../../core/store/quarantine.ts";
 import type { RowReader } from "../../core/collections/stored-members.ts";
 import type { Changed } from "../../core/store/change.ts";
-import type { CollectionRequest, Operation } from "../replica/input.ts";
+import { isOnlyCheck, type CollectionRequest, type Operation } from "../replica/input.ts";
 import { besideCollections, CollectionValue, tokenKeyOf } from "./collection-value.ts";
 import type { OperatorRepairs } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
@@ -27,6 +28,9 @@ import type { Node } from "./node.ts";
 
 /** While both nodes accept writes, a repair may end without proof that it is complete. */
 const REPAIRS_MAX = 4;
+
+/** One write continues the deletion of this many collections. */
+const CLEARED_KEYS_MAX = 128;
 
 interface Lag {
   readonly differing: readonly string[];
@@ -52,7 +56,7 @@ export class KvCollections {
     const row = collections.isUsed ? reader.get(SUMMARY + key) : undefined;
     if (row === undefined) return undefined;
     const reading = {
-      reader: scrubbingOnDamage(this.#node, reader),
+      reader: withRecentPages(scrubbingOnDamage(this.#node, reader)),
       digestKey: options.digestKey,
       policies,
       nowMs: nowMs ?? this.#clock.now().wallMs,
@@ -124,12 +128,29 @@ export class KvCollections {
   /** Why the store of this key cannot get its first stream; undefined if it can. Every member must have announced that it knows streams. */
   whyNoStream(key: EntryKey): string | undefined {
     if (this.#stores.isHere(key) && this.#stores.storeOf(key).collections.streamEntries > 0) return undefined;
-    const members = this.#node.replica.membership.members();
-    const member = members.find(({ storesStreams, leadsToSelf }) => storesStreams !== true && !leadsToSelf);
+    return this.#whyNotAnnounced("storesStreams");
+  }
+
+  /** The same for the first consumer group. */
+  whyNoGroup(key: EntryKey): string | undefined {
+    if (this.#stores.isHere(key) && this.#stores.storeOf(key).collections.groupEntries > 0) return undefined;
+    return this.#whyNotAnnounced("storesGroups");
+  }
+
+  /** The same for the first binary key. */
+  whyNoBinaryKey(key: EntryKey): string | undefined {
+    const why = this.#whyNotAnnounced("storesGroups");
+    return why !== undefined && this.#stores.isHere(key) && this.#stores.storeOf(key).collections.hasBinaryKeys ? undefined : why;
+  }
+
+  /** `storesGroups` also covers binary keys. */
+  #whyNotAnnounced(ability: "storesStreams" | "storesGroups"): string | undefined {
+    const member = this.#node.replica.membership.members().find((one) => one[ability] !== true && !one.leadsToSelf);
     if (member === undefined) return undefined;
+    const [what, version] = ability === "storesStreams" ? ["streams", "version 0.3.0 or older"] : ["them", "a version without them"];
     return member.storesMembers === undefined
-      ? `${member.address} has not answered yet, and may run a version without streams; try again, start it, or forget it`
-      : `${member.address} last ran version 0.3.0 or older; upgrade it, or forget it`;
+      ? `${member.address} has not answered yet, and may run a version without ${what}; try again, start it, or forget it`
+      : `${member.address} last ran ${version}; upgrade it, or forget it`;
   }
 
   /** The version vector in a collection's token; undefined for any other token. */
@@ -204,7 +225,7 @@ export class KvCollections {
 
   /** Returns the keys of a write whose deletion needs more steps. */
   clearingIn(operations: readonly Operation[]): EntryKey[] {
-    return operations.flatMap(({ key }) => (this.#isClearing(key) ? [key] : []));
+    return operations.filter((operation) => !isOnlyCheck(operation) && this.#isClearing(operation.key)).map(({ key }) => key);
   }
 
   #isClearing(key: EntryKey): boolean {
@@ -212,21 +233,25 @@ export class KvCollections {
     return collections?.mayBeClearing === true && collections.clearingOf(key) !== undefined;
   }
 
-  /** Runs the remaining steps of a deletion as writes of their own, so that it is acknowledged only when all have their copies. */
-  async finishClearing(key: EntryKey, copies: number): Promise<void> {
-    const { driven } = this.#stores.storeOf(key).collections;
-    const step: Operation = { key, write: undefined, collection: { peers: "ready", continuesClearing: true } };
-    driven.add(key);
+  /** Runs the remaining steps of deletions as writes of their own, so that they are acknowledged only when all have their copies. */
+  async finishClearing(keys: readonly EntryKey[], copies: number): Promise<void> {
+    for (let at = 0; at < keys.length; at += CLEARED_KEYS_MAX) await this.#finishClearing(keys.slice(at, at + CLEARED_KEYS_MAX), copies);
+  }
+
+  async #finishClearing(keys: readonly EntryKey[], copies: number): Promise<void> {
+    const stepOf = (key: EntryKey): Operation => ({ key, write: undefined, collection: { peers: "ready", continuesClearing: true } });
+    let steps = this.clearingIn(keys.map(stepOf)).map(stepOf);
+    const driven = steps.map(({ key }) => [key, this.#stores.storeOf(key).collections.driven.add(key)] as const);
     try {
-      while (this.#isClearing(key)) {
-        const result = await this.#node.write([step], copies);
+      for (; steps.length > 0; steps = this.clearingIn(steps).map(stepOf)) {
+        const result = await this.#node.write(steps, copies);
         if (!result.ok) throw result.error;
         // Otherwise the steps would outrun the followers, and all other replies would wait behind them. The caller reports a lost role.
         const { primary } = this.#node;
         if (primary?.current?.isSelf === true) await primary.confirmed(primary.current.term)?.catch(() => undefined);
       }
     } finally {
-      driven.delete(key);
+      for (const [key, set] of driven) set.delete(key);
     }
   }
 }

@@ -2,7 +2,7 @@
 import type { DigestKey } from "../../core/data/digest.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
-import { isReserved } from "../../core/data/reserved-keys.ts";
+import { isBinaryKey, isReserved } from "../../core/data/reserved-keys.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { checkCollectionWrite, checkIncrement, checkKey, checkTtl, checkValue } from "../../core/interface/checks.ts";
@@ -23,6 +23,7 @@ export interface TranslatorDeps {
 }
 
 const NO_BYTES = new Uint8Array(0);
+const OPEN_ARRAY = "[".charCodeAt(0);
 
 export class Translator {
   readonly #deps: TranslatorDeps;
@@ -35,7 +36,7 @@ export class Translator {
   translate(operation: KeyOperation, at: number, nowMs: number): Operation {
     const key = checkKey(operation.key);
     const { condition } = operation;
-    if (isReserved(key) && operation.kind !== "delete" && operation.kind !== "check") this.#checkDatabasesKnown(at);
+    if (isReserved(key) && operation.kind !== "delete" && operation.kind !== "check") this.#checkKeyKnown(key, at);
     switch (operation.kind) {
       case "put":
         return this.#put(key, operation, at, nowMs);
@@ -52,8 +53,10 @@ export class Translator {
     }
   }
 
-  /** An older member would list and delete the keys of other databases as its own. */
-  #checkDatabasesKnown(at: number): void {
+  #checkKeyKnown(key: EntryKey, at: number): void {
+    const why = isBinaryKey(key) ? this.#deps.collections.whyNoBinaryKey(key) : undefined;
+    if (why !== undefined) throw new ConcordError("invalid", `this cluster cannot have binary keys yet: ${why}`, { operation: at });
+    // An older member would list and delete the keys of other databases as its own.
     if (this.#deps.collections.peers !== "older") return;
     const message = "a member of the cluster last ran version 0.2.0 or older, which has only database 0; upgrade it, or forget it";
     throw new ConcordError("invalid", message, { operation: at });
@@ -75,8 +78,11 @@ export class Translator {
     const expiries = put.partTtlsMs && new Map([...put.partTtlsMs].map(([name, ms]) => [name, partExpiryOf(ms, nowMs)]));
     const expiresAtMs = expiryOf(put.ttlMs, nowMs);
     const write = { contentType, value, expiresAtMs, keptExpiryMs, observed, parts, isCounter, expiries, writtenMs };
-    if (seen === undefined && parts === undefined) return { key, write, condition };
-    return { key, write, condition, collection: this.#request(seen, put.changedParts) };
+    // An array may be the JSON of a stream.
+    const whyNoGroup = value[0] === OPEN_ARRAY ? this.#deps.collections.whyNoGroup(key) : undefined;
+    if (seen === undefined && parts === undefined && whyNoGroup === undefined) return { key, write, condition };
+    const collection = seen === undefined && parts === undefined ? undefined : this.#request(seen, put.changedParts);
+    return { key, write, condition, collection, whyNoGroup };
   }
 
   #delete(key: EntryKey, { token, condition }: Delete): Operation {
@@ -101,7 +107,8 @@ export class Translator {
     checkCollectionWrite(write, policies.of(key), valueBytesMax, at);
     if (write.type === "stream") this.#checkStreamsKnown(key, at);
     const expiresAtMs = ttlMs === undefined && removesTtl !== true ? undefined : expiryOf(ttlMs, nowMs);
-    return { key, write: undefined, condition, collection: { peers: collections.peers, write, expiresAtMs } };
+    const whyNoGroup = write.type === "stream" ? collections.whyNoGroup(key) : undefined;
+    return { key, write: undefined, condition, collection: { peers: collections.peers, write, expiresAtMs }, whyNoGroup };
   }
 
   /** A collection's token holds a version vector (`seen`), and any other token a list of dots (`observed`). */

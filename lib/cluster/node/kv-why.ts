@@ -6,6 +6,7 @@
  */
 import { additionsIn, memberIn, memberKey, placeOf, REMOVAL_MARK } from "../../core/collections/entries.ts";
 import { isHashed } from "../../core/collections/ids.ts";
+import { isGroupMember, kindOf } from "../../core/collections/groups/members.ts";
 import { textOfBytes, valueJson } from "../../core/collections/member-json.ts";
 import type { Held as HeldMember } from "../../core/collections/source.ts";
 import { formatStreamId, HEAD_NAME, idInName } from "../../core/collections/stream-records.ts";
@@ -123,6 +124,7 @@ function memberWrites({ showing, key, store }: WhyAbout, collection: Collection,
 function labelOf(type: CollectionType, name: Buffer): string {
   const text = textOfBytes(name);
   if (type !== "stream") return text;
+  if (isGroupMember(text)) return `consumer groups: ${kindOf(text)}`;
   return text === HEAD_NAME ? "last id" : formatStreamId(idInName(text));
 }
 

@@ -247,7 +247,8 @@ export function createKv(deps: KvDeps): NodeKv {
       const written = options.withValues === true ? new WrittenValues() : undefined;
       const result = await node.write(translated, options.copies ?? 1, options.local, written?.onApplied);
       if (!result.ok) throw writeErrorOf(result, digestKey, keys);
-      for (const key of collections.clearingIn(translated)) await collections.finishClearing(key, options.copies ?? 1);
+      const clearing = collections.clearingIn(translated);
+      if (clearing.length > 0) await collections.finishClearing(clearing, options.copies ?? 1);
       return new WriteReceipt(digestKey, keys, result.dots, result.copies, written?.of(keys));
     } finally {
       waitingBytes -= bytes;

@@ -17,6 +17,7 @@ import type { EntryKey } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { ReplicaEvent, WriteResult } from "../../core/interface/output.ts";
 import type { Primary } from "../../core/interface/primary.ts";
+import type { VoterRecord } from "../../core/interface/voters.ts";
 import type { Clock, Now, Storage, StorageBatch } from "../../core/ports.ts";
 import { rebuildNeeded } from "../../core/rows/damaged.ts";
 import type { Changed } from "../../core/store/change.ts";
@@ -43,6 +44,8 @@ export interface NodeDeps {
   readonly defer?: (task: () => void) => void;
   /** Runs a task after a delay. Without it, delayed work waits for the next input. */
   readonly later?: (afterMs: number, task: () => void) => void;
+  /** Required with voters. Resolves when the record survives a power loss. */
+  readonly saveVoterRecord?: ((record: VoterRecord) => Promise<void>) | undefined;
 }
 
 export interface NodeListeners {
@@ -83,6 +86,7 @@ export class Node {
   #open = new WriteBatch();
   /** The batch that is being persisted or sent. */
   #inFlight: WriteBatch | undefined;
+  #isSavingRecord = false;
   /** `#run` is running or about to run. */
   #isScheduled = false;
   #stopped: Error | undefined;
@@ -252,7 +256,7 @@ export class Node {
       }
       // A confirmation releases replies at once. They do not wait for the batch that it is in.
       this.#primary?.notify();
-      if (this.#canPersist) this.#persist((batch) => this.#send(batch));
+      if (this.#canPersist && !this.#savesRecord()) this.#persist((batch) => this.#send(batch));
     } while (this.#deps.defer === undefined && this.#canCollect);
     this.#isScheduled = false;
     this.#schedule();
@@ -264,7 +268,7 @@ export class Node {
   }
 
   get #canPersist(): boolean {
-    return this.#inFlight === undefined && !this.#open.isEmpty && this.#unfinished === undefined;
+    return this.#inFlight === undefined && !this.#open.isEmpty && !this.#isSavingRecord && this.#unfinished === undefined;
   }
 
   get #isIdle(): boolean {
@@ -305,6 +309,19 @@ export class Node {
     const resume = (): void => (this.#stopped === undefined ? this.#enqueue(queued) : queued.reply?.(undefined));
     if (this.#deps.defer === undefined) resume();
     else this.#deps.defer(resume);
+  }
+
+  /** A voter's changed record goes before the batch, which may announce it, or may hide the damage for which the voter stops counting. */
+  #savesRecord(): boolean {
+    const record = this.replica.primary?.takeVoterRecord();
+    if (record === undefined) return false;
+    this.#isSavingRecord = true;
+    const onSaved = (): void => {
+      this.#isSavingRecord = false;
+      this.#schedule();
+    };
+    this.#deps.saveVoterRecord!(record).then(onSaved, (cause: unknown) => this.#fail(cause));
+    return true;
   }
 
   /** Closes the open batch and writes its changes atomically. A batch without changes needs no write. */

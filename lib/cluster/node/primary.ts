@@ -4,7 +4,7 @@ import type { WriteResult } from "../../core/interface/output.ts";
 import type { Primary, PrimaryNode, PrimaryOptions, PrimaryRoute, PrimaryStatus } from "../../core/interface/primary.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { PrimaryMode } from "../primary/primary-mode.ts";
-import type { Tenure } from "../primary/tenure.ts";
+import type { LeaderState } from "../primary/leader-state.ts";
 
 interface Deps {
   readonly mode: PrimaryMode;
@@ -33,7 +33,7 @@ export class NodePrimary implements Primary {
   readonly #gates: Gate[] = [];
   /** The last primary whose takeover is durable here. Reads go to the storage, so they must not begin before that. */
   #durable: PrimaryNode | undefined;
-  #reported: { readonly current: PrimaryNode | undefined; readonly route: PrimaryRoute } = { current: undefined, route: "wait" };
+  #reported: Pick<Primary, "current" | "route" | "whyCutOff"> = { current: undefined, route: "wait", whyCutOff: undefined };
   #isStopped = false;
 
   constructor(deps: Deps) {
@@ -50,6 +50,10 @@ export class NodePrimary implements Primary {
     return this.#isStopped || (route === "here" && this.current !== this.#durable) ? "wait" : route;
   }
 
+  get whyCutOff(): string | undefined {
+    return this.#deps.mode.whyCutOff;
+  }
+
   get #nowMs(): number {
     return this.#deps.clock.now().monotonicMs;
   }
@@ -61,7 +65,7 @@ export class NodePrimary implements Primary {
   }
 
   confirmed(term: number): Promise<void> | undefined {
-    const position = this.#tenureOf(term)?.position ?? 0;
+    const position = this.#leaderStateOf(term)?.position ?? 0;
     const last = this.#gates.at(-1);
     if (last?.term === term && last.position === position) return last.opened;
     if (last === undefined && this.#verdict(term, position) === "confirmed") return undefined;
@@ -84,7 +88,7 @@ export class NodePrimary implements Primary {
   }
 
   wasDeposed(term: number): boolean {
-    return this.#tenureOf(term)?.end === "deposed";
+    return this.#leaderStateOf(term)?.end === "deposed";
   }
 
   async retire(): Promise<void> {
@@ -108,15 +112,15 @@ export class NodePrimary implements Primary {
   /** The node calls this whenever the replica's state may have changed. */
   notify(): void {
     this.#settleGates();
-    const { current, route } = this;
+    const { current, route, whyCutOff } = this;
     for (const [waiter, deadlineMs] of this.#unrouted) {
       if (route === "wait" && !this.#isStopped && this.#nowMs < deadlineMs) continue;
       this.#unrouted.delete(waiter);
       if (route !== "wait") waiter.resolve();
       else waiter.reject(this.#isStopped ? stopping() : new ConcordError("unavailable", "no primary is in reach; nothing was done"));
     }
-    if (current === this.#reported.current && route === this.#reported.route) return;
-    this.#reported = { current, route };
+    if (current === this.#reported.current && route === this.#reported.route && whyCutOff === this.#reported.whyCutOff) return;
+    this.#reported = { current, route, whyCutOff };
     for (const listener of this.#listeners) listener();
   }
 
@@ -125,16 +129,16 @@ export class NodePrimary implements Primary {
     this.notify();
   }
 
-  #tenureOf(term: number): Tenure | undefined {
-    return this.#deps.mode.election.tenures.findLast(({ claim }) => claim.term === term);
+  #leaderStateOf(term: number): LeaderState | undefined {
+    return this.#deps.mode.election.leaderStates.findLast(({ claim }) => claim.term === term);
   }
 
   #verdict(term: number, position: number): "confirmed" | "pending" | "unknown" {
-    const tenure = this.#tenureOf(term);
-    if (tenure?.end !== undefined) return tenure.end === "drained" ? "confirmed" : "unknown";
+    const leader = this.#leaderStateOf(term);
+    if (leader?.end !== undefined) return leader.end === "drained" ? "confirmed" : "unknown";
     if (this.#isStopped || this.current?.isSelf !== true || this.current.term !== term) return "unknown";
-    // A candidate has no tenure yet.
-    return tenure !== undefined && tenure.released >= position && this.#deps.mode.isSure(this.#nowMs) ? "confirmed" : "pending";
+    // A candidate has no leader state yet.
+    return leader !== undefined && leader.commitPosition >= position && this.#deps.mode.isSure(this.#nowMs) ? "confirmed" : "pending";
   }
 
   #settleGates(): void {
@@ -155,6 +159,6 @@ function stopping(): ConcordError {
 function unknownOutcome(): ConcordError {
   return new ConcordError(
     "unknown-outcome",
-    "this node is no longer the primary, and no follower has confirmed the request; it may or may not take effect",
+    "this node is no longer the primary, and the request is not confirmed; it may or may not take effect",
   );
 }

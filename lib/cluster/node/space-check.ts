@@ -3,14 +3,11 @@
  *
  * Deletions that are still being written may free enough space. A write therefore waits for them once, and is rejected only if the disk is still full.
  */
-import { bytesOfChange } from "../../core/collections/changes.ts";
 import type { Storage, StorageReader } from "../../core/ports.ts";
 import { diskFull, hasDiskSpace } from "../../core/rows/disk-space.ts";
-import type { Operation, Replica } from "../replica/replica.ts";
+import { addedBytes } from "../replica/input.ts";
+import type { Replica } from "../replica/replica.ts";
 import type { DurableOutput, Queued } from "./write-batch.ts";
-
-/** Estimated overhead of one value: three copies of its key, and its metadata. */
-const OVERHEAD_BYTES = 512;
 
 export class SpaceCheck {
   /** The number of writes that wait for a second check. */
@@ -45,14 +42,4 @@ export class SpaceCheck {
     this.#storage.write([]).then(retry, retry);
     return [];
   }
-}
-
-/** Deletions count as zero. */
-function addedBytes(operations: readonly Operation[]): number {
-  let bytes = 0;
-  for (const { write, touch, collection } of operations) {
-    if (write !== undefined || touch !== undefined) bytes += OVERHEAD_BYTES + (write?.value.length ?? 0);
-    for (const change of collection?.write?.changes ?? []) if (change.kind !== "remove") bytes += OVERHEAD_BYTES + bytesOfChange(change);
-  }
-  return bytes;
 }

@@ -1,122 +1,172 @@
 /**
- * Decides this node's role from what the heartbeats show. PROTOCOL.md gives the rules and their reasons.
+ * Decides this node's role from what the heartbeats show. As in Raft, a node is a follower, a candidate or the leader, which users know as
+ * the primary. A claim is a term with its candidate, and accepting it is a vote. PROTOCOL.md gives the rules, and VOTERS.md those of a quorum.
  *
- *     follower ◄──► searching ──► candidate ──► primary
- *                       ▲─────────────┴────────────┘
+ *     follower ──► candidate ──► leader
+ *        ▲─────────────┴───────────┘
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { PrimaryCause, PrimaryEvent, PrimaryNode, PrimaryOptions, PrimaryRole } from "../../core/interface/primary.ts";
+import type { VoterOptions } from "../../core/interface/voters.ts";
 import type { Now } from "../../core/ports.ts";
-import { hasDiskSpace } from "../../core/rows/disk-space.ts";
+import { isNearlyFull } from "../../core/rows/disk-space.ts";
 import type { Store } from "../../core/store/store.ts";
-import { compareClaims, NOBODY, sameClaim, type Claim, type Standing } from "../../core/wire/heartbeat.ts";
+import { compareClaims, NOBODY, sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Remembered } from "../../core/wire/member-gossip.ts";
+import type { Admission, VoterState } from "../../core/wire/voter-state.ts";
 import type { Self } from "../membership/pinger.ts";
 import type { Puller } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
+import { Admissions } from "./admissions.ts";
 import { CatchUp } from "./catch-up.ts";
-import type { Peer, Reached } from "./peer.ts";
+import { answer, Handover } from "./handover.ts";
 import { LastPrimary } from "./last-primary.ts";
-import { bestOf, compareStrength, contenderOf, followerOfUnreached, READINESS, strongestClaimant } from "./rules.ts";
+import { LeaderState } from "./leader-state.ts";
+import { isAnyAwaited, SLOW_FACTOR, type ElectionPeer, type Reached } from "./peer.ts";
+import { bestOf, compareStrength, contenderOf, followerOfUnreached, PRIORITY, strongestClaimant, type Strength } from "./rules.ts";
 import { Splits } from "./splits.ts";
-import { Tenure } from "./tenure.ts";
+import { leaseMsOf, Vote } from "./vote.ts";
+import { Voters } from "./voters.ts";
 
 export interface ElectionDeps {
   readonly self: Self;
   readonly options: PrimaryOptions;
+  readonly voters: VoterOptions | undefined;
   readonly copy: { readonly store: Store; readonly puller: Puller; readonly pusher: Pusher; readonly isFrozen: boolean };
   /** The highest claim of this node's earlier runs. */
   readonly stored: Pick<Remembered, "term" | "primary"> | undefined;
   readonly storeClaim: (term: number, primary: string) => Output[];
 }
 
-type State =
-  /** It has accepted the claim of `leader`, if there is one. It follows only while it reaches that node. */
-  | { readonly is: "unclaimed"; readonly leader?: Peer }
-  | { readonly is: "candidate"; readonly catchUp: CatchUp }
-  | { readonly is: "primary"; readonly tenure: Tenure; outbidMs?: number | undefined };
+/** `of`: the node whose claim it has accepted, until that node resigns or falls silent. */
+type Follower = { readonly is: "follower"; readonly of?: ElectionPeer };
+/** `supportedMs`: when it last had the votes that it needs. */
+type Candidate = { readonly is: "candidate"; readonly catchUp: CatchUp; readonly sinceMs: number; supportedMs: number };
+/** `outbidMs`: since when it has known of a higher claim. */
+type Leader = {
+  readonly is: "leader";
+  readonly state: LeaderState;
+  readonly admissions: Admissions | undefined;
+  outbidMs?: number | undefined;
+};
 
-interface Handover {
-  /** Undefined for the best follower. */
-  readonly to: Peer | undefined;
-  readonly deadlineMs: number;
-  readonly tickets: number[];
-  /** The process to which the role has been released. */
-  successor?: string;
+/** The peers at the time of one decision. */
+interface View {
+  readonly peers: readonly ElectionPeer[];
+  readonly reached: readonly Reached[];
+  readonly now: Now;
+  readonly nowMs: number;
 }
 
-/** A disk without space for a value of the largest size counts as full. */
-const SPACE_BYTES = 1024 * 1024;
-
-/** The cluster times of two nodes differ by less. */
-const CLOCK_SKEW_MS = 1_000;
+/** A node that has failed in the role ranks last for this many failover times, so that each other voter gets its turn. */
+const DEMOTION_FACTOR = 10;
 
 export class Election {
-  readonly splits = new Splits();
+  readonly splits: Splits;
   readonly lastPrimary: LastPrimary;
+  readonly voters: Voters | undefined;
   current: PrimaryNode | undefined;
-  /** The highest claim that this node has made or accepted. It never accepts a lower one. */
-  claim: Claim;
-  /** The last two tenures. A request may outlast the one in which it began. */
-  tenures: readonly Tenure[] = [];
+  /** Of the last two terms in which this node led. A request may outlast the term in which it began. */
+  leaderStates: readonly LeaderState[] = [];
   readonly #deps: ElectionDeps;
-  #state: State = { is: "unclaimed" };
+  readonly #vote: Vote;
+  #role: Follower | Candidate | Leader = { is: "follower" };
   #cause: PrimaryCause = "election";
-  /** The last leader may rely on this node until then. */
-  #promise: { readonly leader: Peer; readonly untilMs: number } | undefined;
   /** The last primary that served. */
   #announced: PrimaryNode | undefined;
   #handover: Handover | undefined;
   #isRetired = false;
   /** This node held every acknowledged write when it last knew a primary. */
   #isCurrent = false;
-  /** The time of the last write of this node's earlier run, if that ended under its own claim. Cleared at the next primary. */
-  #servedUntilMs: number | undefined;
+  /** It will not claim, so the others must not wait for it. */
+  #abstains = false;
+  #demotedUntilMs = -Infinity;
   #outputs: Output[] = [];
 
   constructor(deps: ElectionDeps, nowMs: number) {
+    const { self, options, voters } = deps;
+    const stored = [deps.stored, voters?.record].map((one) => ({ term: one?.term ?? 0, id: one?.primary ?? NOBODY, instance: NOBODY }));
     this.#deps = deps;
-    this.claim = { term: deps.stored?.term ?? 0, id: deps.stored?.primary ?? NOBODY, instance: NOBODY };
-    if (this.claim.id === deps.self.id) this.#servedUntilMs = deps.copy.store.latestMs;
-    this.lastPrimary = new LastPrimary(deps.options.failoverMs, nowMs);
+    this.voters = voters && new Voters(self, voters);
+    // A voter has forgotten its promises.
+    this.#vote = new Vote(stored.sort(compareClaims)[1]!, this.quorum === undefined ? -Infinity : nowMs + this.#leaseMs);
+    this.splits = new Splits(self.name);
+    if (this.claim.id === self.id && this.quorum === undefined) this.splits.servedUntilMs = deps.copy.store.latestMs;
+    this.lastPrimary = new LastPrimary(options.failoverMs, nowMs);
   }
 
-  get leader(): Peer | undefined {
-    return this.#state.is === "unclaimed" ? this.#state.leader : undefined;
+  get claim(): Claim {
+    return this.#vote.claim;
   }
 
-  get serving(): Tenure | undefined {
-    return this.#state.is === "primary" ? this.#state.tenure : undefined;
+  /** The voters, if this node needs a majority of them. */
+  get quorum(): Voters | undefined {
+    return this.voters?.list === undefined ? undefined : this.voters;
+  }
+
+  get followed(): ElectionPeer | undefined {
+    return this.#role.is === "follower" ? this.#role.of : undefined;
+  }
+
+  get serving(): LeaderState | undefined {
+    return this.#role.is === "leader" ? this.#role.state : undefined;
+  }
+
+  get admissions(): readonly Admission[] {
+    return (this.#role.is === "leader" ? this.#role.admissions?.granted : undefined) ?? [];
+  }
+
+  get #leaseMs(): number {
+    return leaseMsOf(this.#deps.options.failoverMs, this.quorum !== undefined);
   }
 
   role(nowMs: number): PrimaryRole {
-    if (this.#state.is !== "unclaimed") return this.#state.is;
-    return this.leader?.isHeard(nowMs) === true ? "follower" : "searching";
+    if (this.#role.is !== "follower") return this.#role.is === "leader" ? "primary" : "candidate";
+    return this.followed?.isHeard(nowMs) === true ? "follower" : "searching";
   }
 
-  standing(peers: readonly Peer[], nowMs: number): Omit<Standing, "number"> {
+  state(peers: readonly ElectionPeer[], nowMs: number): Omit<ElectionState, "number"> {
     return {
       instance: this.#deps.self.instance,
       role: this.role(nowMs),
       claim: this.claim,
       cause: this.#cause,
-      readiness: this.#readiness,
+      priority: this.#priority(nowMs),
       successor: this.#handover?.successor ?? NOBODY,
-      service: this.serving?.service(peers, nowMs),
+      report: this.serving?.report(peers, nowMs),
       split: this.splits.all.at(-1),
     };
   }
 
-  /** This node answers a heartbeat of that process. As its follower, it thereby promises to accept no other claim for a while. */
+  /** Once a list is in effect, a node without one takes no part. */
+  reachedOf(peers: readonly ElectionPeer[], nowMs: number): Reached[] {
+    const needsList = this.voters?.isInEffect === true;
+    return peers.filter((peer): peer is Reached => peer.isReached(nowMs) && (!needsList || peer.voter?.list !== undefined));
+  }
+
+  /** This node answers a heartbeat of that process. As its follower, it thereby promises to accept no other claim for one lease. */
   onAsked(instance: string, nowMs: number): void {
-    const { leader } = this;
-    if (leader?.isHeard(nowMs) === true && instance === this.claim.instance)
-      this.#promise = { leader, untilMs: nowMs + this.#deps.options.failoverMs };
+    const { followed } = this;
+    if (followed?.isHeard(nowMs) !== true || instance !== this.claim.instance) return;
+    this.#vote.promise(followed, nowMs + leaseMsOf(this.#deps.options.failoverMs, followed.voter?.list !== undefined));
+  }
+
+  /** A claim does not outlast the list under which it was made. */
+  onVoterState(theirs: VoterState): void {
+    const { voters } = this;
+    const before = voters?.list?.term;
+    voters?.merge(theirs);
+    if (voters?.list?.term !== before) this.#stepDown("the voters have changed");
+  }
+
+  /** Nor does it outlast a loss of data. */
+  checkLosses(): void {
+    if (this.quorum?.onLosses(this.#deps.copy.store.losses) === true) this.#stepDown("its disk has damaged some writes");
   }
 
   observe(outputs: Output[]): Output[] {
-    return this.#state.is === "candidate" ? this.#state.catchUp.observe(outputs) : outputs;
+    return this.#role.is === "candidate" ? this.#role.catchUp.observe(outputs) : outputs;
   }
 
   retire(): void {
@@ -124,229 +174,248 @@ export class Election {
   }
 
   /** The ticket is answered when the handover has ended. */
-  handOver(ticket: number, to: Peer | undefined, nowMs: number): Output[] {
+  handOver(ticket: number, to: ElectionPeer | undefined, nowMs: number): Output[] {
     const running = this.#handover;
     if (running !== undefined && to !== undefined && to !== running.to)
       return [answer(ticket, new ConcordError("unavailable", "another handover is running; try again"))];
     if (running === undefined && this.serving === undefined)
       return [answer(ticket, new ConcordError("elsewhere", "this node is not the primary"))];
-    (running ?? this.#beginHandover(to, nowMs)).tickets.push(ticket);
+    if (to !== undefined && this.quorum?.names.includes(to.member.name) === false)
+      return [answer(ticket, new ConcordError("invalid", `${to.member.name} is not a voter; name one of ${this.quorum.names.join(", ")}`))];
+    (this.#handover ??= new Handover(to, this.#deps.options.failoverMs, nowMs)).tickets.push(ticket);
     return [];
   }
 
   /** Applies the rules until the role is stable. */
-  decide(peers: readonly Peer[], now: Now): Output[] {
-    const reached = peers.filter((peer) => peer.isReached(now.monotonicMs));
-    for (const { standing } of reached) this.#report(...this.splits.add(standing.split));
-    if (this.#servedUntilMs !== undefined) this.#reviewEarlierRun(this.#servedUntilMs, reached, now);
-    for (let before: State | undefined; before !== this.#state;) {
-      before = this.#state;
-      if (before.is === "primary") this.#asPrimary(before, peers, reached, now);
-      else if (before.is === "candidate") this.#asCandidate(before.catchUp, peers, reached, now);
-      else if (before.leader !== undefined) this.#asFollower(before.leader, peers, reached, now);
-      else this.#search(peers, reached, now);
+  decide(peers: readonly ElectionPeer[], now: Now): Output[] {
+    const view = { peers, reached: this.reachedOf(peers, now.monotonicMs), now, nowMs: now.monotonicMs };
+    this.#report(...this.splits.review(view.reached, now.wallMs));
+    this.#vote.review(this.quorum !== undefined);
+    this.#abstains = this.quorum?.mayClaim(view.reached) === false;
+    for (let role: Follower | Candidate | Leader | undefined; role !== this.#role;) {
+      role = this.#role;
+      if (role.is === "leader") this.#asLeader(role, view);
+      else if (role.is === "candidate") this.#asCandidate(role, view);
+      else if (role.of !== undefined) this.#asFollower(role.of, view);
+      else this.#search(view);
     }
-    if (this.#handover !== undefined) this.#reviewHandover(this.#handover, peers, now.monotonicMs);
-    return this.#outputs.splice(0);
+    const primary = this.followed?.state?.report === undefined ? this.serving && "self" : this.followed;
+    const replies = this.#handover?.review(primary, peers, view.nowMs);
+    if (replies !== undefined) this.#handover = undefined;
+    this.#report(...(this.voters?.takeEvents() ?? []));
+    return [...this.#outputs.splice(0), ...(replies ?? [])];
   }
 
-  /** A primary that ended during a split had nobody to yield to, so it records the split after its restart. */
-  #reviewEarlierRun(servedUntilMs: number, reached: readonly Reached[], { wallMs }: Now): void {
-    const other = reached.find(({ standing }) => standing.service !== undefined);
-    if (other === undefined) return;
-    this.#servedUntilMs = undefined;
-    const [fromMs, untilMs] = [other.standing.service!.sinceMs, Math.min(servedUntilMs, Math.round(wallMs))];
-    if (untilMs - fromMs > CLOCK_SKEW_MS)
-      this.#report(...this.splits.add({ kept: other.member.name, yielded: this.#deps.self.name, fromMs, untilMs }));
+  #priority(nowMs: number): number {
+    const { self, copy } = this.#deps;
+    if (this.#isRetired || copy.isFrozen || this.quorum?.names.includes(self.name) === false) return PRIORITY.never;
+    if (this.#abstains && this.#role.is === "follower") return PRIORITY.never;
+    if (nowMs < this.#demotedUntilMs || isNearlyFull(copy.store.reader)) return PRIORITY.last;
+    if (this.#isCurrent) return PRIORITY.current;
+    return copy.store.context.isEmpty ? PRIORITY.empty : PRIORITY.behind;
   }
 
-  get #readiness(): number {
-    const { store, isFrozen } = this.#deps.copy;
-    if (this.#isRetired || isFrozen) return READINESS.never;
-    if (!hasDiskSpace(store.reader, SPACE_BYTES)) return READINESS.diskFull;
-    if (this.#isCurrent) return READINESS.current;
-    return store.context.isEmpty ? READINESS.empty : READINESS.behind;
-  }
-
-  #asFollower(leader: Peer, peers: readonly Peer[], reached: readonly Reached[], { monotonicMs: nowMs }: Now): void {
+  #asFollower(leader: ElectionPeer, view: View): void {
+    const { peers, nowMs } = view;
     if (leader.isSilent(nowMs) || !peers.includes(leader)) {
       const why = leader.isRefusing ? "connection refused" : `no answer for ${this.#deps.options.failoverMs / 1000} s`;
       this.#report({ kind: "primary-lost", primary: leader.named, why });
-      return this.#resign();
+      return this.#becomeFollower();
     }
-    if (!leader.holds(this.claim)) return this.#resign();
+    if (!leader.holds(this.claim) || (this.voters?.isInEffect === true && leader.voter?.list === undefined)) return this.#becomeFollower();
     // After a pause of this node, the leader may be long gone.
-    if (!leader.isReached(nowMs)) return this.#followStrongest(reached, nowMs);
-    const { service, cause } = leader.standing;
-    if (service === undefined) return;
-    this.#isCurrent = service.copies.includes(this.#deps.self.id);
+    if (!leader.isReached(nowMs)) return this.#followStrongest(view);
+    const { report, cause } = leader.state;
+    if (report === undefined) return;
+    this.#isCurrent = report.copies.includes(this.#deps.self.id);
+    if (report.hasSecondCopy) this.#demotedUntilMs = -Infinity;
     this.#announce(cause);
   }
 
-  #search(peers: readonly Peer[], reached: readonly Reached[], { monotonicMs: nowMs }: Now): void {
-    if (this.#strongest(reached) !== undefined) return this.#followStrongest(reached, nowMs);
-    this.#report(...this.lastPrimary.review(this.claim, peers, reached, nowMs));
-    if (this.lastPrimary.awaited !== undefined || this.#isBound(nowMs) || isAnyAwaited(peers, nowMs)) return;
-    if (reached.some(({ standing }) => standing.role === "follower")) return;
+  /** Follows a claim, or makes one. The checks before it do the job of Raft's pre-vote: a node that cannot win raises no term. */
+  #search(view: View): void {
+    const { peers, reached, nowMs } = view;
+    if (this.#rival(view) !== undefined) return this.#followStrongest(view);
+    // Without a quorum, any node may be the only one with the last writes.
+    if (this.quorum === undefined) {
+      this.#report(...this.lastPrimary.review(this.claim, peers, reached, nowMs));
+      if (this.lastPrimary.awaited !== undefined || isAnyAwaited(peers, nowMs)) return;
+    } else this.lastPrimary.forget();
+    if (this.#vote.isBound(nowMs) || reached.some(({ state }) => state.role === "follower")) return;
     const { id, instance } = this.#deps.self;
-    const own = { id, instance, readiness: this.#readiness };
-    const successors = [this.#handover?.successor ?? NOBODY, ...reached.map(({ standing }) => standing.successor)];
+    const own = { id, instance, priority: this.#priority(nowMs) };
+    const successors = [this.#handover?.successor ?? NOBODY, ...reached.map(({ state }) => state.successor)];
     // The others may still wait for the last primary.
-    const rivals = this.lastPrimary.isOverruled ? [] : reached.map(contenderOf);
-    if (bestOf([own, ...rivals], successors) !== own) return;
+    const contenders = this.lastPrimary.isOverruled ? [] : reached.map(contenderOf);
+    if (bestOf([own, ...contenders], successors) !== own) return;
     this.#report(...this.lastPrimary.onClaim());
-    if (successors.includes(instance)) this.#makeClaim("handover", reached);
-    else this.#makeClaim(this.#announced === undefined ? "election" : "takeover", reached);
+    if (successors.includes(instance)) this.#becomeCandidate("handover", view);
+    else this.#becomeCandidate(this.#announced === undefined ? "election" : "takeover", view);
   }
 
-  #strongest(reached: readonly Reached[]): ReturnType<typeof strongestClaimant> {
-    return strongestClaimant(reached, { id: this.#deps.self.id, claim: this.claim });
-  }
-
-  #followStrongest(reached: readonly Reached[], nowMs: number): void {
-    const leader = this.#strongest(reached)?.peer;
-    if (leader === undefined) return;
-    const { claim } = leader.standing;
-    if (!sameClaim(claim, this.claim) && (this.#isBound(nowMs) || compareClaims(claim, this.claim) < 0)) return;
+  #followStrongest(view: View): void {
+    const leader = this.#rival(view)?.peer;
+    if (leader === undefined || !this.#vote.mayAccept(leader.state.claim, view.nowMs)) return;
+    const { claim } = leader.state;
     this.#accept(claim);
-    this.#state = { is: "unclaimed", leader };
+    this.#role = { is: "follower", of: leader };
     this.current = { ...leader.named, term: claim.term, id: claim.id, isSelf: false };
   }
 
-  /** Whether the last leader may still rely on this node's promise. */
-  #isBound(nowMs: number): boolean {
-    return this.#promise !== undefined && nowMs < this.#promise.untilMs && this.#promise.leader.holds(this.claim);
+  #asCandidate(candidate: Candidate, view: View): void {
+    const { peers, reached, now, nowMs } = view;
+    const { catchUp } = candidate;
+    const isBeaten = this.#beatenBy(view, -1) !== undefined || followerOfUnreached(reached, this.#deps.self.instance) !== undefined;
+    if (isBeaten || this.#priority(nowMs) === PRIORITY.never) return this.#becomeFollower();
+    if (this.#isOutbid(view)) return this.#becomeCandidate(this.#cause, view);
+    const votes = reached.filter(({ state }) => sameClaim(state.claim, this.claim));
+    this.#outputs.push(...catchUp.fetch(votes, peers, now));
+    if (!catchUp.isBlocked(peers, nowMs) && this.#isElected(candidate, votes, view)) return this.#becomeLeader(votes, view);
+    const why = this.#whyHopeless(candidate, votes, nowMs);
+    if (why !== undefined) this.#giveUp(why, nowMs);
   }
 
-  #makeClaim(cause: PrimaryCause, reached: readonly Reached[]): void {
-    const { self, copy } = this.#deps;
-    const term = 1 + Math.max(this.claim.term, ...reached.map(({ standing }) => standing.claim.term));
-    this.#accept({ term, id: self.id, instance: self.instance });
-    this.#cause = cause;
-    this.#state = { is: "candidate", catchUp: new CatchUp(copy.store, copy.puller) };
-    this.current = { name: self.name, address: self.address, term, id: self.id, isSelf: true };
+  /** With a quorum, a candidate without progress lets another node try. */
+  #whyHopeless(candidate: Candidate, votes: readonly Reached[], nowMs: number): string | undefined {
+    const { options, copy } = this.#deps;
+    if (this.quorum === undefined) return undefined;
+    if (this.quorum.isQuorum(votes.filter((peer) => !candidate.catchUp.hasFailed(peer)))) candidate.supportedMs = nowMs;
+    if (nowMs - candidate.supportedMs >= options.failoverMs) return "no majority has voted for it and sent its data";
+    const isStuck = nowMs - Math.max(candidate.sinceMs, copy.puller.advancedMs) >= SLOW_FACTOR * options.failoverMs;
+    return isStuck ? "its repairs make no progress" : undefined;
   }
 
-  #asCandidate(catchUp: CatchUp, peers: readonly Peer[], reached: readonly Reached[], now: Now): void {
-    const { self, copy } = this.#deps;
-    const rival = this.#strongest(reached);
-    const isBeaten = rival !== undefined && compareStrength(rival, { claim: this.claim, followers: -1 }) > 0;
-    if (isBeaten || this.#readiness === READINESS.never) return this.#resign();
-    if (followerOfUnreached(reached, self.instance) !== undefined) return this.#resign();
-    if (this.#isOutbid(reached)) return this.#makeClaim(this.#cause, reached);
-    // A repair from a node that is gone would block the others. If it has all its pages, it ends first, so that no batch is seen in part.
-    const isFromAbsent = (peer: Peer): boolean => peer.member.address === copy.puller.activePeer && peer.isAbsent(now.monotonicMs);
-    const gone = peers.find((peer) => !peer.isOutside && isFromAbsent(peer));
-    if (gone !== undefined) this.#outputs.push(...catchUp.observe(copy.puller.onPeerDown(gone.member.address, now)));
-    for (const peer of reached) if (sameClaim(peer.standing.claim, this.claim)) this.#outputs.push(...catchUp.fetchFrom(peer, now));
-    if (isAnyAwaited(peers, now.monotonicMs) || (gone !== undefined && isFromAbsent(gone))) return;
-    if (!reached.every((peer) => catchUp.isDone(peer))) return;
-    this.#serve(reached, now);
+  /** Peers beyond a quorum may hold unanswered writes, which would otherwise merge late. They get one lease. */
+  #isElected({ catchUp, sinceMs }: Candidate, votes: readonly Reached[], { peers, reached, nowMs }: View): boolean {
+    const hasAll = reached.every((peer) => catchUp.isDone(peer) || catchUp.hasFailed(peer));
+    if (this.quorum === undefined) return hasAll && !isAnyAwaited(peers, nowMs);
+    return this.quorum.isQuorum(votes.filter((peer) => catchUp.isDone(peer))) && (hasAll || nowMs - sinceMs >= this.#leaseMs);
   }
 
-  #serve(reached: readonly Reached[], now: Now): void {
-    const { copy, options } = this.#deps;
-    // To a node that looks for a split, a renewed claim continues the last one.
-    const sinceMs = this.#cause === "merge" ? this.tenures.at(-1)!.sinceMs : Math.round(now.wallMs);
-    const tenure = new Tenure(this.claim, copy.pusher, options.failoverMs, sinceMs, now);
-    this.#servedUntilMs = undefined;
-    // A follower with equal data needs no repair before it counts.
-    for (const peer of reached) if (peer.isEqualTo(copy.store.summary())) copy.pusher.onCompared(peer.member, true);
-    this.tenures = [...this.tenures.slice(-1), tenure];
-    this.#state = { is: "primary", tenure };
-    this.#isCurrent = true;
-    copy.store.foreignRows.rewind();
-    this.#announce(this.#cause);
-  }
-
-  /** A peer has known a higher claim, which has ended. It cannot accept this one, and may hold writes that were made under the other. */
-  #isOutbid(reached: readonly Reached[]): boolean {
-    return reached.some(({ standing }) => standing.role === "searching" && compareClaims(standing.claim, this.claim) > 0);
-  }
-
-  #asPrimary(state: Extract<State, { is: "primary" }>, peers: readonly Peer[], reached: readonly Reached[], now: Now): void {
-    const { tenure } = state;
-    const nowMs = now.monotonicMs;
-    const own = { claim: this.claim, followers: tenure.service(peers, nowMs).followers.length };
-    const rival = this.#strongest(reached);
-    if (rival !== undefined && compareStrength(rival, own) > 0) return this.#yieldTo(rival.peer.standing, tenure, peers, now);
-    const witness = own.followers === 0 ? followerOfUnreached(reached, this.#deps.self.instance) : undefined;
-    if (witness !== undefined) return this.#yieldTo(witness.standing, tenure, peers, now);
-    state.outbidMs = rival === undefined && this.#isOutbid(reached) ? (state.outbidMs ?? nowMs) : undefined;
-    if (rival === undefined && state.outbidMs === undefined) this.#report(...tenure.review(peers, now));
-    const successor = this.#successor(tenure, reached, nowMs);
-    tenure.isHolding = successor !== undefined || state.outbidMs !== undefined;
-    if (state.outbidMs !== undefined) return this.#renew(tenure, state.outbidMs, reached, nowMs);
-    if (successor === undefined) return;
-    this.#deps.copy.pusher.hurry(peers.length, now);
-    if (tenure.confirmedBy(successor, nowMs) < this.#deps.copy.pusher.position) return;
-    this.#handover!.successor = successor.standing.instance;
-    tenure.end = "drained";
-    this.#resign();
+  #asLeader(leader: Leader, view: View): void {
+    const { state } = leader;
+    const { peers, reached, now, nowMs } = view;
+    const followers = state.report(peers, nowMs).followers.length;
+    const isUnsupported = followers === 0 && this.quorum === undefined;
+    const winner = this.#beatenBy(view, followers) ?? (isUnsupported ? followerOfUnreached(reached, this.#deps.self.instance) : undefined);
+    if (winner !== undefined) return this.#yieldTo(winner.state, state, view);
+    const hasRival = this.#rival(view) !== undefined;
+    leader.outbidMs = !hasRival && this.#isOutbid(view) ? (leader.outbidMs ?? nowMs) : undefined;
+    if (this.quorum !== undefined || (!hasRival && leader.outbidMs === undefined)) this.#report(...state.review(peers, now));
+    const why = state.whyUnsupported(nowMs);
+    if (why !== undefined) return this.#giveUp(why, nowMs);
+    if (!hasRival) leader.admissions?.review(peers, nowMs);
+    const successor = this.#successor(state, view);
+    state.isHolding = successor !== undefined || leader.outbidMs !== undefined;
+    if (leader.outbidMs !== undefined) this.#renew(state, leader.outbidMs, view);
+    else if (successor !== undefined) this.#transferTo(successor, state, view);
   }
 
   /** Keeps the role under a new term, after the running requests have their replies. */
-  #renew(tenure: Tenure, sinceMs: number, reached: readonly Reached[], nowMs: number): void {
-    if (!tenure.isDrained && tenure.isSure(nowMs) && nowMs - sinceMs < this.#deps.options.failoverMs) return;
-    tenure.end = tenure.isDrained && tenure.isSure(nowMs) ? "drained" : "deposed";
-    this.#makeClaim("merge", reached);
+  #renew(state: LeaderState, sinceMs: number, view: View): void {
+    const isSure = state.isSure(view.nowMs);
+    if (!state.isDrained && isSure && view.nowMs - sinceMs < this.#deps.options.failoverMs) return;
+    state.end = state.isDrained && isSure ? "drained" : "deposed";
+    this.#becomeCandidate("merge", view);
   }
 
-  /** `standing`: that of the other primary, or of its follower. */
-  #yieldTo({ claim, service }: Standing, tenure: Tenure, peers: readonly Peer[], now: Now): void {
-    tenure.end = "deposed";
+  /** The follower to which the role goes as soon as it has everything. A node that cannot go on looks for one by itself. */
+  #successor(state: LeaderState, { reached, nowMs }: View): Reached | undefined {
+    const priority = this.#priority(nowMs);
+    if (this.#handover === undefined && priority > PRIORITY.last) return undefined;
+    const copies = reached.filter((peer) => state.confirmedBy(peer, nowMs) >= 0 && (this.#handover?.to ?? peer) === peer);
+    const best = bestOf(copies.map((peer) => ({ ...contenderOf(peer), peer })));
+    if (best === undefined || (this.#handover === undefined && best.priority <= priority)) return undefined;
+    this.#handover ??= new Handover(undefined, this.#deps.options.failoverMs, nowMs);
+    return best.peer;
+  }
+
+  #transferTo(successor: Reached, state: LeaderState, { peers, now, nowMs }: View): void {
+    const { pusher } = this.#deps.copy;
+    pusher.hurry(peers.length, now);
+    if (state.confirmedBy(successor, nowMs) < pusher.position || !state.isDrained) return;
+    this.#handover!.successor = successor.state.instance;
+    state.end = "drained";
+    this.#becomeFollower();
+  }
+
+  /** `other`: the state of the other claimant, or of its follower. */
+  #yieldTo({ claim, report }: ElectionState, state: LeaderState, { peers, now, nowMs }: View): void {
     this.#isCurrent = false;
-    this.#resign();
-    // A primary that was only paused has answered nothing meanwhile.
-    if (!tenure.isAlone && !tenure.isSure(now.monotonicMs)) return;
+    this.#becomeFollower();
+    // A primary that was only paused, or needs a quorum, has answered nothing meanwhile.
+    if (this.quorum !== undefined || (!state.isAlone && !state.isSure(nowMs))) return;
     const kept = peers.find(({ member }) => member.id === claim.id)?.member.name ?? "";
-    const untilMs = Math.round(now.wallMs);
-    const fromMs = Math.min(untilMs, Math.max(tenure.sinceMs, service?.sinceMs ?? 0));
-    this.#report(...this.splits.add({ kept, yielded: this.#deps.self.name, fromMs, untilMs }));
+    this.#report(...this.splits.onYielded(kept, Math.max(state.sinceMs, report?.sinceMs ?? 0), now.wallMs));
     // Outbids the other primary, so that it fetches this side's writes before it goes on.
     if (compareClaims(claim, this.claim) > 0) this.#accept({ term: claim.term + 1, id: NOBODY, instance: NOBODY });
   }
 
-  /** The follower to which the role goes as soon as it has everything. A node that cannot go on looks for one by itself. */
-  #successor(tenure: Tenure, reached: readonly Reached[], nowMs: number): Reached | undefined {
-    const readiness = this.#readiness;
-    if (this.#handover === undefined && readiness > READINESS.diskFull) return undefined;
-    const copies = reached.filter((peer) => tenure.confirmedBy(peer, nowMs) >= 0 && (this.#handover?.to ?? peer) === peer);
-    const best = bestOf(copies.map((peer) => ({ ...contenderOf(peer), peer })));
-    if (best === undefined || (this.#handover === undefined && best.readiness <= readiness)) return undefined;
-    this.#handover ??= this.#beginHandover(undefined, nowMs);
-    return best.peer;
+  /** The strongest claimant among the peers. With a quorum, only the claims decide. */
+  #rival({ reached }: View): (Strength & { readonly peer: Reached }) | undefined {
+    return strongestClaimant(reached, { id: this.#deps.self.id, claim: this.claim }, this.quorum === undefined);
   }
 
-  /** The successor has one failover time to catch up, and one to wait for a silent peer. */
-  #beginHandover(to: Peer | undefined, nowMs: number): Handover {
-    return (this.#handover = { to, deadlineMs: nowMs + 2 * this.#deps.options.failoverMs, tickets: [] });
+  #beatenBy(view: View, followers: number): Reached | undefined {
+    const [rival, own] = [this.#rival(view), { claim: this.claim, followers: this.quorum === undefined ? followers : 0 }];
+    return rival !== undefined && compareStrength(rival, own) > 0 ? rival.peer : undefined;
   }
 
-  #reviewHandover({ to, deadlineMs, tickets, successor }: Handover, peers: readonly Peer[], nowMs: number): void {
-    const isAble = (peer: Peer): boolean =>
-      !peer.isAbsent(nowMs) && !(peer.isReached(nowMs) && peer.standing.readiness === READINESS.never);
-    const isServed = this.leader?.standing?.service !== undefined;
-    let why: string | undefined;
-    if (isServed) why = to === undefined || to === this.leader ? undefined : `${this.leader?.member.name} has taken the role instead`;
-    else if (!(to === undefined ? peers : [to]).some(isAble)) why = `${to?.member.name ?? "every other member"} is down or stopping`;
-    else if (successor !== undefined && this.serving !== undefined) why = "the successor did not take it";
-    else if (nowMs >= deadlineMs) why = "the successor did not catch up in time";
-    else return;
-    const error = why === undefined ? undefined : new ConcordError("unavailable", `the role was not handed over: ${why}`);
-    this.#outputs.push(...tickets.map((ticket) => answer(ticket, error)));
-    this.#handover = undefined;
+  /** A peer has known a higher claim, which has ended. It cannot accept this one, and may hold writes that were made under the other. */
+  #isOutbid({ reached }: View): boolean {
+    return reached.some(({ state }) => state.role === "searching" && compareClaims(state.claim, this.claim) > 0);
+  }
+
+  #becomeFollower(): void {
+    const { serving } = this;
+    if (serving !== undefined) serving.end ??= "deposed";
+    this.#role = { is: "follower" };
+    this.current = undefined;
+  }
+
+  #becomeCandidate(cause: PrimaryCause, { reached, nowMs }: View): void {
+    const { self, copy } = this.#deps;
+    const term = 1 + Math.max(this.claim.term, this.voters?.list?.term ?? 0, ...reached.map(({ state }) => state.claim.term));
+    this.#accept({ term, id: self.id, instance: self.instance });
+    this.#cause = cause;
+    const catchUp = new CatchUp(copy.store, copy.puller, this.quorum !== undefined);
+    this.#role = { is: "candidate", catchUp, sinceMs: nowMs, supportedMs: nowMs };
+    this.current = { name: self.name, address: self.address, term, id: self.id, isSelf: true };
+  }
+
+  #becomeLeader(votes: readonly Reached[], { now, nowMs }: View): void {
+    const { self, copy, options } = this.#deps;
+    const { store, pusher } = copy;
+    // To a node that looks for a split, a renewed claim continues the last one.
+    const sinceMs = this.#cause === "merge" ? this.leaderStates.at(-1)!.sinceMs : Math.round(now.wallMs);
+    const state = new LeaderState(this.claim, pusher, options.failoverMs, sinceMs, now);
+    if (this.quorum !== undefined) state.requireQuorum(this.quorum, nowMs);
+    // A follower with equal data needs no repair before it counts.
+    for (const peer of votes) if (peer.isEqualTo(store.summary())) pusher.onCompared(peer.member, true);
+    this.leaderStates = [...this.leaderStates.slice(-1), state];
+    this.#role = { is: "leader", state, admissions: this.voters && new Admissions(self, this.voters, state, pusher) };
+    this.#isCurrent = true;
+    this.#demotedUntilMs = -Infinity;
+    this.splits.servedUntilMs = undefined;
+    store.foreignRows.rewind();
+    this.#announce(this.#cause);
+  }
+
+  #stepDown(why: string): void {
+    if (this.#role.is === "follower") return;
+    this.#report({ kind: "primary-resigned", why });
+    this.#becomeFollower();
+  }
+
+  #giveUp(why: string, nowMs: number): void {
+    this.#demotedUntilMs = nowMs + DEMOTION_FACTOR * this.#deps.options.failoverMs;
+    this.#stepDown(why);
   }
 
   #accept(claim: Claim): void {
     if (compareClaims(claim, this.claim) > 0) this.#outputs.push(...this.#deps.storeClaim(claim.term, claim.id));
     this.lastPrimary.forget();
-    this.claim = claim;
-  }
-
-  #resign(): void {
-    this.#state = { is: "unclaimed" };
-    this.current = undefined;
+    this.#vote.claim = claim;
   }
 
   #announce(why: PrimaryCause): void {
@@ -359,16 +428,4 @@ export class Election {
   #report(...events: PrimaryEvent[]): void {
     for (const event of events) this.#outputs.push({ type: "event", event });
   }
-}
-
-function isAnyAwaited(peers: readonly Peer[], nowMs: number): boolean {
-  return peers.some((peer) => !peer.isAbsent(nowMs) && !peer.isReached(nowMs));
-}
-
-export function answer(ticket: number, error?: ConcordError): Output {
-  return {
-    type: "answer-client",
-    ticket,
-    result: error === undefined ? { ok: true, dots: [], copies: 1 } : { ok: false, error, copies: 0 },
-  };
 }

@@ -1,7 +1,7 @@
 /** After a restart of the cluster, the nodes wait for the last primary: it may have accepted writes after they had stopped. */
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import { compareClaims, NOBODY, type Claim } from "../../core/wire/heartbeat.ts";
-import type { Peer, Reached } from "./peer.ts";
+import type { ElectionPeer, Reached } from "./peer.ts";
 
 /** The longest wait, in failover times from the start of this node. */
 const WAIT_FACTOR = 20;
@@ -32,9 +32,9 @@ export class LastPrimary {
   }
 
   /** Call this while no node in reach has a claim. `own`: this node's last one. */
-  review(own: Claim, peers: readonly Peer[], reached: readonly Reached[], nowMs: number): PrimaryEvent[] {
+  review(own: Claim, peers: readonly ElectionPeer[], reached: readonly Reached[], nowMs: number): PrimaryEvent[] {
     const before = this.awaited;
-    const claims = [own, ...reached.map(({ standing }) => standing.claim)].sort((a, b) => compareClaims(b, a));
+    const claims = [own, ...reached.map(({ state }) => state.claim)].sort((a, b) => compareClaims(b, a));
     // A claim that was read from a disk names no process. A node that knows the process has seen it end, and takes over as usual.
     const wasSeen = claims.some((claim) => compareClaims(claim, claims[0]!) === 0 && claim.instance !== NOBODY);
     const holder = wasSeen ? undefined : peers.find(({ member }) => member.id === claims[0]!.id);

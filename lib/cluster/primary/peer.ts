@@ -1,11 +1,12 @@
 /** A member as the heartbeats show it. All times are monotonic. */
 import type { NamedNode, PrimaryOptions } from "../../core/interface/primary.ts";
-import { sameClaim, type Claim, type Standing } from "../../core/wire/heartbeat.ts";
-import { sameSummary, type Summary } from "../../core/wire/message.ts";
+import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
+import { sameSummary, type Heartbeat, type Summary } from "../../core/wire/message.ts";
+import type { VoterState } from "../../core/wire/voter-state.ts";
 import type { ClusterMember } from "../membership/member.ts";
 
 /** A heartbeat that has not been answered yet. */
-export interface Question {
+export interface SentHeartbeat {
   readonly exchange: number;
   readonly sentMs: number;
   /** The position up to which the peer held this node's changes at that time. */
@@ -15,14 +16,16 @@ export interface Question {
 /** Slow nodes are given this many times as long as silent ones. */
 export const SLOW_FACTOR = 3;
 
-/** A peer that answers, so that its standing is known. */
-export type Reached = Peer & { readonly standing: Standing };
+/** A peer that answers, so that its state is known. */
+export type Reached = ElectionPeer & { readonly state: ElectionState };
 
-export class Peer {
+export class ElectionPeer {
   readonly member: ClusterMember;
   /** From its pings. Undefined if it runs without a primary, or has not answered. */
   options: PrimaryOptions | undefined;
-  standing: Standing | undefined;
+  state: ElectionState | undefined;
+  /** From the same message as `state`. Undefined if it runs without voters. */
+  voter: VoterState | undefined;
   /** Its address refuses connections, so its process has ended. */
   isRefusing = false;
   /** When this node last sent it a heartbeat or a ping. */
@@ -38,8 +41,8 @@ export class Peer {
   #sinceMs: number;
   /** The process that last answered a ping. */
   #pinged = "";
-  #questions: Question[] = [];
-  /** Its data, when it reported its standing. */
+  #unanswered: SentHeartbeat[] = [];
+  /** Its data, when it reported its state. */
   #summary: Summary | undefined;
 
   constructor(member: ClusterMember, failoverMs: number, sinceMs: number) {
@@ -57,8 +60,13 @@ export class Peer {
     return this.member.isUp && this.options === undefined;
   }
 
-  get lastQuestion(): Question | undefined {
-    return this.#questions.at(-1);
+  /** Changes whenever it may have lost data: with each start, and with each disk damage that a voter finds. */
+  get dataId(): string {
+    return `${this.state?.instance}${this.voter?.losses}`;
+  }
+
+  get lastSent(): SentHeartbeat | undefined {
+    return this.#unanswered.at(-1);
   }
 
   isReached(nowMs: number): this is Reached {
@@ -79,39 +87,48 @@ export class Peer {
     return this.isSilent(nowMs) || nowMs - Math.max(this.#timelyMs, this.#sinceMs) >= SLOW_FACTOR * this.#failoverMs;
   }
 
-  /** Whether its process may still act on this claim. */
+  hasAnsweredAfter(ms: number): boolean {
+    return this.#answeredMs > ms;
+  }
+
+  /** Whether its process seems to run, and to act on this claim. */
   holds(claim: Claim): boolean {
-    const { standing } = this;
-    if (standing === undefined || this.isRefusing || this.isOutside) return false;
-    return standing.instance === claim.instance && sameClaim(standing.claim, claim) && isClaimant(standing);
+    return !this.isRefusing && !this.isOutside && this.state?.instance === claim.instance && !this.hasResigned(claim);
+  }
+
+  /** Whether the process that made the claim has itself said that it is over. */
+  hasResigned(claim: Claim): boolean {
+    const { state } = this;
+    return state?.instance === claim.instance && !(sameClaim(state.claim, claim) && isClaimant(state));
   }
 
   isEqualTo(own: Summary): boolean {
-    return this.#summary !== undefined && this.standing?.instance === this.member.instance && sameSummary(this.#summary, own);
+    return this.#summary !== undefined && this.state?.instance === this.member.instance && sameSummary(this.#summary, own);
   }
 
-  ask(question: Question): void {
-    this.askedMs = question.sentMs;
-    this.#questions = [...this.#questions.filter(({ sentMs }) => question.sentMs - sentMs < SLOW_FACTOR * this.#failoverMs), question];
+  ask(sent: SentHeartbeat): void {
+    this.askedMs = sent.sentMs;
+    this.#unanswered = [...this.#unanswered.filter(({ sentMs }) => sent.sentMs - sentMs < SLOW_FACTOR * this.#failoverMs), sent];
   }
 
-  /** Returns the question, or undefined if it is too old. Only an answer shows which process runs at the member's address. */
-  onAnswer(exchange: number, standing: Standing, summary: Summary, nowMs: number): Question | undefined {
-    const at = this.#questions.findIndex((question) => question.exchange === exchange);
-    const question = this.#questions.splice(0, at + 1).at(-1);
-    if (question === undefined) return undefined;
-    this.#answeredMs = question.sentMs;
+  /** Returns the heartbeat that it answers, unless that is too old. Only an answer shows which process runs at the member's address. */
+  onAnswer(answer: Heartbeat, nowMs: number): SentHeartbeat | undefined {
+    const at = this.#unanswered.findIndex((sent) => sent.exchange === answer.exchange);
+    const sent = this.#unanswered.splice(0, at + 1).at(-1);
+    if (sent === undefined) return undefined;
+    this.#answeredMs = sent.sentMs;
     this.#heardMs = nowMs;
-    if (nowMs - question.sentMs < this.#failoverMs) this.#timelyMs = nowMs;
+    if (nowMs - sent.sentMs < this.#failoverMs) this.#timelyMs = nowMs;
     this.isRefusing = false;
-    if (standing.instance !== this.standing?.instance) this.standing = undefined;
-    this.update(standing, summary);
-    return question;
+    if (answer.state.instance !== this.state?.instance) this.state = undefined;
+    this.update(answer);
+    return sent;
   }
 
-  update(standing: Standing, summary: Summary): void {
-    if (standing.number < (this.standing?.number ?? 0)) return;
-    this.standing = standing;
+  update({ state, summary, extras }: Heartbeat): void {
+    if (state.number < (this.state?.number ?? 0)) return;
+    this.state = state;
+    this.voter = extras?.voter;
     this.#summary = summary;
   }
 
@@ -120,7 +137,7 @@ export class Peer {
     const { instance } = this.member;
     const isNew = instance !== this.#pinged;
     this.#pinged = instance;
-    if (this.isRefusing || (isNew && instance !== this.standing?.instance)) this.restartTimers(nowMs);
+    if (this.isRefusing || (isNew && instance !== this.state?.instance)) this.restartTimers(nowMs);
   }
 
   /** Forgets the answers and the silence so far. */
@@ -129,10 +146,14 @@ export class Peer {
     this.askedMs = -Infinity;
     this.#answeredMs = this.#heardMs = -Infinity;
     this.#sinceMs = this.#pinged === "" ? Math.max(this.#sinceMs, nowMs) : nowMs;
-    this.#questions = [];
+    this.#unanswered = [];
   }
 }
 
-export function isClaimant({ role }: Standing): boolean {
+export function isAnyAwaited(peers: readonly ElectionPeer[], nowMs: number): boolean {
+  return peers.some((peer) => !peer.isAbsent(nowMs) && !peer.isReached(nowMs));
+}
+
+export function isClaimant({ role }: ElectionState): boolean {
   return role === "candidate" || role === "primary";
 }

@@ -3,13 +3,22 @@ import { dotsOf, holds } from "../../core/data/entry.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { PrimaryOptions, PrimaryRoute, PrimaryStatus } from "../../core/interface/primary.ts";
+import type { VoterRecord } from "../../core/interface/voters.ts";
 import type { Now } from "../../core/ports.ts";
-import { sameClaim, type Claim, type Standing } from "../../core/wire/heartbeat.ts";
+import { diskFull, isNearlyFull } from "../../core/rows/disk-space.ts";
+import type { Extras } from "../../core/wire/extras.ts";
+import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck, Summary } from "../../core/wire/message.ts";
+import type { VoterState } from "../../core/wire/voter-state.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
-import { answer, Election, type ElectionDeps } from "./election.ts";
-import { Peer } from "./peer.ts";
+import { Election, type ElectionDeps } from "./election.ts";
+import { answer } from "./handover.ts";
+import { isAnyAwaited, ElectionPeer } from "./peer.ts";
+import { TimestampFence } from "./timestamp-fence.ts";
+import { leaseMsOf } from "./vote.ts";
+import { votersStatusOf, whyNoQuorum, type VotersView } from "./voters-status.ts";
+import type { Voters } from "./voters.ts";
 
 export interface PrimaryModeDeps extends ElectionDeps {
   readonly membership: Membership;
@@ -20,28 +29,43 @@ export interface PrimaryModeDeps extends ElectionDeps {
   readonly isWriting: () => boolean;
 }
 
-const BEATS_PER_FAILOVER = 6;
+const BEATS_PER_LEASE = 6;
 const BEAT_MS_MAX = 500;
 
 /** Timers may fire this much too early. */
 const TIMER_SLACK_MS = 2;
 
-/** What a heartbeat has said about this node that must be durable first. */
-interface Stored {
+/** Identifies what the node must have saved before it says so. */
+interface Saved {
   readonly claim: Claim;
+  /** See `Voters.revision`. */
+  readonly revision: number | undefined;
+}
+
+/** What a heartbeat has said about this node that must be durable first. */
+interface Stored extends Saved {
   readonly summary: Summary;
+}
+
+/** The content of a heartbeat. Peers get one at once when it changes. */
+interface News {
+  readonly state: Omit<ElectionState, "number">;
+  readonly voter: Omit<VoterState, "clockMs"> | undefined;
 }
 
 export class PrimaryMode {
   readonly options: PrimaryOptions;
   readonly election: Election;
+  readonly pingExtras: Extras;
+  /** See `Primary`. */
+  whyCutOff: string | undefined;
   readonly #deps: PrimaryModeDeps;
   readonly #beatMs: number;
   /** A new node that knows no members waits until then. It may have lost its disk, and its members will call. */
   readonly #startMs: number;
   /** The first connections of a process are slow, so until then silence does not count against a peer that has never answered. */
   readonly #warmMs: number;
-  readonly #byMember = new WeakMap<ClusterMember, Peer>();
+  readonly #byMember = new WeakMap<ClusterMember, ElectionPeer>();
   /** When this node could last send heartbeats. None leaves a node whose disk hangs, so to its peers that is a pause too. */
   #activeMs: number;
   /** This node's state when it built its last heartbeat. It is durable once the batch of that time is. */
@@ -49,19 +73,28 @@ export class PrimaryMode {
   #durable: Stored | undefined;
   /** The batch that the storage is writing. */
   #writing: { readonly sinceMs: number; readonly stored: Stored | undefined } | undefined;
+  #recorded: Saved;
+  readonly #fence: TimestampFence;
+  /** When this node last had a claim or followed one. */
+  #claimedMs: number;
+  /** A voter without whose disk no quorum has space for new values. */
+  #fullVoter: string | undefined;
   #nextBeatMs = -Infinity;
   #number = 0;
-  /** The standing that all peers were last sent. */
+  /** The state that all peers were last sent. */
   #published = "";
 
   constructor(deps: PrimaryModeDeps, { monotonicMs }: Now) {
     this.options = deps.options;
     this.election = new Election(deps, monotonicMs);
     this.#deps = deps;
-    this.#beatMs = Math.min(BEAT_MS_MAX, deps.options.failoverMs / BEATS_PER_FAILOVER);
+    this.#beatMs = Math.min(BEAT_MS_MAX, leaseMsOf(deps.options.failoverMs, deps.voters !== undefined) / BEATS_PER_LEASE);
+    this.pingExtras = { primary: deps.options, ...(deps.voters && { hasVoters: true }) };
+    this.#recorded = this.#toSave;
+    this.#fence = new TimestampFence(deps.copy.store, leaseMsOf(deps.options.failoverMs, true));
     this.#startMs = monotonicMs + (deps.copy.store.context.isEmpty ? 2 * this.#beatMs : 0);
     this.#warmMs = monotonicMs + 2 * deps.options.failoverMs;
-    this.#activeMs = monotonicMs;
+    this.#activeMs = this.#claimedMs = monotonicMs;
   }
 
   /** Whether replies may be sent. */
@@ -71,7 +104,14 @@ export class PrimaryMode {
 
   /** Whether heartbeats may overtake the write batches, so that a slow disk does not look like a dead node. */
   mayOvertake(nowMs: number): boolean {
-    return this.#durable?.claim === this.election.claim && this.#writingMs(nowMs) < this.options.failoverMs;
+    return this.#isCurrent(this.#durable) && this.#writingMs(nowMs) < this.options.failoverMs;
+  }
+
+  /** The record that must be durable before the batch that ends now, if it has changed. */
+  takeVoterRecord(): VoterRecord | undefined {
+    if (this.#isCurrent(this.#recorded)) return undefined;
+    this.#recorded = this.#toSave;
+    return this.election.voters?.record(this.election.claim);
   }
 
   /** The batch that ended last is durable. */
@@ -81,16 +121,22 @@ export class PrimaryMode {
   }
 
   route(nowMs: number): PrimaryRoute {
-    const { serving, leader } = this.election;
-    if (serving !== undefined) return !serving.isHolding && this.isSure(nowMs) ? "here" : "wait";
-    return leader?.isHeard(nowMs) === true && leader.standing?.service?.isHolding === false ? "forward" : "wait";
+    const { serving, followed: leader } = this.election;
+    if (serving !== undefined) return !serving.isHolding && this.isSure(nowMs) && !serving.isStalled(nowMs) ? "here" : "wait";
+    return leader?.isHeard(nowMs) === true && leader.state?.report?.isHolding === false ? "forward" : "wait";
+  }
+
+  /** Why a write must not begin now. */
+  refusalOf(addedBytes: number, nowMs: number): ConcordError | undefined {
+    if (this.route(nowMs) !== "here") return new ConcordError("elsewhere", "this node does not serve as the primary now; nothing was done");
+    return this.#fullVoter !== undefined && addedBytes > 0 ? diskFull(this.#fullVoter) : undefined;
   }
 
   status(nowMs: number): PrimaryStatus {
     const { election, options } = this;
-    const { current, leader, serving } = election;
+    const { current, followed, serving, voters } = election;
     const peers = this.#peers(nowMs);
-    const service = serving?.service(peers, nowMs) ?? leader?.standing?.service;
+    const report = serving?.report(peers, nowMs) ?? followed?.state?.report;
     const nodes = [this.#deps.self, ...this.#deps.membership.members()];
     return {
       name: options.name,
@@ -98,16 +144,17 @@ export class PrimaryMode {
       role: election.role(nowMs),
       term: election.claim.term,
       primary: current && { name: current.name, address: current.address },
-      hasSecondCopy: service?.hasSecondCopy === true,
-      copies: nodes.filter(({ id }) => service?.copies.includes(id)).map(({ name }) => name),
+      hasSecondCopy: report?.hasSecondCopy === true,
+      copies: nodes.filter(({ id }) => report?.copies.includes(id)).map(({ name }) => name),
       reached: peers.filter((peer) => peer.isReached(nowMs)).map(({ named }) => named),
-      differing: peers.flatMap(({ member, named, options: theirs }) => {
-        const why = member.isUp ? differenceOf(theirs, options) : undefined;
-        return why === undefined ? [] : { ...named, why };
+      differing: peers.flatMap((peer) => {
+        const why = peer.member.isUp ? differenceOf(peer, options, voters) : undefined;
+        return why === undefined ? [] : { ...peer.named, why };
       }),
       splits: election.splits.all,
       waitsFor: election.lastPrimary.awaited,
       startedWithout: election.lastPrimary.missed,
+      voters: voters && votersStatusOf(this.#viewOf(voters, peers, nowMs)),
     };
   }
 
@@ -119,24 +166,27 @@ export class PrimaryMode {
     if (kind === "pong") peer.onPong(monotonicMs);
   }
 
-  onHeartbeat(from: string, { kind, exchange, standing, summary }: Heartbeat, now: Now): Output[] {
+  onHeartbeat(from: string, heartbeat: Heartbeat, now: Now): Output[] {
+    const { kind, exchange, state, extras } = heartbeat;
     const nowMs = now.monotonicMs;
     const peer = this.#peerAt(from, nowMs);
+    if (peer !== undefined && extras?.voter !== undefined) this.election.onVoterState(extras.voter);
     if (kind === "heartbeat-ack") {
-      const question = peer?.onAnswer(exchange, standing, summary, nowMs);
-      const tenure = this.election.serving;
-      if (question !== undefined && tenure !== undefined && standing.role === "follower" && sameClaim(standing.claim, tenure.claim))
-        tenure.onPromise(peer!, question, nowMs);
+      const sent = peer?.onAnswer(heartbeat, nowMs);
+      const leader = this.election.serving;
+      if (sent !== undefined && leader !== undefined && state.role === "follower" && sameClaim(state.claim, leader.claim))
+        leader.onPromise(peer!, sent, nowMs);
       return [];
     }
-    if (peer?.standing?.instance === standing.instance) peer.update(standing, summary);
+    if (peer?.state?.instance === state.instance) peer.update(heartbeat);
     // The peer is back, so it is asked at once.
     if (peer?.isReached(nowMs) === false && nowMs - peer.askedMs >= this.#beatMs) peer.askedMs = -Infinity;
+    if (peer !== undefined) this.#fence.onHeartbeat(peer, this.election.claim);
     // The answer already accepts a new claim.
     const outputs = this.decide(now);
-    this.election.onAsked(standing.instance, nowMs);
-    const own = this.election.standing(this.#peers(nowMs), nowMs);
-    return [...outputs, { type: "reply", message: this.#heartbeat("heartbeat-ack", exchange, own, nowMs) }];
+    this.election.onAsked(state.instance, nowMs);
+    const news = this.#news(this.#peers(nowMs), nowMs);
+    return [...outputs, { type: "reply", message: this.#heartbeat("heartbeat-ack", exchange, news, now) }];
   }
 
   /** Runs `deliver`, which passes the acknowledgement to the pusher. It confirms only if its sender had accepted no other claim. */
@@ -144,9 +194,11 @@ export class PrimaryMode {
     const { pusher } = this.#deps.copy;
     const before = pusher.confirmedBy(from);
     const outputs = deliver();
-    const [tenure, peer, held] = [this.election.serving, this.#peerAt(from, monotonicMs), pusher.confirmedBy(from)];
-    if (tenure === undefined || peer === undefined || held <= before) return outputs;
-    if (extras?.claim !== undefined && sameClaim(extras.claim, tenure.claim)) tenure.onConfirmed(peer, held, monotonicMs);
+    const [leader, peer, held] = [this.election.serving, this.#peerAt(from, monotonicMs), pusher.confirmedBy(from)];
+    if (leader === undefined || peer === undefined || held <= before) return outputs;
+    // A process that has not answered a heartbeat yet may not be the voter that counts.
+    if (this.election.quorum !== undefined && extras?.instance !== peer.state?.instance) return outputs;
+    if (extras?.claim !== undefined && sameClaim(extras.claim, leader.claim)) leader.onConfirmed(peer, held, monotonicMs);
     return outputs;
   }
 
@@ -186,9 +238,10 @@ export class PrimaryMode {
   }
 
   /** Replies may show what the primary has merged from a peer, so that needs a second copy like its own writes. */
-  #passOn(output: Output, { wallMs }: Now): Output[] {
+  #passOn(output: Output, { wallMs, monotonicMs }: Now): Output[] {
     const { pusher, store } = this.#deps.copy;
     const events: Output[] = [];
+    if (output.type === "event" && output.event.kind === "repair-answered") this.election.serving?.onRepairAnswered(monotonicMs);
     if (output.type === "arrived") {
       for (const key of output.keys) pusher.add(key, [], events);
       store.foreignRows.rewind();
@@ -204,6 +257,7 @@ export class PrimaryMode {
   /** Applies the rules, and sends the heartbeats that are due. */
   decide(now: Now): Output[] {
     const nowMs = now.monotonicMs;
+    this.election.checkLosses();
     if (this.#isPaused(nowMs)) return [];
     if (this.mayOvertake(nowMs)) this.#activeMs = nowMs;
     const isWriting = this.#deps.isWriting();
@@ -211,13 +265,13 @@ export class PrimaryMode {
     if (isWriting || this.#writingMs(nowMs) >= this.#beatMs) this.election.serving?.extendWait(nowMs);
     const peers = this.#peers(nowMs);
     // A handover in the middle of a write would count that write as confirmed.
-    const outputs = isWriting || (peers.length === 0 && nowMs < this.#startMs) ? [] : this.election.decide(peers, now);
-    const standing = this.election.standing(peers, nowMs);
-    const text = JSON.stringify(standing);
+    const outputs = isWriting || (peers.length === 0 && nowMs < this.#startMs) ? [] : this.#elect(peers, now);
+    const news = this.#news(peers, nowMs);
+    const text = JSON.stringify(news);
     const isNews = text !== this.#published;
     this.#published = text;
     const isBeat = nowMs >= this.#nextBeatMs - TIMER_SLACK_MS;
-    for (const peer of peers) if (this.#isDue(peer, isBeat, isNews, nowMs)) outputs.push(...this.#ask(peer, standing, now));
+    for (const peer of peers) if (this.#isDue(peer, isBeat, isNews, nowMs)) outputs.push(...this.#ask(peer, news, now));
     if (!isBeat) return outputs;
     this.#nextBeatMs = nowMs + this.#beatMs;
     return [...outputs, { type: "wake", afterMs: this.#beatMs }];
@@ -226,15 +280,51 @@ export class PrimaryMode {
   /** Runs `flush`, which builds the batch's pushes. */
   endBatch(now: Now, flush: () => Output[]): Output[] {
     const nowMs = now.monotonicMs;
-    const tenure = this.election.serving;
+    const leader = this.election.serving;
     const wasPaused = this.#isPaused(nowMs);
     if (wasPaused) this.#restartTimers(nowMs);
     this.#activeMs = nowMs;
     this.#writing = { sinceMs: nowMs, stored: this.#latest };
-    tenure?.hurry(now);
+    leader?.hurry(now);
     const outputs = flush();
-    tenure?.endBatch();
+    leader?.endBatch(nowMs);
     return wasPaused ? [...outputs, { type: "wake", afterMs: 0 }] : outputs;
+  }
+
+  #elect(peers: readonly ElectionPeer[], now: Now): Output[] {
+    const { election } = this;
+    const before = election.serving;
+    const outputs = election.decide(peers, now);
+    const { quorum, serving } = election;
+    if (quorum === undefined) return outputs;
+    if (serving !== undefined && serving !== before) this.#fence.pass(peers, now);
+    const view = this.#viewOf(quorum, peers, now.monotonicMs);
+    const hasQuorum = quorum.isQuorum(view.reached);
+    const withSpace = view.reached.filter(({ voter }) => voter?.hasSpace === true);
+    const full = hasQuorum && !quorum.isQuorum(withSpace) ? view.reached.find((peer) => !withSpace.includes(peer)) : undefined;
+    this.#fullVoter = full?.member.name;
+    this.whyCutOff = this.#reviewReach(view, hasQuorum, now.monotonicMs);
+    return outputs;
+  }
+
+  #reviewReach(view: VotersView, hasQuorum: boolean, nowMs: number): string | undefined {
+    if (this.election.role(nowMs) !== "searching") return void (this.#claimedMs = nowMs);
+    const isLong = nowMs - this.#claimedMs >= 2 * this.options.failoverMs;
+    if (hasQuorum) return isLong ? "this node reaches a majority of the voters, but no primary" : undefined;
+    return isLong || this.whyCutOff !== undefined || !isAnyAwaited(view.peers, nowMs) ? whyNoQuorum(view) : undefined;
+  }
+
+  #viewOf(voters: Voters, peers: readonly ElectionPeer[], nowMs: number): VotersView {
+    const { election } = this;
+    return { voters, ownName: this.#deps.self.name, peers, reached: election.reachedOf(peers, nowMs), primaryName: election.current?.name };
+  }
+
+  get #toSave(): Saved {
+    return { claim: this.election.claim, revision: this.election.voters?.revision };
+  }
+
+  #isCurrent(saved: Saved | undefined): boolean {
+    return saved?.claim === this.election.claim && saved.revision === this.election.voters?.revision;
   }
 
   #writingMs(nowMs: number): number {
@@ -251,15 +341,15 @@ export class PrimaryMode {
     this.election.serving?.restartTimers(nowMs);
   }
 
-  #isDue(peer: Peer, isBeat: boolean, isNews: boolean, nowMs: number): boolean {
+  #isDue(peer: ElectionPeer, isBeat: boolean, isNews: boolean, nowMs: number): boolean {
     if (peer.isOutside) return false;
     if (peer.askedMs === -Infinity) return true;
     // Requests to a silent peer pile up in the transport.
     if (peer.isSilent(nowMs) && !peer.isRefusing) return nowMs - peer.askedMs >= this.options.failoverMs;
-    return isBeat || (peer.member.isUp && (isNews || this.election.serving?.needsQuestion(peer, nowMs) === true));
+    return isBeat || (peer.member.isUp && (isNews || this.election.serving?.needsHeartbeat(peer, nowMs) === true));
   }
 
-  #ask(peer: Peer, standing: Omit<Standing, "number">, now: Now): Output[] {
+  #ask(peer: ElectionPeer, news: News, now: Now): Output[] {
     const { probe, nextExchange } = this.#deps;
     const { member } = peer;
     peer.askedMs = now.monotonicMs;
@@ -269,35 +359,50 @@ export class PrimaryMode {
     const exchange = nextExchange();
     const held = this.election.serving === undefined ? -1 : this.#deps.copy.pusher.confirmedBy(member.address);
     peer.ask({ exchange, sentMs: now.monotonicMs, held });
-    return [...ping, { type: "send", to: member.address, message: this.#heartbeat("heartbeat", exchange, standing, now.monotonicMs) }];
+    return [...ping, { type: "send", to: member.address, message: this.#heartbeat("heartbeat", exchange, news, now) }];
   }
 
-  #heartbeat(kind: Heartbeat["kind"], exchange: number, standing: Omit<Standing, "number">, nowMs: number): Heartbeat {
-    this.#latest = { claim: this.election.claim, summary: this.#deps.copy.store.summary() };
+  #news(peers: readonly ElectionPeer[], nowMs: number): News {
+    const { self, copy } = this.#deps;
+    const [state, { voters, admissions }] = [this.election.state(peers, nowMs), this.election];
+    if (voters === undefined) return { state, voter: undefined };
+    const { wanted, list, counts, losses } = voters;
+    return { state, voter: { name: self.name, wanted, list, counts, losses, hasSpace: !isNearlyFull(copy.store.reader), admissions } };
+  }
+
+  #heartbeat(kind: Heartbeat["kind"], exchange: number, { state, voter }: News, now: Now): Heartbeat {
+    this.#latest = { ...this.#toSave, summary: this.#deps.copy.store.summary() };
     // An equal summary counts as a copy, so one that overtakes the batches must be durable already.
-    const { summary } = this.mayOvertake(nowMs) ? this.#durable! : this.#latest;
-    return { kind, exchange, standing: { ...standing, number: ++this.#number }, summary };
+    const { summary } = this.mayOvertake(now.monotonicMs) ? this.#durable! : this.#latest;
+    const extras = voter && { voter: { ...voter, clockMs: this.#fence.clockMs(now) } };
+    return { kind, exchange, state: { ...state, number: ++this.#number }, summary, ...(extras && { extras }) };
   }
 
-  #peers(nowMs: number): Peer[] {
+  #peers(nowMs: number): ElectionPeer[] {
     return this.#deps.membership.members().flatMap((member) => (member.leadsToSelf ? [] : this.#peerOf(member, nowMs)));
   }
 
-  #peerAt(address: string, nowMs: number): Peer | undefined {
+  #peerAt(address: string, nowMs: number): ElectionPeer | undefined {
     const member = this.#deps.membership.find(address);
     return member && this.#peerOf(member, nowMs);
   }
 
-  #peerOf(member: ClusterMember, nowMs: number): Peer {
+  #peerOf(member: ClusterMember, nowMs: number): ElectionPeer {
     let peer = this.#byMember.get(member);
-    if (peer === undefined) this.#byMember.set(member, (peer = new Peer(member, this.options.failoverMs, Math.max(nowMs, this.#warmMs))));
+    if (peer === undefined)
+      this.#byMember.set(member, (peer = new ElectionPeer(member, this.options.failoverMs, Math.max(nowMs, this.#warmMs))));
     return peer;
   }
 }
 
-function differenceOf(theirs: PrimaryOptions | undefined, own: PrimaryOptions): string | undefined {
+function differenceOf(peer: ElectionPeer, own: PrimaryOptions, voters: Voters | undefined): string | undefined {
+  const theirs = peer.options;
   if (theirs === undefined) return "it runs without --primary";
   if (theirs.name !== own.name) return `it runs with --primary=${theirs.name}, and this node with --primary=${own.name}`;
+  const [list, ownList] = [peer.voter?.wanted, voters?.wanted].map((names) =>
+    names ? `with --voters=${names.join()}` : "without --voters",
+  );
+  if (peer.state !== undefined && list !== ownList) return `it runs ${list}, and this node ${ownList}`;
   if (theirs.failoverMs === Math.round(own.failoverMs)) return undefined;
   return `it runs with --failover=${theirs.failoverMs / 1000}, and this node with --failover=${own.failoverMs / 1000}`;
 }

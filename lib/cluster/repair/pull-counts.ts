@@ -11,7 +11,7 @@ export type PullFigures = Pick<
 >;
 
 /** Placeholder for the size calculation: the fields that peer-pings.ts adds to each request, which have a fixed length. */
-const SENDER_PLACEHOLDER = { id: "\0".repeat(8), to: "\0".repeat(8), storesStreams: true };
+const SENDER_PLACEHOLDER = { id: "\0".repeat(8), to: "\0".repeat(8), storesStreams: true, storesGroups: true };
 
 export class PullCounts {
   requests = 0;

@@ -97,6 +97,8 @@ export class Puller {
   readonly stalls = new Stalls();
   readonly receipts = new Receipts();
   readonly #gaps = new Receipts();
+  /** When a repair last got a part of a response, or did local work. */
+  advancedMs = -Infinity;
   #isPaused = false;
   readonly #pageSize = new PageSize();
   #endedCount = 0;
@@ -224,7 +226,7 @@ export class Puller {
   /** The response is slow but still arriving, so the timeout restarts. */
   onProgress(exchange: number, now: Now): void {
     if (this.#session?.exchange !== exchange) return;
-    this.#session.lastProgressMs = now.monotonicMs;
+    this.advancedMs = this.#session.lastProgressMs = now.monotonicMs;
     this.stalls.onProgress(this.#session.peer, now);
   }
 
@@ -286,6 +288,7 @@ export class Puller {
   }
 
   #run(session: Session, work: (merged: MergeOutcome[]) => PullResult | undefined, now: Now): PullerStep {
+    this.advancedMs = now.monotonicMs;
     const merged: MergeOutcome[] = [];
     let result: PullResult | undefined;
     try {

@@ -180,9 +180,9 @@ export class Pusher {
     return () => this.#peers.members().filter(holds).length;
   }
 
-  /** Opens a gap for every peer. For a node that must know that its peers also hold what it has received from others. */
-  requireRepair(): void {
-    for (const stream of this.#streams.values()) stream.gap = this.#nextExchange();
+  /** Opens a gap for one peer, or for all. For a node that must know that they also hold what it has received from others. */
+  requireRepair(only?: string): void {
+    for (const [peer, stream] of this.#streams) if (peer === (only ?? peer)) stream.gap = this.#nextExchange();
   }
 
   /** Gives the changes since the last call their time. */

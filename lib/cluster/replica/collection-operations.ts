@@ -1,5 +1,5 @@
 /**
- * Executes an operation that changes a collection, or whose key has member entries (lib/core/collections/README.md).
+ * Executes an operation that changes a collection, or whose key has member entries ("Collections" in lib/core/README.md).
  *
  * Planning validates the operation and changes nothing. Each case has a function that returns how to apply it.
  */
@@ -7,7 +7,7 @@ import { additionOf, checkChangeCount } from "../../core/collections/changes.ts"
 import { differenceTo, listDifference, withNamesRead, type Wanted } from "../../core/collections/difference.ts";
 import { bytesOfText, collectionJson, membersInJson } from "../../core/collections/member-json.ts";
 import { SinceRead } from "../../core/collections/seen.ts";
-import { emptySource, type Held, type Source } from "../../core/collections/source.ts";
+import { emptySource, type Held, type MemberSource } from "../../core/collections/source.ts";
 import { CollectionView } from "../../core/collections/view.ts";
 import { isMetBy, unmetText } from "../../core/data/condition.ts";
 import { allSeenDots } from "../../core/data/token.ts";
@@ -182,7 +182,7 @@ function planDelete(target: CollectionTarget): Apply {
   return () => {
     target.writeOwn({ write: undefined, observed: target.observedOwn });
     removeMembers();
-    return target.writer.entries.length > 0 ? target.applied(undefined, !isVisible) : undefined;
+    return target.writer.entries.length > 0 || target.writer.hasHidden ? target.applied(undefined, !isVisible) : undefined;
   };
 }
 
@@ -225,7 +225,7 @@ function planString(target: CollectionTarget, write: LocalWrite): Apply {
   };
 }
 
-function hiddenEqualTo(hidden: readonly Source[], write: LocalWrite): Source | undefined {
+function hiddenEqualTo(hidden: readonly MemberSource[], write: LocalWrite): MemberSource | undefined {
   return hidden.find((source) => {
     const members = membersInJson(source.type, textOf(write));
     if (members?.length !== source.count) return false;
@@ -234,7 +234,7 @@ function hiddenEqualTo(hidden: readonly Source[], write: LocalWrite): Source | u
 }
 
 /** Resolves a conflict of types in favour of a hidden collection, which keeps its type. */
-function planChoice(target: CollectionTarget, { type }: Source, expiresAtMs: number): Apply {
+function planChoice(target: CollectionTarget, { type }: MemberSource, expiresAtMs: number): Apply {
   return () => {
     target.writeOwn({ write: undefined, observed: target.observedOwn });
     target.writer.removeOtherTypes(type, ({ dot }) => target.hasSeen(dot));
@@ -273,11 +273,11 @@ function* planDifference(
  * A list or a stream is replaced so that its ids follow from its content alone. Comparing a small value with a huge collection would take longer than
  * replacing it.
  */
-function isBetterReplaced({ type, count }: Source, members: readonly Held[]): boolean {
+function isBetterReplaced({ type, count }: MemberSource, members: readonly Held[]): boolean {
   return type === "list" || type === "stream" || count > 2 * members.length + 10_000;
 }
 
-function changesTo(current: Source, wanted: Wanted, nowMs: number): MemberChange[] {
+function changesTo(current: MemberSource, wanted: Wanted, nowMs: number): MemberChange[] {
   if (current.type === "stream") return differenceTo(current, { ...wanted, members: withNamesRead(current, wanted) }, nowMs);
   if (current.type !== "list") return differenceTo(current, wanted, nowMs);
   if (wanted.since !== undefined) return listDifference(current, wanted.members, wanted.since);

@@ -21,7 +21,7 @@ const DELIVERY_MS = 15_000;
 /** How long a peer that is down can keep expired collections on the disk. */
 const ABSENCE_MS_MAX = 3_600_000;
 
-type Peer = Pick<ClusterMember, "status" | "sinceMs" | "agreedMs">;
+type SweepPeer = Pick<ClusterMember, "status" | "sinceMs" | "agreedMs">;
 
 export interface SweptCollections {
   readonly entries: ChangedEntry[];
@@ -30,12 +30,12 @@ export interface SweptCollections {
 
 export class CollectionSweep {
   readonly #store: Store;
-  readonly #peers: () => readonly Peer[];
+  readonly #peers: () => readonly SweepPeer[];
   readonly #isRepairing: () => boolean;
   /** Keys without members, and when that was noticed. Their members may still be on the way. */
   #leftovers: { readonly keys: EntryKey[]; readonly sinceMs: number } | undefined;
 
-  constructor(store: Store, peers: () => readonly Peer[], isRepairing: () => boolean) {
+  constructor(store: Store, peers: () => readonly SweepPeer[], isRepairing: () => boolean) {
     this.#store = store;
     this.#peers = peers;
     this.#isRepairing = isRepairing;

@@ -1,10 +1,11 @@
 /** The key that one operation works on (collection-operations.ts): its state before, the writes so far, and the receipt. */
 import { rememberCount } from "../../core/collections/base.ts";
 import { checkChangeCount, planChanges, wrongType, type Plan } from "../../core/collections/changes.ts";
+import { isGroupMember } from "../../core/collections/groups/members.ts";
 import { suffixOf } from "../../core/collections/ids.ts";
 import { valueCount } from "../../core/collections/rows.ts";
 import { seenDots } from "../../core/collections/seen.ts";
-import { emptySource, type Source } from "../../core/collections/source.ts";
+import { emptySource, type MemberSource } from "../../core/collections/source.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import { wholeWritesOf } from "../../core/collections/whole-writes.ts";
 import { CollectionWriter, pendingState } from "../../core/collections/writer.ts";
@@ -13,6 +14,7 @@ import { dotsOf } from "../../core/data/entry.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX } from "../../core/data/reserved-keys.ts";
 import { ttlFrom, type Ttl } from "../../core/data/ttl-version.ts";
+import { ConcordError } from "../../core/errors.ts";
 import { canBeWhole, type CollectionResult, type CollectionType, type CollectionWrite } from "../../core/interface/collections.ts";
 import type { PolicyName } from "../../core/policy/names.ts";
 import { collect, type Steps } from "../../core/steps.ts";
@@ -118,6 +120,9 @@ export class CollectionTarget {
     const current = replaces ? undefined : source;
     const suffix = (): string => suffixOf(this.store.options.random.uint32());
     const plan = yield* planChanges(current ?? emptySource(type), write, { nowMs: this.nowMs, suffix });
+    const { whyNoGroup } = this.operation;
+    if (whyNoGroup !== undefined && type === "stream" && plan.steps.some(({ id, after }) => after !== undefined && isGroupMember(id)))
+      throw new ConcordError("invalid", `this stream cannot have consumer groups: ${whyNoGroup}`);
     const result = { count: plan.result.count, outcomes: plan.steps };
     const changesMembers = replaces || plan.steps.some(({ before, after }) => before !== undefined || after !== undefined);
     const changesTtl = current !== undefined && expiresAtMs !== undefined && expiresAtMs !== ttl.expiresAtMs;
@@ -154,7 +159,7 @@ export class CollectionTarget {
     else if (ttl.expiresAtMs !== 0 && steps.some(({ after }) => after !== undefined)) writer.setDeadline(ttl);
   }
 
-  #planWhole(plan: Plan, why: string, current: Source | undefined, expiresAtMs: number | undefined): () => void {
+  #planWhole(plan: Plan, why: string, current: MemberSource | undefined, expiresAtMs: number | undefined): () => void {
     const { ttl, exists, base } = this.state;
     const keptExpiryMs = expiresAtMs === undefined && current !== undefined ? ttl.expiresAtMs : undefined;
     const { whole, increments, isIncrementOnly } = wholeWritesOf(plan, why, { expiresAtMs, keptExpiryMs });

@@ -6,6 +6,7 @@ import type { Store } from "../../core/store/store.ts";
 import { sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import { Copy, type CopyPeers } from "./copy.ts";
+import type { Input } from "./input.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { rejectClient } from "./operations.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
@@ -89,7 +90,7 @@ export class FullCopy implements Placement {
     return this.#node.membership.members();
   }
 
-  step(sender: string | undefined, now: Now, dispatch: () => Output[]): Output[] {
+  step(_input: Input, sender: string | undefined, now: Now, dispatch: () => Output[]): Output[] {
     return this.copy.run(sender, now, dispatch);
   }
 

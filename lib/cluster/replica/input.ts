@@ -1,4 +1,5 @@
 /** The inputs of the replica state machine: client requests, peer messages, transport events and timers. */
+import { bytesOfChange } from "../../core/collections/changes.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import type { ChangedEntry } from "../../core/collections/writer.ts";
 import type { Siblings } from "../../core/data/entry.ts";
@@ -23,6 +24,13 @@ export interface Operation {
   readonly touch?: { readonly expiresAtMs: number } | undefined;
   /** Set if the operation may create member entries, or carries a collection's token. */
   readonly collection?: CollectionRequest | undefined;
+  /** Set if the operation might write a consumer group, and must be refused if it does. */
+  readonly whyNoGroup?: string | undefined;
+}
+
+/** A deletion of no values. A transaction has one for the condition of each key that it has only read. */
+export function isOnlyCheck({ write, observed, touch, collection }: Operation): boolean {
+  return observed?.length === 0 && write === undefined && touch === undefined && collection === undefined;
 }
 
 export interface CollectionRequest {
@@ -125,3 +133,16 @@ export type Input =
   | { readonly type: "continue" }
   /** The timer requested by a `wake` output has fired. */
   | { readonly type: "wake" };
+
+/** Estimated overhead of one value: three copies of its key, and its metadata. */
+const OVERHEAD_BYTES = 512;
+
+/** Deletions count as zero. */
+export function addedBytes(operations: readonly Operation[]): number {
+  let bytes = 0;
+  for (const { write, touch, collection } of operations) {
+    if (write !== undefined || touch !== undefined) bytes += OVERHEAD_BYTES + (write?.value.length ?? 0);
+    for (const change of collection?.write?.changes ?? []) if (change.kind !== "remove") bytes += OVERHEAD_BYTES + bytesOfChange(change);
+  }
+  return bytes;
+}

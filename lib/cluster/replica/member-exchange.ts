@@ -210,8 +210,8 @@ export class MemberExchange implements GossipView {
       // A peer that has pinged this node but not answered it yet is known only by its address.
       addresses.some((address) => membership.find(address)?.id === "");
     const withSupport = (row: SavedMember): SavedMember => {
-      const { storesMembers, storesStreams } = membership.findNode({ id: row.id, instance: "" }) ?? {};
-      return storesMembers === undefined ? row : { ...row, storesMembers, storesStreams };
+      const { storesMembers, storesStreams, storesGroups } = membership.findNode({ id: row.id, instance: "" }) ?? {};
+      return storesMembers === undefined ? row : { ...row, storesMembers, storesStreams, storesGroups };
     };
     const members = this.#memberList.saved.filter(shouldSave).map((row) => this.#configured.withAddress(withSupport(row)));
     this.#configured.update();
@@ -523,7 +523,7 @@ export class MemberExchange implements GossipView {
 
   /**
    * Cluster bootstrap. Once the first nodes have all met their configured peers and agree on the member list, the node with the lowest id
-   * generates the cluster id. Two ids can only arise if the network partitions at that moment.
+   * generates the cluster id. Two ids can only arise if the network splits at that moment.
    */
   #formCluster(): void {
     if (this.#identity.hasId || this.#isWaiting) return;
@@ -582,7 +582,8 @@ export class MemberExchange implements GossipView {
       ...cluster.ids,
       String(cluster.isAlone),
       ...members.map(
-        ({ id, version, belongs, storesMembers, storesStreams }) => `${id},${version},${belongs},${storesMembers},${storesStreams}`,
+        ({ id, version, belongs, storesMembers, storesStreams, storesGroups }) =>
+          `${id},${version},${belongs},${storesMembers},${storesStreams},${storesGroups}`,
       ),
     ].join();
     if (state === this.#lastAnnounced) return [];

@@ -1,12 +1,37 @@
 /**
- * Keeps streams away from nodes that do not know them. Version 0.3.0 takes their records for the leftovers of an emptied collection, and
- * would delete them on all nodes. So a node that holds a stream exchanges no data with such a peer.
+ * A node exchanges no data with peers that would harm it:
+ *
+ * - Version 0.3.0 takes the records of a stream for the leftovers of an emptied collection, and would delete them on all nodes.
+ * - Version 0.4.0 takes the members of consumer groups for records, hides binary keys, and puts them into other partitions.
+ * - A node without voters accepts writes that no majority has seen.
  */
+import type { DerivedRows } from "../../core/collections/derived.ts";
 import type { Message, Ping } from "../../core/wire/message.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Copy } from "./copy.ts";
 
-export const LACKS_STREAMS = "it runs version 0.3.0 or older, and this cluster has streams";
+interface Kind {
+  readonly flag: "storesStreams" | "storesGroups";
+  readonly isIn: (rows: DerivedRows) => boolean;
+  readonly why: string;
+}
+
+/** The kinds of entries that a peer must have announced. */
+const KINDS: readonly Kind[] = [
+  { flag: "storesStreams", isIn: (rows) => rows.streamEntries > 0, why: "it runs version 0.3.0 or older, and this cluster has streams" },
+  {
+    flag: "storesGroups",
+    isIn: (rows) => rows.groupEntries > 0,
+    why: "it runs a version without consumer groups, and this cluster has some",
+  },
+  { flag: "storesGroups", isIn: (rows) => rows.hasBinaryKeys, why: "it runs a version without binary keys, and this cluster has some" },
+];
+
+export function isDownAsTooOld(whyDown: string | undefined): boolean {
+  return KINDS.some(({ why }) => why === whyDown);
+}
+
+const LACKS_VOTERS = "it runs without --voters, and this cluster has voters; restart it with the same list";
 
 /** The requests that read or change data. */
 const DATA_REQUESTS: ReadonlySet<Message["kind"]> = new Set(["push", "repair-request", "read-request", "bundle"]);
@@ -14,29 +39,33 @@ const DATA_REQUESTS: ReadonlySet<Message["kind"]> = new Set(["push", "repair-req
 export class OlderPeers {
   readonly #membership: Membership;
   readonly #copies: () => Iterable<Copy>;
+  readonly #needsVoters: () => boolean;
 
-  constructor(membership: Membership, copies: () => Iterable<Copy>) {
+  constructor(membership: Membership, copies: () => Iterable<Copy>, needsVoters: () => boolean) {
+    this.#needsVoters = needsVoters;
     this.#membership = membership;
     this.#copies = copies;
   }
 
   /** Why the sender of this pong counts as down; undefined if it may be used. */
   whyRefused(from: string, { extras }: Ping): string | undefined {
-    if (extras?.storesStreams === true || !this.#holdsStreams) return undefined;
-    const member = this.#membership.find(from);
-    if (member !== undefined) member.storesStreams = false;
-    return LACKS_STREAMS;
+    if (extras?.hasVoters !== true && this.#needsVoters()) return LACKS_VOTERS;
+    const lacked = KINDS.find((kind) => extras?.[kind.flag] !== true && this.#holds(kind));
+    const member = lacked && this.#membership.find(from);
+    if (member !== undefined) member[lacked!.flag] = false;
+    return lacked?.why;
   }
 
-  /** A node may request its first repair before it has answered a ping, so that request announces streams itself. */
+  /** A node may request its first repair before it has answered a ping, so that request announces what it knows itself. */
   blocks({ kind, extras }: Message): boolean {
-    if (!DATA_REQUESTS.has(kind) || extras?.storesStreams === true) return false;
+    if (!DATA_REQUESTS.has(kind)) return false;
+    if (extras?.hasVoters !== true && this.#needsVoters()) return true;
     const sender = extras?.id === undefined ? undefined : this.#membership.findNode({ id: extras.id, instance: "" });
-    return sender?.storesStreams !== true && this.#holdsStreams;
+    return KINDS.some((one) => extras?.[one.flag] !== true && sender?.[one.flag] !== true && this.#holds(one));
   }
 
-  get #holdsStreams(): boolean {
-    for (const { store } of this.#copies()) if (store.collections.streamEntries > 0) return true;
+  #holds({ isIn }: Kind): boolean {
+    for (const { store } of this.#copies()) if (isIn(store.collections)) return true;
     return false;
   }
 }

@@ -19,7 +19,7 @@ import { allSeenDots, heldDots, isRepeat, hasMoreThanHeld, seenList } from "../.
 import type { Store } from "../../core/store/store.ts";
 import { isNewStep, type Steps } from "../../core/steps.ts";
 import { applyPlanned, concernsCollection, planOnCollection } from "./collection-operations.ts";
-import type { Applied, Operation } from "./input.ts";
+import { isOnlyCheck, type Applied, type Operation } from "./input.ts";
 import { damagedReadError, DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
 import { damageFound } from "../repair/puller.ts";
@@ -120,6 +120,7 @@ export function* applyOperation(
   nowMs: number,
   heldBefore: HeldBefore,
 ): Steps<Applied | ConcordError | undefined> {
+  if (isOnlyCheck(operation)) return undefined;
   try {
     const onCollection = concernsCollection(store, operation)
       ? yield* planCollection(store, { ...operation, condition: undefined }, 0, nowMs)

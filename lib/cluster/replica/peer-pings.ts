@@ -36,6 +36,7 @@ export interface PeerPingsDeps {
   readonly membership: Membership;
   readonly members: MemberExchange;
   readonly older: OlderPeers;
+  readonly hasVoters: boolean;
   readonly data: () => DataListener;
   readonly options: PingerOptions;
   readonly nextExchange: () => number;
@@ -72,7 +73,8 @@ export class PeerPings {
       const to = member?.route ?? output.to;
       const extras = { ...output.message.extras, id };
       if (member !== undefined && member.id !== "") extras.to = member.id;
-      if (output.message.kind === "repair-request") extras.storesStreams = true;
+      if (output.message.kind === "repair-request") extras.storesStreams = extras.storesGroups = true;
+      if (this.#deps.hasVoters) extras.hasVoters = true;
       return { ...output, to, message: { ...output.message, extras } };
     });
   }

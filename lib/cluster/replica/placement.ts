@@ -102,7 +102,7 @@ export interface Placement extends DataListener {
   /** The peers from which the key can be repaired, best first. */
   peersServing(key: EntryKey): readonly ClusterMember[];
   /** Runs one step of the replica. `sender`: the peer, if the input is a message. */
-  step(sender: string | undefined, now: Now, dispatch: () => Output[]): Output[];
+  step(input: Input, sender: string | undefined, now: Now, dispatch: () => Output[]): Output[];
   /** Whether background work needs another `continue`. */
   readonly hasBackgroundWork: boolean;
   onInput(input: DataInput, now: Now): Output[];
@@ -110,8 +110,8 @@ export interface Placement extends DataListener {
   /** Called after the ping or pong has been handled, if its sender is a member that is up. */
   onPing(ping: Ping, member: ClusterMember, now: Now): Output[];
   onTick(now: Now): Output[];
-  /** Adds this placement's fields to outgoing pings and pongs. */
-  withExtras(outputs: Output[], now: Now): Output[];
+  /** Adds this placement's fields to outgoing pings and pongs. `input`: the one that has caused them. */
+  withExtras(outputs: Output[], now: Now, input: Input): Output[];
   /** Pushes the writes of a batch. */
   endBatch(now: Now): Output[];
 }

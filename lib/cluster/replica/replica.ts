@@ -7,11 +7,12 @@
  *
  * This lets the simulator run thousands of replicas through any order of events, and reproduce each run exactly.
  */
-import { assert, ConcordError } from "../../core/errors.ts";
+import { assert } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import type { PrimaryOptions } from "../../core/interface/primary.ts";
+import type { VoterOptions } from "../../core/interface/voters.ts";
 import type { Now, Random } from "../../core/ports.ts";
-import { hasDiskSpace } from "../../core/rows/disk-space.ts";
+import { isNearlyFull } from "../../core/rows/disk-space.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Unfit } from "../../core/wire/extras.ts";
@@ -22,7 +23,7 @@ import { PrimaryMode } from "../primary/primary-mode.ts";
 import type { Copy, CopyOptions } from "./copy.ts";
 import { FullCopy, fullCopyOf } from "./full-copy.ts";
 import { Identity, type IdentityOptions } from "./identity.ts";
-import type { Input } from "./input.ts";
+import { addedBytes, type Input } from "./input.ts";
 import { MemberExchange, type MemberExchangeOptions } from "./member-exchange.ts";
 import { rejectClient } from "./operations.ts";
 import { withPingExtras } from "./ping-extras.ts";
@@ -40,12 +41,11 @@ export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, 
   readonly createMembership?: CreateMembership;
   /** Lets one node decide all requests (lib/cluster/primary/). A ring ignores it. */
   readonly primary?: PrimaryOptions | undefined;
+  /** With `primary`: a majority of these nodes chooses it, and confirms its replies. */
+  readonly voters?: VoterOptions | undefined;
   /** The data ends with the process. */
   readonly isInMemory?: boolean | undefined;
 }
-
-/** A disk without space for this much counts as full. */
-const SPACE_BYTES = 1024 * 1024;
 
 export type { ClusterMember } from "../membership/member.ts";
 export type { Input, Operation } from "./input.ts";
@@ -89,12 +89,17 @@ export class Replica {
     this.members = members;
     this.time = new TimeExchange(time, membership, instance, (at) => (this.primary?.route(at.monotonicMs) ?? "here") === "here");
     const shared = { self, membership, members, options, nextExchange };
-    this.#older = new OlderPeers(membership, () => this.placement.copies);
-    this.#peers = new PeerPings({ ...shared, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
+    this.#older = new OlderPeers(
+      membership,
+      () => this.placement.copies,
+      () => this.primary?.election.voters?.isInEffect === true,
+    );
+    const hasVoters = primary !== undefined && options.voters !== undefined;
+    this.#peers = new PeerPings({ ...shared, hasVoters, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
     this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, random }, now);
     if (primary === undefined) return;
     const { copy } = this;
-    const claims = { stored: options.remembered, storeClaim: members.saveClaim.bind(members) };
+    const claims = { voters: options.voters, stored: options.remembered, storeClaim: members.saveClaim.bind(members) };
     const probe = this.#peers.probe.bind(this.#peers);
     const isWriting = () => this.isWriting;
     this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, isWriting, ...claims }, now);
@@ -147,12 +152,12 @@ export class Replica {
     if (input.type === "continue") this.#isContinuePending = false;
     const sender = input.type === "message" ? this.#peers.nameOf(input.from, input.message) : undefined;
     const { primary } = this;
-    const outputs = this.placement.step(sender, now, () =>
+    const outputs = this.placement.step(input, sender, now, () =>
       primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
     );
     if (input.type === "write") this.isWriting = outputs.some(({ type }) => type === "again");
     const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(outputs)), now);
-    return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now), now);
+    return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now, input), now);
   }
 
   /** Call after the last input of a write batch. Pushes the new writes, in one message per peer. */
@@ -174,13 +179,13 @@ export class Replica {
     if (input.type === "write") {
       // A write or a deletion that has begun must not be reported as not done.
       const isNew = !this.isWriting && input.operations.some(({ collection }) => collection?.continuesClearing !== true);
-      if (!isNew || primary.route(now.monotonicMs) === "here") return this.#dispatch(input, sender, now);
-      return rejectClient(input.ticket, new ConcordError("elsewhere", "this node does not serve as the primary now; nothing was done"));
+      const refusal = isNew ? primary.refusalOf(addedBytes(input.operations), now.monotonicMs) : undefined;
+      return refusal === undefined ? this.#dispatch(input, sender, now) : rejectClient(input.ticket, refusal);
     }
     const outputs = primary.observe(this.#dispatch(input, sender, now), now);
     const isPush = input.type === "message" && (input.message.kind === "push" || input.message.kind === "push-ack");
     if (isPush && primary.election.serving?.isHolding !== true) return outputs;
-    return withPingExtras([...outputs, ...primary.decide(now)], () => ({ primary: primary.options }));
+    return withPingExtras([...outputs, ...primary.decide(now)], () => primary.pingExtras);
   }
 
   /** `sender`: the peer's name, if the input is a message. */
@@ -255,7 +260,7 @@ export class Replica {
   get #unfit(): Unfit | undefined {
     const { placement } = this;
     if (this.isStopping || placement.isLeaving) return "leaving";
-    if (!hasDiskSpace(placement.reader, SPACE_BYTES)) return "full";
+    if (isNearlyFull(placement.reader)) return "full";
     if ([...placement.copies].some(({ store }) => store.quarantine.size > 0)) return "damaged";
     return this.isInMemory ? "memory" : undefined;
   }

@@ -105,8 +105,8 @@ export class Copies {
   readonly busy = new Set<RingCopy>();
   /** The copies that have something to push. */
   readonly unpushed = new Set<RingCopy>();
-  /** A state, a mark or a receipt has changed since this was last reset. */
-  hasChanged = false;
+  /** Counts the changes of a state, a mark or a receipt. */
+  revision = 0;
   readonly #deps: CopyDeps;
   readonly #onOutput: OnOutput;
   readonly #open = new Map<Partition, RingCopy>();
@@ -207,7 +207,7 @@ export class Copies {
   }
 
   #changed(partition: Partition, state: CopyState): void {
-    this.hasChanged = true;
+    this.revision++;
     this.#events.push({ type: "event", event: { kind: "ring-copy", partition, state } });
   }
 }

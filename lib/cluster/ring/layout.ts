@@ -3,8 +3,9 @@
  * sees their effects before they are durable.
  */
 import { ByteReader, ByteWriter } from "../../core/data/bytes.ts";
+import type { Partition } from "../../core/data/placement.ts";
 import type { Output } from "../../core/interface/output.ts";
-import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import type { CopyState, PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Now } from "../../core/ports.ts";
 import {
   readRingSettings,
@@ -12,6 +13,7 @@ import {
   writeRingSettings,
   writeZones,
   type RingLayout,
+  type RingReport,
   type RingSettings,
 } from "../../core/wire/ring-report.ts";
 import { compareTables, COPIES_MAX, decodeTable, encodeTable, type NodeId, type Table } from "./table.ts";
@@ -75,6 +77,10 @@ export class Layout {
     return theirs !== undefined && compareLayouts(own, theirs) <= 0 ? own : { ...own, table: this.#stores.table };
   }
 
+  isSameRing({ layout, partitions }: RingReport): boolean {
+    return layout !== undefined && layout.origin === this.origin && partitions === this.#stores.partitions;
+  }
+
   isSame(theirs: Rank | undefined): boolean {
     return theirs !== undefined && theirs.origin === this.origin && compareTables(theirs, this.#table!) === 0;
   }
@@ -115,6 +121,15 @@ export class Layout {
     const hasChanged = this.zoneList.update(selfId, live, this.#table, now);
     if (hasChanged && this.#settings !== undefined) this.#setSettings(this.#settings);
     return hasChanged;
+  }
+
+  /** The table and the states are read only at startup, so a scrub cannot find their damage. It writes them again instead. */
+  rewriteRows(open: readonly { readonly partition: Partition }[]): void {
+    const stores = this.#stores;
+    if (this.#table === undefined) return;
+    stores.setTable(stores.table!);
+    stores.setNote(stores.note);
+    for (const { partition } of open) stores.setState(partition, stores.stateOf(partition) as Exclude<CopyState, "dropping">);
   }
 
   takeEvents(): Output[] {

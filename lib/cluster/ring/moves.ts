@@ -93,7 +93,7 @@ export class Moves {
       const areReady = table.holders[partition]!.every((id) => live.some((peer) => peer.id === id && this.#holdsReady(peer, partition)));
       if (!areReady && state !== "closed" && !isUnused) return [];
       copy.freeze.begin();
-      copies.hasChanged = true;
+      copies.revision++;
       if (state === "ready") copies.setState(copy, "closed");
       return copies.run(copy, now, () => copy.puller.pause(now));
     }

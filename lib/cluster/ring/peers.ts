@@ -4,6 +4,7 @@ import type { Ping } from "../../core/wire/message.ts";
 import type { CopyReport, RingReport } from "../../core/wire/ring-report.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
+import type { Layout } from "./layout.ts";
 import type { NodeId } from "./table.ts";
 
 export interface RingPeer {
@@ -23,15 +24,25 @@ export interface RingPeer {
 
 export class RingPeers {
   readonly #membership: Membership;
+  readonly #layout: Layout;
   readonly #byMember = new Map<ClusterMember, RingPeer>();
 
-  constructor(membership: Membership) {
+  constructor(membership: Membership, layout: Layout) {
     this.#membership = membership;
+    this.#layout = layout;
   }
 
   /** The peers that are up, and whose running process has reported. */
   get live(): RingPeer[] {
     return this.#membership.members().flatMap((member) => (member.isUp && this.of(member)) || []);
+  }
+
+  /** The peers of this ring, including those that are down. */
+  get known(): RingPeer[] {
+    return this.#membership.members().flatMap((member) => {
+      const peer = this.of(member);
+      return peer !== undefined && this.#layout.isSameRing(peer.report) ? peer : [];
+    });
   }
 
   /** The last report of the member's latest process, even if it is down. */

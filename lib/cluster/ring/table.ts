@@ -159,6 +159,7 @@ function assigned(table: Omit<Table, "hash">, zones: Zones): Omit<Table, "hash">
   const numbers = names.map((name, position) => (name === undefined ? position : names.indexOf(name)));
   const wanted = Math.min(copies, nodes.length);
   const sharesZones = new Set(numbers).size < nodes.length;
+  // `assignAcrossZones` could do both, but it breaks ties differently. Nodes of two releases would make different tables from one edit.
   const holders = sharesZones ? assignAcrossZones(before, numbers, wanted) : assignEvenly(before, nodes.length, wanted);
   return { ...table, holders: holders.map((some) => some.map((position) => nodes[position]!.id)) };
 }

@@ -3,11 +3,15 @@ import type { Hash128 } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { RepairProgress } from "../../core/interface/output.ts";
 import type { CopyState } from "../../core/partitions/partition-stores.ts";
+import { allPartitions } from "../../core/partitions/slots.ts";
+import type { Now } from "../../core/ports.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
 import type { Copies } from "./copies.ts";
-import type { RingPeer } from "./peers.ts";
-import { isHolder, type NodeId, type Table } from "./table.ts";
+import { whyNotFounding } from "./founding.ts";
+import type { RingParts } from "./jobs/parts.ts";
+import { isReady, type RingPeer } from "./peers.ts";
+import { COPIES_MAX, isHolder, type NodeId, type Table } from "./table.ts";
 
 /** A node that has an assignment to a partition, or a copy of it, or both. */
 export interface CopyView {
@@ -63,6 +67,35 @@ export interface RingView {
   readonly waitsForZones: boolean;
 }
 
+type ViewDeps = Pick<RingParts, "node" | "stores" | "layout" | "peers" | "copies" | "moves" | "leave">;
+
+/** `live`: the peers of this ring that are up. */
+export function viewRing({ node, stores, layout, peers, copies, moves, leave }: ViewDeps, live: readonly RingPeer[], now: Now): RingView {
+  const { table } = layout;
+  const { known } = peers;
+  const common = { partitions: stores.partitions, copies: layout.copies, table, isLeaving: leave.isLeaving };
+  if (table === undefined) {
+    const waiting = whyNotFounding(node, stores, peers.live) ?? "it is about to found a ring";
+    return { ...common, waiting, all: [], moves: [], waitsForZones: false };
+  }
+  const all = allPartitions(table.partitions).map((partition) => viewPartition(node, copies, table, known, partition));
+  const moving = all.flatMap((view) => {
+    const copy = copies.get(view.partition);
+    const awaited = copy?.isFrozen === true ? moves.awaitedHolders(copy, table, live) : undefined;
+    return viewMove(view, copy?.puller.progress(now), awaited) ?? [];
+  });
+  return { ...common, waiting: undefined, all, moves: moving, waitsForZones: layout.zoneList.isWaiting(table, now) };
+}
+
+/** The peers that serve the partition now, best first: responsive before slow, holders before sources, then in the order of the table. */
+export function rankServers(table: Table | undefined, live: readonly RingPeer[], partition: Partition): ClusterMember[] {
+  const holders = table?.holders[partition] ?? [];
+  const rankOf = ({ id, member }: RingPeer) =>
+    (member.status === "alive" ? 0 : 2 * COPIES_MAX) + (holders.includes(id) ? holders.indexOf(id) : COPIES_MAX);
+  const servers = live.filter((peer) => peer.member.isUp && isReady(peer, partition));
+  return servers.sort((a, b) => rankOf(a) - rankOf(b)).map(({ member }) => member);
+}
+
 /** `known`: the peers of this ring, including those that are down. */
 export function viewPartition(
   node: PlacementDeps,
@@ -93,7 +126,7 @@ export function viewPartition(
 }
 
 /** `repair`: the running repair of this partition. `awaited`: the holders whose receipts are missing, if the copy is frozen. */
-export function viewMove(
+function viewMove(
   { partition, copies }: PartitionView,
   repair: RepairProgress | undefined,
   awaited: readonly NodeId[] | undefined,

@@ -11,7 +11,7 @@ import type { CollectionType } from "../interface/collections.ts";
 import { expiredDotsIn, partsShown } from "../policy/stored.ts";
 import { NO_ENDS } from "./ids.ts";
 import { memberOfJson } from "./member-json.ts";
-import { ALL_BY_NAME, mergeWalks, sourceOf, type Held, type Source, type Span } from "./source.ts";
+import { ALL_BY_NAME, mergeWalks, sourceOf, type Held, type MemberSource, type Span } from "./source.ts";
 import type { StoredMembers } from "./stored-members.ts";
 import type { WholeType } from "./whole.ts";
 
@@ -33,11 +33,11 @@ class Recent<T> {
   }
 }
 
-const bases = new Recent<Source>(16);
+const bases = new Recent<MemberSource>(16);
 const counts = new Recent<number>(256);
 
 /** The members of a key's own values. */
-export function baseOf(type: WholeType, own: Siblings, nowMs: number): Source {
+export function baseOf(type: WholeType, own: Siblings, nowMs: number): MemberSource {
   const live = own.filter((sibling) => !isExpired(sibling, nowMs));
   const version = [type, expiredDotsIn(live, nowMs).length, ...live.map(({ dot, digest }) => formatDot(dot) + digest)].join();
   return bases.get(version, () =>
@@ -57,14 +57,14 @@ export function rememberCount(tag: string, count: number): void {
   counts.get(tag, () => count);
 }
 
-export class JoinedSource implements Source {
+export class JoinedSource implements MemberSource {
   readonly type: CollectionType;
   readonly ends = NO_ENDS;
-  readonly #base: Source;
+  readonly #base: MemberSource;
   readonly #stored: StoredMembers;
   readonly #tag: () => string;
 
-  constructor(base: Source, stored: StoredMembers, tag: () => string) {
+  constructor(base: MemberSource, stored: StoredMembers, tag: () => string) {
     this.type = base.type;
     this.#base = base;
     this.#stored = stored;

@@ -15,9 +15,10 @@ import {
 import { addDecimals, decimalOf, isCountable, textOfDecimal, ZERO } from "../policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../policy/parts.ts";
 import { collect, type Steps } from "../steps.ts";
+import { checkGroupMember, copiedValue, isGroupMember, scoreOf } from "./groups/members.ts";
 import { idBetween, idOf, isListId, pushedId, wholeListId } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
-import { ChangedSource, NO_BYTES, type Held, type Source } from "./source.ts";
+import { ChangedSource, NO_BYTES, type Held, type MemberSource } from "./source.ts";
 import { checkStreamMember, createRecordNamer, HEAD_NAME, idInName } from "./stream-records.ts";
 
 /** One change and its effect. Both members are undefined if it found nothing to remove or to expire. */
@@ -54,7 +55,7 @@ export function wrongType(): CollectionError {
 }
 
 /** Throws CollectionError, `invalid` or `too-large`. `source` is not modified. */
-export function* planChanges(source: Source, write: Pick<CollectionWrite, "changes" | "replaces">, moment: Moment): Steps<Plan> {
+export function* planChanges(source: MemberSource, write: Pick<CollectionWrite, "changes" | "replaces">, moment: Moment): Steps<Plan> {
   checkChangeCount(write.changes.length);
   const changes = write.replaces === true && source.type === "list" ? yield* asWholeList(write.changes, 0) : write.changes;
   const result = new ChangedSource(source);
@@ -65,7 +66,6 @@ export function* planChanges(source: Source, write: Pick<CollectionWrite, "chang
     if (source.type === "list" && !isListId(id)) throw new ConcordError("invalid", "the name of a list element must be its position");
     const before = change === given ? result.get(id) : undefined;
     const after = memberAfter(source.type, id, before, change, moment.nowMs);
-    if (source.type === "stream" && after !== undefined) checkStreamMember(id, after.value);
     result.set(id, before, after);
     return { change, id, before, after };
   });
@@ -93,7 +93,7 @@ function isRightPush(change: MemberChange): change is Extract<MemberChange, { re
   return change.kind === "push" && change.end === "right";
 }
 
-function placed(change: MemberChange, list: Source, moment: Moment): Step["change"] {
+function placed(change: MemberChange, list: MemberSource, moment: Moment): Step["change"] {
   if (change.kind !== "push" && change.kind !== "insert") return change;
   const id =
     change.kind === "push"
@@ -116,10 +116,15 @@ function memberAfter(type: CollectionType, id: string, before: Held | undefined,
     const json = sumOf(before, change.by);
     return { id, name, value: Buffer.from(json), score: 0, expiresAtMs: keptMs, json };
   }
-  if (type === "stream") return { id, name, value: bufferOf(change.value ?? NO_BYTES), score: 0, expiresAtMs: 0 };
+  if (type === "stream") return streamMember(id, name, bufferOf(change.value ?? NO_BYTES));
   const { json, ttlMs } = change;
   const value = type === "set" ? NO_BYTES : json === undefined ? bufferOf(change.value ?? NO_BYTES) : bytesOfJson(json);
   return { id, name, value, score: 0, expiresAtMs: type !== "hash" ? 0 : ttlMs === "keep" ? keptMs : expiryOf(ttlMs, nowMs), json };
+}
+
+function streamMember(id: string, name: Buffer, value: Buffer): Held {
+  (isGroupMember(id) ? checkGroupMember : checkStreamMember)(id, value);
+  return { id, name, value, score: scoreOf(id, value), expiresAtMs: 0 };
 }
 
 function sumOf(before: CollectionMember | undefined, by: number | string): string {
@@ -176,6 +181,7 @@ export function* copyOf(collection: Collection, nowMs: number): Steps<Collection
     if (bytes > COPIED_BYTES_MAX) throw refusal(`${COPIED_BYTES_MAX} bytes`);
     const name = type === "stream" ? member.name.toString("latin1") : HEAD_NAME;
     if (name === HEAD_NAME) return additionOf(type, member, nowMs);
+    if (isGroupMember(name)) return additionOf(type, { ...member, value: copiedValue(name, member.value) }, nowMs);
     return additionOf(type, { ...member, name: Buffer.from(nameOfRecord(idInName(name), member.value), "latin1") }, nowMs);
   });
   return { type, replaces: true, changes };

@@ -4,7 +4,7 @@ import type { Context } from "../data/context.ts";
 import { Digest, DotHasher, type DigestKey, type Hash128 } from "../data/digest.ts";
 import { isExpired, NO_SIBLINGS, type Siblings } from "../data/entry.ts";
 import { ENTRY, entryAt, type EntryKey } from "../data/layout.ts";
-import { isMemberKey, MEMBERS, membersPrefix } from "../data/reserved-keys.ts";
+import { BINARY_RANGES, isBinaryKey, isMemberKey, MEMBERS, membersPrefix } from "../data/reserved-keys.ts";
 import type { StorageKey } from "../ports.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { hasRows, readPastDamage, valueAt } from "../rows/walk.ts";
@@ -12,31 +12,42 @@ import type { Arrival } from "../store/arrival.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
 import { deadlineIn } from "./deadline.ts";
 import { additionsIn, memberIn, placeOf, type Place } from "./entries.ts";
-import { endsWith, scoreChars } from "./ids.ts";
+import { LateRecords } from "./groups/late.ts";
+import { decodeGroupMember, isGroupMember, kindOf, talliesOf, type GroupState } from "./groups/members.ts";
+import { endsWith, NO_ENDS, scoreChars } from "./ids.ts";
 import {
   CLEARING,
   COLLECTION_ROWS,
+  copyOfSummary,
   decodeClearing,
   decodeSummary,
+  decodeTally,
   DUE,
   emptySummary,
   encodeClearing,
   encodeSummary,
+  encodeTally,
+  isEmptySummary,
   LEFTOVER,
   LISTED,
   MIXED,
   orderPrefix,
   SUMMARY,
+  tallyAt,
   TOTALS,
   typeCount,
   type Clearing,
   type Summary,
 } from "./rows.ts";
+import { HEAD_NAME, idInName } from "./stream-records.ts";
 
 /** The value of a row whose key says everything. */
 export const PRESENT = Uint8Array.of(1);
 
 const PAGE_ROWS = 512;
+
+/** A decoded summary takes under 2 KiB with its key, and 100 bytes more for each writer. */
+const UNWRITTEN_MAX = 256;
 
 export class DerivedRows {
   /** False if the store has had no member entry since it was opened. String values then need no lookup. */
@@ -53,15 +64,24 @@ export class DerivedRows {
   mixed = 0;
   /** The number of entries that are members of streams. */
   streamEntries = 0;
+  /** How many of those belong to consumer groups. */
+  groupEntries = 0;
   /** A deletion in steps may be under way. */
   mayBeClearing = false;
   /** Keys whose deletion in steps a client's write is waiting for. That write runs the steps. */
   readonly driven = new Set<EntryKey>();
   readonly overlay: Overlay;
+  readonly lateRecords: LateRecords;
   /** Tells the store that it has rows to write. */
   readonly touch: () => void;
   readonly #ownName: string;
   readonly #hasher: DotHasher;
+  /** Undefined until somebody asks, and after a binary key has changed. */
+  #hasBinaryKeys: boolean | undefined;
+  /** The summaries that have changed since they were last written; undefined for one that is gone. */
+  readonly #unwritten = new Map<EntryKey, Summary | undefined>();
+  /** Those of them that no caller has been given, and that may therefore change in place. */
+  readonly #unshared = new Set<EntryKey>();
 
   /** `dotRoot`: the store's digest of its dots; undefined for a new store. */
   constructor(
@@ -72,6 +92,7 @@ export class DerivedRows {
   ) {
     this.touch = touch;
     this.overlay = overlay;
+    this.lateRecords = new LateRecords(overlay);
     this.#ownName = name;
     this.#hasher = new DotHasher(digestKey);
     if (dotRoot === undefined) return;
@@ -91,6 +112,7 @@ export class DerivedRows {
     if (reader.left === 0) this.isStale = true;
     else this.mixed = reader.varint(Number.MAX_SAFE_INTEGER);
     if (reader.left > 0) this.streamEntries = reader.varint(Number.MAX_SAFE_INTEGER);
+    if (reader.left > 0) this.groupEntries = reader.varint(Number.MAX_SAFE_INTEGER);
   }
 
   /** What to add to the number of entries to get the number of keys that clients see. */
@@ -98,8 +120,18 @@ export class DerivedRows {
     return this.listed - this.entries;
   }
 
+  get hasBinaryKeys(): boolean {
+    if (this.#hasBinaryKeys === undefined) this.writeSummaries();
+    return (this.#hasBinaryKeys ??= BINARY_RANGES.some((start) => [ENTRY, SUMMARY].some((kind) => hasRows(this.overlay, kind + start))));
+  }
+
+  #forgetIfBinary(key: EntryKey): void {
+    if (this.#hasBinaryKeys !== undefined && isBinaryKey(key)) this.#hasBinaryKeys = undefined;
+  }
+
   /** Call this for each batch. */
-  writeTotals(dotRoot: Digest): void {
+  writeRows(dotRoot: Digest): void {
+    this.writeSummaries();
     if (!this.isUsed || this.isStale) return;
     const writer = new ByteWriter(32);
     writer.fixedChars(dotRoot.toHash());
@@ -108,17 +140,29 @@ export class DerivedRows {
     writer.varint(this.values);
     writer.varint(this.mixed);
     writer.varint(this.streamEntries);
+    if (this.groupEntries > 0) writer.varint(this.groupEntries);
     this.overlay.set(TOTALS, this.entries === 0 ? undefined : writer.view());
   }
 
-  /** Includes pending changes. Throws `damaged`. */
+  /** A batch changes a queue's summary many times, so it is encoded only now. Call this before reading summary rows from the overlay. */
+  writeSummaries(): void {
+    for (const [key, summary] of this.#unwritten) this.overlay.set(SUMMARY + key, summary && encodeSummary(summary));
+    this.#unwritten.clear();
+    this.#unshared.clear();
+  }
+
+  /** Includes pending changes, and is not affected by later ones. Throws `damaged`. */
   summaryOf(key: EntryKey): Summary | undefined {
-    const bytes = this.isUsed ? this.overlay.get(SUMMARY + key) : undefined;
+    if (!this.isUsed) return undefined;
+    this.#unshared.delete(key);
+    if (this.#unwritten.has(key)) return this.#unwritten.get(key);
+    const bytes = this.overlay.get(SUMMARY + key);
     return bytes && decodeSummary(bytes);
   }
 
   has(key: EntryKey): boolean {
-    return this.isUsed && valueAt(this.overlay, SUMMARY + key) !== undefined;
+    if (!this.isUsed) return false;
+    return (this.#unwritten.has(key) ? this.#unwritten.get(key) : valueAt(this.overlay, SUMMARY + key)) !== undefined;
   }
 
   clearingOf(key: EntryKey): Clearing | undefined {
@@ -132,11 +176,12 @@ export class DerivedRows {
       if ((before.length === 0) !== (after.length === 0)) this.onOwnEntry(entryKey);
       return;
     }
+    this.#forgetIfBinary(entryKey);
     this.isUsed = true;
     this.entries += Math.sign(after.length) - Math.sign(before.length);
     this.values += after.length - before.length;
     const place = placeOf(entryKey);
-    if (place.part === "stream") this.streamEntries += Math.sign(after.length) - Math.sign(before.length);
+    if (place.part === "stream") this.#onStreamChange(place, before, after);
     const [oldRow, newRow] = [orderRowOf(place, before), orderRowOf(place, after)];
     if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);
     if (newRow !== undefined && oldRow !== newRow) this.overlay.set(newRow, PRESENT);
@@ -145,6 +190,29 @@ export class DerivedRows {
       this.count(summary, place, unlessCleared(before, seen), -1);
       this.count(summary, place, unlessCleared(after, seen), 1);
     });
+  }
+
+  #onStreamChange(place: Place, before: Siblings, after: Siblings): void {
+    const { key, id } = place;
+    const added = Math.sign(after.length) - Math.sign(before.length);
+    this.streamEntries += added;
+    if (!isGroupMember(id)) {
+      if (added > 0 && this.groupEntries > 0 && id !== HEAD_NAME) this.lateRecords.onNewRecord(key, idInName(id));
+      return;
+    }
+    this.groupEntries += added;
+    const [oldRows, newRows] = [tallyRowsOf(place, before), tallyRowsOf(place, after)];
+    for (const row of oldRows) if (!newRows.includes(row)) this.#addToTally(row, -1);
+    for (const row of newRows) if (!oldRows.includes(row)) this.#addToTally(row, 1);
+    const shown = kindOf(id) === "group" ? memberIn("stream", id, after.length > 0 ? after : before, 0) : undefined;
+    const state = shown && (decodeGroupMember(id, shown.value) as GroupState);
+    if (state !== undefined) this.lateRecords.onPosition(key, state.group, after.length > 0 ? state.position : undefined);
+  }
+
+  /** A damaged row stays as it is, until a read or a scrub has it rebuilt. */
+  #addToTally(at: StorageKey, sign: 1 | -1): void {
+    const row = valueAt(this.overlay, at);
+    if (row !== "damaged") this.overlay.set(at, encodeTally(decodeTally(row) + sign));
   }
 
   /** Like `onChange` for the fast path. The values are decoded only if the entry is a member. */
@@ -160,8 +228,9 @@ export class DerivedRows {
 
   /** Call this when a key has gained or lost its own entry. */
   onOwnEntry(key: EntryKey): void {
-    const bytes = this.isUsed ? valueAt(this.overlay, SUMMARY + key) : undefined;
-    if (bytes !== undefined) this.#setFlags(key, bytes === "damaged" ? this.summarise(key) : decodeSummary(bytes));
+    this.#forgetIfBinary(key);
+    const summary = this.isUsed ? this.#read(key) : undefined;
+    if (summary !== undefined) this.#setFlags(key, summary === "damaged" ? this.summarise(key) : summary);
   }
 
   /** Starts, continues or ends a deletion in steps. A start hides all present members at once. */
@@ -207,9 +276,10 @@ export class DerivedRows {
     if (part === "deadline") summary.deadline = sign === 1 ? deadlineIn(siblings) : undefined;
     if (part === "deadline" || part === "unknown" || additionsIn(siblings).length === 0) return;
     summary.counts[part] = Math.max(0, summary.counts[part] + sign);
+    if (part === "stream" && isGroupMember(id)) summary.grouped = Math.max(0, summary.grouped + sign);
     if (sign === 1) for (const { stamp } of siblings) summary.latestMs = Math.max(summary.latestMs, stamp.ms);
     if (part === "hash" && lastExpiryOf(siblings) !== 0) summary.expiring = Math.max(0, summary.expiring + sign);
-    if (part === "list" && sign === 1) summary.ends = endsWith(summary.ends, id);
+    if (part === "list") summary.ends = sign === 1 ? endsWith(summary.ends, id) : summary.counts.list > 0 ? summary.ends : NO_ENDS;
   }
 
   /** The rows, apart from the summary itself, that follow from a summary. */
@@ -227,13 +297,25 @@ export class DerivedRows {
     return DUE + scoreChars(deadline.expiresAtMs + (deadline.writer === this.#ownName ? 0 : SWEEP_FOREIGN_AFTER_MS)) + key;
   }
 
-  #update(key: EntryKey, change: (summary: Summary) => void): void {
+  /** A summary that the caller may change. */
+  #read(key: EntryKey): Summary | "damaged" | undefined {
+    if (this.#unwritten.has(key)) {
+      const summary = this.#unwritten.get(key);
+      return summary === undefined || this.#unshared.has(key) ? summary : copyOfSummary(summary);
+    }
     const bytes = valueAt(this.overlay, SUMMARY + key);
-    const isDamaged = bytes === "damaged";
-    const summary = isDamaged ? this.summarise(key) : bytes === undefined ? emptySummary() : decodeSummary(bytes);
+    return bytes === undefined || bytes === "damaged" ? bytes : decodeSummary(bytes);
+  }
+
+  #update(key: EntryKey, change: (summary: Summary) => void): void {
+    if (this.#unwritten.size >= UNWRITTEN_MAX) this.writeSummaries();
+    const found = this.#read(key);
+    const isDamaged = found === "damaged";
+    const summary = isDamaged ? this.summarise(key) : (found ?? emptySummary());
     const [oldTypes, oldDue] = [typeCount(summary), this.#dueRow(key, summary)];
     if (!isDamaged) change(summary);
-    this.overlay.set(SUMMARY + key, encodeSummary(summary));
+    this.#unwritten.set(key, isEmptySummary(summary) ? undefined : summary);
+    this.#unshared.add(key);
     const due = this.#dueRow(key, summary);
     if (oldDue !== undefined && oldDue !== due) this.overlay.set(oldDue, undefined);
     if (due !== undefined && (oldDue !== due || isDamaged)) this.overlay.set(due, PRESENT);
@@ -261,8 +343,15 @@ export function orderRowOf({ key, part, id }: Place, siblings: Siblings): Storag
   if (siblings.length === 0) return undefined;
   const expiresAtMs = part === "hash" ? lastExpiryOf(siblings) : 0;
   if (expiresAtMs !== 0) return orderPrefix(key, "hash") + scoreChars(expiresAtMs) + id;
-  const member = part === "zset" ? memberIn(part, id, siblings, 0) : undefined;
-  return member && orderPrefix(key, "zset") + scoreChars(member.score) + id;
+  if (part !== "zset" && (part !== "stream" || kindOf(id) !== "pending")) return undefined;
+  const member = memberIn(part, id, siblings, 0);
+  return member && orderPrefix(key, part) + scoreChars(member.score) + id;
+}
+
+/** The rows that count an entry. */
+export function tallyRowsOf({ key, part, id }: Place, siblings: Siblings): StorageKey[] {
+  const member = part === "stream" && isGroupMember(id) ? memberIn(part, id, siblings, 0) : undefined;
+  return member === undefined ? [] : talliesOf(member).map((tally) => tallyAt(key, tally));
 }
 
 /** When the last of a field's concurrent values expires; 0 for never. */

@@ -3,10 +3,11 @@ import { ConcordError } from "../errors.ts";
 import type { CollectionType, MemberChange } from "../interface/collections.ts";
 import type { Expiries } from "../policy/policy.ts";
 import { canonicalPart } from "../policy/slices.ts";
+import { isGroupMember } from "./groups/members.ts";
 import { idsBetween } from "./ids.ts";
 import { textOfBytes, valueJson } from "./member-json.ts";
 import type { SinceRead } from "./seen.ts";
-import { ALL_BY_NAME, type Held, type Source } from "./source.ts";
+import { ALL_BY_NAME, type Held, type MemberSource } from "./source.ts";
 import { formatStreamId, HEAD_NAME, idInName } from "./stream-records.ts";
 
 export interface Wanted {
@@ -23,7 +24,7 @@ export interface Wanted {
  * For every type but a list. Members that the client sends back unchanged are not written, and members that it has not seen are
  * not removed.
  */
-export function differenceTo(current: Source, wanted: Wanted, nowMs: number): MemberChange[] {
+export function differenceTo(current: MemberSource, wanted: Wanted, nowMs: number): MemberChange[] {
   const members = new Map(wanted.members.map((member) => [member.id, member]));
   const changes: MemberChange[] = [];
   for (const old of current.walk(ALL_BY_NAME))
@@ -41,7 +42,7 @@ function wasSeen({ origin }: Held, since: SinceRead | undefined): boolean {
 }
 
 /** The members that differ from what the client has read. One that this node does not remember counts as new. */
-function changedAmong(members: readonly Held[], current: Source, { since, expiries }: Wanted): Held[] {
+function changedAmong(members: readonly Held[], current: MemberSource, { since, expiries }: Wanted): Held[] {
   const { type } = current;
   let removed: Map<string, Held | undefined> | undefined;
   const asRead = (member: Held): Held | undefined => {
@@ -51,7 +52,14 @@ function changedAmong(members: readonly Held[], current: Source, { since, expiri
     if (!removed.has(member.id)) return since.replacedInBase(type, member.id);
     return type === "set" ? member : removed.get(member.id);
   };
+  // Consumers change a group all the time. Writing back what was read would undo their reads and acknowledgements.
+  const isOvertaken = ({ id }: Held): boolean => {
+    if (type !== "stream" || since === undefined || !isGroupMember(id)) return false;
+    const held = current.get(id);
+    return held === undefined ? (removed ??= since.removed(type)).has(id) : !wasSeen(held, since);
+  };
   return members.filter((member) => {
+    if (isOvertaken(member)) return false;
     const old = asRead(member);
     return old === undefined || !isSame(type, old, member) || expiries?.has(textOfBytes(member.name)) === true;
   });
@@ -63,15 +71,15 @@ function isSame(type: CollectionType, a: Held, b: Held): boolean {
 }
 
 /** JSON has no suffixes. So each wanted record of a stream takes the name of one with its id that the client has read: an equal one, if any. */
-export function withNamesRead(current: Source, { members, since }: Wanted): Held[] {
+export function withNamesRead(current: MemberSource, { members, since }: Wanted): Held[] {
   const read = new Map<string, Held | undefined>(since?.removed("stream"));
   for (const record of current.walk(ALL_BY_NAME)) if (wasSeen(record, since)) read.set(record.id, record);
-  read.delete(HEAD_NAME);
+  const isRecord = (name: string): boolean => name !== HEAD_NAME && !isGroupMember(name);
   const idOf = (name: string): string => formatStreamId(idInName(name));
   const unmatched = new Map<string, string[]>();
-  for (const name of read.keys()) unmatched.set(idOf(name), [...(unmatched.get(idOf(name)) ?? []), name]);
+  for (const name of read.keys()) if (isRecord(name)) unmatched.set(idOf(name), [...(unmatched.get(idOf(name)) ?? []), name]);
   return members.map((member) => {
-    const names = member.id === HEAD_NAME ? [] : (unmatched.get(idOf(member.id)) ?? []);
+    const names = isRecord(member.id) ? (unmatched.get(idOf(member.id)) ?? []) : [];
     const equal = names.findIndex((name) => read.get(name)?.value.equals(member.value) === true);
     const [id = member.id] = names.splice(Math.max(0, equal), 1);
     return { ...member, id, name: Buffer.from(id, "latin1") };
@@ -82,7 +90,7 @@ export function withNamesRead(current: Source, { members, since }: Wanted): Held
  * The edit that turns the list which the client has read into the wanted one. New elements get ids that follow from their neighbours, so
  * repeating the edit changes nothing. Throws `condition-failed` if a new element might be one that was removed after the read.
  */
-export function listDifference(current: Source, wanted: readonly Held[], since: SinceRead): MemberChange[] {
+export function listDifference(current: MemberSource, wanted: readonly Held[], since: SinceRead): MemberChange[] {
   const present = [...current.walk(ALL_BY_NAME)].filter(({ origin }) => origin!.dots.some((dot) => since.hasSeen(dot)));
   const removed = since.removed("list");
   for (const { id } of present) removed.delete(id);
@@ -97,7 +105,7 @@ export function listDifference(current: Source, wanted: readonly Held[], since: 
   if (additions.length > 0 && (!since.isComplete || gone.length < removed.size))
     throw new ConcordError(
       "condition-failed",
-      "the list has lost elements since this token was issued; read it again and use the new token",
+      "the list has lost elements since this version token was issued; read it again for a new one",
     );
   return [
     ...present.filter((element) => !kept.has(element)).map(({ name }): MemberChange => ({ kind: "remove", name })),

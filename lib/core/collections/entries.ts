@@ -16,6 +16,7 @@ import { CONTENT_TYPE_PREFIX } from "../policy/names.ts";
 import { increment, show, stored } from "../policy/policy.ts";
 import { COUNTER_TYPE, plainNumberIn, textOf, type Stored } from "../policy/stored.ts";
 import { bufferOf, type Step } from "./changes.ts";
+import { decodeGroupMember, encodeGroupMember, joinStates, kindOf, scoreOf, type GroupState } from "./groups/members.ts";
 import { isHashed } from "./ids.ts";
 import { bytesOfJson } from "./member-json.ts";
 import { NO_BYTES, type Held } from "./source.ts";
@@ -71,15 +72,20 @@ export function memberIn(type: CollectionType, id: string, siblings: Siblings, n
   const name = isNamed ? ((shown.latest as Named).name ?? NO_BYTES) : Buffer.from(id, "latin1");
   const origin = { dots: dotsOf(additions), stamp: shown.latest.stamp };
   if (type === "zset") return { id, name, value: NO_BYTES, score: Number(textOf(shown)) || 0, expiresAtMs: 0, origin };
-  if (type === "stream" && id === HEAD_NAME) return { id, name, value: headIn(additions), score: 0, expiresAtMs: 0, origin };
+  if (type === "stream") {
+    const value = (additions.length > 1 ? joinedIn(id, additions) : undefined) ?? bufferOf(shown.value);
+    return { id, name, value, score: scoreOf(id, value), expiresAtMs: 0, origin };
+  }
   const json = shown.contentType === "" ? textOf(shown) : undefined;
   const value = type === "set" ? NO_BYTES : json === undefined ? bufferOf(shown.value) : bytesOfJson(json);
   return { id, name, value, score: 0, expiresAtMs: shown.latest.expiresAtMs, json, origin };
 }
 
-function headIn(siblings: Siblings): Buffer {
-  if (siblings.length === 1) return bufferOf(siblings[0]!.value);
-  return encodeHead(siblings.map(({ value }) => decodeHead(value)).reduce(joinHeads));
+/** The concurrent values of a stream's head, or of a group's position, as one. Of any other member the latest counts. */
+function joinedIn(id: string, siblings: Siblings): Buffer | undefined {
+  if (id === HEAD_NAME) return encodeHead(siblings.map(({ value }) => decodeHead(value)).reduce(joinHeads));
+  if (kindOf(id) !== "group") return undefined;
+  return encodeGroupMember(siblings.map(({ value }) => decodeGroupMember(id, value) as GroupState).reduce(joinStates));
 }
 
 /** What to store for a step that leaves a member. `held`: the siblings that it builds on. `dot` and `stamp` name the new write. */

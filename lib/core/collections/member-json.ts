@@ -1,12 +1,15 @@
 /**
  * A collection as JSON: a hash is an object, a sorted set an object of scores, and a set or a list an array. A stream is an array of
- * its head, if it has one, and its records: `[{"lastId":"7-0","maxDeletedId":"0-0","removed":1},{"id":"7-0","fields":["n",1]}]`.
+ * its head, if it has one, its records, and the members of its groups (groups/json.ts):
+ * `[{"lastId":"7-0","maxDeletedId":"0-0","removed":1},{"id":"7-0","fields":["n",1]}]`.
  *
  * Bytes become a number if they spell a small integer, and a string otherwise. Bytes that are not UTF-8 become a string of BINARY_MARK and
  * their base64, and so does text that starts with the mark. Any other JSON that a client writes is kept as it is.
  */
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
 import { canonicalPart, elementsOf, propertiesOf } from "../policy/slices.ts";
+import { groupMemberJson, groupMemberOfJson } from "./groups/json.ts";
+import { decodeGroupMember, encodeGroupMember, isGroupMember, nameOf } from "./groups/members.ts";
 import { idOf } from "./ids.ts";
 import { NO_BYTES, type Held } from "./source.ts";
 import {
@@ -97,6 +100,7 @@ function scoreOfJson(json: string): number {
 }
 
 function streamMemberJson(name: string, value: Buffer): string {
+  if (isGroupMember(name)) return groupMemberJson(decodeGroupMember(name, value));
   if (name !== HEAD_NAME) return `{"id":"${formatStreamId(idInName(name))}","fields":[${decodeFields(value).map(jsonOfBytes).join(",")}]}`;
   const { lastId, maxDeletedId, removed } = decodeHead(value);
   return JSON.stringify({ lastId: formatStreamId(lastId), maxDeletedId: formatStreamId(maxDeletedId), removed });
@@ -104,11 +108,12 @@ function streamMemberJson(name: string, value: Buffer): string {
 
 function streamMembersIn(json: string): Held[] | undefined {
   const members: Held[] = [];
-  const nameOf = createRecordNamer();
+  const nameOfRecord = createRecordNamer();
   const elements = elementsOf(json);
   for (const element of elements ?? []) {
     const properties = new Map(propertiesOf(element)?.map(({ name, value }) => [JSON.parse(name) as string, value]));
-    const member = members.length === 0 && properties.has("lastId") ? headIn(properties) : recordIn(properties, nameOf);
+    const isHead = members.length === 0 && properties.has("lastId");
+    const member = isHead ? headIn(properties) : properties.has("group") ? groupMemberIn(element) : recordIn(properties, nameOfRecord);
     if (member === undefined) return undefined;
     members.push({ ...member, name: Buffer.from(member.id, "latin1"), score: 0, expiresAtMs: 0 });
   }
@@ -126,11 +131,16 @@ function headIn(properties: Properties): Pick<Held, "id" | "value"> | undefined 
     : undefined;
 }
 
-function recordIn(properties: Properties, nameOf: ReturnType<typeof createRecordNamer>): Pick<Held, "id" | "value"> | undefined {
+function groupMemberIn(json: string): Pick<Held, "id" | "value"> | undefined {
+  const member = groupMemberOfJson(json, (name) => textOfBytes(bytesOfText(name)));
+  return member && { id: nameOf(member), value: encodeGroupMember(member) };
+}
+
+function recordIn(properties: Properties, nameOfRecord: ReturnType<typeof createRecordNamer>): Pick<Held, "id" | "value"> | undefined {
   const [id, words = []] = [idInJson(properties.get("id")), elementsOf(properties.get("fields") ?? "")];
   if (properties.size !== 2 || id === undefined || id === 0n || words.length === 0 || words.length % 2 !== 0) return undefined;
   const value = encodeFields(words.map(bytesOfJson));
-  return { id: nameOf(id, value), value };
+  return { id: nameOfRecord(id, value), value };
 }
 
 function idInJson(json = ""): StreamId | undefined {

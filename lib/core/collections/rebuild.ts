@@ -8,33 +8,43 @@ import { MEMBERS, membersPrefix, ownerOf } from "../data/reserved-keys.ts";
 import type { StorageKey } from "../ports.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { ScrubFix } from "../store/change.ts";
-import { orderRowOf, PRESENT, unlessCleared, type DerivedRows } from "./derived.ts";
+import { orderRowOf, PRESENT, tallyRowsOf, unlessCleared, type DerivedRows } from "./derived.ts";
 import { memberKey, placeOf } from "./entries.ts";
+import { isGroupMember } from "./groups/members.ts";
 import { SCORE_BYTES } from "./ids.ts";
 import {
+  ADVANCED,
   CLEARING,
   COLLECTION_ROWS,
   DUE,
   emptySummary,
   encodeSummary,
+  encodeTally,
+  LATE,
   LISTED,
   MIXED,
   ORDER,
   orderPrefix,
   SUMMARY,
+  TALLY,
   TOTALS,
   type Summary,
 } from "./rows.ts";
 
 const SLICE_ROWS = 4_096;
 
+/** The count in each tally's row. */
+type Tallies = Map<StorageKey, number>;
+
 /** Yields after each slice, so that the caller can write the changes so far. Nothing else may change the store meanwhile. */
 export function* rebuildDerived(derived: DerivedRows): Generator<void> {
+  derived.writeSummaries();
   derived.isStale = true;
   derived.overlay.set(TOTALS, undefined);
-  derived.entries = derived.values = derived.listed = derived.mixed = derived.streamEntries = 0;
+  derived.entries = derived.values = derived.listed = derived.mixed = derived.streamEntries = derived.groupEntries = 0;
+  const tallies: Tallies = new Map();
   for (const pass of [addMissingRows, removeSurplusRows]) {
-    for (const slices = pass(derived); slices.next().done !== true; yield) derived.touch();
+    for (const slices = pass(derived, tallies); slices.next().done !== true; yield) derived.touch();
   }
   derived.isStale = false;
   derived.touch();
@@ -45,7 +55,7 @@ export function rebuildAfterFix(derived: DerivedRows, { rows, lost }: ScrubFix):
   if (derived.isUsed && rows.length + lost.length > 0) Array.from(rebuildDerived(derived));
 }
 
-function* addMissingRows(derived: DerivedRows): Generator<void> {
+function* addMissingRows(derived: DerivedRows, tallies: Tallies): Generator<void> {
   let current: { key: EntryKey; summary: Summary; clearing: ReturnType<DerivedRows["clearingOf"]> } | undefined;
   for (const [entryKey, siblings] of derived.entriesUnder(MEMBERS)) {
     const place = placeOf(entryKey);
@@ -59,9 +69,12 @@ function* addMissingRows(derived: DerivedRows): Generator<void> {
     if (order !== undefined) ensure(derived, order, PRESENT);
     derived.values += siblings.length;
     if (place.part === "stream") derived.streamEntries++;
+    if (place.part === "stream" && isGroupMember(place.id)) derived.groupEntries++;
+    for (const row of tallyRowsOf(place, siblings)) tallies.set(row, (tallies.get(row) ?? 0) + 1);
     if (++derived.entries % SLICE_ROWS === 0) yield;
   }
   if (current !== undefined) writeSummary(derived, current.key, current.summary);
+  for (const [row, count] of tallies) ensure(derived, row, encodeTally(count)!);
 }
 
 function writeSummary(derived: DerivedRows, key: EntryKey, summary: Summary): void {
@@ -79,20 +92,22 @@ function ensure({ overlay }: DerivedRows, at: StorageKey, value: Uint8Array): vo
 }
 
 /** The summaries sort first, so the rows that follow from them are checked against corrected ones. */
-function* removeSurplusRows(derived: DerivedRows): Generator<void> {
+function* removeSurplusRows(derived: DerivedRows, tallies: Tallies): Generator<void> {
   for (let from: StorageKey | undefined = COLLECTION_ROWS; from !== undefined;) {
     const { rows, damaged, next } = readPastDamage(derived.overlay, from, prefixEnd(COLLECTION_ROWS), SLICE_ROWS);
-    for (const { key } of rows) if (!isNeeded(derived, key)) derived.overlay.set(key, undefined);
+    for (const { key } of rows) if (!isNeeded(derived, tallies, key)) derived.overlay.set(key, undefined);
     if (damaged !== undefined) derived.overlay.set(damaged, undefined);
     from = next;
     yield;
   }
 }
 
-function isNeeded(derived: DerivedRows, at: StorageKey): boolean {
+function isNeeded(derived: DerivedRows, tallies: Tallies, at: StorageKey): boolean {
   const [kind, rest] = [at.slice(0, SUMMARY.length), at.slice(SUMMARY.length)];
   if (kind === ORDER) return isOrderRowNeeded(derived, at);
-  if (kind === SUMMARY || kind === CLEARING) {
+  if (kind === TALLY) return tallies.has(at);
+  if (kind === LATE) return true;
+  if (kind === SUMMARY || kind === CLEARING || kind === ADVANCED) {
     // A page ends at a damaged row, so an empty first page does not mean that the key has no entries.
     const [first] = derived.entriesUnder(membersPrefix(rest));
     return first !== undefined;
@@ -104,7 +119,7 @@ function isNeeded(derived: DerivedRows, at: StorageKey): boolean {
 
 function isOrderRowNeeded({ overlay }: DerivedRows, at: StorageKey): boolean {
   const key = ownerOf(MEMBERS + at.slice(ORDER.length));
-  return (["zset", "hash"] as const).some((part) => {
+  return (["zset", "hash", "stream"] as const).some((part) => {
     const id = at.slice(orderPrefix(key, part).length + SCORE_BYTES);
     const record = at.startsWith(orderPrefix(key, part)) ? valueAt(overlay, entryAt(memberKey(key, part, id))) : undefined;
     return record !== "damaged" && orderRowOf({ key, part, id }, siblingsIn(record)) === at;

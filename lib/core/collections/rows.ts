@@ -2,15 +2,18 @@
  * The local rows that make collections fast. They share the row letter `k` (lib/core/data/layout.ts), and are never sent to peers.
  *
  *   kh <key>                       the summary: counts by type, the sum of the members' dots, the deadline
- *   ko <member's prefix> <order>   a sorted set's members by score; a hash's expiring fields by time
+ *   ko <member's prefix> <order>   a sorted set's members by score; a hash's expiring fields by time; pending records by consumer
+ *   kn <member's prefix> <tally>   a count of a consumer group's members (groups/members.ts)
  *   kl <key>                       the key has members and no entry of its own, so lists and counts must add it
  *   kv <key>                       the key has entries of several types, which may be a conflict
  *   kt <time> <key>                when this node removes the expired collection
  *   kz <key>                       no member is left, but a deadline or a removal mark is
  *   km                             totals, and the digest of the store that the rows describe
  *   kx <key>                       a deletion that is under way: the context that it had seen
+ *   kp <key>                       how far this node has advanced each consumer group (groups/late.ts)
+ *   kb <member's key>              a record that has arrived behind that position
  *
- * All except kx are derived from the entries (derived.ts), and rebuilt if a version without them has changed the store (rebuild.ts).
+ * All except the last three are derived from the entries (derived.ts), and rebuilt if a version without them has changed the store (rebuild.ts).
  */
 import { ByteReader, ByteWriter, readContext, writeContext } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
@@ -33,6 +36,9 @@ export const DUE = "kt";
 export const LEFTOVER = "kz";
 export const TOTALS = "km";
 export const CLEARING = "kx";
+export const TALLY = "kn";
+export const ADVANCED = "kp";
+export const LATE = "kb";
 
 /** Describes a key's entries, apart from those that a deletion under way has seen. */
 export interface Summary {
@@ -40,6 +46,8 @@ export interface Summary {
   sum: Hash128;
   /** Members by type. Fields that have expired count until they are removed. */
   readonly counts: Record<CollectionType, number>;
+  /** The members of a stream that belong to its consumer groups. */
+  grouped: number;
   /** Fields with a TTL. */
   expiring: number;
   /** The size of the ids and values. */
@@ -60,6 +68,7 @@ export function emptySummary(): Summary {
   return {
     sum: ZERO_SUM,
     counts,
+    grouped: 0,
     expiring: 0,
     bytes: 0,
     latestMs: 0,
@@ -68,6 +77,15 @@ export function emptySummary(): Summary {
     deadline: undefined,
     isClearing: false,
   };
+}
+
+/** Such a summary is not stored. */
+export function isEmptySummary({ writers, isClearing }: Summary): boolean {
+  return writers.size === 0 && !isClearing;
+}
+
+export function copyOfSummary(summary: Summary): Summary {
+  return { ...summary, counts: { ...summary.counts }, writers: new Map(summary.writers) };
 }
 
 export function typeCount({ counts }: Summary): number {
@@ -83,12 +101,12 @@ export function valueCount({ writers }: Summary): number {
 
 const writer = new ByteWriter();
 
-const [IS_CLEARING, HAS_STREAM] = [1, 2];
+const [IS_CLEARING, HAS_STREAM, HAS_GROUPS] = [1, 2, 4];
 
 /** Undefined if the key needs no summary. */
 export function encodeSummary(summary: Summary): Uint8Array | undefined {
-  const { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing } = summary;
-  if (writers.size === 0 && !isClearing) return undefined;
+  const { sum, counts, grouped, expiring, bytes, latestMs, ends, writers, deadline, isClearing } = summary;
+  if (isEmptySummary(summary)) return undefined;
   writer.reset();
   writer.fixedChars(sum);
   for (const count of [counts.hash, counts.set, counts.zset, counts.list]) writer.varint(count);
@@ -102,8 +120,9 @@ export function encodeSummary(summary: Summary): Uint8Array | undefined {
     writer.varint(live);
     writer.varint(highest);
   }
-  writer.uint8((isClearing ? IS_CLEARING : 0) | (counts.stream > 0 ? HAS_STREAM : 0));
+  writer.uint8((isClearing ? IS_CLEARING : 0) | (counts.stream > 0 ? HAS_STREAM : 0) | (grouped > 0 ? HAS_GROUPS : 0));
   if (counts.stream > 0) writer.varint(counts.stream);
+  if (grouped > 0) writer.varint(grouped);
   if (deadline !== undefined) {
     writer.varint(deadline.version);
     writer.varint(deadline.expiresAtMs);
@@ -126,8 +145,9 @@ export function decodeSummary(row: Uint8Array): Summary {
   const flags = reader.uint8();
   const isClearing = (flags & IS_CLEARING) !== 0;
   if ((flags & HAS_STREAM) !== 0) counts.stream = number();
+  const grouped = (flags & HAS_GROUPS) === 0 ? 0 : number();
   const deadline = reader.left === 0 ? undefined : readDeadline(reader);
-  return { sum, counts, expiring, bytes, latestMs, ends, writers, deadline, isClearing };
+  return { sum, counts, grouped, expiring, bytes, latestMs, ends, writers, deadline, isClearing };
 }
 
 function readDeadline(reader: ByteReader): Deadline {
@@ -139,6 +159,19 @@ function readDeadline(reader: ByteReader): Deadline {
 /** The prefix of the order rows of one collection. A sort key follows (ids.ts). */
 export function orderPrefix(key: EntryKey, type: CollectionType): StorageKey {
   return ORDER + memberKey(key, type, "").slice(MEMBERS.length);
+}
+
+export function tallyAt(key: EntryKey, tally: string): StorageKey {
+  return TALLY + memberKey(key, "stream", tally).slice(MEMBERS.length);
+}
+
+/** Undefined if the count needs no row. */
+export function encodeTally(count: number): Uint8Array | undefined {
+  return count > 0 ? Buffer.from(String(count), "latin1") : undefined;
+}
+
+export function decodeTally(row: Uint8Array | undefined): number {
+  return row === undefined ? 0 : Number(String.fromCharCode(...row));
 }
 
 export interface Clearing {

@@ -4,8 +4,10 @@
  */
 import { firstAtOrAfter } from "../data/bytes.ts";
 import type { Dot } from "../data/dot.ts";
+import { GROUP_MARK } from "../data/reserved-keys.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
+import { isGroupMember, talliesOf } from "./groups/members.ts";
 import { END, endsWith, NO_ENDS, SCORE_BYTES, scoreChars, type Ends } from "./ids.ts";
 
 export interface Held extends CollectionMember {
@@ -24,7 +26,7 @@ export interface Span {
   readonly reverse: boolean;
 }
 
-export interface Source {
+export interface MemberSource {
   readonly type: CollectionType;
   readonly count: number;
   readonly ends: Ends;
@@ -32,12 +34,14 @@ export interface Source {
   walk(span: Span): Iterable<Held>;
   /** Returns undefined if it is no faster than walking. */
   countIn?(span: Span): number | undefined;
+  /** Only for a stream: a count of members of its consumer groups (groups/members.ts), without a walk. */
+  tally?(name: string): number;
   /** For a source whose members do not all have an `origin`. */
   inWrittenOrder?(): Held[];
 }
 
 /** Reads all members at once. */
-export function inWrittenOrder(source: Source): Held[] {
+export function inWrittenOrder(source: MemberSource): Held[] {
   return source.inWrittenOrder?.() ?? [...source.walk(ALL_BY_NAME)].sort(byTimeOfWriting);
 }
 
@@ -53,8 +57,8 @@ export function sortKey(by: Order, { id, score }: Held): string {
   return by === "name" ? id : scoreChars(score) + id;
 }
 
-export function emptySource(type: CollectionType): Source {
-  return { type, count: 0, ends: NO_ENDS, get: () => undefined, walk: () => [] };
+export function emptySource(type: CollectionType): MemberSource {
+  return { type, count: 0, ends: NO_ENDS, get: () => undefined, walk: () => [], tally: () => 0 };
 }
 
 /** Merges two walks of one span that have no member in common. */
@@ -69,19 +73,20 @@ export function* mergeWalks({ by, reverse }: Span, first: Iterable<Held>, second
 }
 
 /** Changes in memory, on top of another source. */
-export class ChangedSource implements Source {
+export class ChangedSource implements MemberSource {
   readonly type: CollectionType;
   ends: Ends;
-  readonly #below: Source;
+  readonly #below: MemberSource;
   /** Undefined for a removed member. */
   readonly #changed = new Map<string, Held | undefined>();
   #added = 0;
+  #addedToTallies: Map<string, number> | undefined;
   /** The sort keys of the added members, from the first walk in that order on. */
   readonly #sorted = new Map<Order, string[]>();
   /** The last walk in each direction began with changed members, up to `rest`. Without it, each of many pops would pass all earlier ones. */
   readonly #passed: ({ readonly span: Span; rest: Span } | undefined)[] = [];
 
-  constructor(below: Source) {
+  constructor(below: MemberSource) {
     this.type = below.type;
     this.ends = below.ends;
     this.#below = below;
@@ -105,6 +110,18 @@ export class ChangedSource implements Source {
     this.#changed.set(id, after);
     this.#added += Number(after !== undefined) - Number(before !== undefined);
     if (after !== undefined && this.type === "list") this.ends = endsWith(this.ends, id);
+    if (this.type !== "stream" || !isGroupMember(id)) return;
+    if (before !== undefined) this.#addToTallies(before, -1);
+    if (after !== undefined) this.#addToTallies(after, 1);
+  }
+
+  tally(name: string): number {
+    return this.#below.tally!(name) + (this.#addedToTallies?.get(name) ?? 0);
+  }
+
+  #addToTallies(member: Held, sign: 1 | -1): void {
+    const added = (this.#addedToTallies ??= new Map<string, number>());
+    for (const name of [GROUP_MARK, ...talliesOf(member)]) added.set(name, (added.get(name) ?? 0) + sign);
   }
 
   walk(span: Span): Iterable<Held> {
@@ -157,7 +174,7 @@ export class ChangedSource implements Source {
 }
 
 /** Of several members with one id, the last stays. */
-export function sourceOf(type: CollectionType, members: Iterable<Held>): Source {
+export function sourceOf(type: CollectionType, members: Iterable<Held>): MemberSource {
   const source = new ChangedSource(emptySource(type));
   for (const member of members) source.set(member.id, source.get(member.id), member);
   return source;

@@ -16,7 +16,7 @@ import { baseOf, JoinedSource } from "./base.ts";
 import { coverageOf } from "./deadline.ts";
 import { deadlineKey } from "./entries.ts";
 import type { Summary } from "./rows.ts";
-import { ALL_BY_NAME, type Source } from "./source.ts";
+import { ALL_BY_NAME, type MemberSource } from "./source.ts";
 import { StoredMembers, type RowReader } from "./stored-members.ts";
 import { wholeTypeOf } from "./whole.ts";
 
@@ -38,14 +38,14 @@ export class KeyState {
   /** The key shows a string value: one of its own that is no collection. */
   readonly isString: boolean;
   /** The members of the key's own value, if that is a hash or a set. */
-  readonly base: Source | undefined;
+  readonly base: MemberSource | undefined;
   /** The deadline has passed, but members that it does not cover may remain. Those form a collection without a TTL. */
   readonly hasPartlyExpired: boolean;
   readonly #reading: Reading;
   readonly #live: Siblings;
   #tag: string | undefined;
   #ttl: Ttl | undefined;
-  #sources: Source[] | undefined;
+  #sources: MemberSource[] | undefined;
 
   /** `policy` can make a JSON object or array count as a base. */
   constructor(reading: Reading, key: EntryKey, own: Siblings, summary: Summary | undefined, policy = reading.policies.of(key)) {
@@ -65,12 +65,12 @@ export class KeyState {
   }
 
   /** The visible collection, which is never empty. */
-  get source(): Source | undefined {
+  get source(): MemberSource | undefined {
     return this.isString ? undefined : this.#collections[0];
   }
 
   /** The collections that a string value or a collection of another type hides. */
-  get hidden(): readonly Source[] {
+  get hidden(): readonly MemberSource[] {
     return this.isString ? this.#collections : this.#collections.slice(1);
   }
 
@@ -116,7 +116,7 @@ export class KeyState {
   }
 
   /** The collections that have members, in the order in which they win. */
-  get #collections(): Source[] {
+  get #collections(): MemberSource[] {
     if (this.#sources !== undefined) return this.#sources;
     const { base, summary } = this;
     if (this.hasExpired) return [];
@@ -126,7 +126,7 @@ export class KeyState {
     return (this.#sources = sources.filter(({ count }) => count > 0));
   }
 
-  #stored(type: Source["type"]): StoredMembers {
+  #stored(type: MemberSource["type"]): StoredMembers {
     const { reader, nowMs } = this.#reading;
     return new StoredMembers(reader, this.key, type, this.summary!, nowMs, this.hasPartlyExpired ? this.#coverage() : undefined);
   }

@@ -3,22 +3,26 @@ import { siblingsIn } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
 import type { Sibling, Siblings } from "../data/entry.ts";
 import { ENTRY, keyFromBytes, keyToBytes, prefixEnd, type EntryKey } from "../data/layout.ts";
+import { GROUP_MARK } from "../data/reserved-keys.ts";
 import { ConcordError } from "../errors.ts";
 import type { CollectionType } from "../interface/collections.ts";
 import type { Storage, StorageCount, StorageKey, StoragePage, StorageReader } from "../ports.ts";
 import { unlessCleared } from "./derived.ts";
 import { memberIn, memberKey } from "./entries.ts";
+import { sectionOfTally, talliesOf } from "./groups/members.ts";
 import { afterScore, END, SCORE_BYTES, type Ends } from "./ids.ts";
-import { CLEARING, decodeClearing, orderPrefix, type Summary } from "./rows.ts";
-import { ALL_BY_NAME, type Held, type Source, type Span } from "./source.ts";
+import { CLEARING, decodeClearing, decodeTally, orderPrefix, tallyAt, valueCount, type Summary } from "./rows.ts";
+import { ALL_BY_NAME, type Held, type MemberSource, type Span } from "./source.ts";
 
 export type RowReader = StorageReader & { readonly [Name in "rangeBack" | "count"]?: Storage[Name] | undefined };
 
 const PAGE_ROWS_MAX = 512;
 const PAGE_BYTES = 1024 * 1024;
+/** A collection of this size is read in one page. */
+const [SMALL_ROWS, SMALL_BYTES] = [16, 16 * 1024];
 const COUNTED_ROWS = 50_000;
 
-export class StoredMembers implements Source {
+export class StoredMembers implements MemberSource {
   readonly type: CollectionType;
   readonly ends: Ends;
   readonly #reader: RowReader;
@@ -92,7 +96,7 @@ export class StoredMembers implements Source {
   /** Includes removal marks and expired fields. */
   *entries(span: Span): Iterable<readonly [id: string, siblings: Siblings]> {
     const { prefix, from, to } = this.#rangeOf(span);
-    for (const { key, value } of rowsIn(this.#reader, from, to, span.reverse)) {
+    for (const { key, value } of rowsIn(this.#reader, from, to, span.reverse, firstPageRows(this.#summary))) {
       const id = span.by === "name" ? keyFromBytes(key.slice(prefix.length)) : key.slice(prefix.length + SCORE_BYTES);
       const siblings = span.by === "name" ? unlessCleared(siblingsIn(value), this.#cleared) : this.siblingsOf(id);
       if (siblings.length > 0) yield [id, siblings];
@@ -112,6 +116,20 @@ export class StoredMembers implements Source {
     return total;
   }
 
+  /** The rows also count members that are deleted or expired, and still stored. */
+  tally(name: string): number {
+    if (this.#summary.grouped === 0) return 0;
+    if (this.#hasExpired === undefined) {
+      if (name === GROUP_MARK) return this.#summary.grouped;
+      if (this.#cleared === undefined) return decodeTally(this.#reader.get(tallyAt(this.#key, name)));
+    }
+    const from = sectionOfTally(name);
+    let count = 0;
+    for (const member of this.walk({ by: "name", from, to: `${from}\x7f`, reverse: false }))
+      if (name === GROUP_MARK || talliesOf(member).includes(name)) count++;
+    return count;
+  }
+
   #rangeOf({ by, from, to }: Span): { readonly prefix: StorageKey; readonly from: StorageKey; readonly to: StorageKey } {
     const prefix = by === "name" ? this.#prefix : orderPrefix(this.#key, this.type);
     const rowOf = (bound: string): StorageKey => (bound === END ? prefixEnd(prefix) : prefix + (by === "name" ? keyToBytes(bound) : bound));
@@ -119,16 +137,26 @@ export class StoredMembers implements Source {
   }
 }
 
+/** Most walks of a large collection want a member at one end. */
+export function firstPageRows(summary: Summary | undefined): number {
+  return summary !== undefined && valueCount(summary) <= SMALL_ROWS && summary.bytes <= SMALL_BYTES ? SMALL_ROWS : 1;
+}
+
 function countByReading(reader: RowReader, from: StorageKey, to: StorageKey): StorageCount {
   const { rows, more } = reader.range(from, to, PAGE_ROWS_MAX);
   return { count: rows.length, next: more ? `${rows.at(-1)!.key}\0` : undefined };
 }
 
-/** The first page is one row, because most walks want a member at one end. */
-export function* rowsIn(reader: RowReader, start: StorageKey, end: StorageKey, reverse: boolean): Iterable<StoragePage["rows"][number]> {
+export function* rowsIn(
+  reader: RowReader,
+  start: StorageKey,
+  end: StorageKey,
+  reverse: boolean,
+  firstRows = 1,
+): Iterable<StoragePage["rows"][number]> {
   if (reverse && reader.rangeBack === undefined)
     throw new ConcordError("invalid", "this node's storage does not support reading in reverse");
-  for (let from = start, to = end, limit = 1; from < to;) {
+  for (let from = start, to = end, limit = firstRows; from < to;) {
     const { rows, more } = reverse ? reader.rangeBack!(from, to, limit) : reader.range(from, to, limit);
     // A page's memory may be reused, and members outlive it.
     yield* rows.map(({ key, value }) => ({ key, value: Buffer.from(value) }));

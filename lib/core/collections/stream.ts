@@ -1,4 +1,5 @@
 /** Reads a collection as a stream (stream-records.ts), and works out the changes that append to it and remove from it. */
+import { GROUP_MARK } from "../data/reserved-keys.ts";
 import type { Collection, CollectionMember, MemberChange, MemberRange } from "../interface/collections.ts";
 import {
   AFTER_SUFFIXES,
@@ -14,6 +15,7 @@ import {
   type StreamHead,
   type StreamId,
 } from "./stream-records.ts";
+import { sourceIn } from "./view.ts";
 
 const HEAD = Buffer.from(HEAD_NAME);
 
@@ -64,7 +66,12 @@ export class Stream {
 
   /** The number of records. */
   get length(): number {
-    return this.#collection.count - (this.head === NO_HEAD ? 0 : 1);
+    return this.#collection.count - (this.head === NO_HEAD ? 0 : 1) - sourceIn(this.#collection).tally!(GROUP_MARK);
+  }
+
+  /** The number of records that were ever added. */
+  get added(): number {
+    return this.length + this.head.removed;
   }
 
   get oldestFirst(): Iterable<CollectionMember> {

@@ -2,7 +2,7 @@
 import type { Collection, CollectionType, CollectionMember, MemberRange } from "../interface/collections.ts";
 import { atOnce, collect, type Steps } from "../steps.ts";
 import { afterScore, END, idOf, scoreChars } from "./ids.ts";
-import { ALL_BY_NAME, inWrittenOrder, sortKey, type Held, type Source, type Span } from "./source.ts";
+import { ALL_BY_NAME, inWrittenOrder, sortKey, type Held, type MemberSource, type Span } from "./source.ts";
 
 /** Up to this size, random members are drawn uniformly from all of them. */
 const UNIFORM_MAX = 128;
@@ -21,9 +21,9 @@ const READ_WHOLE_MAX = 65_536;
 
 export class CollectionView implements Collection {
   readonly type: CollectionType;
-  readonly source: Source;
+  readonly source: MemberSource;
 
-  constructor(source: Source) {
+  constructor(source: MemberSource) {
     this.type = source.type;
     this.source = source;
   }
@@ -136,7 +136,7 @@ export class CollectionView implements Collection {
 }
 
 /** Every collection is a view. */
-export function sourceIn(collection: Collection): Source {
+export function sourceIn(collection: Collection): MemberSource {
   return (collection as CollectionView).source;
 }
 

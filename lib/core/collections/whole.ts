@@ -10,7 +10,7 @@ import { textOf, type Stored } from "../policy/stored.ts";
 import type { Step } from "./changes.ts";
 import { bytesOfText, membersInJson, textOfBytes } from "./member-json.ts";
 import { idOf } from "./ids.ts";
-import { ChangedSource, sourceOf, type Source } from "./source.ts";
+import { ChangedSource, sourceOf, type MemberSource } from "./source.ts";
 import { CollectionView } from "./view.ts";
 
 const [OPEN_OBJECT, OPEN_ARRAY] = [0x7b, 0x5b];
@@ -50,7 +50,7 @@ export function wholeTypeOf(
   return decided === "union" && value[0] === OPEN_ARRAY ? "set" : undefined;
 }
 
-const parseWhole = cachedParser((value): Source => {
+const parseWhole = cachedParser((value): MemberSource => {
   const type = value[0] === OPEN_OBJECT ? "hash" : "set";
   return sourceOf(type, membersInJson(type, textOf({ value })) ?? []);
 });

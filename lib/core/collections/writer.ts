@@ -17,14 +17,21 @@ import { byOriginal } from "../store/touches.ts";
 import type { Step } from "./changes.ts";
 import { coverageOf, CREATION, deadlineContent, deadlineIn, endedIn } from "./deadline.ts";
 import { additionsIn, contentAfter, deadlineKey, holdsCounter, memberKey, REMOVAL_MARK } from "./entries.ts";
+import { decodeGroupMember, kindOf, type GroupState } from "./groups/members.ts";
 import { valueCount } from "./rows.ts";
-import type { Source } from "./source.ts";
+import type { MemberSource } from "./source.ts";
 import { KeyState } from "./state.ts";
-import { rowsIn } from "./stored-members.ts";
+import { firstPageRows, rowsIn } from "./stored-members.ts";
 
 /** A deletion removes this many entries in one step, which takes a few milliseconds. */
 const CLEAR_STEP_ENTRIES = 1_024;
 const CLEAR_STEP_BYTES = 16 * 1024 * 1024;
+
+/**
+ * A batch of this size only hides the collections that it goes on to delete. It is too large for one push already, and the entries of
+ * thousands of collections would overflow the peers' backlog.
+ */
+const CLEAR_BATCH_ROWS = 40_000;
 
 /** An entry to push to the peers. */
 export interface ChangedEntry {
@@ -40,6 +47,8 @@ export function pendingState(store: Store, key: EntryKey, nowMs: number, policy?
 
 export class CollectionWriter {
   readonly entries: ChangedEntry[] = [];
+  /** `clear` has hidden members whose entries are still stored. */
+  hasHidden = false;
   readonly #store: Store;
   readonly #key: EntryKey;
   readonly #nowMs: number;
@@ -51,7 +60,7 @@ export class CollectionWriter {
   }
 
   /** `base`: the members of the key's own value, which only a removal mark can remove. `former`: see `countersAmong`. */
-  apply(type: CollectionType, step: Step, base: Source | undefined, former = NO_SIBLINGS): void {
+  apply(type: CollectionType, step: Step, base: MemberSource | undefined, former = NO_SIBLINGS): void {
     const { change, id, before, after } = step;
     const key = memberKey(this.#key, type, id);
     const isInBase = base?.get(id) !== undefined;
@@ -82,6 +91,8 @@ export class CollectionWriter {
       isStored: true,
     };
     this.#record(this.#store.put(key, write, this.#nowMs, isMarking ? undefined : held));
+    if (type === "stream" && kindOf(id) === "group")
+      this.#store.collections.lateRecords.onOwnPosition(this.#key, decodeGroupMember(id, after.value) as GroupState);
   }
 
   /**
@@ -135,7 +146,8 @@ export class CollectionWriter {
         this.#remove(key.slice(MARK.length));
     const summary = collections.summaryOf(this.#key);
     if (summary === undefined || valueCount(summary) === 0) return;
-    if (summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES) {
+    if (summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES || this.#isBatchFull) {
+      this.hasHidden = true;
       collections.setClearing(this.#key, { seen: context, next: prefix }, true);
       this.continueClearing();
     } else this.removeSeen(() => true);
@@ -173,7 +185,8 @@ export class CollectionWriter {
 
   /** Removes the values that `isSeen` accepts from all entries, in one step. */
   removeSeen(isSeen: (value: Sibling) => boolean): void {
-    for (let next: EntryKey | undefined = membersPrefix(this.#key); next !== undefined;) next = this.#removeSlice(next, isSeen);
+    const firstRows = firstPageRows(this.#store.collections.summaryOf(this.#key));
+    for (let next: EntryKey | undefined = membersPrefix(this.#key); next !== undefined;) next = this.#removeSlice(next, isSeen, firstRows);
   }
 
   /** One step of a deletion. Returns false if none is under way. */
@@ -181,17 +194,22 @@ export class CollectionWriter {
     const { collections } = this.#store;
     const clearing = collections.clearingOf(this.#key);
     if (clearing === undefined) return false;
+    if (this.#isBatchFull) return true;
     const next = this.#removeSlice(clearing.next, ({ dot }) => clearing.seen.has(dot));
     collections.setClearing(this.#key, next === undefined ? undefined : { ...clearing, next });
     return true;
   }
 
+  get #isBatchFull(): boolean {
+    return this.#store.pendingRows > CLEAR_BATCH_ROWS;
+  }
+
   /** Returns where to continue. The deadline goes last: without it, peers would show the rest of an expired collection again. */
-  #removeSlice(from: EntryKey, isSeen: (value: Sibling) => boolean): EntryKey | undefined {
+  #removeSlice(from: EntryKey, isSeen: (value: Sibling) => boolean, firstRows = 1): EntryKey | undefined {
     const deadline = deadlineKey(this.#key);
     const found: [EntryKey, Siblings][] = [];
     let [bytes, next]: [number, EntryKey | undefined] = [0, undefined];
-    for (const row of rowsIn(this.#store.reader, entryAt(from), `${entryAt(membersPrefix(this.#key))}\xff`, false)) {
+    for (const row of rowsIn(this.#store.reader, entryAt(from), `${entryAt(membersPrefix(this.#key))}\xff`, false, firstRows)) {
       const key = row.key.slice(ENTRY.length);
       if (found.length >= CLEAR_STEP_ENTRIES || bytes > CLEAR_STEP_BYTES) {
         next = key;

@@ -30,6 +30,18 @@ export const RANGES_MAX = 1 << 20;
 /** Bytes of a node's name and of a media type. */
 export const NAME_BYTES_MAX = 255;
 
+/** Offsets in a record with one value: the count, the incarnation, the counter, the stamp's milliseconds, and its tick. */
+export const INCARNATION_AT = 1;
+export const COUNTER_AT = INCARNATION_AT + 8;
+export const STAMP_AT = COUNTER_AT + 4;
+export const TICK_AT = STAMP_AT + 6;
+
+/** The size of a sibling's hash. */
+export const DIGEST_BYTES = 16;
+
+/** The last byte of a stored name that carries metadata. */
+export const CLOSING_BRACKET = 0x29;
+
 export function writeContext(writer: ByteWriter, context: Context): void {
   writer.varint(context.incarnationCount);
   for (const incarnation of context.incarnations()) {
@@ -175,20 +187,13 @@ export function valueAfter(record: Uint8Array, digestAt: number): number {
 
 /** The dot of a record's first sibling. */
 export function firstDotIn(record: Uint8Array): Dot {
-  return { incarnation: knownChars(record, 1, 8), counter: uint32At(record, STAMP_AT - 4) };
+  return { incarnation: knownChars(record, INCARNATION_AT, 8), counter: uint32At(record, COUNTER_AT) };
 }
 
 /** The header fields of a record's first sibling. */
 export function firstHeadIn(record: Uint8Array): Head {
-  return readHead(new ByteReader(record.subarray(1)));
+  return readHead(new ByteReader(record.subarray(INCARNATION_AT)));
 }
-
-const CLOSING_BRACKET = 0x29;
-
-/** Offsets in a record with one value. After the count and the dot come the stamp's milliseconds (six bytes) and then its tick. */
-const STAMP_AT = 1 + 12;
-const TICK_AT = STAMP_AT + 6;
-const DIGEST_BYTES = 16;
 
 type Head = Omit<Sibling, "digest" | "value" | keyof TtlMark> & { readonly mark: TtlMark | undefined };
 

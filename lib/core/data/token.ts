@@ -41,7 +41,7 @@ export function decodeToken(digestKey: DigestKey, key: EntryKey, token: string):
   const hasValidLength = Number.isInteger(count) && count >= 0 && count <= TOKEN_DOTS_MAX;
   if (hasValidLength) bytes.copy(scratch, 1, 0, count * DOT_BYTES);
   if (!hasValidLength || scratch.compare(bytes, 0, bytes.length, 1, seal(digestKey, key, count)) !== 0) {
-    throw new ConcordError("invalid", "the token was not issued by this cluster for this key; read the key again and use the new token");
+    throw new ConcordError("invalid", "the version token was not issued by this cluster for this key; read the key for a new one");
   }
   const dots: Dot[] = [];
   const reader = new ByteReader(bytes.subarray(0, count * DOT_BYTES));

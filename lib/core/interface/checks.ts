@@ -1,5 +1,5 @@
 /** Validation of keys and operations, shared by every store behind the key-value interface. Each throws `invalid` or `too-large`. */
-import { checkNotReserved } from "../data/reserved-keys.ts";
+import { checkNotReserved, isBinaryKey } from "../data/reserved-keys.ts";
 import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../data/codec.ts";
 import { keyToBytes, type EntryKey } from "../data/layout.ts";
 import { ConcordError } from "../errors.ts";
@@ -16,7 +16,10 @@ const TTL_MAX_MS = 100 * 366 * 86_400_000;
 export function checkKey(key: string): EntryKey {
   if (key === "") throw new ConcordError("invalid", "the key is empty; a key has 1 to 1024 bytes");
   const bytes = keyToBytes(key);
-  if (bytes.length > KEY_BYTES_MAX) throw new ConcordError("too-large", `the key has ${bytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
+  if (bytes.length > KEY_BYTES_MAX) {
+    const what = isBinaryKey(bytes) ? "the key is not UTF-8, and its spelling as text" : "the key";
+    throw new ConcordError("too-large", `${what} has ${bytes.length} bytes; the limit is ${KEY_BYTES_MAX}`);
+  }
   checkNotReserved(bytes);
   return bytes;
 }

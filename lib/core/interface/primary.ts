@@ -1,4 +1,5 @@
 /** What a node knows of the primary, for routing, replies and the status. lib/cluster/primary/PROTOCOL.md describes the protocol. */
+import type { VoterEvent, VotersStatus } from "./voters.ts";
 
 export interface PrimaryOptions {
   /** The name that Sentinel clients ask for. */
@@ -31,6 +32,11 @@ export interface Primary {
   readonly current: PrimaryNode | undefined;
   /** Reads the clock, so ask for each request. A write that arrives when this is not `here` fails with `elsewhere`, and changes nothing. */
   readonly route: PrimaryRoute;
+  /**
+   * With voters: why no primary can be expected here soon, as when no majority is in reach. The route is then `wait`, but requests should
+   * be refused, and clients sent to other nodes. Always undefined without voters.
+   */
+  readonly whyCutOff: string | undefined;
   /** Resolves when the route is not `wait`. Rejects with `unavailable` after `timeoutMs`, and with `stopping` when the node stops. */
   routed(timeoutMs: number): Promise<void>;
   /**
@@ -50,7 +56,7 @@ export interface Primary {
   wasDeposed(term: number): boolean;
   /** Call this before the node stops. It never takes the role again, and hands it over if it has it and can. Never rejects. */
   retire(): Promise<void>;
-  /** Calls the listener after `current` or `route` has changed. Returns a function that removes it. */
+  /** Calls the listener after `current`, `route` or `whyCutOff` has changed. Returns a function that removes it. */
   onChange(listener: () => void): () => void;
   status(): PrimaryStatus;
 }
@@ -82,6 +88,8 @@ export interface PrimaryStatus {
   readonly waitsFor?: string | undefined;
   /** Its name, if this node has ended the wait and taken the role with data that may have been old. */
   readonly startedWithout?: string | undefined;
+  /** Undefined on a node without voters. */
+  readonly voters?: VotersStatus | undefined;
 }
 
 /** Two primaries served at once. The times are cluster time. */
@@ -95,6 +103,7 @@ export interface Split {
 }
 
 export type PrimaryEvent =
+  | VoterEvent
   /** A node has begun to serve under a new claim. Every node reports it. */
   | {
       readonly kind: "primary-changed";

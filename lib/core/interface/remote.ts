@@ -21,7 +21,7 @@ import type {
   KvWhy,
   KvWriteOptions,
 } from "./kv.ts";
-import type { KeyOperation } from "./operation.ts";
+import type { KeyOperation, LocalKv } from "./operation.ts";
 
 export type MaybePromise<T> = T | Promise<T>;
 
@@ -136,24 +136,31 @@ export function isLinearizable(source: Source): boolean {
   return source.kind === "agreed";
 }
 
-/** What the keyspace needs from the router of a cluster with a primary (routing/confirmed.ts). */
-export interface Primacy {
-  /** Whether requests run on this node now. */
-  readonly isServing: boolean;
-  /** The term of this node's claim; undefined unless it is the primary. */
-  readonly ownTerm: number | undefined;
-  /** Changes whenever the primary or its term does. */
-  readonly claim: string;
-  /** Whichever node is the primary at the time of a call. */
-  readonly source: Source;
-  /** As `Primary.confirmed`. */
-  confirmed(term: number): Promise<void> | undefined;
-  /** The value as it is now. A collection otherwise reads its members on demand. */
-  keep(value: KvValue): KvValue;
+/** Decides when a result from this node's keys may leave the node. A primary waits for its followers (server/primary/gate.ts). */
+export interface Gate {
+  /** Whether results never wait, so that this node's keys may be read directly. */
+  readonly isOpen: boolean;
+  /** This node as a source. Its results pass the gate. */
+  readonly local: Source;
+  /** Runs a request on this node's keys. Rejects with `elsewhere` or `unknown-outcome` if the node may not reply. */
+  confirming<T>(effect: "read" | "write", run: () => MaybePromise<T>): MaybePromise<T>;
+  /** Resolves when all that this node has written may be revealed. Undefined if it may be now. */
+  confirmed(): Promise<void> | undefined;
+  /** Changes when another node may have decided writes. WATCH compares it. */
+  claim(): string | undefined;
+  /** Where a request that declares no key runs. */
+  keyless(): Source;
+  /** Reports the changes of this node's copy. Returns a function that stops watching. */
+  watch(prefix: string, watcher: KeyWatcher): () => void;
+  /** Set while this node has no majority. It then refuses all requests, and sends away the clients that would stay. */
+  whyCutOff(): string | undefined;
+  /** Calls the listener whenever the node has lost its majority. */
+  onCutOff(listener: () => void): void;
 }
 
 export interface KeyRouter<Operation = KeyOperation> {
-  readonly primacy?: Primacy;
+  /** A router that sends all keys to one node holds back the results of that node. */
+  gate?(kv: LocalKv): Gate;
   /** Whether `Source.runCommands` should get whole pipelines, and scripts by their SHA. */
   readonly takesPipelines?: boolean;
   /**

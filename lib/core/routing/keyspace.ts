@@ -4,19 +4,18 @@
  * This node is one source among others, but it answers reads at once, without a promise.
  */
 import { ConcordError } from "../errors.ts";
-import type { KvCountOptions, KvEvent, KvHolder, KvListing, KvListOptions, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
+import type { KvCountOptions, KvHolder, KvListing, KvListOptions, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
 import { toKeyOperation, type KeyOperation, type LocalKv } from "../interface/operation.ts";
 import {
   isLinearizable,
+  type Gate,
   type KeyRouter,
   type KeyWatcher,
   type MaybePromise,
-  type Primacy,
   type RemoteListing,
   type RemoteRangeOptions,
 } from "../interface/remote.ts";
-import { confirmedEvents, confirmedSource } from "./confirmed.ts";
-import { localSource } from "./local-source.ts";
+import { openGate } from "./local-source.ts";
 import {
   countAll,
   createPager,
@@ -41,8 +40,9 @@ export class Keyspace {
   /** The same without a primary. With one, it reads this node's copy, which may lag or be unconfirmed, and writes at the primary. */
   readonly copy: LocalKv;
   readonly sources: Sources;
-  /** Undefined unless the cluster has a primary. */
-  readonly primacy: Primacy | undefined;
+  readonly gate: Gate;
+  /** One node at a time decides all ordinary keys for the cluster, and they move to the next one together. */
+  readonly isOneServer: boolean;
   readonly takesPipelines: boolean;
   /** No key is ever stored elsewhere. Only for shortcuts: the general path must give the same result. */
   readonly storesAll: boolean;
@@ -51,12 +51,12 @@ export class Keyspace {
   constructor(kv: LocalKv, routers: readonly KeyRouter[] = [], stopping?: AbortSignal) {
     this.storesAll = routers.length === 0;
     this.kv = this.#guard(kv, stopping);
-    this.primacy = routers.find(({ primacy }) => primacy !== undefined)?.primacy;
     this.takesPipelines = routers.some(({ takesPipelines }) => takesPipelines === true);
-    const local = localSource(this.kv);
-    this.sources = new Sources(this.primacy === undefined ? local : confirmedSource(local, this.primacy), routers);
-    const others = routers.filter(({ primacy }) => primacy === undefined);
-    this.copy = this.primacy === undefined ? this.kv : this.#withRoutedWrites(new Keyspace(kv, others).kv);
+    const others = routers.filter((router) => router.gate === undefined);
+    this.isOneServer = others.length < routers.length;
+    this.gate = routers.find((router) => !others.includes(router))?.gate?.(this.kv) ?? openGate(this.kv);
+    this.copy = this.isOneServer ? this.#withRoutedWrites(new Keyspace(kv, others).kv) : this.kv;
+    this.sources = new Sources(this.gate.local, routers);
   }
 
   isLocal(key: string): boolean {
@@ -68,14 +68,14 @@ export class Keyspace {
   }
 
   get(key: string): MaybePromise<KvValue | undefined> {
-    if (this.primacy === undefined && this.isLocal(key)) return this.kv.get(key);
+    if (this.gate.isOpen && this.isLocal(key)) return this.kv.get(key);
     return this.#fetch([key], {}).then((reader) => reader.get(key));
   }
 
   /** Makes the keys readable. Those of one source are read at one instant, as far as its limits allow. */
   reader(keys: readonly string[], options: FetchOptions = {}): MaybePromise<KeyReader> {
     const needsPeers = (options.copies ?? 1) > 1 || options.tokens?.some((token) => token !== undefined) === true;
-    const isLive = !needsPeers && this.primacy === undefined && keys.every((key) => this.isLocal(key));
+    const isLive = !needsPeers && this.gate.isOpen && keys.every((key) => this.isLocal(key));
     return isLive ? this.kv : this.#fetch(keys, options);
   }
 
@@ -120,24 +120,12 @@ export class Keyspace {
 
   /** Returns a function that stops watching. */
   watch(prefix: string, watcher: KeyWatcher): () => void {
-    const stopLocal = this.#watchLocal(prefix, watcher);
-    const stops = [stopLocal, ...this.sources.routersFor(prefix).map((router) => router.watch(prefix, watcher))];
+    const stops = [this.gate, ...this.sources.routersFor(prefix)].map((one) => one.watch(prefix, watcher));
     return () => stops.forEach((stop) => stop());
   }
 
   #fetch(keys: readonly string[], options: FetchOptions): Promise<KeyReader> {
-    return fetchKeys(this.primacy === undefined ? this.kv : undefined, this.sources, keys, options);
-  }
-
-  #watchLocal(prefix: string, watcher: KeyWatcher): () => void {
-    if (this.primacy === undefined) return this.kv.watch(prefix, (event) => watcher.onEvent(event));
-    let active: KeyWatcher | undefined = watcher;
-    const delayed = { onEvent: (event: KvEvent) => active?.onEvent(event), onGap: () => active?.onGap() };
-    const stop = this.kv.watch(prefix, confirmedEvents(this.primacy, delayed));
-    return () => {
-      active = undefined;
-      stop();
-    };
+    return fetchKeys(this.gate.isOpen ? this.kv : undefined, this.sources, keys, options);
   }
 
   #withRoutedWrites(own: LocalKv): LocalKv {

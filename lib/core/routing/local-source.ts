@@ -1,7 +1,7 @@
 /** This node as a source of keys. A holder answers forwarded requests with it. */
 import type { KvValue } from "../interface/kv.ts";
 import type { LocalKv } from "../interface/operation.ts";
-import type { Source } from "../interface/remote.ts";
+import type { Gate, Source } from "../interface/remote.ts";
 
 /** Each call reaches `kv` before it returns, so calls take effect in the order in which they were made. */
 export function localSource(kv: LocalKv): Source {
@@ -26,5 +26,20 @@ export function localSource(kv: LocalKv): Source {
     conflicts: (options) => kv.conflicts(options),
     why: async (key) => kv.why(key),
     holders: (key) => kv.holders(key),
+  };
+}
+
+export function openGate(kv: LocalKv): Gate {
+  const local = localSource(kv);
+  return {
+    isOpen: true,
+    local,
+    confirming: (_, run) => run(),
+    confirmed: () => undefined,
+    claim: () => undefined,
+    keyless: () => local,
+    whyCutOff: () => undefined,
+    onCutOff: () => undefined,
+    watch: (prefix, watcher) => kv.watch(prefix, (event) => watcher.onEvent(event)),
   };
 }

@@ -19,6 +19,11 @@ export function hasDiskSpace(storage: StorageReader | (StorageReader & Bounded),
   return "hasSpace" in storage ? storage.hasSpace(valueBytes, pendingBytes) : true;
 }
 
+/** Whether a value of the largest size would not fit. Other nodes then do not rely on this one. */
+export function isNearlyFull(storage: StorageReader): boolean {
+  return !hasDiskSpace(storage, 1024 * 1024);
+}
+
 /** Throws `overloaded` if a peer's value does not fit. Deletions are always accepted. */
 export function checkDiskSpace(storage: StorageReader, { key, record }: WireEntry): void {
   if (record.length === 0 || hasDiskSpace(storage, key.length + record.length)) return;

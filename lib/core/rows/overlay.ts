@@ -17,8 +17,11 @@ export class Overlay implements StorageReader {
   #pending: Layer;
   /** The changes that are being written. */
   #writing: Layer;
-  /** All changed keys, sorted lazily, and the keys added since the last sort. */
-  #sorted: StorageKey[] | undefined;
+  /**
+   * All changed keys, from the first range read on: in sorted runs of which each is under half as long as the one before, and those added
+   * since the last read. With one sorted list, a batch that deletes many collections would take quadratic time.
+   */
+  #runs: StorageKey[][] | undefined;
   #added: StorageKey[] = [];
 
   /** `keptBytes`: a layer that has grown beyond this size is not reused. */
@@ -48,7 +51,7 @@ export class Overlay implements StorageReader {
   }
 
   set(key: StorageKey, value: RowValue): void {
-    if (this.#sorted !== undefined && this.#changed(key) === undefined) this.#added.push(key);
+    if (this.#runs !== undefined && this.#changed(key) === undefined) this.#added.push(key);
     this.#pending.set(key, value);
   }
 
@@ -84,7 +87,8 @@ export class Overlay implements StorageReader {
 
   markDurable(): void {
     this.#writing.clear();
-    this.#sorted = undefined;
+    this.#runs = undefined;
+    this.#added = [];
   }
 
   #changed(key: StorageKey): Uint8Array | null | undefined {
@@ -95,21 +99,18 @@ export class Overlay implements StorageReader {
 
   #changedWithin(from: StorageKey, to: StorageKey): StorageKey[] {
     if (this.#pending.size === 0 && this.#writing.size === 0) return [];
-    if (this.#sorted === undefined) {
-      this.#sorted = [...new Set([...this.#pending.keys(), ...this.#writing.keys()])].sort();
-      this.#added = [];
-    } else if (this.#added.length > INSERTED_MAX) {
-      // Fast, because most keys are already in order.
-      this.#sorted = this.#sorted.concat(this.#added).sort();
+    if (this.#runs === undefined) this.#added = [...new Set([...this.#pending.keys(), ...this.#writing.keys()])];
+    const runs = (this.#runs ??= []);
+    let run = this.#added;
+    if (run.length > 0) {
+      // The sort finds the runs, and only merges them.
+      while (runs.length > 0 && runs.at(-1)!.length <= 2 * run.length) run = runs.pop()!.concat(run);
+      runs.push(run.sort());
       this.#added = [];
     }
-    for (const key of this.#added.splice(0)) this.#sorted.splice(firstAtOrAfter(this.#sorted, key), 0, key);
-    return this.#sorted.slice(firstAtOrAfter(this.#sorted, from), firstAtOrAfter(this.#sorted, to));
+    return runs.flatMap((keys) => keys.slice(firstAtOrAfter(keys, from), firstAtOrAfter(keys, to))).sort();
   }
 }
-
-/** So few new keys are inserted one by one. A batch that deletes many collections would otherwise sort all its keys for each of them. */
-const INSERTED_MAX = 64;
 
 /** Values of at least this size are not copied into the table. Each multiple of it counts as one extra row. */
 const LARGE_BYTES = 8_192;

@@ -70,6 +70,7 @@ export async function openStore(storage: Storage, options: StoreOptions): Promis
   const isRescued = valueAt(storage, UNCHECKED) !== undefined;
   let loaded = await load(storage, options, isRescued);
   const rebuilt = loaded.problem;
+  if (isRescued || rebuilt !== undefined) await options.beforeCorrection?.();
   if (rebuilt !== undefined) {
     await rebuild(storage, options);
     loaded = await load(storage, options, false);
@@ -112,6 +113,7 @@ async function load(storage: Storage, options: StoreOptions, isRescued: boolean)
     const unaccounted = store.tally.unaccounted(store.context);
     if (unaccounted !== 0) return { problem: `${Math.abs(unaccounted)} of the writes that it has seen are unaccounted for` };
     if (finding?.kind !== "damaged") return { store, problem: undefined, healed: undefined };
+    await options.beforeCorrection?.();
     await storage.write(store.takeChanges());
     store.markDurable();
     return { store, problem: undefined, healed: finding.problem };

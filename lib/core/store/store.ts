@@ -57,6 +57,8 @@ export class Store {
   readonly collections: DerivedRows;
   readonly removals = new RemovalGuard();
   readonly rotations = new RotationGuard();
+  /** How many scrubs have found lost writes since the store was opened. */
+  losses = 0;
   /** Called when `takeChanges` begins to have something to return. */
   onFirstChange: (() => void) | undefined;
   readonly #overlay: Overlay;
@@ -288,6 +290,11 @@ export class Store {
     this.#dots.rotate();
   }
 
+  /** Gives all further writes a timestamp after `ms`. */
+  writeAfter(ms: number, nowMs: number): void {
+    this.#stamps.follow({ ms: ms + 1, tick: 0 }, nowMs);
+  }
+
   /** Marks the store as inconsistent. Its metadata record is removed, which forces a rebuild when it is next opened. */
   invalidate(): void {
     this.#invalid = true;
@@ -297,6 +304,7 @@ export class Store {
   /** Applies a scrub's corrections. Lost dots are removed from the context; quarantine.ts explains why. */
   applyFix(fix: ScrubFix): void {
     if (fix.lost.length > 0) this.rotateIncarnation();
+    if (fix.lost.length + fix.marks.size > 0) this.losses++;
     for (const incarnation of this.quarantine.applyFix(fix)) this.#changedIncarnations.add(incarnation);
     this.tally.adopt(fix.tally);
     for (const { dot, key } of fix.lost) this.#live.lose(dot, key);
@@ -312,7 +320,7 @@ export class Store {
     this.#changedIncarnations.clear();
     this.#changed = false;
     this.#written = this.#totals();
-    this.collections.writeTotals(this.tally.dotRoot);
+    this.collections.writeRows(this.tally.dotRoot);
     return this.#overlay.take();
   }
 
@@ -370,4 +378,6 @@ export interface StoreOptions {
   readonly policies?: Policies | undefined;
   /** Set if this store is one of many on its node. */
   readonly budget?: StoreBudget | undefined;
+  /** Awaited before the opening corrects damage on disk, after which nothing may show that writes were lost. */
+  readonly beforeCorrection?: (() => Promise<void>) | undefined;
 }

@@ -1,5 +1,4 @@
 /** What transactions need from a store: a read, and a write on condition that the keys are unchanged. */
-import type { Condition } from "../data/condition.ts";
 import { ConcordError } from "../errors.ts";
 import type { KvValue } from "../interface/kv.ts";
 import type { KeyOperation } from "../interface/operation.ts";
@@ -70,13 +69,13 @@ interface Writer {
 
 /** Commits a draft as one write, which has a condition for every key that the draft has read. */
 export async function commitTo(writer: Writer, draft: Draft): Promise<Conflict | undefined> {
-  const [reads, writes] = [draft.reads(), draft.writes()];
-  const operations = [...reads].map(([key, read]): KeyOperation => {
-    const condition: Condition = read === undefined ? { kind: "absent" } : { kind: "matching", tags: [read.tag] };
-    return { ...(writes.get(key) ?? { kind: "check", key }), condition };
-  });
+  const operations = draft.conditionalWrites();
   let current: Snapshot | undefined;
-  const onConflict = (values: readonly (KvValue | undefined)[]): void => void (current = snapshotOf([...reads.keys()], values));
+  const onConflict = (values: readonly (KvValue | undefined)[]): void =>
+    void (current = snapshotOf(
+      operations.map(({ key }) => key),
+      values,
+    ));
   return (await wasWritten(writer, operations, { onConflict })) ? undefined : { current };
 }
 

@@ -103,28 +103,40 @@ export class DraftedCollection {
   }
 
   value(tag: string): KvValue {
-    return collectionValue(new CollectionView(this.#source), this.#expiry, tag);
+    return new DraftedCollectionValue(new CollectionView(this.#source), this.#expiry, tag);
   }
 }
 
-/** A value whose JSON is built only when it is read. */
-export function collectionValue(collection: Collection, { expiresAtMs, expiresInMs }: Expiry, tag: string): KvValue {
-  return {
-    ...UNSTORED,
-    collection,
-    expiresAtMs,
-    expiresInMs,
-    tag,
-    contentType: "",
-    rule: RULES[collection.type],
-    get value() {
-      return jsonOf(collection);
-    },
-    get partsExpireAtMs() {
-      const expiring = [...collection.members()].filter((member) => member.expiresAtMs !== 0);
-      return new Map(expiring.map((member) => [textOfBytes(member.name), member.expiresAtMs]));
-    },
-  };
+/** A value whose JSON is built only when it is read. A class, because an object literal with getters is slow to create. */
+export class DraftedCollectionValue implements KvValue {
+  readonly token = UNSTORED.token;
+  readonly dot = UNSTORED.dot;
+  readonly siblings = UNSTORED.siblings;
+  readonly writer = UNSTORED.writer;
+  readonly writtenMs = UNSTORED.writtenMs;
+  readonly contentType = "";
+  readonly collection: Collection;
+  readonly rule: PolicyName;
+  readonly expiresAtMs: number;
+  readonly expiresInMs: number | undefined;
+  readonly tag: string;
+
+  constructor(collection: Collection, expiry: Expiry, tag: string) {
+    this.collection = collection;
+    this.rule = RULES[collection.type];
+    this.expiresAtMs = expiry.expiresAtMs;
+    this.expiresInMs = expiry.expiresInMs;
+    this.tag = tag;
+  }
+
+  get value(): Uint8Array {
+    return jsonOf(this.collection);
+  }
+
+  get partsExpireAtMs(): ReadonlyMap<string, number> {
+    const expiring = [...this.collection.members()].filter((member) => member.expiresAtMs !== 0);
+    return new Map(expiring.map((member) => [textOfBytes(member.name), member.expiresAtMs]));
+  }
 }
 
 function jsonOf(collection: Collection): Buffer {

@@ -7,7 +7,7 @@ import { membersOf } from "../json/json-parts.ts";
 import { addDecimals, decimalOf, textOfDecimal } from "../policy/decimal.ts";
 import { increment, incrementError, incrementFields, incrementFieldsError, show } from "../policy/policy.ts";
 import { textOf } from "../policy/stored.ts";
-import { collectionValue } from "./draft-collection.ts";
+import { DraftedCollectionValue } from "./draft-collection.ts";
 import { expiryAfter, UNSTORED, type DraftedKey } from "./drafted-key.ts";
 
 export type ValueOperation = Put | Delete | Touch | Increment;
@@ -31,7 +31,7 @@ export function valueAfter(current: KvValue | undefined, operation: ValueOperati
       return { ...UNSTORED, ...expiry, tag, value, contentType, rule, partsExpireAtMs: fieldExpiriesAfter(current, operation, nowMs) };
     }
     case "touch":
-      if (current!.collection !== undefined) return collectionValue(current!.collection, expiry, tag);
+      if (current!.collection !== undefined) return new DraftedCollectionValue(current!.collection, expiry, tag);
       return { ...current!, ...expiry, tag, partsExpireAtMs: new Map(current!.partsExpireAtMs) };
     case "increment": {
       const sum = sumAfter(current, operation.by, at);

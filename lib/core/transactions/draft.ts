@@ -3,7 +3,8 @@
  * is read from the store once, so reads are repeatable.
  */
 import { bytesOfChange } from "../collections/changes.ts";
-import { isMetBy, unmetText } from "../data/condition.ts";
+import { coalesced } from "../collections/coalesce.ts";
+import { isMetBy, unmetText, type Condition } from "../data/condition.ts";
 import { ConcordError } from "../errors.ts";
 import { MEMBER_CHANGES_MAX, type CollectionResult } from "../interface/collections.ts";
 import type { KvReceipt, KvValue, KvWriteOptions } from "../interface/kv.ts";
@@ -24,20 +25,37 @@ export interface KeyAccess {
 }
 
 interface Entry extends DraftedKey {
+  /** Holds while the stored key is unchanged. */
+  readonly condition: Condition;
   /** Set while `operation` changes members. */
   members: DraftedCollection | undefined;
+  /** The key exists, or was to be created. */
+  isCounted: boolean;
 }
 
 /** Bounds on the memory that one transaction can hold. */
 const KEYS_MAX = 100_000;
 const BYTES_MAX = 128 * 1024 * 1024;
 
+/** A key that does not exist counts only as this many bytes, besides its name. Clients delete many keys that may exist. */
+const ABSENT_BYTES = 128;
+
+const ABSENT: Condition = { kind: "absent" };
+
+const REMEDY = "split it into several";
+
 export class Draft implements KeyAccess {
   readonly options: DraftOptions;
+  /** Grows with each change. */
+  changes = 0;
+  /** The stored keys whose first change was their deletion. */
+  deletedKeys = 0;
+  /** A read or a write was refused at a limit. */
+  isFull = false;
   readonly #snapshot: Snapshot | undefined;
   readonly #entries = new Map<string, Entry>();
-  #changes = 0;
   #memberChanges = 0;
+  #keys = 0;
   #bytes = 0;
 
   constructor(options: DraftOptions, snapshot?: Snapshot) {
@@ -46,7 +64,8 @@ export class Draft implements KeyAccess {
   }
 
   get hasWrites(): boolean {
-    return [...this.#entries.values()].some(({ operation }) => operation !== undefined);
+    for (const { operation } of this.#entries.values()) if (operation !== undefined) return true;
+    return false;
   }
 
   hasChanged(key: string): boolean {
@@ -66,6 +85,16 @@ export class Draft implements KeyAccess {
   /** One operation for each key that was changed. Its condition, if it has one, is already met. */
   writes(): ReadonlyMap<string, KeyOperation> {
     return new Map([...this.#entries].flatMap(([key, { operation }]) => (operation === undefined ? [] : [[key, operation]])));
+  }
+
+  /** One operation for each key that was read, on condition that the key is unchanged. */
+  conditionalWrites(): KeyOperation[] {
+    const operations: KeyOperation[] = [];
+    for (const [key, { operation, condition }] of this.#entries) {
+      const own = operation?.kind === "members" ? { condition, collection: coalesced(operation.collection) } : { condition };
+      operations.push(operation === undefined ? { kind: "check", key, condition } : Object.assign({}, operation, own));
+    }
+    return operations;
   }
 
   get(key: string): KvValue | undefined {
@@ -102,6 +131,7 @@ export class Draft implements KeyAccess {
       case "increment":
         return this.#changeValue(entry, operation, at);
       case "delete":
+        if (entry.base !== undefined && entry.operation === undefined) this.deletedKeys++;
         return entry.current !== undefined && this.#changeValue(entry, operation, at);
       case "touch":
         return entry.current !== undefined && this.#touch(entry, operation, at);
@@ -111,6 +141,7 @@ export class Draft implements KeyAccess {
   }
 
   #changeValue(entry: Entry, operation: ValueOperation, at: number): true {
+    this.#count(entry);
     const nowMs = this.options.nowMs();
     const after = valueAfter(entry.current, operation, { at, nowMs, tag: this.#nextTag() });
     this.#grow(bytesHeld(after) - (entry.current === entry.base ? 0 : bytesHeld(entry.current)));
@@ -137,6 +168,7 @@ export class Draft implements KeyAccess {
     if (this.options.storesWholeValues === true) this.#apply(asWholeValue(plan, operation, entry.current, nowMs), at);
     else if (result.count === 0) this.#apply({ kind: "delete", key }, at);
     else {
+      this.#count(entry);
       this.#countMemberChanges(collection.changes.length);
       this.#grow(collection.changes.reduce((sum, change) => sum + bytesOfChange(change), 0));
       const continued = plan.held === undefined ? undefined : entry.members;
@@ -156,12 +188,20 @@ export class Draft implements KeyAccess {
   #entryOf(key: string): Entry {
     const known = this.#entries.get(key);
     if (known !== undefined) return known;
-    if (this.#entries.size >= KEYS_MAX) throw new ConcordError("too-large", `a transaction is limited to ${KEYS_MAX} keys`);
     const base = this.#readStored(key);
-    this.#grow(bytesHeld(base));
-    const entry = { base, current: base, operation: undefined, members: undefined };
+    const condition: Condition = base === undefined ? ABSENT : { kind: "matching", tags: [base.tag] };
+    const entry = { base, condition, current: base, operation: undefined, members: undefined, isCounted: false };
+    if (base !== undefined) this.#count(entry);
+    this.#grow(base === undefined ? ABSENT_BYTES + key.length : bytesHeld(base));
     this.#entries.set(key, entry);
     return entry;
+  }
+
+  #count(entry: Entry): void {
+    if (entry.isCounted) return;
+    if (this.#keys >= KEYS_MAX) throw this.#limit(`a transaction is limited to ${KEYS_MAX} keys; ${REMEDY}`);
+    this.#keys++;
+    entry.isCounted = true;
   }
 
   #readStored(key: string): KvValue | undefined {
@@ -170,19 +210,24 @@ export class Draft implements KeyAccess {
     return this.options.get(key);
   }
 
+  #limit(message: string): ConcordError {
+    this.isFull = true;
+    return new ConcordError("too-large", message);
+  }
+
   #nextTag(): string {
-    return `draft ${++this.#changes}`;
+    return `draft ${++this.changes}`;
   }
 
   /** The commit applies the changes of all keys in one step. */
   #countMemberChanges(count: number): void {
     if (this.#memberChanges + count > MEMBER_CHANGES_MAX)
-      throw new ConcordError("too-large", `a transaction can change at most ${MEMBER_CHANGES_MAX} members; split it into several`);
+      throw this.#limit(`a transaction can change at most ${MEMBER_CHANGES_MAX} members; ${REMEDY}`);
     this.#memberChanges += count;
   }
 
   #grow(bytes: number): void {
-    if (this.#bytes + bytes > BYTES_MAX) throw new ConcordError("too-large", `a transaction is limited to ${BYTES_MAX} bytes of values`);
+    if (this.#bytes + bytes > BYTES_MAX) throw this.#limit(`a transaction is limited to ${BYTES_MAX} bytes of values; ${REMEDY}`);
     this.#bytes += bytes;
   }
 }

@@ -29,7 +29,17 @@ export interface TransactingSource extends Source {
   readonly transact?: Transact;
 }
 
-type Outcome<T> = { readonly result: T } | { readonly draft: Draft; readonly conflict: Conflict };
+/** A body that takes a turn throws this to end with `result`, but without its writes. The others on its draft run again. */
+export class Withdrawal extends Error {
+  readonly result: unknown;
+
+  constructor(result: unknown) {
+    super("a transaction has withdrawn its writes");
+    this.result = result;
+  }
+}
+
+type CommitOutcome<T> = { readonly result: T } | { readonly draft: Draft; readonly conflict: Conflict };
 
 const NO_SNAPSHOT: Snapshot = new Map();
 
@@ -41,7 +51,7 @@ export class Transactions {
   /** `pause` lets other work run while a refused batch is repeated body by body. */
   constructor(backend: Backend, pause?: () => Promise<void>) {
     this.#backend = backend;
-    this.#batcher = new Batcher((keys, bodies) => this.#repeat(keys, inOrder(bodies), true), pause, backend.get !== undefined);
+    this.#batcher = new Batcher((keys, bodies) => this.#runBatch(keys, [...bodies]), pause, backend.get !== undefined);
   }
 
   /** A retry has reserved keys, so a write may be delayed, and overtaken by a later write of another key. */
@@ -63,6 +73,16 @@ export class Transactions {
     return this.#batcher.add(keys, bodies) as Promise<T>[];
   }
 
+  async #runBatch(keys: readonly string[], bodies: Body<unknown>[]): Promise<unknown[]> {
+    for (;;) {
+      try {
+        return await this.#repeat(keys, (draft) => runInOrder(draft, bodies), true);
+      } catch (error) {
+        if (!(error instanceof Withdrawal)) throw error;
+      }
+    }
+  }
+
   /** A reader retries on a snapshot, and a writer with its keys reserved. Neither can lose again through a key that it has read before. */
   async #repeat<T>(declared: readonly string[], body: Body<T>, mayReserve: boolean): Promise<T> {
     const backend = this.#backend;
@@ -72,7 +92,7 @@ export class Transactions {
     let known = NO_SNAPSHOT;
     let tookMs = 0;
     for (let conflicts = 0; mayRetry(conflicts); conflicts++) {
-      const outcome = await this.#reserving(reserved, 2 * tookMs, async (exempt): Promise<Outcome<T>> => {
+      const outcome = await this.#reserving(reserved, 2 * tookMs, async (exempt): Promise<CommitOutcome<T>> => {
         const snapshot = fetched.every((key) => known.has(key)) ? known : await backend.read(fetched);
         const draft = new Draft(backend, snapshot);
         const startedMs = backend.nowMs();
@@ -111,10 +131,23 @@ function readsOnlyValues(draft: Draft): boolean {
   return !draft.hasWrites && [...draft.reads().values()].every((read) => read?.collection === undefined);
 }
 
-function inOrder<T>(bodies: readonly Body<T>[]): Body<T[]> {
-  return async (draft) => {
-    const results: T[] = [];
-    for (const body of bodies) results.push(await body(draft));
-    return results;
-  };
+/** Replaces a body that withdraws by its result. */
+async function runInOrder(draft: Draft, bodies: Body<unknown>[]): Promise<unknown[]> {
+  const results: unknown[] = [];
+  for (const [at, body] of bodies.entries()) {
+    let withdrawal: Withdrawal | undefined;
+    try {
+      results.push(await body(draft));
+    } catch (error) {
+      if (!(error instanceof Withdrawal)) throw error;
+      withdrawal = error;
+    }
+    // The body may have taken that for its own failure. Alone it gets the whole limit.
+    if (draft.isFull && bodies.length > 1) throw new ConcordError("too-large", "the shared draft is full");
+    if (withdrawal === undefined) continue;
+    const { result } = withdrawal;
+    bodies[at] = () => Promise.resolve(result);
+    throw withdrawal;
+  }
+  return results;
 }

@@ -15,6 +15,7 @@ import type { PrimaryOptions } from "../interface/primary.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
 import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
+import { readVoterState, writeVoterState, type VoterState } from "./voter-state.ts";
 
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
@@ -29,10 +30,12 @@ export interface Extras {
   readonly reads?: number | undefined;
   /** In a pong: the sender accepts counters as deltas in pushes (lib/core/policy/counter-delta.ts). */
   readonly takesDeltas?: boolean | undefined;
-  /** In a pong: the sender shows member entries as collections (lib/core/collections/README.md). */
+  /** In a pong: the sender shows member entries as collections ("Collections" in lib/core/README.md). */
   readonly storesMembers?: boolean | undefined;
   /** In a ping and in a repair request: the sender knows streams. */
   readonly storesStreams?: boolean | undefined;
+  /** In the same messages: it knows consumer groups and binary keys. */
+  readonly storesGroups?: boolean | undefined;
   /** In a push: the receiver has missed changes, and is to repair. In its acknowledgement: it has (lib/cluster/repair/push-stream.ts). */
   readonly gap?: number | undefined;
   /** In the acknowledgement of a push: the process that holds the entries, as named in its pings. */
@@ -63,6 +66,10 @@ export interface Extras {
   readonly primary?: PrimaryOptions | undefined;
   /** In its acknowledgement of a push: the highest claim that it had accepted then. */
   readonly claim?: Claim | undefined;
+  /** In a request or a pong: the sender runs with voters. */
+  readonly hasVoters?: boolean | undefined;
+  /** In its heartbeats and their answers. */
+  readonly voter?: VoterState | undefined;
   /** In a publish message: the channels whose subscribers the receiver is to count. */
   readonly channels?: readonly Uint8Array[] | undefined;
   /** In its acknowledgement: the number of subscribers of each of those channels. */
@@ -109,6 +116,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   storesMembers: { number: 18, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   memberSum: { number: 19, write: (writer, sum) => writer.fixedChars(sum), read: (reader) => reader.fixedChars(16) },
   storesStreams: { number: 20, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  storesGroups: { number: 21, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   gap: { number: 24, write: (writer, gap) => writer.uint32(gap), read: (reader) => reader.uint32() },
   instance: { number: 25, write: (writer, instance) => writer.fixedChars(instance), read: (reader) => reader.fixedChars(8) },
   seen: { number: 26, write: writeContext, read: (reader) => readContext(reader, SEEN_RANGES_MAX) },
@@ -146,6 +154,8 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   isIdle: { number: 66, write: (writer, is) => writer.uint8(is ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   primary: { number: 96, write: writePrimaryOptions, read: readPrimaryOptions },
   claim: { number: 97, write: writeClaim, read: readClaim },
+  hasVoters: { number: 98, write: (writer, has) => writer.uint8(has ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  voter: { number: 99, write: writeVoterState, read: readVoterState },
   report: {
     number: 80,
     write(writer, { version, text }) {

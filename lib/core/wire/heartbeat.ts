@@ -15,7 +15,7 @@ export interface Claim {
 export const NOBODY = "\0".repeat(8);
 
 /** What a node tells its peers in each heartbeat and in each answer to one. */
-export interface Standing {
+export interface ElectionState {
   readonly instance: string;
   /** Grows with each message of the process, so that a late one is ignored. */
   readonly number: number;
@@ -25,16 +25,16 @@ export interface Standing {
   /** Why the node has made its claim. */
   readonly cause: PrimaryCause;
   /** How well the node is suited to take over. 0 means not at all. */
-  readonly readiness: number;
+  readonly priority: number;
   /** The process to which the node has handed the role, or NOBODY. */
   readonly successor: string;
   /** Set by the primary. */
-  readonly service: Service | undefined;
+  readonly report: LeaderReport | undefined;
   /** The last split that the node knows of. */
   readonly split: Split | undefined;
 }
 
-export interface Service {
+export interface LeaderReport {
   /** In cluster time. */
   readonly sinceMs: number;
   /** New requests wait, because the claim is about to end. */
@@ -58,7 +58,7 @@ const ROLES: readonly PrimaryRole[] = ["searching", "follower", "candidate", "pr
 const CAUSES: readonly PrimaryCause[] = ["election", "takeover", "handover", "merge"];
 
 /** Leaves room to count on. */
-const TERM_MAX = 2 ** 48;
+export const TERM_MAX = 2 ** 48;
 
 export function writeClaim(writer: ByteWriter, { term, id, instance }: Claim): void {
   writer.varint(term);
@@ -79,36 +79,36 @@ export function readPrimaryOptions(reader: ByteReader): PrimaryOptions {
   return { name: reader.text(reader.left), failoverMs: readNumber(reader) };
 }
 
-export function writeStanding(writer: ByteWriter, standing: Standing): void {
-  const { service, split } = standing;
-  writer.fixedChars(standing.instance);
-  writer.varint(standing.number);
-  writer.uint8(ROLES.indexOf(standing.role));
-  writeClaim(writer, standing.claim);
-  writer.uint8(CAUSES.indexOf(standing.cause));
-  writer.uint8(standing.readiness);
-  writer.fixedChars(standing.successor);
-  writer.uint8(Number(service !== undefined));
-  if (service !== undefined) writeService(writer, service);
+export function writeElectionState(writer: ByteWriter, state: ElectionState): void {
+  const { report, split } = state;
+  writer.fixedChars(state.instance);
+  writer.varint(state.number);
+  writer.uint8(ROLES.indexOf(state.role));
+  writeClaim(writer, state.claim);
+  writer.uint8(CAUSES.indexOf(state.cause));
+  writer.uint8(state.priority);
+  writer.fixedChars(state.successor);
+  writer.uint8(Number(report !== undefined));
+  if (report !== undefined) writeLeaderReport(writer, report);
   writer.uint8(Number(split !== undefined));
   if (split !== undefined) writeSplit(writer, split);
 }
 
-export function readStanding(reader: ByteReader): Standing {
+export function readElectionState(reader: ByteReader): ElectionState {
   return {
     instance: reader.fixedChars(8),
     number: readNumber(reader),
     role: readOneOf(reader, ROLES),
     claim: readClaim(reader),
     cause: readOneOf(reader, CAUSES),
-    readiness: reader.uint8(),
+    priority: reader.uint8(),
     successor: reader.fixedChars(8),
-    service: readBoolean(reader) ? readService(reader) : undefined,
+    report: readBoolean(reader) ? readLeaderReport(reader) : undefined,
     split: readBoolean(reader) ? readSplit(reader) : undefined,
   };
 }
 
-function writeService(writer: ByteWriter, { sinceMs, isHolding, followers, hasSecondCopy, copies }: Service): void {
+function writeLeaderReport(writer: ByteWriter, { sinceMs, isHolding, followers, hasSecondCopy, copies }: LeaderReport): void {
   writer.varint(sinceMs);
   writer.uint8(Number(isHolding));
   writeIds(writer, followers);
@@ -116,7 +116,7 @@ function writeService(writer: ByteWriter, { sinceMs, isHolding, followers, hasSe
   writeIds(writer, copies);
 }
 
-function readService(reader: ByteReader): Service {
+function readLeaderReport(reader: ByteReader): LeaderReport {
   return {
     sinceMs: readNumber(reader),
     isHolding: readBoolean(reader),
@@ -147,11 +147,11 @@ function readIds(reader: ByteReader): string[] {
   return Array.from({ length: reader.varint(MEMBERS_MAX) }, () => reader.fixedChars(8));
 }
 
-function readNumber(reader: ByteReader): number {
+export function readNumber(reader: ByteReader): number {
   return reader.varint(Number.MAX_SAFE_INTEGER);
 }
 
-function readBoolean(reader: ByteReader): boolean {
+export function readBoolean(reader: ByteReader): boolean {
   return readOneOf(reader, [false, true]);
 }
 

@@ -78,6 +78,7 @@ export interface SavedMember extends GossipMember {
   /** What it last announced (`Extras`). */
   readonly storesMembers?: boolean | undefined;
   readonly storesStreams?: boolean | undefined;
+  readonly storesGroups?: boolean | undefined;
 }
 
 export interface SavedCluster {
@@ -200,7 +201,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
   try {
     const { cluster, members, configured, term, primary } = JSON.parse(text) as Remembered;
     const rows = members.slice(0, LIST_MAX).map((row): SavedMember => {
-      const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams } = row;
+      const { name, version, belongs, hasJoined, addresses, goneMs, storesMembers, storesStreams, storesGroups } = row;
       const isValid =
         typeof name === "string" && Number.isSafeInteger(version) && MEMBERSHIP_STATES.includes(belongs) && Number.isFinite(goneMs);
       if (!isValid || !addresses.every((address) => typeof address === "string")) throw malformed("an invalid member");
@@ -215,6 +216,7 @@ export function decodeRemembered(text: string): Remembered | undefined {
         goneMs,
         ...(typeof storesMembers === "boolean" && { storesMembers }),
         ...(storesStreams === true && { storesStreams }),
+        ...(storesGroups === true && { storesGroups }),
       };
     });
     const ids = cluster.ids.slice(0, CLUSTER_IDS_MAX).map(charsOf);

@@ -8,7 +8,7 @@ import type { Hash128 } from "../data/digest.ts";
 import type { Dot } from "../data/dot.ts";
 import { assert } from "../errors.ts";
 import type { Extras } from "./extras.ts";
-import type { Standing } from "./heartbeat.ts";
+import type { ElectionState } from "./heartbeat.ts";
 import type { EntryKey } from "../data/layout.ts";
 import type { Partition } from "../data/placement.ts";
 import type { RelativeContext } from "../data/relative-context.ts";
@@ -157,7 +157,7 @@ export interface PublishAck extends WithExtras {
 export interface Heartbeat extends WithExtras {
   readonly kind: "heartbeat" | "heartbeat-ack";
   readonly exchange: number;
-  readonly standing: Standing;
+  readonly state: ElectionState;
   readonly summary: Summary;
 }
 

@@ -21,7 +21,7 @@ import { NAME_BYTES_MAX, readContext, writeContext, type ByteReader, type ByteWr
 import { readBundle, writeBundle } from "./frame-bundle.ts";
 import { readDots, readEntry, readFlag, readKey, readSummary, writeDots, writeEntry, writeSummary } from "./frame-parts.ts";
 import { readRepairAnswer, readRepairRequest, writeRepairAnswer, writeRepairRequest } from "./frame-repair.ts";
-import { readStanding, writeStanding } from "./heartbeat.ts";
+import { readElectionState, writeElectionState } from "./heartbeat.ts";
 import type {
   Bundle,
   BundleAnswer,
@@ -223,13 +223,13 @@ function readPing(reader: ByteReader, kind: Ping["kind"], exchange: number): Pin
   return { kind, exchange, name, address, instance: reader.fixedChars(8), summary: readSummary(reader) };
 }
 
-function writeHeartbeat(writer: ByteWriter, { standing, summary }: Heartbeat): void {
-  writeStanding(writer, standing);
+function writeHeartbeat(writer: ByteWriter, { state, summary }: Heartbeat): void {
+  writeElectionState(writer, state);
   writeSummary(writer, summary);
 }
 
 function readHeartbeat(reader: ByteReader, kind: Heartbeat["kind"], exchange: number): Heartbeat {
-  return { kind, exchange, standing: readStanding(reader), summary: readSummary(reader) };
+  return { kind, exchange, state: readElectionState(reader), summary: readSummary(reader) };
 }
 
 /** Publications per message. */

@@ -1,8 +1,8 @@
 /** Connects a Hono app to Node's HTTP/1.1 and HTTP/2 servers through @hono/node-server. */
 import { getRequestListener, RequestError } from "@hono/node-server";
-import type { Bindings, FetchApp } from "../../api/http/exchange/context.ts";
-import { errorFormatOf, formatError, HttpError } from "../../api/http/exchange/errors.ts";
-import { checkUrl, pathOf } from "../../api/http/exchange/url.ts";
+import type { Bindings, FetchApp } from "./app.ts";
+import { errorFormatOf, formatError, HttpError } from "../http/errors.ts";
+import { checkUrl, pathOf } from "../http/url.ts";
 
 /**
  * Replaces the global Request and Response with the adapter's lightweight classes. On three nodes this saves 30% of the CPU time of a GET,

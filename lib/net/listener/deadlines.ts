@@ -4,7 +4,7 @@
  * Progress counts, not elapsed time: a large response may take minutes while its client keeps reading, and a large body may arrive over a
  * slow link. A client that stops reading, or only sends an occasional byte, is disconnected.
  */
-import { arrivalMsMax } from "../../api/http/exchange/body.ts";
+import { arrivalMsMax } from "../http/limits.ts";
 
 /** What a request or a connection waits for. */
 export interface Wait {

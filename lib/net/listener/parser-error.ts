@@ -1,7 +1,7 @@
 /** Responds to requests that Node's parser rejects or that arrive too slowly. Node alone would send a status without an explanation. */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { targetBytesMax } from "../../api/http/exchange/url.ts";
+import { targetBytesMax } from "../http/url.ts";
 
 /** The size limit for the request line and the headers together. This is Node's default. */
 export const HEADERS_BYTES_MAX = 16 * 1024;

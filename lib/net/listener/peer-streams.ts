@@ -8,8 +8,8 @@
 import { createServer, STATUS_CODES, type IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { WebSocket } from "ws";
-import { arrivalMsMax } from "../../api/http/exchange/body.ts";
-import type { FetchApp, StreamHandler } from "../../api/http/exchange/context.ts";
+import { arrivalMsMax } from "../http/limits.ts";
+import type { FetchApp, StreamHandler } from "./app.ts";
 import { decodeEnvelope, encodeEnvelope, ENVELOPE_BYTES_MAX, STREAM_PATH, STREAM_REQUESTS_MAX } from "../../core/wire/stream.ts";
 import { MeteredResponse, type Meter } from "./meter.ts";
 import { endWithError, HEADERS_BYTES_MAX } from "./parser-error.ts";

@@ -12,10 +12,9 @@ import { once } from "node:events";
 import { createServer as createHttpServer, type IncomingMessage, type OutgoingHttpHeaders } from "node:http";
 import { createServer as createTcpServer, type AddressInfo, type Server, type Socket } from "node:net";
 import { createServer as createTlsServer, type Server as TlsServer, type TLSSocket } from "node:tls";
-import type { Bindings, FetchApp } from "../../api/http/exchange/context.ts";
-import { CLOSE, errorFormatOf, formatError, HttpError, RETRY } from "../../api/http/exchange/errors.ts";
-import { arrivalMsMax, BODY_BYTES_MAX } from "../../api/http/exchange/body.ts";
-import { createStartupApp, WAITING_MAX } from "../../api/http/startup.ts";
+import type { Bindings, FetchApp } from "./app.ts";
+import { CLOSE, errorFormatOf, formatError, HttpError, RETRY } from "../http/errors.ts";
+import { arrivalMsMax, BODY_BYTES_MAX, WAITING_MAX } from "../http/limits.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 import { handleRequest } from "./adapter.ts";
@@ -43,6 +42,8 @@ export interface HttpServerOptions {
   readonly headersMs?: number | undefined;
   /** To share request metrics with another server. */
   readonly meter?: Meter | undefined;
+  /** Creates the app that answers until `serve` is called. Without it, all requests wait. */
+  readonly createStartupApp?: (ready: Promise<FetchApp>) => FetchApp;
   /** For tests: how many connections are served, and how many are accepted. */
   readonly servedMax?: number;
   readonly connectionsMax?: number;
@@ -137,7 +138,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
     options.servedMax ?? SERVED_MAX,
     connectionsMax === connectionsWanted ? Infinity : connectionsMax * SERVED_SHARE,
   );
-  const handlers = createHandlers();
+  const handlers = createHandlers(options);
   const servers = createServers(handlers, meter, servedMax, options);
   const { http1, http2, streams, connections, deadlines, detector } = servers;
   const listener = createListener(tls, connectionsMax, servers, () => {
@@ -195,7 +196,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
 }
 
 /** The handler of each protocol. Until the node has opened its data, HTTP requests and gRPC calls wait here. */
-function createHandlers() {
+function createHandlers({ createStartupApp = waitForApp }: HttpServerOptions) {
   const waitingCalls: Parameters<GrpcHandler>[] = [];
   let onApp: (app: FetchApp) => void;
   const handlers = {
@@ -215,6 +216,10 @@ function createHandlers() {
     },
   };
   return handlers;
+}
+
+function waitForApp(ready: Promise<FetchApp>): FetchApp {
+  return { fetch: async (request, env) => (await ready).fetch(request, env) };
 }
 
 type Servers = ReturnType<typeof createServers>;

@@ -6,7 +6,7 @@
  *   concord/nodes             presence announcements (presence.ts)
  *   concord/to/INSTANCE       one node's inbox for requests and responses (exchanges.ts)
  */
-import { FrameBudget } from "../../api/http/peer/frame-budget.ts";
+import { FrameBudget } from "../http/frame-budget.ts";
 import { incarnationIn } from "../../core/data/dot.ts";
 import { decodeSteps, encodeSteps, runDeferred } from "../../core/wire/frame.ts";
 import { rowOf, type Message } from "../../core/wire/message.ts";

@@ -96,7 +96,7 @@ const KEEP_ALIVE_MS = 11_500;
 /** The statuses returned by a peer without a `/peer` route. */
 const BASE_STATUSES: ReadonlySet<number> = new Set([404, 405, 501]);
 
-interface Peer extends Paging {
+interface HttpPeer extends Paging {
   readonly pool: Pool;
   readonly stream: PeerStream;
   /** The path of the base URL, without a trailing slash. */
@@ -121,19 +121,19 @@ interface Paged {
 }
 
 export function createHttpTransport(options: HttpTransportOptions): HttpTransport {
-  const peers = new Map<string, Peer>();
+  const peers = new Map<string, HttpPeer>();
   let listeners: TransportListeners | undefined;
   let pushesUnderWay = 0;
   let closed = false;
 
-  const peerAt = (address: string): Peer => {
+  const peerAt = (address: string): HttpPeer => {
     const peer = peers.get(address);
     if (peer !== undefined && peer.tls === options.tls?.()) return peer;
     // Renewed certificates need a new pool. Running requests finish on the old one.
     return reopen(address);
   };
 
-  const reopen = (address: string): Peer => {
+  const reopen = (address: string): HttpPeer => {
     const old = peers.get(address);
     if (old !== undefined) closePeer(old);
     const peer = openPeer(address, options, () => void (closed || listeners?.hungUp?.(address)));
@@ -144,7 +144,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     return peer;
   };
 
-  const exchange = async (peer: Peer, sent: Exchange, onMoving?: OnProgress): Promise<PeerResponse & Paged> => {
+  const exchange = async (peer: HttpPeer, sent: Exchange, onMoving?: OnProgress): Promise<PeerResponse & Paged> => {
     if (closed) throw new ConcordError("peer-failed", "this node is stopping");
     if (peer.inFlight >= IN_FLIGHT_MAX) throw new ConcordError("overloaded", `${IN_FLIGHT_MAX} requests to the peer are already waiting`);
     peer.inFlight++;
@@ -257,7 +257,11 @@ const JSON_HEADERS = { "content-type": "application/json" };
 const NO_BODY = new Uint8Array(0);
 
 /** Throws `invalid`, because an address learned from a ping can be any string. */
-function openPeer(address: string, { address: from, timeoutMs, keys, tls: currentTls }: HttpTransportOptions, onHungUp: () => void): Peer {
+function openPeer(
+  address: string,
+  { address: from, timeoutMs, keys, tls: currentTls }: HttpTransportOptions,
+  onHungUp: () => void,
+): HttpPeer {
   if (!/^https?:/i.test(address) || !URL.canParse(address)) throw new ConcordError("invalid", "its address is not an HTTP URL");
   const url = new URL(address);
   const tls = currentTls?.();
@@ -277,18 +281,18 @@ function openPeer(address: string, { address: from, timeoutMs, keys, tls: curren
   pool.on("disconnect", (_origin, _targets, error) => isHangUp(error) && onHungUp());
   const headers = () => ({ from, ...(session && { authorization: session.authorize({ method: "GET", path: STREAM_PATH, from }) }) });
   const stream = new PeerStream({ url: url.origin + path + STREAM_PATH, tls, timeoutMs, idleMs: KEEP_ALIVE_MS, headers, onHungUp });
-  const peer: Peer = { pool, stream, path, session, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
+  const peer: HttpPeer = { pool, stream, path, session, tls, inFlight: 0, isBase: false, lastReceivedMs: -Infinity, pages: undefined };
   return peer;
 }
 
-function closePeer({ pool, stream }: Peer): void {
+function closePeer({ pool, stream }: HttpPeer): void {
   void pool.close();
   stream.end();
 }
 
 /** Returns undefined if the frame must travel as a request: it is too large, or the connection has closed. */
 async function sendOnStream(
-  peer: Peer,
+  peer: HttpPeer,
   { method, path, headers, body }: Exchange,
   onMoving: OnProgress,
 ): Promise<PeerResponse | undefined> {
@@ -305,7 +309,7 @@ async function sendOnStream(
   }
 }
 
-async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, timeout: IdleTimeout): Promise<SignedResponse & Paged> {
+async function sendOnce(peer: HttpPeer, { method, path, headers, body }: Exchange, timeout: IdleTimeout): Promise<SignedResponse & Paged> {
   const { signal } = timeout;
   const response = await peer.pool.request({ method, path: peer.path + path, signal, ...inChunks(headers, body, timeout) });
   const isBusy = response.headers["retry-after"] !== undefined;
@@ -322,7 +326,7 @@ async function sendOnce(peer: Peer, { method, path, headers, body }: Exchange, t
 }
 
 /** Closes the oldest pool that has no request in flight. */
-function dropIdle(peers: Map<string, Peer>): void {
+function dropIdle(peers: Map<string, HttpPeer>): void {
   for (const [address, { pool, stream, inFlight, pages }] of peers) {
     if (inFlight > 0 || pages?.isFinished === false) continue;
     peers.delete(address);

@@ -1,7 +1,7 @@
 /** Connects a node to its source of agreement (lib/agree/member): an etcd member of its own, or an existing cluster. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { EtcdClient } from "../../agree/client/client.ts";
-import type { Backend, Nodes } from "../../agree/member/backend.ts";
+import type { AgreementBackend, Nodes } from "../../agree/member/backend.ts";
 import { openExternal } from "../../agree/member/external.ts";
 import { hasMemberFolder } from "../../agree/member/folder.ts";
 import { VOTERS_MAX } from "../../agree/member/group-change.ts";
@@ -42,7 +42,7 @@ export interface Agreement extends NodePart, Group {
 }
 
 /** Opens the backend once the data folder is locked. Resolves with undefined for a lone node without etcd. */
-export type OpenBackend = (node: Pick<HostNode, "address" | "keys" | "log">) => Promise<Backend | undefined>;
+export type OpenBackend = (node: Pick<HostNode, "address" | "keys" | "log">) => Promise<AgreementBackend | undefined>;
 
 /** The inbox of a lone node without etcd: a second node would grant the same locks. */
 export const REFUSING_INBOX: PeerInbox = {
@@ -75,7 +75,7 @@ export async function planAgreement(options: NodeOptions & Partial<ServeOptions>
 }
 
 export interface AgreementDeps {
-  readonly backend: Backend | undefined;
+  readonly backend: AgreementBackend | undefined;
   readonly name: string;
   readonly replica: Replica;
   readonly publish: Publish;

@@ -53,6 +53,7 @@ const SYNC_EVERY_MS = 250;
 const GRACE_MS = 5_000;
 /** Pings carry all prefixes. */
 const PREFIX_BYTES_MAX = 100;
+const NOT_READY = "this node is new, and cannot serve agreed keys yet; see concord status";
 const ADD_AGREE = "start every node with --agree, which runs etcd (apt-get install etcd-server), or with --agree=URL of an existing etcd";
 
 /** Checks what can be checked before any file is created. Rejects with `invalid`. */
@@ -73,7 +74,10 @@ export async function planAgreedKeys(options: NodeOptions, peers: readonly strin
   const plan = { ...inFolder, prefixes, hasMet };
   if (hasEtcd || prefixes.length === 0) return plan;
   const [stored] = inFolder.stored;
-  if (stored !== undefined) throw invalid(`this node's cluster keeps the keys under ${JSON.stringify(stored)} in etcd: ${ADD_AGREE}`);
+  if (stored !== undefined) {
+    const afresh = "For a new cluster, choose another folder with --data=DIR";
+    throw invalid(`this node's cluster keeps the keys under ${JSON.stringify(stored)} in etcd: ${ADD_AGREE}. ${afresh}`);
+  }
   // With --agree, the message about the missing program is more precise.
   if (agree !== undefined || (peers.every((peer) => peer === address) && mqtt === undefined && !hasMet)) return plan;
   throw invalid(`keys under ${JSON.stringify(prefixes[0])} are agreed, which on several nodes needs etcd: ${ADD_AGREE}`);
@@ -115,6 +119,8 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   const about = {
     whyUnavailable: (message: string) => explainOutage(agreement, message),
     majority: () => Math.max(1, agreement.view().needed),
+    // A member that has not answered yet does not count, because adding a node would otherwise stop locks.
+    olderMember: () => deps.replica.membership.members().find((one) => one.storesMembers !== undefined && !one.storesGroups)?.address,
   };
   const etcd = new EtcdKv({ client, clock, writer, valueBytesMax, namespace: agree?.namespace, ...about });
   const prefixes: Prefixes = new Prefixes({
@@ -138,9 +144,12 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
   const hidden = new HiddenKeys(kv, prefixes);
   const count = new KeyCount(etcd.backend);
   let isStopped = false;
+  // Only a new node waits for its prefixes. A prefix that is added later must not take all nodes out of service at once.
+  let isNew = !agreedPlan.hasMet && agreedPlan.stored.length === 0;
   const round = async (): Promise<void> => {
     // An outage of etcd is logged by the agreement, and reported to each request.
     await prefixes.sync().then(pending.update, (error: unknown) => void (error instanceof ConcordError || deps.fail(error as Error)));
+    isNew &&= !prefixes.isComplete || prefixes.known.some((prefix) => prefixes.isPending(prefix));
     void count.refresh();
     if (!isStopped) timer.refresh();
   };
@@ -156,6 +165,7 @@ function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, agreemen
     backupRows: () => backupRows(etcd.backend, prefixes.known),
     onTick: () => prefixes.learnFromPeers(),
     about: () => ({ agreedPrefixes: prefixes.view(), agreedKeys: count.value }),
+    notReady: () => (!prefixes.isComplete || (isNew && prefixes.isActivating) ? NOT_READY : undefined),
     attention: () => (prefixes.isComplete ? [...pending.lasting(), ...hidden.problems(agreement.peers())] : [prefixes.whyIncomplete]),
     stop() {
       isStopped = true;

@@ -95,13 +95,13 @@ export interface Request {
 }
 
 /** A response has one outcome for each call. The code `elsewhere` means that the holder did nothing, whatever its reason. */
-export interface Outcome {
+export interface CallOutcome {
   readonly result?: unknown;
   readonly error?: SentError;
 }
 
 export type Notice = { readonly task: number } & (
-  | { readonly kind: "end"; readonly outcome: Outcome }
+  | { readonly kind: "end"; readonly outcome: CallOutcome }
   | { readonly kind: "event"; readonly partition: Partition; readonly event: SentEvent }
   /** The holder no longer serves these partitions of a watch. */
   | { readonly kind: "moved"; readonly partitions: readonly Partition[] }
@@ -121,7 +121,7 @@ export function sentError(error: ConcordError): SentError {
 export const WRONG_NODE = "another node has its address";
 
 /** Returns the result, or throws the error. */
-export function unwrap({ result, error }: Outcome): unknown {
+export function unwrap({ result, error }: CallOutcome): unknown {
   if (error === undefined) return result;
   const { code, message, operation, tokens, reason } = error;
   const rebuilt = reason === undefined ? new ConcordError(code, message) : new CollectionError(reason, message);

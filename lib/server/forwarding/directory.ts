@@ -6,7 +6,7 @@ import { allPartitions } from "../../core/partitions/slots.ts";
 import { isLoopback } from "../../net/auth/loopback.ts";
 import type { ServeOptions } from "../options.ts";
 import type { ClientAddress } from "./calls.ts";
-import { Peer } from "./peer.ts";
+import { ForwardingPeer } from "./peer.ts";
 import type { Servers } from "./servers.ts";
 
 export interface DirectoryDeps {
@@ -38,7 +38,7 @@ export async function routesOf(deps: DirectoryDeps, total: number, localAddress:
   );
   const { id, name, address } = replica.self;
   const nodes = [{ id: printableId(id), name, url: urlOf(address, localAddress, clientAddress) }];
-  const positions = new Map<Peer, number>();
+  const positions = new Map<ForwardingPeer, number>();
   for (const [at, peer] of peers.entries()) {
     const { member } = peer;
     const known = addresses[at];
@@ -48,7 +48,7 @@ export async function routesOf(deps: DirectoryDeps, total: number, localAddress:
     nodes.push({ id: printableId(member.id), name: member.name, url: urlOf(advertised, hostOf(member.route), known) });
   }
   const partitions = allPartitions(total).map((partition) =>
-    servers.allOf(partition).flatMap((server) => (server instanceof Peer ? (positions.get(server) ?? []) : 0)),
+    servers.allOf(partition).flatMap((server) => (server instanceof ForwardingPeer ? (positions.get(server) ?? []) : 0)),
   );
   return { nodes, partitions };
 }

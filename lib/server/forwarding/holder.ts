@@ -10,7 +10,6 @@ import { toKeyOperation } from "../../core/interface/operation.ts";
 import type { Primary } from "../../core/interface/primary.ts";
 import type { Source } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
-import { confirming } from "../../core/routing/confirmed.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { localSource } from "../../core/routing/local-source.ts";
 import type { Assembled } from "../parts.ts";
@@ -50,8 +49,8 @@ export class Holder {
 
   /** `signal` ends a blocking command. */
   async run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
-    const primacy = call.method === "hand-over" ? undefined : this.#node!.keyspace.primacy;
-    return confirming(primacy, isWrite(call) ? "write" : "read", () => this.#run(call, signal)) as Promise<ResultOf<C>>;
+    const run = () => this.#run(call, signal) as Promise<ResultOf<C>>;
+    return call.method === "hand-over" ? run() : this.#node!.keyspace.gate.confirming(isWrite(call) ? "write" : "read", run);
   }
 
   /** Returns a function that stops watching. Throws `elsewhere`. */

@@ -7,7 +7,7 @@ import type { Gate } from "../../api/http/app.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Log } from "../../core/ports.ts";
 import { isWrite, sentError, WRONG_NODE } from "./calls.ts";
-import type { Call, ClientAddress, KeyCall, Outcome, Request, WatchCall } from "./calls.ts";
+import type { Call, ClientAddress, KeyCall, CallOutcome, Request, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
 import type { Holder } from "./holder.ts";
 import { Mailbox } from "./mailbox.ts";
@@ -129,7 +129,7 @@ export class Inbox {
     mailbox.tasks.set(task, end);
   }
 
-  async #outcomeOf(call: Call, work: Promise<unknown>): Promise<Outcome> {
+  async #outcomeOf(call: Call, work: Promise<unknown>): Promise<CallOutcome> {
     try {
       return { result: await work };
     } catch (error) {

@@ -8,7 +8,7 @@ import { ringOf, type Ring } from "../../cluster/ring/ring.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Log } from "../../core/ports.ts";
 import { hasDiskSpace } from "../../core/rows/disk-space.ts";
-import type { Publish } from "../bulletin.ts";
+import { publishedField, type Publish } from "../bulletin.ts";
 import type { NodePart } from "../parts.ts";
 
 export interface LagDeps {
@@ -49,7 +49,8 @@ export class Lag implements NodePart {
   isLagging(member?: ClusterMember): boolean {
     if (member === undefined) return this.#state.kind !== "current";
     const text = this.#deps.node.replica.reportOf(member);
-    if (this.#reports.get(member)?.text !== text) this.#reports.set(member, { text, isLagging: saysLagging(text) });
+    if (this.#reports.get(member)?.text !== text)
+      this.#reports.set(member, { text, isLagging: publishedField(text, "isLagging") === true });
     return this.#reports.get(member)?.isLagging === true;
   }
 
@@ -94,13 +95,5 @@ export class Lag implements NodePart {
     if (left.size > 0) return;
     this.#state = { kind: "current" };
     this.#deps.log.write("info", "has disk space again, and has caught up with the other holders");
-  }
-}
-
-function saysLagging(report = "{}"): boolean {
-  try {
-    return (JSON.parse(report) as { readonly isLagging?: unknown }).isLagging === true;
-  } catch {
-    return false;
   }
 }

@@ -1,9 +1,12 @@
 /** Another node, as the target of calls. */
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
+import { decodeForwarded } from "../../api/commands/routing/forwarded.ts";
+import { keyToBytes } from "../../core/data/layout.ts";
+import { isBinaryKey } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { FORWARD_PATH, hasScript, isWrite, mayWait, POLL_MS, unwrap, WRONG_NODE } from "./calls.ts";
-import type { Call, ClientAddress, KeyCall, Outcome, ResultOf, WatchCall } from "./calls.ts";
+import type { Call, ClientAddress, KeyCall, CallOutcome, ResultOf, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
 import { RequestQueue, type PrimaryLink } from "./request-queue.ts";
 import { Session, type TaskListener } from "./session.ts";
@@ -17,7 +20,7 @@ const SCRIPT_MS = 30_000;
 /** For this long after a failed request, other holders are preferred. By then the failure detector has decided. */
 const AVOID_MS = 30_000;
 
-export class Peer {
+export class ForwardingPeer {
   readonly member: ClusterMember;
   readonly #client: OnceClient;
   readonly #primary: PrimaryLink | undefined;
@@ -49,12 +52,15 @@ export class Peer {
     // It would refuse the whole request as malformed, together with the calls of other clients.
     if (this.member.storesStreams !== true && writesStream(call))
       throw new ConcordError("invalid", `this key cannot hold a stream: ${this.member.address} runs version 0.3.0 or older; upgrade it`);
+    // It would take the key for a reserved one, or for one of another partition.
+    if (!this.member.storesGroups && namesBinaryKey(call))
+      throw new ConcordError("invalid", `${this.member.address} holds this key, and runs a version without binary keys; upgrade it`);
     // A task costs a second request. On a primary, a slow script holds up the other scripts either way.
     if (!mayWait(call) && !(hasScript(call) && this.#primary === undefined)) return this.#call(call, check);
     await this.#primary?.beforeSend();
     check?.();
-    let end: (outcome: Outcome | DeliveryError) => void;
-    const ended = new Promise<Outcome | DeliveryError>((resolve) => (end = resolve));
+    let end: (outcome: CallOutcome | DeliveryError) => void;
+    const ended = new Promise<CallOutcome | DeliveryError>((resolve) => (end = resolve));
     const cancel = await this.begin(call, {
       onNotice: (notice) => void (notice.kind === "end" && end(notice.outcome)),
       onLost: (error) => end(error),
@@ -102,19 +108,26 @@ export class Peer {
     });
   }
 
-  async #send(calls: readonly Call[], idleMs: number): Promise<readonly Outcome[]> {
+  async #send(calls: readonly Call[], idleMs: number): Promise<readonly CallOutcome[]> {
     try {
       const outcomes = decode(await this.#post(encode({ to: this.member.id, calls }), idleMs));
       if (!Array.isArray(outcomes) || outcomes.length !== calls.length) throw new Error("its answer does not match the request");
       this.#failedMs = -Infinity;
       // Only a new connection resolves the name again.
-      if ((outcomes as Outcome[])[0]?.error?.message === WRONG_NODE) this.#client.disconnect(this.member.route);
-      return outcomes as Outcome[];
+      if ((outcomes as CallOutcome[])[0]?.error?.message === WRONG_NODE) this.#client.disconnect(this.member.route);
+      return outcomes as CallOutcome[];
     } catch (error) {
       this.#failedMs = performance.now();
       throw error instanceof DeliveryError ? error : new DeliveryError((error as Error).message, true, error);
     }
   }
+}
+
+function namesBinaryKey(call: KeyCall): boolean {
+  if (call.method === "commands")
+    return decodeForwarded(call.request).commands.some((words) => words.some((word) => isBinaryKey(word.toString("latin1"))));
+  const keys = call.method === "write" ? call.operations.map(({ key }) => key) : call.method === "read" ? call.keys : [];
+  return keys.some((key) => isBinaryKey(keyToBytes(key)));
 }
 
 function writesStream(call: KeyCall): boolean {

@@ -1,9 +1,9 @@
 /** Sends calls to one peer. Calls that are made in one turn of the event loop, or while the queue is busy, share a request. */
 import { DeliveryError } from "../../net/transport/once.ts";
-import { unwrap, type Call, type Outcome, type ResultOf } from "./calls.ts";
+import { unwrap, type Call, type CallOutcome, type ResultOf } from "./calls.ts";
 
 /** Rejects with DeliveryError. */
-export type SendCalls = (calls: readonly Call[]) => Promise<readonly Outcome[]>;
+export type SendCalls = (calls: readonly Call[]) => Promise<readonly CallOutcome[]>;
 
 /** What a peer that may be the primary needs beyond a ring's holder. */
 export interface PrimaryLink {
@@ -17,7 +17,7 @@ interface Queued {
   readonly call: Call;
   /** Throws if the call must no longer be sent. */
   readonly check: (() => void) | undefined;
-  resolve(outcome: Outcome): void;
+  resolve(outcome: CallOutcome): void;
   reject(error: unknown): void;
 }
 
@@ -40,7 +40,7 @@ export class RequestQueue {
 
   /** Rejects with the holder's ConcordError, or with DeliveryError. */
   async call<C extends Call>(call: C, check?: () => void): Promise<ResultOf<C>> {
-    const outcome = await new Promise<Outcome>((resolve, reject) => {
+    const outcome = await new Promise<CallOutcome>((resolve, reject) => {
       this.#queue.push({ call, check, resolve, reject });
       this.#schedule();
     });

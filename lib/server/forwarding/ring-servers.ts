@@ -9,7 +9,7 @@ import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";
 import type { Lag } from "./lag.ts";
-import { Peer } from "./peer.ts";
+import { ForwardingPeer } from "./peer.ts";
 import { preferredHolders } from "./preference.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "./servers.ts";
 
@@ -40,7 +40,7 @@ export class RingServers implements Servers {
   readonly #lag: Lag;
   readonly #client: OnceClient;
   readonly #selfId: () => string;
-  readonly #peers = new WeakMap<ClusterMember, Peer>();
+  readonly #peers = new WeakMap<ClusterMember, ForwardingPeer>();
   /** By partition: where this node last wrote. Reading there shows a client its own writes. */
   readonly #written = new Map<Partition, Written>();
   readonly #wakeups = new Wakeups();
@@ -61,10 +61,10 @@ export class RingServers implements Servers {
   }
 
   /** The other nodes that serve the partition, best first. */
-  peersOf(partition: Partition): Peer[] {
+  peersOf(partition: Partition): ForwardingPeer[] {
     const written = this.#written.get(partition);
     const last = written !== undefined && performance.now() - written.atMs < STICKY_MS ? written.server : undefined;
-    const rankOf = (peer: Peer): number => (peer === last && this.#isSound(peer) ? -Infinity : this.#rankNearby(peer, partition));
+    const rankOf = (peer: ForwardingPeer): number => (peer === last && this.#isSound(peer) ? -Infinity : this.#rankNearby(peer, partition));
     return this.#peersOf(partition).sort((a, b) => rankOf(a) - rankOf(b));
   }
 
@@ -150,8 +150,8 @@ export class RingServers implements Servers {
     this.onRoutes();
   }
 
-  peerOf(member: ClusterMember): Peer {
-    if (!this.#peers.has(member)) this.#peers.set(member, new Peer(member, this.#client));
+  peerOf(member: ClusterMember): ForwardingPeer {
+    if (!this.#peers.has(member)) this.#peers.set(member, new ForwardingPeer(member, this.#client));
     return this.#peers.get(member)!;
   }
 
@@ -162,18 +162,18 @@ export class RingServers implements Servers {
     return [...this.peersOf(partition), ...(this.#ring.stores.isServing(partition) ? [this.#holder] : [])];
   }
 
-  #peersOf(partition: Partition): Peer[] {
+  #peersOf(partition: Partition): ForwardingPeer[] {
     return this.#ring.serversOf(partition).map((member) => this.peerOf(member));
   }
 
-  #isSound(peer: Peer): boolean {
+  #isSound(peer: ForwardingPeer): boolean {
     return !peer.isAvoided && !this.#lag.isLagging(peer.member);
   }
 
   /** Current before lagging, responsive before slow, holders before nodes that are giving up their copy, and then the order of preference. */
   #rankOf(server: Server, partition: Partition): number {
     const { table } = this.#ring;
-    const peer = server instanceof Peer ? server : undefined;
+    const peer = server instanceof ForwardingPeer ? server : undefined;
     const at = table === undefined ? -1 : preferredHolders(table)[partition]!.indexOf(peer?.member.id ?? this.#selfId());
     // Each node has its own opinion of who is slow.
     const isSlow = !this.hasPrimaries && peer !== undefined && (peer.isAvoided || peer.member.status !== "alive");
@@ -182,7 +182,7 @@ export class RingServers implements Servers {
   }
 
   /** Puts a responsive holder in this node's zone before the others. Writes go there too, or the next reads would follow them away. */
-  #rankNearby(peer: Peer, partition: Partition): number {
+  #rankNearby(peer: ForwardingPeer, partition: Partition): number {
     const rank = this.#rankOf(peer, partition);
     const { zones } = this.#ring;
     const zone = zones.get(this.#selfId());
@@ -219,5 +219,5 @@ export class RingServers implements Servers {
 }
 
 function failureOf(id: string, failures: ReadonlyMap<Server, Error>): Error | undefined {
-  return [...failures].find(([server]) => server instanceof Peer && server.member.id === id)?.[1];
+  return [...failures].find(([server]) => server instanceof ForwardingPeer && server.member.id === id)?.[1];
 }

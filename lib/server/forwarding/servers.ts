@@ -6,10 +6,10 @@ import type { HasLeft } from "../../core/interface/remote.ts";
 import { DeliveryError } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";
-import type { Peer } from "./peer.ts";
+import type { ForwardingPeer } from "./peer.ts";
 
 /** This node is one too: the keys may arrive here while a call is on its way. */
-export type Server = Peer | Holder;
+export type Server = ForwardingPeer | Holder;
 
 export interface Servers {
   /** Makes a call about keys of one partition. */
@@ -20,7 +20,7 @@ export interface Servers {
   hasLeftWrites(partition: Partition, withinMs: number): boolean;
   /** All servers of the partition, including this node, in the order that every node prefers. */
   allOf(partition: Partition): Server[];
-  peerOf(member: ClusterMember): Peer;
+  peerOf(member: ClusterMember): ForwardingPeer;
 }
 
 /** Rejects with `elsewhere` or DeliveryError only if the call may be repeated. */
@@ -31,7 +31,7 @@ export async function runOnce<C extends KeyCall>(server: Server, call: C, signal
   } catch (error) {
     if (error instanceof ConcordError && "member" in server) nameNode(error, server.member);
     if (!(error instanceof DeliveryError && error.mayHaveActed && isWrite(call))) throw error;
-    const { name, currentAddress } = (server as Peer).member;
+    const { name, currentAddress } = (server as ForwardingPeer).member;
     const message = `the write was sent to ${name === "" ? currentAddress : name}, which did not confirm it (${error.message})`;
     throw new ConcordError("unknown-outcome", `${message}; it may or may not be stored`, { cause: error });
   }

@@ -6,7 +6,7 @@ import type { Partition } from "../../core/data/placement.ts";
 import type { KeyWatcher } from "../../core/interface/remote.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Notice } from "./calls.ts";
-import { Peer } from "./peer.ts";
+import { ForwardingPeer } from "./peer.ts";
 import type { RingServers } from "./ring-servers.ts";
 import type { Server } from "./servers.ts";
 import { receivedValue } from "./values.ts";
@@ -68,7 +68,7 @@ export class RingWatch {
       hasGap = this.#followLocalPartitions() || hasGap;
       const missing = this.#deps.partitions().filter((partition) => !this.#origins.has(partition));
       const groups = [...this.#deps.servers.group(missing, this.#skipped)];
-      const begun = groups.flatMap(([peer, partitions]) => (peer instanceof Peer ? this.#subscribe(peer, partitions) : []));
+      const begun = groups.flatMap(([peer, partitions]) => (peer instanceof ForwardingPeer ? this.#subscribe(peer, partitions) : []));
       if (begun.length === 0) {
         if (missing.length > 0) this.#retryLater();
         break;
@@ -93,7 +93,7 @@ export class RingWatch {
   }
 
   /** Resolves with true if the peer now reports the partitions. */
-  async #subscribe(peer: Peer, partitions: readonly Partition[]): Promise<boolean> {
+  async #subscribe(peer: ForwardingPeer, partitions: readonly Partition[]): Promise<boolean> {
     const { stores, prefix, watcher } = this.#deps;
     const subscription: Subscription = { cancel: undefined };
     const isOrigin = (partition: Partition): boolean => this.#origins.get(partition) === subscription;

@@ -7,7 +7,7 @@ import type { RepairReceipt, UnreachedPeer } from "../../core/interface/output.t
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../../cluster/membership/member.ts";
 import type { MemberExchange } from "../../cluster/replica/member-exchange.ts";
-import { LACKS_STREAMS } from "../../cluster/replica/older-peers.ts";
+import { isDownAsTooOld } from "../../cluster/replica/older-peers.ts";
 
 export function attentionOf({ repairs, peers }: Pick<NodeStatus, "repairs" | "peers">): string[] {
   const differing = new Set(peers.filter(({ inSync }) => inSync !== true).map(({ address, formerAddress }) => formerAddress ?? address));
@@ -15,26 +15,25 @@ export function attentionOf({ repairs, peers }: Pick<NodeStatus, "repairs" | "pe
 }
 
 /** Reports the nodes that this node refuses, and a node that has reached none of its configured peers. */
-export function attentionOfMembers({
-  refused,
-  unreached,
-  otherLayouts,
-}: Pick<MemberExchange, "refused" | "unreached" | "otherLayouts">): string[] {
+export function attentionOfMembers(
+  { refused, unreached, otherLayouts }: Pick<MemberExchange, "refused" | "unreached" | "otherLayouts">,
+  hasVoters = false,
+): string[] {
   const unreachable = unreached.filter(({ address }) => !refused.some(({ peer }) => peer === address));
   return [
     ...refused.map(refusedText),
     ...otherLayouts.map(({ peer, why }) => `This node exchanges no data with ${peer}: ${why}.`),
-    ...(unreachable.length > 0 ? [aloneText(unreachable)] : []),
+    ...(unreachable.length > 0 ? [aloneText(unreachable, hasVoters)] : []),
   ];
 }
 
 /** Reports the members that cannot show the collections which this node holds. They have gone back a release, or joined with an old one. */
 export function attentionOfOlder(members: readonly ClusterMember[], stores: readonly Store[]): string[] {
-  if (!stores.some(({ collections }) => collections.entries > 0)) return [];
+  const hasCollections = stores.some(({ collections }) => collections.entries > 0);
   const advice = "It shows wrong values for them, and its writes to them are lost. Keep clients away from it, and upgrade it.";
   return members.flatMap(({ isUp, storesMembers, whyDown, currentAddress }) => {
-    if (!isUp && whyDown === LACKS_STREAMS) return `This node exchanges no data with ${currentAddress}: ${whyDown}. Upgrade it.`;
-    return isUp && storesMembers === false
+    if (!isUp && isDownAsTooOld(whyDown)) return `This node exchanges no data with ${currentAddress}: ${whyDown}. Upgrade it.`;
+    return hasCollections && isUp && storesMembers === false
       ? `${currentAddress} runs version 0.2.0 or older, and this cluster has collections. ${advice}`
       : [];
   });
@@ -48,8 +47,10 @@ export function refusedText({ peer, why }: { readonly peer: string; readonly why
   );
 }
 
-export function aloneText(unreached: readonly UnreachedPeer[]): string {
+export function aloneText(unreached: readonly UnreachedPeer[], hasVoters = false): string {
   const tried = unreached.map(({ address, why }) => `${address} (${why})`).join(", ");
+  if (hasVoters)
+    return `This node has not reached any peer. It keeps trying ${tried}. Start the other voters, or correct --join or --peers.`;
   return (
     `This node has not reached any peer, so its writes have no second copy. It keeps trying ${tried}. ` +
     `Start a member there, or name a running member in --join or --peers. To run alone, start it with --peers= and without --join.`

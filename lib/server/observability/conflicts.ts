@@ -51,6 +51,6 @@ async function countUnresolved(keys: Keys): Promise<{ readonly count: number; re
 }
 
 /** The other rules merge all values into one. A collection has siblings only if the key has several types. */
-function needsClient({ rule, collection }: KvValue): boolean {
+export function needsClient({ rule, collection }: KvValue): boolean {
   return rule === "latest" || rule === "siblings" || collection !== undefined;
 }

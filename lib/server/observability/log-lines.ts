@@ -34,6 +34,10 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "primary-alone":
     case "primary-second-copy":
     case "primary-split":
+    case "primary-resigned":
+    case "voters-changed":
+    case "voter-admitted":
+    case "voter-suspended":
       return lineOfPrimary(event);
     case "members-changed":
     case "ring-routes":

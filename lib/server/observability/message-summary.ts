@@ -31,7 +31,7 @@ export function summarizeMessage(message: Message): object {
       return { publications: message.publications.length };
     case "heartbeat":
     case "heartbeat-ack":
-      return { role: message.standing.role, term: message.standing.claim.term };
+      return { role: message.state.role, term: message.state.claim.term };
     case "publish-ack":
       return {};
     case "bundle":

@@ -2,7 +2,7 @@
  * Records a node's messages and actions as events for GET /v1/events. The driver (lib/cluster/node/node.ts) reports them; the replica is
  * not involved.
  *
- * Without listeners, the cost is one comparison per peer message and nothing per client request. Recording starts with the first listener
+ * Without listeners, the cost is one comparison per peer message or forwarded write. Recording starts with the first listener
  * and continues for a minute after the last one, so that a client can resume after a broken connection.
  */
 import { createEventLog, renderEvent, type EventLog } from "../../api/http/exchange/event-log.ts";
@@ -10,13 +10,16 @@ import type { NodeEvent, NodeEvents } from "../../api/http/v1/node-events.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { Digest, storeHash } from "../../core/data/digest.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
+import type { PrimaryStatus } from "../../core/interface/primary.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { MessageListener, Node } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { AgreedPreview } from "../agreed/events.ts";
+import type { PrimaryPart } from "../primary/part.ts";
 import { hashIn, namesOf, summarizeMessage, seenIn } from "./message-summary.ts";
 import { showKeys } from "./shown-keys.ts";
 
@@ -42,8 +45,9 @@ export interface ObserverDeps {
   readonly view?: DataView | undefined;
   readonly replica: Replica;
   readonly node: Pick<Node, "primary">;
+  readonly forwards?: Pick<PrimaryPart, "watchForwards"> | undefined;
   readonly clock: Clock;
-  readonly kv: Pick<NodeKv, "list" | "siblings" | "stores">;
+  readonly kv: Pick<NodeKv, "get" | "list" | "conflicts" | "siblings" | "stores">;
   /** Starts following keys that are outside the node's store. It calls `onPoll` whenever they may have changed. */
   readonly follow?: ((onPoll: () => void) => AgreedPreview) | undefined;
 }
@@ -62,6 +66,8 @@ export function createObserver(deps: ObserverDeps): Observer {
   const log = createEventLog<NodeEvent>(LOG_LIMITS);
   let isOn = false;
   let listeners = 0;
+  /** The unanswered writes, by the address of their primary. */
+  const forwarded = new Map<string, number>();
   let stopTimer: NodeJS.Timeout | undefined;
 
   const add = (name: string, fields: object, keys?: object): void => {
@@ -119,6 +125,18 @@ export function createObserver(deps: ObserverDeps): Observer {
     add(message.kind, { way, ...peer, exchange: message.exchange, ...summarizeMessage(message), same });
     if (view.changesWithPings === true && way === "sent" && message.kind === "ping") storeEvents.onChanged([]);
   };
+  /** Overlapping writes share one pair of events, so that they do not flood the log. */
+  const countForward = (to: string, by: 1 | -1): void => {
+    const before = forwarded.get(to) ?? 0;
+    forwarded.set(to, before + by);
+    if (isOn && (before === 0 || before + by === 0)) add(by > 0 ? "forward-started" : "forward-ended", peerOf(to));
+  };
+  deps.forwards?.watchForwards((to, answer) => {
+    if (!isOn) return;
+    countForward(to, 1);
+    const end = (): void => countForward(to, -1);
+    answer.then(end, end);
+  });
   return {
     get isOn() {
       return isOn;
@@ -208,6 +226,8 @@ function createStoreEvents(
   add: (name: string, fields: object, keys?: object) => void,
 ): StoreEvents {
   let changed = new Set<EntryKey>();
+  /** The keys that changed last, latest first. */
+  let recent: readonly string[] = [];
   /** Leaky bucket: each event moves this time forward by STORE_EVERY_MS. */
   let drainedMs = -Infinity;
   let last = "";
@@ -221,14 +241,15 @@ function createStoreEvents(
       keys: keyCount,
       values: keyCount + siblingCount,
       agreement: preview?.group(),
-      role: primary?.status().role,
+      ...(primary && roleOf(primary.status())),
     };
   };
-  const keys = (): object => ({ ...showKeys(kv, view.partitionOf), shownAgreed: preview?.shown });
+  const keys = (): object => ({ ...showKeys(kv, recent, view.partitionOf), shownAgreed: preview?.shown });
   const emitChanges = (): void => {
     waiting = undefined;
     drainedMs = Math.max(drainedMs, performance.now()) + STORE_EVERY_MS;
     const snapshot = about();
+    recent = [...new Set([...namesOf(changed), ...recent])].slice(0, CHANGED_MAX);
     const text = JSON.stringify([snapshot, preview?.shown]);
     if (changed.size > 0 || text !== last) add("store", { ...snapshot, changed: namesOf(changed) }, keys());
     last = text;
@@ -241,7 +262,7 @@ function createStoreEvents(
       add("store", about(), keys());
     },
     onChanged(names) {
-      for (const key of names.slice(0, CHANGED_MAX)) if (changed.size < CHANGED_MAX) changed.add(key);
+      for (const key of names.slice(0, EXAMINED_MAX)) if (changed.size < CHANGED_MAX) changed.add(ownerOf(key));
       if (waiting !== undefined) return;
       const leftMs = drainedMs - BURST_MAX * STORE_EVERY_MS - performance.now();
       if (leftMs <= 0) emitChanges();
@@ -256,3 +277,9 @@ function createStoreEvents(
 }
 
 const CHANGED_MAX = 10;
+/** Many changed entries may be members of one key. */
+const EXAMINED_MAX = 1_000;
+
+function roleOf({ role, hasSecondCopy, voters }: PrimaryStatus): object {
+  return { role, hasSecondCopy, spareVoters: voters?.isInEffect === true ? voters.spare : undefined };
+}

@@ -1,12 +1,13 @@
 /** The primary in a node's status, metrics and log. A node without --primary has none of these. */
 import type { Primary, PrimaryEvent, PrimaryStatus } from "../../core/interface/primary.ts";
+import type { VotersStatus } from "../../core/interface/voters.ts";
 import type { LogLevel } from "../../core/ports.ts";
 import type { Family } from "../../runtime/metrics.ts";
 import type { NodePart } from "../parts.ts";
 
 type Change = Extract<PrimaryEvent, { readonly kind: "primary-changed" }>;
 
-export function reportPrimary(primary: Pick<Primary, "status">): NodePart {
+export function reportPrimary(primary: Pick<Primary, "status" | "whyCutOff">): NodePart {
   const changes: Record<Change["why"], number> = { election: 0, takeover: 0, handover: 0, merge: 0 };
   const gauge = (name: string, help: string, read: (status: PrimaryStatus) => number | boolean): Family => ({
     kind: "gauge",
@@ -15,7 +16,7 @@ export function reportPrimary(primary: Pick<Primary, "status">): NodePart {
     read: () => [{ value: Number(read(primary.status())) }],
   });
   return {
-    about: () => ({ primary: primary.status() }),
+    about: () => ({ primary: { ...primary.status(), whyCutOff: primary.whyCutOff } }),
     onEvent(event) {
       if (event.kind === "primary-changed") changes[event.why]++;
     },
@@ -35,8 +36,39 @@ export function reportPrimary(primary: Pick<Primary, "status">): NodePart {
         labels: ["reason"],
         read: () => Object.entries(changes).map(([reason, value]) => ({ labels: { reason }, value })),
       },
+      ...(primary.status().voters === undefined ? [] : voterFamilies(primary)),
     ],
   };
+}
+
+function voterFamilies(primary: Pick<Primary, "status" | "whyCutOff">): Family[] {
+  const gauge = (name: string, help: string, read: (voters: VotersStatus) => number | boolean | undefined): Family => ({
+    ...{ kind: "gauge", name, help },
+    read() {
+      const value = read(primary.status().voters!);
+      return value === undefined ? [] : [{ value: Number(value) }];
+    },
+  });
+  return [
+    gauge("concord_voters", "The number of voters; 0 until a list is in effect.", (voters) => voters.isInEffect && voters.members.length),
+    gauge("concord_voters_spare", "How many more voters may fail. Negative without a majority.", ({ isInEffect, spare }) =>
+      isInEffect ? spare : undefined,
+    ),
+    gauge("concord_voters_pending", "1 while this node's --voters has not taken effect.", ({ pending }) => pending !== undefined),
+    gauge(
+      "concord_voters_cut_off",
+      "1 if this node refuses requests, for lack of a majority or a primary.",
+      () => primary.whyCutOff !== undefined,
+    ),
+    {
+      kind: "gauge",
+      name: "concord_voter_counts",
+      help: "1 for each voter that this node reaches, and whose vote counts.",
+      labels: ["voter"],
+      read: () =>
+        primary.status().voters!.members.map(({ name, state }) => ({ labels: { voter: name }, value: Number(state === "counts") })),
+    },
+  ];
 }
 
 export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; readonly text: string } {
@@ -69,6 +101,14 @@ export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; 
       const period = `from ${new Date(fromMs).toISOString()} to ${new Date(untilMs).toISOString()}`;
       return { level: "warn", text: `There were two primaries ${period}: ${kept} and ${yielded}. Their writes are merged` };
     }
+    case "primary-resigned":
+      return { level: "warn", text: `This node gives up the role of primary: ${event.why}` };
+    case "voters-changed":
+      return { level: "info", text: `The voters are now ${event.names.join(", ")}` };
+    case "voter-admitted":
+      return { level: "info", text: "This node counts as a voter" };
+    case "voter-suspended":
+      return { level: "warn", text: `This node does not count as a voter until it has caught up: ${event.why}` };
   }
 }
 

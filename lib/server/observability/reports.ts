@@ -13,7 +13,7 @@ import type { NodeTime } from "../node-time.ts";
 import { primarySettingsOf, type NodeOptions } from "../options.ts";
 import type { NodeParts } from "../parts.ts";
 import { createAbout, requestsOf } from "./about.ts";
-import { attentionOf, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
+import { aloneText, attentionOf, attentionOfMembers, attentionOfOlder, SEE_STATUS } from "./attention.ts";
 import { createCluster } from "./cluster.ts";
 import { createConflictCount } from "./conflicts.ts";
 import { EventCounters } from "./counters.ts";
@@ -44,6 +44,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
   const { version, server, clock, log, parts, kv, access, notReady } = deps;
   const { replica, primary } = deps.node;
   const primaryName = primarySettingsOf(options)?.name;
+  const hasVoters = primary?.status().voters !== undefined;
   const requests = () => requestsOf(server.meter, deps.redis);
   const isReady = () => notReady() === undefined;
 
@@ -51,7 +52,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
   const counters = new EventCounters();
   const logEvent = (event: ReplicaEvent): void => {
     const line = counters.add(event, performance.now()) ? deps.lineOf(event) : undefined;
-    if (line !== undefined) log.write(line.level, line.text);
+    if (line !== undefined) log.write(line.level, event.kind === "alone" ? aloneText(event.unreached, hasVoters) : line.text);
   };
   parts.add(primary && reportPrimary(primary));
   const metrics = createNodeMetrics({
@@ -67,7 +68,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
 
   const attention = () => [
     ...attentionOf(kv.status()),
-    ...attentionOfMembers(replica.members),
+    ...attentionOfMembers(replica.members, hasVoters),
     ...attentionOfOlder(replica.membership.members(), kv.stores.all()),
     ...parts.attention(),
   ];

@@ -7,10 +7,13 @@ import type { HolderDeps } from "../forwarding/holder.ts";
 import type { ServeOptions } from "../options.ts";
 import type { Assembled } from "../parts.ts";
 import { Delays } from "./delays.ts";
+import { refusalOf } from "./gate.ts";
 import { ALL_KEYS, PrimaryRouter } from "./router.ts";
-import { PrimaryServers } from "./servers.ts";
+import { PrimaryServers, type ForwardListener } from "./servers.ts";
 
-export interface PrimaryPart extends Forwarding, PrimaryAdmin {}
+export interface PrimaryPart extends Forwarding, PrimaryAdmin {
+  watchForwards(listener: ForwardListener): void;
+}
 
 interface PrimaryDeps extends ForwardingDeps {
   readonly round: Pick<FirstRound, "check">;
@@ -39,6 +42,7 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   let assembled: Assembled | undefined;
   let waitingSinceMs: number | undefined = performance.now();
   let ownTerm: number | undefined;
+  let hasCounted = false;
   primary.onChange(() => {
     if (ownTerm !== undefined && primary.current?.isSelf !== true && primary.wasDeposed(ownTerm)) dropConnections("has lost its role");
     ownTerm = router.ownTerm;
@@ -46,10 +50,11 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     router.onChange();
     servers.update();
     deps.round.check();
-    if (primary.route === "forward") assembled?.runner.store.blocking.recheck();
+    if (primary.route === "forward" || primary.whyCutOff !== undefined) assembled?.runner.store.blocking.recheck();
   });
   return {
     ...forwarding,
+    watchForwards: (listener) => void (servers.onForward = listener),
     isPrimary: () => router.isServing,
     handOver(to) {
       // Any other name may be a typing error, or the very node that this one waits for.
@@ -63,8 +68,14 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     onTick: () => servers.update(),
     stop: () => delays.stop(),
     notReady() {
+      if (primary.whyCutOff !== undefined) return refusalOf(primary);
       const { waitsFor } = primary.status();
       if (waitsFor !== undefined) return `this node waits for ${waitsFor}, the last primary`;
+      // A rolling restart must wait for this. Only once, because no voter counts for a moment when the list changes.
+      const { quorum } = replica.primary!.election;
+      hasCounted ||= quorum?.counts === true;
+      if (!hasCounted && quorum?.names.includes(replica.self.name) === true)
+        return "this voter has not caught up, so it does not count yet";
       // An ordinary takeover must not make a load balancer drop every node.
       return performance.now() - (waitingSinceMs ?? Infinity) > 2 * primary.options.failoverMs ? NO_PRIMARY_IN_REACH : undefined;
     },

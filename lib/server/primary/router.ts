@@ -1,21 +1,18 @@
 /** The `KeyRouter` of a cluster with a primary: all keys are local while this node serves as the primary, and are forwarded otherwise. */
-import type { KvValue } from "../../core/interface/kv.ts";
+import type { LocalKv } from "../../core/interface/operation.ts";
 import type { Primary } from "../../core/interface/primary.ts";
-import type { KeyRouter, Primacy, Source } from "../../core/interface/remote.ts";
+import type { Gate, KeyRouter, Source } from "../../core/interface/remote.ts";
 import type { Scope } from "../forwarding/calls.ts";
 import type { Servers } from "../forwarding/servers.ts";
 import { sourceOf } from "../forwarding/sources.ts";
-import { receivedValue, sentValue } from "../forwarding/values.ts";
+import { primaryGate } from "./gate.ts";
 
 /** To the forwarding, the cluster is a ring with one partition. */
 export const ALL_KEYS: Scope = { partitions: [0], total: 1 };
 
-/** A larger collection is read in pages, which may include later changes in any mode. */
-const KEPT_BYTES_MAX = 64 * 1024;
-
-export class PrimaryRouter implements KeyRouter, Primacy {
-  readonly primacy: Primacy = this;
+export class PrimaryRouter implements KeyRouter {
   readonly takesPipelines = true;
+  /** Whichever node is the primary at the time of a call. */
   readonly source: Source;
   readonly #primary: Primary;
   #isServing: boolean | undefined;
@@ -36,17 +33,8 @@ export class PrimaryRouter implements KeyRouter, Primacy {
     return current?.isSelf === true ? current.term : undefined;
   }
 
-  get claim(): string {
-    const { current } = this.#primary;
-    return current === undefined ? "" : `${current.term}:${current.id}`;
-  }
-
-  confirmed(term: number): Promise<void> | undefined {
-    return this.#primary.confirmed(term);
-  }
-
-  keep(value: KvValue): KvValue {
-    return value.collection === undefined || (value.approximateBytes ?? 0) > KEPT_BYTES_MAX ? value : receivedValue(sentValue(value));
+  gate(kv: LocalKv): Gate {
+    return primaryGate(kv, this.#primary, this);
   }
 
   route(): Source | undefined {

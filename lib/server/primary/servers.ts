@@ -9,9 +9,10 @@ import { isElsewhere } from "../../core/routing/spread.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "../forwarding/calls.ts";
 import type { Holder } from "../forwarding/holder.ts";
-import { Peer } from "../forwarding/peer.ts";
+import { ForwardingPeer } from "../forwarding/peer.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "../forwarding/servers.ts";
 import type { Delays } from "./delays.ts";
+import { refusalOf } from "./gate.ts";
 
 /** How long a call waits for a primary, beyond the failover time. */
 const TAKEOVER_MS = 5_000;
@@ -27,9 +28,13 @@ export interface PrimaryServersDeps {
   readonly delays: Delays;
 }
 
+export type ForwardListener = (to: string, answer: Promise<unknown>) => void;
+
 export class PrimaryServers implements Servers {
+  /** Told of each write that goes to another node, except for blocking commands. */
+  onForward: ForwardListener | undefined;
   readonly #deps: PrimaryServersDeps;
-  readonly #peers = new WeakMap<ClusterMember, Peer>();
+  readonly #peers = new WeakMap<ClusterMember, ForwardingPeer>();
   readonly #wakeups = new Wakeups();
   /** The addresses of earlier primaries, which may still have calls. */
   readonly #former = new Set<string>();
@@ -45,7 +50,11 @@ export class PrimaryServers implements Servers {
     const run = async (server: Server): Promise<ResultOf<C>> => {
       // The primary could pop an element before the cancellation arrives.
       if (signal?.aborted === true && isWrite(call)) throw new ConcordError("stopping", "the connection is closing; nothing was popped");
-      return runOnce(server, call, signal, () => this.#deps.delays.checkClient(hasLeft));
+      const { current } = this.#deps.primary;
+      const answer = runOnce(server, call, signal, () => this.#deps.delays.checkClient(hasLeft));
+      if (current?.isSelf === false && isWrite(call) && !(call.method === "commands" && call.mayBlock))
+        this.onForward?.(current.address, answer);
+      return answer;
     };
     return (await this.cover(scope, run, signal !== undefined))[0]!;
   }
@@ -72,6 +81,8 @@ export class PrimaryServers implements Servers {
           failedMs = undefined;
       }
       if (this.#isDraining) throw new ConcordError("stopping", "this node is stopping; ask another one");
+      const refusal = refusalOf(primary);
+      if (refusal !== undefined) throw new ConcordError("unavailable", refusal);
       const waitedMs = performance.now() - (failedMs ??= performance.now());
       if (waitedMs > primary.options.failoverMs + TAKEOVER_MS) throw unavailable(primary, failure);
       if (current === primary.current) await this.#wakeups.pause(pauseMs);
@@ -89,19 +100,22 @@ export class PrimaryServers implements Servers {
     return server === undefined ? [] : [server];
   }
 
-  peerOf(member: ClusterMember): Peer {
+  peerOf(member: ClusterMember): ForwardingPeer {
     const { client, primary, delays } = this.#deps;
     const known = this.#peers.get(member);
     if (known !== undefined) return known;
     // The primary holds its replies for this long if its followers are slow.
-    const peer = new Peer(member, client, { holdsMs: SLOW_FACTOR * primary.options.failoverMs, beforeSend: () => delays.readClosures() });
+    const peer = new ForwardingPeer(member, client, {
+      holdsMs: SLOW_FACTOR * primary.options.failoverMs,
+      beforeSend: () => delays.readClosures(),
+    });
     this.#peers.set(member, peer);
     return peer;
   }
 
   /** Call when the primary or the route has changed, and about once a second. */
   update(): void {
-    const [last, { current }] = [this.#last, this.#deps.primary];
+    const [last, { current, whyCutOff }] = [this.#last, this.#deps.primary];
     if (current !== undefined) {
       this.#last = current;
       if (last !== undefined && last.id !== current.id) {
@@ -110,6 +124,8 @@ export class PrimaryServers implements Servers {
       }
       this.#former.delete(current.address);
     }
+    // No successor will be announced here, so the calls to a silent primary would wait for their timeouts.
+    if (whyCutOff !== undefined && this.#last?.isSelf === false) this.#former.add(this.#last.address);
     for (const address of this.#former) this.#endCallsIfSilent(address);
     this.#wakeups.wakeAll();
   }

@@ -66,14 +66,14 @@ const LARGER_SHARE = 1.6;
 /** Rejects with ConcordError: `invalid` if the options contradict the data, `disk-full`, or an error from opening a store. */
 export async function openData(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
   const { storage, log, storeOptions } = deps;
-  const isPartitioned = valueAt(storage, MODE) !== undefined || hasCopies(storage);
-  if (!isPartitioned && options.copies === undefined) return openSingleStore(deps, options);
+  const wasPartitioned = isPartitioned(storage);
+  if (!wasPartitioned && options.copies === undefined) return openSingleStore(deps, options);
   if (options.mqtt !== undefined)
     throw invalid("a partitioned node cannot use an MQTT broker, because other stores there expect all keys on each node: remove --mqtt");
-  const mode = isPartitioned
+  const mode = wasPartitioned
     ? modeOfData(storage, options)
     : { copies: options.copies!, partitions: options.partitions ?? PARTITIONS_DEFAULT };
-  if (!isPartitioned && hasSingleStore(storage)) await convert(deps, options, mode);
+  if (!wasPartitioned && hasSingleStore(storage)) await convert(deps, options, mode);
   if (hasSingleStore(storage)) {
     log.write("info", "finishing an interrupted conversion: removing the old rows");
     await clearSingleStore(storage, () => undefined);
@@ -85,6 +85,10 @@ export async function openData(deps: OpenDataDeps, options: DataOptions): Promis
       log.write(level, `partition ${partition}: ${text}`);
   const stampMs = Math.max(0, ...open.map((partition) => stampOf(stores.storageOf(partition))));
   return { ring: { ...mode, stores }, isEmpty: stores.durableTotals().count === 0, stampMs };
+}
+
+export function isPartitioned(storage: Storage): boolean {
+  return valueAt(storage, MODE) !== undefined || hasCopies(storage);
 }
 
 /** The data in the form that a replica takes. */

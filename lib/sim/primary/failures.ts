@@ -28,7 +28,7 @@ export class Failures {
   #untilMs = 0;
   /** The node that must keep the role. */
   #keeper: Machine | undefined;
-  /** The primary that was last paused. It may not know the outcome of its requests. */
+  /** The primary that was last paused or cut off. It may not know the outcome of its requests. */
   #paused: Machine | undefined;
   #changes = 0;
   /** The writes that clients were told of, or have read. */
@@ -71,7 +71,7 @@ export class Failures {
     coverage.count(`${failure.how}-of-${isAtPrimary ? "primary" : "follower"}` as Covered);
     this.#untilMs = events.nowMs + failure.forMs + 1;
     this.#keeper = isAtPrimary ? undefined : primary;
-    this.#paused = isAtPrimary && (failure.how === "pause" || failure.how === "stall") ? primary : undefined;
+    this.#paused = isAtPrimary && ["pause", "stall", "isolate", "firewall"].includes(failure.how) ? primary : undefined;
     if (isAtPrimary) this.#expectTakeover(failure);
     this.#inject(failure, victim, isAtPrimary ? follower : primary);
   }
@@ -99,7 +99,13 @@ export class Failures {
     const { term, hasSecondCopy } = primary.running!.node.primary!.status();
     const follows = ({ isAwake, isLeaving, running }: Machine): boolean => {
       const status = running?.node.primary!.status();
-      return isAwake && !isLeaving && status?.term === term && status.reached.length === this.#machines.size - 1;
+      return (
+        isAwake &&
+        !isLeaving &&
+        status?.term === term &&
+        status.reached.length === this.#machines.size - 1 &&
+        status.voters?.members.some(({ state }) => state !== "counts") !== true
+      );
     };
     return this.#world.events.nowMs >= this.#untilMs && hasSecondCopy && [...this.#machines.values()].every(follows);
   }
@@ -132,11 +138,14 @@ export class Failures {
       case "fill-disk":
         victim.disk.fullUntilMs = untilMs;
         return;
-      case "cut-off": {
-        // For the two nodes, the cut lasts until their next heartbeats are answered.
+      case "cut-off":
+      case "isolate":
+      case "firewall": {
+        // For the nodes, the cut lasts until their next heartbeats are answered.
         this.#untilMs += TAKEOVER_MS;
-        const links = [[node, other.name] as const, [other.name, node] as const];
-        return this.#faults.perform({ kind: "cut", shape: "cut-asymmetric", atMs, untilMs, links });
+        const others = how === "cut-off" ? [other.name] : [...this.#machines.keys()].filter((name) => name !== node);
+        const links = others.flatMap((name) => [[node, name] as const, [name, node] as const]);
+        return this.#faults.perform({ kind: "cut", shape: "cut-asymmetric", atMs, untilMs, links, refuses: how === "firewall" });
       }
       case "leave":
         return this.#afterHandover(victim, undefined, () =>

@@ -1,5 +1,5 @@
 /**
- * Checks what the clients of a primary are told, as long as one failure happens at a time.
+ * Checks what the clients of a primary are told, as long as it has voters or one failure happens at a time.
  *
  *   a number   is given once, and is above every number that was given or read before the request began
  *   a pair     of keys is written by one transaction. A read shows both from the same one, and none that a later one had replaced

@@ -1,28 +1,42 @@
 /** Adds the clients, the failures and the checks of a cluster with a primary to a simulation. */
 import type { Faults } from "../world/faults.ts";
 import type { Machine } from "../world/machine.ts";
+import type { Network } from "../world/network.ts";
 import type { World } from "../world/world.ts";
 import { Failures } from "./failures.ts";
 import { SecondCopies, watchConfirmations } from "./second-copy.ts";
+import { VoterChecks } from "./voters.ts";
 import { Workers } from "./workers.ts";
 
-export function playPrimary(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults): void {
+/** Returns the checks for the end of the run. */
+export function playPrimary(world: World, network: Network, machines: ReadonlyMap<string, Machine>, faults: Faults): () => void {
   const failures = new Failures(world, machines, faults);
   const copies = new SecondCopies(world, [...machines.values()]);
-  new Workers({ world, machines, copies, failures }).start();
+  const voters = world.plan.primary!.voters && new VoterChecks(world, network, [...machines.values()]);
+  new Workers({ world, machines, copies, failures, voters }).start();
   for (const fault of world.plan.faults) if (fault.kind === "failure") world.events.at(fault.atMs, () => failures.aim(fault));
-  world.onStarted = (replica) => watchConfirmations(world, replica);
+  world.onStarted = (replica) => {
+    watchConfirmations(world, replica);
+    voters?.watch(replica);
+  };
   world.onEvent = (name, event) => {
-    const machine = machines.get(name);
+    const [machine, { kind }] = [machines.get(name), event];
     if (machine === undefined) return;
-    if (event.kind === "members-changed") copies.onSaved(machine);
+    if (kind === "members-changed") copies.onSaved(machine);
     if (event.kind === "primary-changed" || event.kind === "primary-alone" || event.kind === "primary-split")
       failures.onEvent(machine, event);
+    if (kind === "primary-resigned" || kind === "voter-admitted" || kind === "voter-suspended" || kind === "voters-changed")
+      world.coverage.count(kind);
+    if (kind === "voters-changed") voters?.onListChanged();
+  };
+  return () => {
+    checkOnePrimary(world, [...machines.values()]);
+    voters?.checkSettled();
   };
 }
 
 /** Once the faults are over, one node serves, with a second copy, and all others follow it. */
-export function checkOnePrimary(world: World, machines: readonly Machine[]): void {
+function checkOnePrimary(world: World, machines: readonly Machine[]): void {
   const states = machines.map(({ name, running }) => ({ ...running?.node.primary?.status(), name, route: running?.node.primary?.route }));
   const serving = states.filter(({ route }) => route === "here");
   const isSettled = serving.length === 1 && states.every(({ route, term }) => route !== "wait" && term === serving[0]!.term);

@@ -2,7 +2,7 @@
  * Checks each reply of a primary that claims a second copy, under any faults. One other node must hold all that this reply and the earlier
  * ones have shown, and must have held it before it accepted a later claim. Otherwise the next primary could miss it.
  */
-import type { Tenure } from "../../cluster/primary/tenure.ts";
+import type { LeaderState } from "../../cluster/primary/leader-state.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
@@ -16,11 +16,11 @@ const IN_FLIGHT_MS = 30_000;
 export function watchConfirmations(world: World, replica: Replica): void {
   const step = replica.step.bind(replica);
   replica.step = (input, now) => {
-    const tenure = replica.primary?.election.serving;
-    if (tenure === undefined || input.type !== "message" || input.message.kind !== "push-ack") return step(input, now);
-    const { released } = tenure;
+    const leader = replica.primary?.election.serving;
+    if (leader === undefined || input.type !== "message" || input.message.kind !== "push-ack") return step(input, now);
+    const { commitPosition } = leader;
     const outputs = step(input, now);
-    if ((input.message.extras?.claim?.term ?? 0) > tenure.claim.term && tenure.released > released)
+    if ((input.message.extras?.claim?.term ?? 0) > leader.claim.term && leader.commitPosition > commitPosition)
       world.fail("confirmed-too-late", `${replica.self.name} counts a confirmation from ${input.from}, which has accepted a later claim`);
     return outputs;
   };
@@ -29,7 +29,7 @@ export function watchConfirmations(world: World, replica: Replica): void {
 export class SecondCopies {
   readonly #world: World;
   readonly #machines: readonly Machine[];
-  readonly #shown = new WeakMap<Tenure, Context>();
+  readonly #shown = new WeakMap<LeaderState, Context>();
   /** What each machine had seen when it accepted a term, in the order of the terms. */
   readonly #accepted = new Map<Machine, { readonly term: number; readonly seen: Context }[]>();
 
@@ -49,18 +49,18 @@ export class SecondCopies {
   /** Call this when a request begins on the primary. Returns the check of its reply. */
   begin(primary: Machine): (dots: readonly Dot[]) => void {
     const { node } = primary.running!;
-    const tenure = node.replica.primary!.election.serving!;
+    const leader = node.replica.primary!.election.serving!;
     const { hasSecondCopy } = node.primary!.status();
     const beganMs = this.#world.events.nowMs;
     return (dots) => {
-      const shown = this.#shown.get(tenure) ?? new Context();
-      this.#shown.set(tenure, shown);
+      const shown = this.#shown.get(leader) ?? new Context();
+      this.#shown.set(leader, shown);
       for (const dot of dots) shown.add(dot);
       const mayBeLost = this.#world.lastLossMs > beganMs - IN_FLIGHT_MS || this.#machines.some(({ disk }) => disk.damage.happened);
-      if (!hasSecondCopy || tenure.isAlone || mayBeLost) return;
+      if (!hasSecondCopy || leader.isAlone || mayBeLost) return;
       this.#world.coverage.count("second-copy-checked");
-      if (!this.#machines.some((other) => other !== primary && this.#held(other, tenure.claim.term, shown)))
-        this.#world.fail("no-second-copy", `${primary.name} replies under term ${tenure.claim.term} with what no follower holds`);
+      if (!this.#machines.some((other) => other !== primary && this.#held(other, leader.claim.term, shown)))
+        this.#world.fail("no-second-copy", `${primary.name} replies under term ${leader.claim.term} with what no follower holds`);
     };
   }
 

@@ -12,6 +12,7 @@ import type { Failures } from "./failures.ts";
 import { History } from "./history.ts";
 import { atPrimary } from "./routing.ts";
 import type { SecondCopies } from "./second-copy.ts";
+import type { VoterChecks } from "./voters.ts";
 
 const WORKERS = 3;
 const PAIR = ["pair/a", "pair/b"];
@@ -33,11 +34,12 @@ export interface WorkersDeps {
   readonly machines: ReadonlyMap<string, Machine>;
   readonly copies: SecondCopies;
   readonly failures: Pick<Failures, "onReply" | "onUnknownOutcome">;
+  readonly voters: Pick<VoterChecks, "onReply"> | undefined;
 }
 
 export class Workers {
   readonly #deps: WorkersDeps;
-  /** Undefined if failures may overlap, so that the promise does not apply. */
+  /** Undefined if failures may overlap while there are no voters, so that the promise does not apply. */
   readonly #history: History | undefined;
   readonly #prng: Prng;
   #written = 0;
@@ -45,7 +47,8 @@ export class Workers {
   constructor(deps: WorkersDeps) {
     const { world } = deps;
     this.#deps = deps;
-    this.#history = world.plan.primary?.hasSingleFailures === true ? new History(world) : undefined;
+    const { hasSingleFailures, voters } = world.plan.primary!;
+    this.#history = hasSingleFailures || voters?.[0]!.fromMs === 0 ? new History(world) : undefined;
     this.#prng = world.prng.fork("workers");
   }
 
@@ -68,7 +71,7 @@ export class Workers {
   }
 
   async #request(machine: Machine): Promise<void> {
-    const { world, copies, failures } = this.#deps;
+    const { world, copies, failures, voters } = this.#deps;
     const primary = machine.running!.node.primary!;
     const { term } = primary.current!;
     const checkCopy = copies.begin(machine);
@@ -79,6 +82,7 @@ export class Workers {
       onReply();
       checkCopy(dots);
       failures.onReply(dots);
+      voters?.onReply(dots);
     } catch (error) {
       if (!(error instanceof ConcordError) || !EXPECTED.has(error.code))
         world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
@@ -107,7 +111,9 @@ export class Workers {
 
   async #writePair(machine: Machine, text: string | undefined): Promise<Result> {
     const records: WriteRecord[] = [];
-    const mayArriveLate = () => machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot));
+    // After several faults, a repair that has brought half of it may not go on.
+    const isSingle = this.#deps.world.plan.primary!.hasSingleFailures;
+    const mayArriveLate = () => !isSingle || (machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot)));
     const acknowledge = this.#history?.beginWrite(text, mayArriveLate);
     const operations = PAIR.map((key) => ({ key, value: text === undefined ? undefined : Buffer.from(text) }));
     await write(machine, operations, records);

@@ -221,6 +221,20 @@ export class Disk {
     return count;
   }
 
+  /** Syncs a file beside the storage. A crash may come before or after `apply`. */
+  writeFile(apply: () => void): Promise<void> {
+    const generation = this.#generation;
+    const step = (work: () => void): void => this.#deps.after(this.#deps.delayMs(), () => generation === this.#generation && work());
+    return new Promise((resolve, reject) =>
+      step(() => {
+        const error = errorOf(this.state);
+        if (error !== undefined) return reject(error);
+        apply();
+        step(resolve);
+      }),
+    );
+  }
+
   open(listener: BatchListener): Storage & Bounded {
     const generation = ++this.#generation;
     let error: ConcordError | undefined;

@@ -239,7 +239,7 @@ export class Faults {
       this.#world.coverage.count("forged");
       running.view.expectRotation(incarnation);
       const seen = Context.of([{ incarnation, counter: counter + FORGED_AHEAD }]);
-      const extras = { storesStreams: true };
+      const extras = { storesStreams: true, storesGroups: true };
       const message = { kind: "repair-request", exchange: 0, seen, bytesMax: 1, count: 0, cells: 0, extras } as const;
       const ring = ringOf(running.node.replica);
       const parts = (ring?.copies ?? []).filter((copy) => copy.store === store).map(({ partition }) => ({ partition, message }));

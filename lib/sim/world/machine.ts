@@ -7,6 +7,7 @@ import { DEFAULT_DIGEST_KEY } from "../../core/data/digest.ts";
 import { newIncarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { LeaveResult } from "../../core/interface/output.ts";
+import { blankRecord, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
 import type { Message } from "../../core/wire/message.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
@@ -56,6 +57,8 @@ export class Machine implements Receiver {
   id: string | undefined;
   /** The member list saved in the data directory. */
   remembered: Remembered | undefined;
+  /** The voter's record in the data directory. */
+  voterRecord: VoterRecord | undefined;
   /** Every peer that has ever responded, as this node's id at the time followed by the peer's id. */
   readonly met = new Set<string>();
   readonly #world: World;
@@ -176,6 +179,7 @@ export class Machine implements Receiver {
       random,
       recentDeletionsMax: this.#world.plan.settings.recentDeletionsMax,
       policies: SIM_POLICIES,
+      beforeCorrection: async () => void (this.voterRecord &&= { ...this.voterRecord, admittedAs: undefined }),
     };
     this.#world.hasPromisesToRun = true;
     this.#world.log(() => `${this.name} starts`);
@@ -207,6 +211,9 @@ export class Machine implements Receiver {
   /** Changes the data directory of a node that is down. */
   alter(fate: DiskFate, other: Machine | undefined): void {
     if (fate === "kept" || (fate === "copy" && !this.disk.hasCopy) || (fate === "twin" && other === undefined)) return;
+    if (!this.#world.mayLoseData(this.name)) return;
+    // The manual says to delete the record of a folder that was rolled back.
+    if (fate === "empty" || fate === "copy") this.voterRecord &&= blankRecord([]);
     if (fate === "empty" || fate === "twin") for (const id of [this.id, other?.id].slice(0, fate === "twin" ? 2 : 1)) this.#mayGo(id);
     if (fate === "empty") this.disk.empty();
     if (fate === "empty" || fate === "twin" || fate === "copy") this.#isFilling = false;
@@ -224,6 +231,7 @@ export class Machine implements Receiver {
   }
 
   flipBits(records: number): number {
+    if (!this.#world.mayLoseData(this.name)) return 0;
     this.#hitWhileOpening = true;
     this.#world.lastLossMs = this.#world.events.nowMs;
     return this.disk.flipBits(records, (count) => this.#prng.below(count));
@@ -324,6 +332,12 @@ export class Machine implements Receiver {
     this.#stalledUntilMs = untilMs;
   }
 
+  /** It runs at its normal speed. */
+  get isHealthy(): boolean {
+    const isDelayed = this.#world.events.nowMs < Math.max(this.#slowUntilMs, this.#stalledUntilMs, this.disk.fullUntilMs);
+    return this.isAwake && !isDelayed && this.disk.state === "well";
+  }
+
   get isAwake(): boolean {
     return this.isRunning && this.#world.events.nowMs >= this.#pausedUntilMs;
   }
@@ -389,7 +403,8 @@ export class Machine implements Receiver {
     const lostSomething = this.disk.damaged;
     this.disk.damaged = false;
     const own = {
-      name,
+      name: this.#planned.replaces ?? name,
+      voters: this.#voterOptions(),
       address: this.#address,
       peers: this.#planned.peers,
       joins: this.#planned.joins,
@@ -426,7 +441,7 @@ export class Machine implements Receiver {
       (reversePolling ?? transport).send(to, message);
     };
     const node: Node = new Node(
-      { replica, storage, transport: { send }, clock, ...timing },
+      { replica, storage, transport: { send }, clock, saveVoterRecord: (record) => this.#saveVoterRecord(record), ...timing },
       {
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.#renewId(event.id);
@@ -448,6 +463,16 @@ export class Machine implements Receiver {
     if (lostSomething) this.#world.recomputeFates();
     this.#world.log(() => `${name} runs, with ${count} values${rebuilt === undefined ? "" : `, rebuilt because ${rebuilt}`}`);
     this.checkStore();
+  }
+
+  #voterOptions(): VoterOptions | undefined {
+    const names = this.#world.plan.primary?.voters?.findLast(({ fromMs }) => fromMs <= this.#world.events.nowMs)?.names;
+    if (names !== undefined && this.remembered === undefined) this.voterRecord ??= blankRecord(names);
+    return names && { names, record: this.voterRecord };
+  }
+
+  #saveVoterRecord(record: VoterRecord): Promise<void> {
+    return this.disk.writeFile(() => (this.voterRecord = record));
   }
 
   #remember({ members, membership }: Replica): void {

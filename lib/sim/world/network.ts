@@ -85,6 +85,11 @@ export class Network {
     for (const link of this.#links.values()) if (link.from === from) link.resets++;
   }
 
+  /** Whether frames get from one machine to the other without faults. */
+  isSound(from: string, to: string): boolean {
+    return this.#cutOf(from, to) === undefined && [...this.#faults].every(({ kind }) => kind === "cut" || kind === "duplicate");
+  }
+
   /** Whether some nodes cannot connect to others. */
   get hasOneWayLinks(): boolean {
     return this.#blocked.size > 0;
@@ -156,6 +161,7 @@ export class Network {
     const frame = encodeFrame(this.#withStaleSketch(this.#linkOf(from, to), streamed ?? message));
     if (frame.length > FRAME_BYTES_MAX) this.#world.fail("frame-too-large", `${from} sends ${frame.length} bytes to ${to}`);
     const cut = this.#cutOf(from, to);
+    if (cut?.refuses === true && isRequest) events.after(1, () => this.#receivers.get(from)?.unreachable(to, "connection refused"));
     if (cut !== undefined) return coverage.count(cut.shape);
     const link = this.#linkOf(from, to);
     if (this.#hits("loss", link)) return coverage.count("loss");
@@ -269,7 +275,7 @@ function describe(message: Message): string {
     }
     case "heartbeat":
     case "heartbeat-ack":
-      return `${message.kind} of a ${message.standing.role} in term ${message.standing.claim.term} (${message.exchange})`;
+      return `${message.kind} of a ${message.state.role} in term ${message.state.claim.term} (${message.exchange})`;
     case "bundle":
     case "bundle-answer":
       return message.parts.map((part) => `partition ${part.partition}: ${part.message ? describe(part.message) : "no copy"}`).join("; ");

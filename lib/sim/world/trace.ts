@@ -68,7 +68,7 @@ function describe(event: ReplicaEvent): string {
   if (event.kind === "scrub-ended") return `scrub ${event.report.number} ended: ${event.report.damaged} damaged, ${event.report.lost} lost`;
   if (event.kind === "compared" && typeof event.comparison === "object") return `compared: ${event.comparison.atLeast} differences`;
   if (event.kind === "primary-changed") return `primary ${event.primary.name} in term ${event.primary.term}: ${event.why}`;
-  if (event.kind.startsWith("primary-")) return JSON.stringify(event);
+  if (/^(?:primary|voter)/.test(event.kind)) return JSON.stringify(event);
   const { kind, ...rest } = event;
   return [kind, ...Object.values<unknown>(rest).map(String)].join(" ");
 }

@@ -54,6 +54,8 @@ export class World {
   onMoved: ((node: string) => void) | undefined;
   onStarted: ((replica: Replica) => void) | undefined;
   onEvent: ((node: string, event: ReplicaEvent) => void) | undefined;
+  /** Whether the disk of this node may lose data now. */
+  mayLoseData = (_node: string): boolean => true;
   failure: Failure | undefined;
   /** A promise was resolved, and its continuations must run before the next event. */
   hasPromisesToRun = false;

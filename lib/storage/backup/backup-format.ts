@@ -24,6 +24,7 @@ import { isStreamKey } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { kindOfKey, prefixBytesOf } from "../../core/partitions/partition-rows.ts";
 import type { StorageChange } from "../../core/ports.ts";
+import { hasNewKindRow } from "../new-kinds.ts";
 import { STORAGE_KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../lmdb/record.ts";
 
 const FIRST_LINE = Buffer.from("Concord backup 1\n");
@@ -40,8 +41,17 @@ type Kind = (typeof KINDS)[number];
 export const UNPARTITIONED_BACKUP = 3;
 export const PARTITIONED_BACKUP = 4;
 
-/** The newest kind of row that this program knows: streams. The header cannot name it, because it is written before the rows are known. */
-const STREAMS_FORMAT = 5;
+/** The kinds of rows that need a notice, oldest first. The header cannot name them, because it is written before the rows are known. */
+const NOTICES = [
+  { needs: 5, why: "it holds streams, which need Concord 0.4.0 or newer", isDue: (rows: Rows) => rows.some(isStreamRow) },
+  {
+    needs: 7,
+    why: "it holds consumer groups or binary keys, which need a newer Concord: restore it with the version that made it",
+    isDue: hasNewKindRow,
+  },
+] as const;
+
+type Rows = readonly StorageChange[];
 
 export interface About {
   /** The node's name. */
@@ -61,7 +71,7 @@ const DEFLATE_FROM_BYTES = 1_024;
 export class PieceWriter {
   #number = 0;
   #rows = 0;
-  #hasStreams = false;
+  readonly #unwritten = new Set(NOTICES);
 
   /** The header line and the first piece. */
   about(about: About): Buffer {
@@ -72,11 +82,10 @@ export class PieceWriter {
   async rows(rows: readonly StorageChange[]): Promise<Buffer> {
     const plain = encodeRows(rows);
     this.#rows += rows.length;
-    const isFirstStream = !this.#hasStreams && rows.some(isStreamRow);
-    this.#hasStreams ||= isFirstStream;
-    if (!isFirstStream) return this.#rowsPiece(plain);
-    const notice = { why: "it holds streams, which need Concord 0.4.0 or newer", needs: STREAMS_FORMAT };
-    return Buffer.concat([this.#piece("failed", Buffer.from(JSON.stringify(notice))), await this.#rowsPiece(plain)]);
+    const due = [...this.#unwritten].filter((notice) => notice.isDue(rows) && this.#unwritten.delete(notice));
+    if (due.length === 0) return this.#rowsPiece(plain);
+    const notices = due.map(({ why, needs }) => this.#piece("failed", Buffer.from(JSON.stringify({ why, needs }))));
+    return Buffer.concat([...notices, await this.#rowsPiece(plain)]);
   }
 
   async #rowsPiece(plain: Buffer): Promise<Buffer> {
@@ -138,7 +147,7 @@ export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerat
     const content = piece.subarray(HEAD_BYTES);
     if (kind === "failed") {
       const { why, needs = Infinity } = parse<{ readonly why: string; readonly needs?: number }>(content);
-      if (needs > STREAMS_FORMAT) throw new ConcordError("storage-failed", why);
+      if (needs > NOTICES.at(-1)!.needs) throw new ConcordError("storage-failed", why);
       yield { bytes: piece, about: undefined, rows: [] };
       continue;
     }

@@ -22,13 +22,14 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { decodeMeta } from "../../core/rows/store-records.ts";
 import { hasRows, rowsIn, valueAt, type Row } from "../../core/rows/walk.ts";
 import { storageError } from "../failure.ts";
-import { MARKER_FILE, readMarker } from "../folder.ts";
+import { featuresOf, MARKER_FILE, readMarker, setFeatures } from "../folder.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbFile, openLmdbStorage } from "../lmdb/lmdb.ts";
 import { readMeta, type Meta } from "../lmdb/page-check.ts";
 import { DATA_FILE } from "../lmdb/probe.ts";
 import { Salvage } from "../lmdb/salvage.ts";
 import { nextRound } from "../next-round.ts";
+import { readVoterRecord, VOTERS_FILE, writeVoterRecord } from "../voter-record.ts";
 import { MARKS, readMark } from "../wal/checkpoint-mark.ts";
 import { WAL_FILE, walFile } from "../wal/wal-file.ts";
 import { findWalRecords } from "../wal/wal-record.ts";
@@ -56,7 +57,7 @@ const UNNAMED = "more keys may be lost: their names are damaged too, so they rea
 const UNLOGGED = "the write-ahead log is incomplete or unusable: the last writes and deletions may be undone until a peer sends them";
 
 /** All other files are copied: they hold the node's identity, its members and etcd's data. */
-const NOT_COPIED = new RegExp(`^(\\..*|.*\\.mdb|lost\\+found|concord-pid|${WAL_FILE}|${MARKER_FILE})$`);
+const NOT_COPIED = new RegExp(`^(\\..*|.*\\.mdb|lost\\+found|concord-pid|${WAL_FILE}|${MARKER_FILE}|${VOTERS_FILE})$`);
 
 const PAGE_ROWS = 128;
 
@@ -81,7 +82,8 @@ export async function rescueFolder(options: RescueOptions): Promise<Rescued> {
       await storage.close();
     }
     if ((await changedAt(from)) !== before) throw new ConcordError("locked", `${from} is being written: stop its node first`);
-    return copyOtherFiles(from, unfinished);
+    if ((await featuresOf(from)).hasNewKinds) await setFeatures(unfinished, { hasNewKinds: true });
+    return [...(await copyVoters(from, unfinished)), ...(await copyOtherFiles(from, unfinished))];
   }).catch((error: unknown) => {
     throw options.stopping.aborted ? error : storageError(folder, error);
   });
@@ -184,6 +186,15 @@ async function reviewStore(store: Storage, isWhole: boolean, rescued: Rescued, s
     { key: TOTALS, value: undefined },
   ];
   if (hasRows(store, "", ROWS_END)) await store.write(changes);
+}
+
+/** The node keeps its list, but may lack writes that it has confirmed, so its vote must not count. Resolves with the files written. */
+async function copyVoters(from: string, folder: string): Promise<string[]> {
+  const record = await readVoterRecord(from).catch(() => "lost" as const);
+  if (record === "lost") await setFeatures(folder, { hasVoters: true });
+  if (typeof record === "string") return [];
+  await writeVoterRecord(folder, { ...record, admittedAs: undefined });
+  return [VOTERS_FILE];
 }
 
 /** Resolves with their names, when they are durable. */

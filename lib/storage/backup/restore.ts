@@ -13,7 +13,8 @@ import { ConcordError } from "../../core/errors.ts";
 import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
 import { PARTITIONED_BACKUP, piecesIn, PieceWriter, type About, type Piece } from "./backup-format.ts";
-import { MARKER_FILE } from "../folder.ts";
+import { MARKER_FILE, setFeatures } from "../folder.ts";
+import { hasNewKindRow } from "../new-kinds.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
@@ -57,13 +58,14 @@ const RESERVE_BYTES = 32 * 1024 * 1024;
 /** Rejects with ConcordError, and then leaves the folder unchanged. */
 export async function restoreBackup({ file, folder, stopping, share }: RestoreOptions): Promise<Restored> {
   await checkEmpty(folder);
-  const { bytes, hasAgreed, ...restored } = await checkBackup(file, stopping, share);
+  const { bytes, hasAgreed, hasNewKinds, ...restored } = await checkBackup(file, stopping, share);
   const isPartitioned = restored.format === PARTITIONED_BACKUP;
   if (share !== undefined && !isPartitioned)
     throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
   await createFolder(folder, bytes, async (unfinished) => {
     const storage = await openLmdbStorage({ folder: unfinished, isLoading: true });
     await writeRows(piecesOf(file, stopping, share), storage).finally(() => storage.close());
+    if (hasNewKinds) await setFeatures(unfinished, { hasNewKinds });
     if (!hasAgreed) return [];
     await writeWholeFile(join(unfinished, RESTORED_AGREED_FILE), agreedPart(piecesOf(file, stopping, undefined)));
     return [RESTORED_AGREED_FILE];
@@ -90,12 +92,13 @@ async function checkBackup(
   file: string,
   stopping: AbortSignal,
   share?: Share,
-): Promise<Restored & { readonly bytes: number; readonly hasAgreed: boolean }> {
+): Promise<Restored & { readonly bytes: number; readonly hasAgreed: boolean; readonly hasNewKinds: boolean }> {
   let about: About | undefined;
-  let [rows, bytes, hasAgreed] = [0, 0, false];
+  let [rows, bytes, hasAgreed, hasNewKinds] = [0, 0, false, false];
   for await (const piece of piecesOf(file, stopping, share)) {
     about ??= piece.about;
     hasAgreed ||= piece.agreed !== undefined;
+    hasNewKinds ||= hasNewKindRow(piece.rows);
     rows += piece.rows.length;
     for (const { key, value } of piece.rows) bytes += key.length + (value?.length ?? 0);
   }
@@ -104,7 +107,7 @@ async function checkBackup(
       "newer-format",
       `${file} was made by a newer Concord (storage format ${about!.format}): restore it with that version`,
     );
-  return { ...about!, rows, bytes, hasAgreed };
+  return { ...about!, rows, bytes, hasAgreed, hasNewKinds };
 }
 
 /** Resolves with whether the folder exists. */

@@ -7,6 +7,7 @@
  * Any record may also be stored whole, as in older formats. It starts with its number of values, which is never 0.
  */
 import { afterVarint, copyBytes, putVarint, uint32At, varintBytes } from "../../core/data/bytes.ts";
+import { CLOSING_BRACKET, COUNTER_AT, DIGEST_BYTES, STAMP_AT, TICK_AT } from "../../core/data/codec.ts";
 import type { StorageKey } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { ROW_HEAD_BYTES, type RowPack } from "../../core/rows/row-pack.ts";
@@ -16,11 +17,10 @@ const LEAN = 0;
 /** LEAN and the id. */
 const HEAD_BYTES = 1 + 4;
 
-/** The offsets of a record's bytes before the tick. A writer needs a new origin every 2^24 writes, and every 49 days. */
-const SHARED = [0, 1, 2, 3, 4, 5, 6, 7, 8, 12, 17, 18];
-const OWN = [9, 10, 11, 13, 14, 15, 16];
-const TICK_AT = SHARED.length + OWN.length;
-const HASH_BYTES = 16;
+/** The low bytes of the counter and of the time, which are little-endian. A writer needs a new origin every 2^24 writes, and every 49 days. */
+const OWN = [...offsets(COUNTER_AT, 3), ...offsets(STAMP_AT, 4)];
+/** The other bytes of a record before its tick. */
+const SHARED = offsets(0, TICK_AT).filter((at) => !OWN.includes(at));
 
 /** Offsets in an origin. */
 const EXPIRES_AT = SHARED.length;
@@ -31,8 +31,7 @@ const RECORD_BYTES_MAX = 4_096;
 /** The length of a shorter name takes one byte. */
 const NAME_BYTES_LIMIT = 0x80;
 
-/** A name that ends in one of these carries the metadata of one write, such as a touch or a collection's deadline, so nothing shares it. */
-const CLOSING_BRACKET = 0x29;
+/** A name that ends in a bracket or a quote carries one write's metadata, such as a touch or a collection's deadline, so nothing shares it. */
 const QUOTE = 0x22;
 
 const origin = new Uint8Array(NAMES_AT + 2 * NAME_BYTES_LIMIT);
@@ -63,8 +62,8 @@ function addLean(target: RowPack, source: RowPack, row: number, origins: Origins
   const namesAt = afterVarint(bytes, expiryAt);
   const hashAt = afterSharedNames(bytes, namesAt);
   if (hashAt === undefined) return false;
-  const valueAt = afterVarint(bytes, hashAt + HASH_BYTES);
-  if (!isLengthOfRest(bytes, hashAt + HASH_BYTES, valueAt, end)) return false;
+  const valueAt = afterVarint(bytes, hashAt + DIGEST_BYTES);
+  if (!isLengthOfRest(bytes, hashAt + DIGEST_BYTES, valueAt, end)) return false;
 
   const expires = bytes[expiryAt] !== 0;
   for (let i = 0; i < SHARED.length; i++) origin[i] = bytes[start + SHARED[i]!]!;
@@ -73,11 +72,11 @@ function addLean(target: RowPack, source: RowPack, row: number, origins: Origins
   if (id === NO_ORIGIN) return false;
 
   const timesEnd = expires ? namesAt : expiryAt;
-  let at = begin(target, source, row, id, timesEnd - start - SHARED.length + HASH_BYTES + end - valueAt);
+  let at = begin(target, source, row, id, timesEnd - start - SHARED.length + DIGEST_BYTES + end - valueAt);
   const lean = target.memory.bytes;
   for (let i = 0; i < OWN.length; i++) lean[at++] = bytes[start + OWN[i]!]!;
   at = copyBytes(bytes, start + TICK_AT, timesEnd, lean, at);
-  at = copyBytes(bytes, hashAt, hashAt + HASH_BYTES, lean, at);
+  at = copyBytes(bytes, hashAt, hashAt + DIGEST_BYTES, lean, at);
   copyBytes(bytes, valueAt, end, lean, at);
   return true;
 }
@@ -86,7 +85,7 @@ function join(shared: Uint8Array, lean: Uint8Array): Uint8Array {
   const expires = shared[EXPIRES_AT] === 1;
   const tickAt = HEAD_BYTES + OWN.length;
   const hashAt = expires ? afterVarint(lean, afterVarint(lean, tickAt)) : afterVarint(lean, tickAt);
-  const valueAt = hashAt + HASH_BYTES;
+  const valueAt = hashAt + DIGEST_BYTES;
   const valueBytes = lean.length - valueAt;
   const record = Buffer.allocUnsafe(shared.length - (expires ? 1 : 0) + lean.length - HEAD_BYTES + varintBytes(valueBytes));
   for (let i = 0; i < SHARED.length; i++) record[SHARED[i]!] = shared[i]!;
@@ -130,4 +129,8 @@ function isLengthOfRest(bytes: Uint8Array, lengthAt: number, valueAt: number, en
   const length = end - valueAt;
   if (length < 0 || valueAt - lengthAt !== varintBytes(length)) return false;
   return length < 0x80 ? bytes[lengthAt] === length : (bytes[lengthAt]! & 0x7f) + (bytes[lengthAt + 1]! << 7) === length;
+}
+
+function offsets(first: number, count: number): number[] {
+  return Array.from({ length: count }, (_, i) => first + i);
 }

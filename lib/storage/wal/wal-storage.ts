@@ -53,6 +53,8 @@ export interface WalOptions extends CheckpointTarget {
   readonly damaged: (detail: string) => ConcordError;
   readonly failed: (cause: unknown) => ConcordError;
   readonly limits?: WalLimits;
+  /** Awaited before these batches are written. */
+  readonly prepare?: (batches: readonly StorageBatch[]) => Promise<void> | undefined;
 }
 
 export interface WalStorage extends Storage {
@@ -236,6 +238,8 @@ class LoggedStorage implements WalStorage {
       try {
         if (isOverdue) await this.#switchWhenReady();
         if (hasRested) await this.#medium.shorten?.();
+        const prepared = this.#target.prepare?.(group.map(({ batch }) => batch));
+        if (prepared !== undefined) await prepared;
         await this.#writeGroup(group);
         if (mustReclaim) await this.#reclaimSpace();
         for (const { resolve } of group) resolve();

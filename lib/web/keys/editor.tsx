@@ -2,6 +2,7 @@
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../components.tsx";
+import { markUnsaved } from "../unsaved.tsx";
 import { isText, JSON_TYPE, secondsUntil, type Content, type Value } from "./key-state.ts";
 import { jsonErrorIn, prettyPrint } from "./json-format.ts";
 import { EXAMPLES, type KeyType } from "./key-types.ts";
@@ -39,7 +40,7 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
     if (isReady) onSend(request);
   };
   return (
-    <form class="editor" onSubmit={send}>
+    <form class="editor" onSubmit={send} onInput={markUnsaved}>
       <div class="line">
         <label hidden={keyType !== undefined && keyType !== "string"}>
           Format{" "}

@@ -29,6 +29,11 @@ export function prettyPrint(json: string): string {
   return value("", LINE_CHARS);
 }
 
+/** Redis clients store JSON as plain text, so the media type does not tell. */
+export function prettyIfJson(text: string): string {
+  return /^\s*[[{]/.test(text) && jsonErrorIn(text) === undefined ? prettyPrint(text) : text;
+}
+
 /** Returns an error message, or undefined if the text is valid JSON. */
 export function jsonErrorIn(text: string): string | undefined {
   try {

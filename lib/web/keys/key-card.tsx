@@ -3,16 +3,18 @@ import { useState } from "preact/hooks";
 import { withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import { hrefOf, useNow } from "../hooks.tsx";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
-import { duration, plural, size, visible } from "../format.ts";
+import { duration, keyText, plural, size } from "../format.ts";
+import { mayDiscard } from "../unsaved.tsx";
 import { Editor } from "./editor.tsx";
 import { hasPath, JSON_TYPE, pathOf, putOf, readKeyState, type KeyHead, type KeyRef, type KeyState, type Why } from "./key-state.ts";
 import { isCollection } from "./key-types.ts";
+import { GroupsView } from "./groups-view.tsx";
 import { HistoryCard } from "./history-card.tsx";
-import { SHAPES } from "./members.ts";
+import { mayHaveFieldTtls, SHAPES } from "./members.ts";
 import { MembersView } from "./members-view.tsx";
 import { SiblingsView, type SiblingsViewProps } from "./siblings-view.tsx";
 import { useKey, WHOLE_MEMBERS_MAX } from "./use-key.tsx";
-import { ValueView } from "./value-view.tsx";
+import { BitmapView, ValueView } from "./value-view.tsx";
 
 export interface KeyCardProps {
   readonly client: ApiClient;
@@ -27,6 +29,9 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
   /** The state when editing began. Saving replaces only that, never a newer write. */
   const [edited, setEdited] = useState<KeyState>();
   const edit = async (): Promise<void> => {
+    if (!mayDiscard()) return;
+    if (head?.type === "hash" && (await mayHaveFieldTtls(client, of)) && !confirm("Saving as JSON removes the fields' TTLs. Go on?"))
+      return;
     const state = held ?? (await readKeyState(client, of));
     if (state === "missing") reload();
     else if ("ok" in state) setError(state);
@@ -48,7 +53,7 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
   const isValueShown = edited === undefined || error?.status === 412;
   return (
     <>
-      <section class="card" aria-label={`Key ${visible(of.key)}`}>
+      <section class="card" aria-label={`Key ${keyText(of.key)}`}>
         <p class="back">
           <a href={hrefOf({ view: "keys", item: undefined, db: of.db })}>‹ All keys</a>
         </p>
@@ -56,7 +61,8 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
         <ErrorMessage of={error ?? readError} />
         {isMissing && <p class="soft">This key does not exist.</p>}
         {!hasPath(of) && <p class="soft">A URL cannot name this key. Change it with a Redis client.</p>}
-        {isValueShown && held !== undefined && <Shown client={client} held={held} rule={why?.rule} onSend={onSend} />}
+        {isValueShown && held !== undefined && <Shown client={client} head={head} held={held} rule={why?.rule} onSend={onSend} />}
+        <GroupsView groups={head?.groups} />
         {isValueShown && held === undefined && head !== undefined && isCollection(head.type) && (
           <MembersView key={head.type} client={client} head={head} type={head.type} onSend={send} />
         )}
@@ -80,8 +86,24 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
   );
 }
 
-function Shown({ held, ...props }: SiblingsViewProps) {
-  return held.siblings.length > 1 ? <SiblingsView held={held} {...props} /> : <ValueView value={held.shown} />;
+function Shown({ head, held, ...props }: SiblingsViewProps & { readonly head: KeyHead | undefined }) {
+  if (held.siblings.length > 1) return <SiblingsView held={held} {...props} />;
+  if (head?.cardinality === undefined)
+    return (
+      <>
+        <ValueView value={held.shown} />
+        <BitmapView value={held.shown} />
+      </>
+    );
+  return (
+    <>
+      <p class="verdict">A HyperLogLog of about {plural(head.cardinality, "distinct element")}</p>
+      <details>
+        <summary>As bytes</summary>
+        <ValueView value={held.shown} />
+      </details>
+    </>
+  );
 }
 
 /** Replaces the node's "If-Match" error with a message for users. */
@@ -105,7 +127,7 @@ function Head({ of: { key, db }, head, held, why }: HeadProps) {
   const { siblings = 1, expiresAtMs } = head ?? {};
   return (
     <div class="head">
-      <h2 class="mono">{visible(key)}</h2>
+      <h2 class="mono">{keyText(key)}</h2>
       {db !== 0 && <span class="tag">db {db}</span>}
       {head !== undefined && <span class="tag type">{head.type}</span>}
       {siblings > 1 && <span class="tag several">{siblings} values</span>}

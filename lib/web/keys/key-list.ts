@@ -25,10 +25,10 @@ const COUNT_MS = 30_000;
 
 export interface KeyListOptions {
   readonly db: number;
-  /** A prefix or a pattern. */
+  /** A part of a name, or a pattern. */
   readonly search: string;
   readonly type: KeyType | undefined;
-  /** List only the keys that have siblings. This covers all databases and types, and `search` is a prefix. */
+  /** List only the keys that have siblings. This covers all databases and types, and `search` is never a pattern. */
   readonly onlySeveral: boolean;
 }
 
@@ -39,18 +39,22 @@ export interface KeyList {
   readonly unavailable: string | undefined;
   /** The number of keys in a folder, or undefined until it has been fetched. */
   countOf(folder: string): number | undefined;
+  /** The row to show at this index. A closed folder with only one key is shown as that key. */
+  shownAt(at: number): Row | undefined;
   toggle(at: number): void;
   /** Sets the range of visible rows, and loads what is missing in it. */
   see(from: number, to: number): void;
   /** Call this when the node's data has changed. */
   refresh(): void;
+  /** Call this at every poll. The node's hash misses a new TTL, and a change that was undone between two polls. */
+  recheck(): void;
   close(): void;
 }
 
 /** `onChange` is called when the list needs to be rendered again. */
 export function createKeyList(client: ApiClient, { db, search, type, onlySeveral }: KeyListOptions, onChange: () => void): KeyList {
-  const match = !onlySeveral && GLOB.test(search) ? search : undefined;
-  const prefix = match === undefined ? search : search.slice(0, search.search(GLOB));
+  const match = onlySeveral || search === "" ? undefined : GLOB.test(search) ? search : `*${search}*`;
+  const prefix = match?.slice(0, match.search(GLOB)) ?? "";
   // The node does not filter folders, so a filtered list is flat.
   const isFiltered = !onlySeveral && (match !== undefined || type !== undefined);
   let unavailable: string | undefined;
@@ -60,6 +64,7 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
   let [isStale, isClosed] = [false, false];
   let working: Promise<void> | undefined;
   const counts = new Map<string, number | undefined>();
+  const onlyKeys = new Map<string, Row | undefined>();
   const uncounted = new Set<string>();
   let recounting: ReturnType<typeof setTimeout> | undefined;
 
@@ -73,7 +78,7 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
     if (!reply.ok) return void (error = reply);
     const body = jsonOf(reply) as Page & { readonly conflicts?: Page["entries"] };
     unavailable = body.unavailable;
-    return { ...body, entries: body.conflicts ?? body.entries, start };
+    return { ...body, entries: body.conflicts?.filter(({ key }) => key.includes(search)) ?? body.entries, start };
   };
 
   const readMore = async (more: MoreRow): Promise<void> => {
@@ -106,6 +111,7 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
     const reply = await client.send({ method: "GET", path: withQuery(inDatabase("v1/count?partial", db), { prefix: folder }) });
     // A failure is recorded too, or the request would be repeated at once.
     counts.set(folder, reply.ok ? (jsonOf(reply) as { readonly count: number }).count : undefined);
+    onlyKeys.set(folder, counts.get(folder) === 1 ? await readFirstKey(client, db, folder) : undefined);
   };
   const nextWork = (): (() => Promise<void>) | undefined => {
     const visibleRows = rows.slice(visibleFrom, visibleTo);
@@ -147,6 +153,11 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
       return unavailable;
     },
     countOf: (folder) => counts.get(folder),
+    shownAt(at) {
+      const row = rows[at];
+      const only = row?.kind === "folder" && !row.isOpen ? onlyKeys.get(row.name) : undefined;
+      return only === undefined ? row : { ...only, parent: row!.parent, depth: row!.depth };
+    },
     toggle(at) {
       rows = toggled(rows, at);
       onChange();
@@ -161,12 +172,23 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
       if (isFiltered) searching.request();
       else void update();
     },
+    recheck() {
+      for (const [folder, only] of onlyKeys) if (only?.kind === "key" && only.siblings > 1) uncounted.add(folder);
+      // A search may read every key, and a list of conflicts would go back to its first page.
+      const isCheap = search === "" && !isFiltered && (!onlySeveral || rows.length <= PAGE_KEYS);
+      if (isCheap || error !== undefined) void update();
+    },
     close() {
       isClosed = true;
       searching.close();
       clearTimeout(recounting);
     },
   };
+}
+
+async function readFirstKey(client: ApiClient, db: number, prefix: string): Promise<Row | undefined> {
+  const reply = await client.send({ method: "GET", path: withQuery(inDatabase("v1/kv?partial&types", db), { prefix, limit: 1 }) });
+  return reply.ok ? restart(prefix, jsonOf(reply) as Page).find(({ kind }) => kind === "key") : undefined;
 }
 
 function restart(prefix: string, page: Page): Row[] {

@@ -1,5 +1,6 @@
 /** Reads a key's state from the node (its value, siblings and history), and builds the requests that change it. */
 import { valuesAsTexts } from "../../client/sdk/json-text.ts";
+import { looksBinary } from "../format.ts";
 import { jsonOf, textOf, withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import type { KeyType } from "./key-types.ts";
 
@@ -39,6 +40,19 @@ export interface KeyHead extends KeyVersion {
   /** The number of concurrent values. */
   readonly siblings: number;
   readonly expiresAtMs: number | undefined;
+  /** Only for a HyperLogLog. */
+  readonly cardinality: number | undefined;
+  /** Only for a stream. */
+  readonly groups: readonly ConsumerGroup[] | undefined;
+}
+
+export interface ConsumerGroup {
+  readonly name: string;
+  readonly consumers: number;
+  readonly pending: number;
+  readonly lastDeliveredId: string;
+  /** Null if deleted records make it unknown. */
+  readonly lag: number | null;
 }
 
 /** A key with its whole value. */
@@ -66,13 +80,16 @@ interface Entry extends WireValue {
   readonly values?: readonly WireValue[];
 }
 
-type WireHead = Pick<KeyHead, "type" | "count" | "token" | "etag"> & { readonly siblings?: number; readonly expiresIn?: number };
+type WireHead = Pick<KeyHead, "type" | "count" | "token" | "etag" | "cardinality" | "groups"> & {
+  readonly siblings?: number;
+  readonly expiresIn?: number;
+};
 
 export async function readKeyHead(client: ApiClient, { key, db }: KeyRef): Promise<KeyHead | ApiFailure | "missing"> {
-  const reply = await client.send({ method: "GET", path: withQuery(pathOf({ key, db }, "collections"), { limit: 1 }) });
+  const reply = await client.send({ method: "GET", path: withQuery(pathOf({ key, db }, "collections"), { limit: 1, details: true }) });
   if (!reply.ok) return reply.code === "missing" ? "missing" : reply;
-  const { type, count, token, etag, siblings = 1, expiresIn } = jsonOf(reply) as WireHead;
-  return { key, db, type, count, token, etag, siblings, expiresAtMs: deadlineOf(expiresIn) };
+  const { type, count, token, etag, cardinality, groups, siblings = 1, expiresIn } = jsonOf(reply) as WireHead;
+  return { key, db, type, count, token, etag, cardinality, groups, siblings, expiresAtMs: deadlineOf(expiresIn) };
 }
 
 export async function readKeyState(client: ApiClient, { key, db }: KeyRef): Promise<KeyState | ApiFailure | "missing"> {
@@ -105,7 +122,8 @@ function valueIn({ type: keyType, value, contentType: type = JSON_TYPE, encoding
     ...(time === undefined ? {} : { time }),
   };
   const raw = type === JSON_TYPE ? value : (JSON.parse(value) as string);
-  if (encoding !== "base64") return { ...metadata, text: raw, bytes: new TextEncoder().encode(raw) };
+  if (encoding !== "base64")
+    return { ...metadata, text: type !== JSON_TYPE && looksBinary(raw) ? undefined : raw, bytes: new TextEncoder().encode(raw) };
   const bytes = Uint8Array.from(atob(raw), (character) => character.charCodeAt(0));
   return { ...metadata, text: textIn(type, bytes), bytes };
 }
@@ -114,7 +132,8 @@ function valueIn({ type: keyType, value, contentType: type = JSON_TYPE, encoding
 function textIn(type: string, bytes: Uint8Array): string | undefined {
   if (!isText(type)) return undefined;
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    return looksBinary(text) ? undefined : text;
   } catch {
     return undefined;
   }
@@ -172,11 +191,12 @@ interface KnownWrite {
   readonly time: string;
   /** Set if the write holds one member of a collection. */
   readonly member?: string;
-  /** The JSON or text as written. Missing for binary and long values. */
+  /** The JSON or text as written. Missing for long values. */
   readonly value?: string;
 }
 
 export async function readWhy(client: ApiClient, ref: KeyRef): Promise<Why | undefined> {
   const reply = await client.send({ method: "GET", path: pathOf(ref, "why") });
-  return reply.ok ? (JSON.parse(valuesAsTexts(textOf(reply))) as Why) : undefined;
+  const hideBase64 = (_: string, part: Partial<WireValue> | null) => (part?.encoding === "base64" ? { ...part, value: "‹bytes›" } : part);
+  return reply.ok ? (JSON.parse(valuesAsTexts(textOf(reply)), hideBase64) as Why) : undefined;
 }

@@ -6,7 +6,7 @@
  */
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { remPx, useNow } from "../hooks.tsx";
-import { count, duration, visible } from "../format.ts";
+import { count, duration, keyText } from "../format.ts";
 import type { KeyList } from "./key-list.ts";
 import type { Row } from "./rows.ts";
 
@@ -37,7 +37,7 @@ export function KeyTree({ list, db, chosen, onChoose }: KeyTreeProps) {
   }, [list]);
 
   const act = (at: number): void => {
-    const row = rows[at];
+    const row = list.shownAt(at);
     setActive(at);
     if (row?.kind === "folder") list.toggle(at);
     if (row?.kind === "key") onChoose(row.name, row.db ?? db);
@@ -57,7 +57,7 @@ export function KeyTree({ list, db, chosen, onChoose }: KeyTreeProps) {
     if (next === "act") act(active);
     else move(next);
   };
-  const shown = rows.slice(from, to);
+  const shown = rows.slice(from, to).map((_, i) => list.shownAt(from + i)!);
   return (
     <div
       ref={tree}
@@ -102,12 +102,12 @@ function TreeRow({ row, at, nowMs, isActive, isChosen, keys, onClick }: TreeRowP
   if (kind === "more") {
     return (
       <div id={`row-${at}`} class="row soft" role="treeitem" aria-level={depth + 1} style={style}>
-        …
+        Reading …
       </div>
     );
   }
   // Inside a folder, omit the folder's prefix.
-  const label = visible(depth === 0 ? name : name.slice(parent.length)) || "(empty)";
+  const label = keyText(depth === 0 ? name : name.slice(parent.length)) || "(empty)";
   const isFolder = kind === "folder";
   return (
     <div
@@ -117,7 +117,7 @@ function TreeRow({ row, at, nowMs, isActive, isChosen, keys, onClick }: TreeRowP
       aria-level={depth + 1}
       aria-selected={isChosen}
       aria-expanded={isFolder ? row.isOpen : undefined}
-      title={visible(name)}
+      title={keyText(name)}
       style={style}
       onClick={onClick}
     >
@@ -127,8 +127,10 @@ function TreeRow({ row, at, nowMs, isActive, isChosen, keys, onClick }: TreeRowP
         </span>
       )}
       <span class="name">
-        {label}
-        {isFolder && !row.isOpen && "…"}
+        <bdi dir="ltr">
+          {label}
+          {isFolder && !row.isOpen && "…"}
+        </bdi>
       </span>
       {isFolder && <span class="soft">{keys === undefined ? "" : count(keys)}</span>}
       {kind === "key" && (row.db ?? 0) !== 0 && <span class="tag">db {row.db}</span>}

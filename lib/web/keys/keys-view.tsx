@@ -17,16 +17,19 @@ export interface KeysViewProps {
   readonly client: ApiClient;
   /** Changes whenever the node's data changes. */
   readonly hash: string;
+  /** When the node last reported its hash. */
+  readonly polledMs: number;
   /** `new` shows the form for a new key, `several` lists the keys with siblings, and `keys` shows the selected key, if any. */
   readonly place: Place;
 }
 
-export function KeysView({ client, hash, place: { view, item, db = 0 } }: KeysViewProps) {
+export function KeysView({ client, hash, polledMs, place: { view, item, db = 0 } }: KeysViewProps) {
   const [search, setSearch] = useState("");
   const [onlySeveral, setOnlySeveral] = useState(view === "several");
   useEffect(() => (view === "several" ? setOnlySeveral(true) : undefined), [view]);
   const [type, setType] = useState<KeyType>();
   const list = useKeyList(client, { db, search: useSettled(search), type, onlySeveral }, hash);
+  useEffect(() => list?.recheck(), [polledMs]);
   const counts = useKeyCounts(client, hash);
   const detail = useRef<HTMLDivElement>(null);
   const choose = (key: string, inDb = db): void => {
@@ -55,7 +58,7 @@ export function KeysView({ client, hash, place: { view, item, db = 0 } }: KeysVi
         <div class="search">
           <input
             type="search"
-            placeholder={onlySeveral ? "prefix" : "prefix, or pattern with *"}
+            placeholder={onlySeveral ? "part of a name" : "part of a name, or user:*"}
             aria-label="Search the keys"
             spellcheck={false}
             autocapitalize="off"

@@ -1,11 +1,12 @@
 /** The form that adds or changes one member of a collection, with the equivalent curl command. */
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Curl } from "../components.tsx";
 import type { ApiClient, ApiRequest } from "../request.ts";
+import { markUnsaved } from "../unsaved.tsx";
 import { withLineEndsOf } from "./editor.tsx";
 import type { KeyRef } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
-import { changeOf, SHAPES, type Member } from "./members.ts";
+import { changeOf, lossBy, SHAPES, type Member } from "./members.ts";
 
 export interface MemberFormProps {
   readonly client: ApiClient;
@@ -22,14 +23,22 @@ export function MemberForm({ client, of, type, before, onSend, onCancel }: Membe
   const [texts, setTexts] = useState(before === undefined ? labels.map(() => "") : textsOf(before));
   const [isAtHead, setAtHead] = useState(false);
   const form = useRef<HTMLFormElement>(null);
-  useEffect(() => form.current!.querySelector("textarea")!.focus(), []);
+  // An edit is usually meant for the value, which comes last.
+  useLayoutEffect(() => [...form.current!.querySelectorAll("textarea")].at(before === undefined ? 0 : -1)!.focus(), []);
   const request = changeOf(of, type, { before, texts, end: isAtHead ? "left" : undefined });
-  const send = (event: Event): void => {
+  const send = async (event: Event): Promise<void> => {
     event.preventDefault();
-    onSend(request);
+    const loss = await lossBy(client, of, type, { before, texts });
+    if (loss === undefined || confirm(`${loss} Overwrite it?`)) onSend(request);
   };
   return (
-    <form ref={form} class="member-form" aria-label={`${before === undefined ? "New" : "Changed"} ${noun}`} onSubmit={send}>
+    <form
+      ref={form}
+      class="member-form"
+      aria-label={`${before === undefined ? "New" : "Changed"} ${noun}`}
+      onSubmit={(event) => void send(event)}
+      onInput={markUnsaved}
+    >
       <div class="fields">
         {texts.map((text, at) => (
           <label key={at}>

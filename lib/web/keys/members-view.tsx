@@ -1,19 +1,25 @@
 /** A collection as a table. Only one page is loaded at a time, so the size of the collection does not matter. */
 import { useEffect, useState } from "preact/hooks";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
-import { brief, count, duration, plural } from "../format.ts";
+import { count, duration, plural } from "../format.ts";
 import { useNow, useSettled } from "../hooks.tsx";
 import type { ApiClient, ApiFailure, ApiRequest } from "../request.ts";
+import { mayDiscard } from "../unsaved.tsx";
 import type { KeyHead } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
 import { MemberForm } from "./member-form.tsx";
-import { changeOf, idOf, isSearching, pageRequestOf, readPage, SHAPES, type Member, type MemberPage, type MemberQuery } from "./members.ts";
-
-/** The form shows all of a longer text. */
-const CELL_CHARS_MAX = 200;
-
-/** The node puts this before the base64 of bytes that are not UTF-8. */
-const BINARY_MARK = /^\uFDD0base64:/;
+import {
+  cellText,
+  changeOf,
+  idOf,
+  isSearching,
+  pageRequestOf,
+  readPage,
+  SHAPES,
+  type Member,
+  type MemberPage,
+  type MemberQuery,
+} from "./members.ts";
 
 export interface MembersViewProps {
   readonly client: ApiClient;
@@ -30,10 +36,11 @@ export function MembersView({ client, head, type, onSend }: MembersViewProps) {
   const [edited, setEdited] = useState<Member | "new">();
   const [changes, setChanges] = useState(0);
   const { noun } = SHAPES[type];
-  const send = async (request: ApiRequest): Promise<void> => {
-    if (!(await onSend(request))) return;
-    setEdited(undefined);
-    setChanges((before) => before + 1);
+  const edit = (member: Member | "new"): void => void (member !== edited && mayDiscard() && setEdited(member));
+  const send = async (request: ApiRequest): Promise<boolean> => {
+    const isAccepted = await onSend(request);
+    if (isAccepted) setChanges((before) => before + 1);
+    return isAccepted;
   };
   return (
     <>
@@ -50,7 +57,7 @@ export function MembersView({ client, head, type, onSend }: MembersViewProps) {
         <label>
           <input type="checkbox" checked={reverse} onChange={() => setReverse(!reverse)} /> last first
         </label>
-        <button type="button" class={edited === undefined ? "do" : ""} onClick={() => setEdited("new")}>
+        <button type="button" class={edited === undefined ? "do" : ""} onClick={() => edit("new")}>
           New {noun}
         </button>
       </div>
@@ -60,7 +67,7 @@ export function MembersView({ client, head, type, onSend }: MembersViewProps) {
           {...{ client, type }}
           of={head}
           before={edited === "new" ? undefined : edited}
-          onSend={(request) => void send(request)}
+          onSend={(request) => void send(request).then((isSaved) => isSaved && setEdited(undefined))}
           onCancel={() => setEdited(undefined)}
         />
       )}
@@ -69,7 +76,7 @@ export function MembersView({ client, head, type, onSend }: MembersViewProps) {
         {...{ client, head, type, match, reverse }}
         // A search may read the whole collection, so other clients' writes do not repeat it.
         version={`${changes} ${match === "" ? head.token : ""}`}
-        onEdit={setEdited}
+        onEdit={edit}
         onSend={(request) => void send(request)}
       />
     </>
@@ -173,13 +180,13 @@ function Columns({ type }: { readonly type: CollectionType }) {
 }
 
 function Cells({ type, member }: { readonly type: CollectionType; readonly member: Member }) {
-  const texts = SHAPES[type].textsOf(member).map((text) => text.replace(BINARY_MARK, "‹base64› ").replaceAll("\n", "↵"));
+  const texts = SHAPES[type].textsOf(member);
   const cells = type === "stream" ? [member.id!, pairsText(texts)] : texts;
   return (
     <>
       {cells.map((text, at) => (
         <td key={at} class="mono">
-          {text === "" ? <i class="soft">(empty)</i> : brief(text, CELL_CHARS_MAX)}
+          {text === "" ? <i class="soft">(empty)</i> : cellText(text)}
         </td>
       ))}
     </>

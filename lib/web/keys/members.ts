@@ -1,9 +1,20 @@
 /** Reads a collection's members in pages, and builds the requests that change one member. */
+import { brief } from "../format.ts";
 import { jsonOf, withQuery, type ApiClient, type ApiFailure, type ApiRequest } from "../request.ts";
 import { deadlineOf, pathOf, secondsUntil, type KeyRef } from "./key-state.ts";
 import type { CollectionType } from "./key-types.ts";
 
 const PAGE_MEMBERS = 50;
+
+/** The form shows all of a longer text. */
+const CELL_CHARS_MAX = 200;
+
+/** The node puts this before the base64 of bytes that are not UTF-8. */
+const BINARY_MARK = /\uFDD0base64:/g;
+
+export function cellText(text: string): string {
+  return brief(text.replace(BINARY_MARK, "‹base64› ").replaceAll("\n", "↵"), CELL_CHARS_MAX);
+}
 
 /** A member as /v1/collections sends and accepts it. The type of the key decides which fields it has. */
 interface WireMember {
@@ -49,6 +60,15 @@ export async function* readPage(client: ApiClient, ref: KeyRef, query: MemberQue
     page = { members: [...page.members, ...found], examined: page.examined + examined, cursor };
     yield page;
   } while (isSearching(page, query));
+}
+
+/** A hash's JSON has no place for the TTLs of its fields. Also true if the fields cannot be read. */
+export async function mayHaveFieldTtls(client: ApiClient, ref: KeyRef, cursor?: string): Promise<boolean> {
+  const reply = await client.send(pageRequestOf(ref, { match: "", reverse: false, cursor }, 1_000));
+  if (!reply.ok) return true;
+  const page = jsonOf(reply) as MemberPage<WireMember>;
+  if (page.members.some(({ expiresIn }) => expiresIn !== undefined)) return true;
+  return page.cursor !== undefined && mayHaveFieldTtls(client, ref, page.cursor);
 }
 
 export function isSearching({ members, cursor }: MemberPage, { match }: Pick<MemberQuery, "match">): boolean {
@@ -110,4 +130,26 @@ export function changeOf(ref: KeyRef, type: CollectionType, { before, texts, end
   const isRemoved = before !== undefined && (after === undefined || idOf(after) !== idOf(before));
   const body = { type, set: after && [after], remove: isRemoved ? [idOf(before)] : undefined, end };
   return { method: "POST", path: pathOf(ref, "collections"), body: JSON.stringify(body) };
+}
+
+/** Warns if saving would overwrite a value or score that the form did not show: that of another member, or another client's change. */
+export async function lossBy(
+  client: ApiClient,
+  ref: KeyRef,
+  type: CollectionType,
+  { before, texts = [] }: MemberChange,
+): Promise<string | undefined> {
+  if (type !== "hash" && type !== "zset") return undefined;
+  const [{ noun, textsOf }, [name = ""]] = [SHAPES[type], texts];
+  // The empty name has no pattern, but it is the first match of "*".
+  const match = name.replace(/[*?[\\]/g, "\\$&") || "*";
+  for await (const page of readPage(client, ref, { match, reverse: false, cursor: undefined })) {
+    if ("ok" in page) return page.code === "missing" ? undefined : `The ${noun} may exist. The check failed: ${page.message}.`;
+    const found = page.members.find((member) => member.name === name);
+    if (found === undefined) continue;
+    const held = textsOf(found)[1]!;
+    if (before?.name !== name) return `The ${noun} "${cellText(name)}" already exists, with "${cellText(held)}".`;
+    return held === textsOf(before)[1] ? undefined : `Another client has changed this ${noun} to "${cellText(held)}".`;
+  }
+  return undefined;
 }

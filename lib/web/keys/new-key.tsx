@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
 import { ErrorMessage } from "../components.tsx";
+import { markSaved, mayDiscard } from "../unsaved.tsx";
 import { Editor } from "./editor.tsx";
 import { hasPath, putOf } from "./key-state.ts";
 import { KEY_TYPES, type KeyType } from "./key-types.ts";
@@ -21,8 +22,9 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
   const [error, setError] = useState<ApiFailure>();
   const send = async (request: ApiRequest): Promise<void> => {
     const reply = hasPath({ key, db }) ? await client.send(request) : UNNAMED;
-    if (reply.ok) onDone(key);
-    else setError(reply);
+    if (!reply.ok) return setError(reply);
+    markSaved();
+    onDone(key);
   };
   return (
     <section class="card" aria-label="New key">
@@ -43,7 +45,10 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
         />
         <label>
           Type{" "}
-          <select value={keyType} onChange={({ currentTarget }) => setKeyType(currentTarget.value as KeyType)}>
+          <select
+            value={keyType}
+            onChange={({ currentTarget }) => (mayDiscard() ? setKeyType(currentTarget.value as KeyType) : (currentTarget.value = keyType))}
+          >
             {KEY_TYPES.map((type) => (
               <option key={type}>{type}</option>
             ))}

@@ -4,8 +4,8 @@ import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../components.tsx";
 import { clockTime } from "../format.ts";
 import { differencesIn, type Piece } from "./difference.ts";
-import { JSON_TYPE, putOf, secondsUntil, type KeyState, type Value } from "./key-state.ts";
-import { prettyPrint } from "./json-format.ts";
+import { putOf, secondsUntil, type KeyState, type Value } from "./key-state.ts";
+import { prettyIfJson } from "./json-format.ts";
 import { ValueView } from "./value-view.tsx";
 
 /** Longer values are not diffed, because it would take too long. */
@@ -28,9 +28,7 @@ export function SiblingsView({ client, held, rule, onSend }: SiblingsViewProps) 
   const hasSeveralTypes = values.some(({ keyType }) => keyType !== held.shown.keyType);
   const [hovered, setHovered] = useState(0);
   const isCompared = values.every(({ text }) => text !== undefined && text.length <= COMPARED_CHARS_MAX);
-  const pieces = isCompared
-    ? differencesIn(values.map(({ type, text = "" }) => (type === JSON_TYPE ? prettyPrint(text) : text)))
-    : undefined;
+  const pieces = isCompared ? differencesIn(values.map(({ text = "" }) => prettyIfJson(text))) : undefined;
   const keepRequest = (value: Value): ApiRequest =>
     putOf(held, { type: value.type, body: value.text ?? new Blob([value.bytes]), ttlSeconds: secondsUntil(value.expiresAtMs) }, held);
   return (

@@ -1,13 +1,17 @@
-/** Displays a value as formatted JSON, text, an image or a hex dump. A value is never interpreted as HTML. */
-import { useEffect, useState } from "preact/hooks";
-import { size } from "../format.ts";
+/** Displays a value as formatted JSON, text, an image, a hex dump or a bitmap. A value is never interpreted as HTML. */
+import { useEffect, useMemo, useState } from "preact/hooks";
+import { count, rangesText, size } from "../format.ts";
 import { JSON_TYPE, type Value } from "./key-state.ts";
-import { prettyPrint } from "./json-format.ts";
+import { prettyIfJson } from "./json-format.ts";
 
 /** Longer text makes the page slow. The editor still has all of it. */
 const SHOWN_CHARS_MAX = 50_000;
 
 const SHOWN_BYTES = 256;
+const SHOWN_BITS = 100;
+
+/** A longer bitmap is hardly ever printable. */
+const TEXT_BITMAP_BYTES_MAX = 4;
 
 /** Image types that cannot contain scripts. */
 const IMAGE_TYPES = /^image\/(?:png|jpeg|gif|webp|avif)$/;
@@ -31,13 +35,39 @@ export function ValueView({ value }: { readonly value: Value }) {
       </div>
     );
   }
-  const shown = type === JSON_TYPE && text.length <= SHOWN_CHARS_MAX ? prettyPrint(text) : text;
+  const shown = text.length <= SHOWN_CHARS_MAX ? prettyIfJson(text) : text;
   return (
     <pre class={`value ${shown.length < 24 ? "short" : ""}`}>
+      {shown === "" && <i class="soft">(empty)</i>}
       {shown.slice(0, SHOWN_CHARS_MAX)}
       {shown.length > SHOWN_CHARS_MAX && <span class="soft">{`\n… and ${size(shown.length - SHOWN_CHARS_MAX)} more`}</span>}
     </pre>
   );
+}
+
+/** Nothing marks a string as a bitmap, so this is offered for any that SETBIT may have made. */
+export function BitmapView({ value: { type, text, bytes } }: { readonly value: Value }) {
+  const { total, offsets } = useMemo(() => setBitsIn(bytes), [bytes]);
+  if (type === JSON_TYPE || IMAGE_TYPES.test(type) || (text !== undefined && bytes.length > TEXT_BITMAP_BYTES_MAX)) return null;
+  return (
+    <details open={text === undefined || text.trim() === ""}>
+      <summary>
+        As a bitmap: {count(total)} of {count(8 * bytes.length)} bits set
+      </summary>
+      <p class="mono">
+        {rangesText(offsets)}
+        {total > offsets.length && ", …"}
+      </p>
+    </details>
+  );
+}
+
+/** As in Redis, offset 0 is the highest bit of the first byte. */
+function setBitsIn(bytes: Uint8Array): { readonly total: number; readonly offsets: readonly number[] } {
+  const offsets: number[] = [];
+  let total = 0;
+  for (let at = 0; at < 8 * bytes.length; at++) if ((bytes[at >> 3]! & (0x80 >> (at & 7))) !== 0 && total++ < SHOWN_BITS) offsets.push(at);
+  return { total, offsets };
 }
 
 function useBlobUrl(value: Value | undefined): string | undefined {

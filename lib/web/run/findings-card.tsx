@@ -4,7 +4,7 @@ import { jsonOf, type ApiRequest, type ApiClient, type ApiFailure } from "../req
 import { hrefOf } from "../hooks.tsx";
 import { Curl, ErrorMessage } from "../components.tsx";
 import type { Cluster } from "../status.ts";
-import { plural, visible } from "../format.ts";
+import { plural, keyText } from "../format.ts";
 import { findingsIn } from "./findings.ts";
 
 export function FindingsCard({ client, cluster }: { readonly client: ApiClient; readonly cluster: Cluster }) {
@@ -90,7 +90,10 @@ function Found({ of: { atLeast, keys } }: { readonly of: Compared }) {
           <div key={what}>
             <dt class="soft">{what}</dt>
             <dd class="mono">
-              {names.slice(0, SHOWN_MAX).map(visible).join(", ")}
+              {names
+                .slice(0, SHOWN_MAX)
+                .map((name) => keyText(name))
+                .join(", ")}
               {names.length > SHOWN_MAX && ` and ${names.length - SHOWN_MAX} more`}
             </dd>
           </div>

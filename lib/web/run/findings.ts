@@ -1,6 +1,6 @@
 /** Finds problems in a cluster's status, each with its cause and fix. Serious problems come first. */
 import { nameOf, type Cluster, type ClusterNode, type NodeReport } from "../status.ts";
-import { clockTime, count, duration, listed, plural, size, visible } from "../format.ts";
+import { clockTime, count, duration, listed, plural, sentence, size, keyText } from "../format.ts";
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
@@ -50,7 +50,7 @@ function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   if (state === "down" && why === "it led to this node itself")
     return [{ what: `${node.address} leads to the node that joins through it`, isBad: true, text: "Name another member in --join." }];
   if (state === "down") {
-    const text = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)} It will catch up automatically.`;
+    const text = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)}It will catch up automatically.`;
     return [{ what: `${name} has been down since ${clockTime(sinceMs, nowMs)}`, isBad: true, text }];
   }
   if (state === "unknown")
@@ -62,9 +62,10 @@ function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...clockFindings(name, status)];
 }
 
-/** A refused connection means that the machine is reachable, so the network is not the cause. */
+/** A refused connection means that the machine is reachable, so the network is not the cause. A missing flag names its own remedy. */
 function remedyFor(why: string | undefined): string {
-  return why === "connection refused" ? "Start it again." : "Check that it is running and reachable.";
+  if (why?.includes("--voters") === true) return "";
+  return why === "connection refused" ? "Start it again. " : "Check that it is running and reachable. ";
 }
 
 function diskFindings(name: string, { disk, uptimeMs }: NodeReport): Finding[] {
@@ -87,7 +88,7 @@ function rejectionFindings(name: string, { history }: NodeReport, nowMs: number)
   const [last] = history?.refusals ?? [];
   if (history === undefined || last === undefined) return [];
   const { length } = history.refusals;
-  const key = last.key === undefined ? "" : ` for the key ${visible(last.key)}`;
+  const key = last.key === undefined ? "" : ` for the key ${keyText(last.key)}`;
   const text = `The last one was at ${clockTime(last.atMs, nowMs)}${key}: ${sentence(last.why)}`;
   return [{ what: `${name} refused ${plural(length, "request")} in the last hour`, isBad: false, text }];
 }
@@ -145,9 +146,4 @@ function severalValues({ conflicts = 0 }: Cluster): Finding[] {
   const text = "They were written concurrently. All values are kept until a client resolves the conflict.";
   const what = conflicts === 1 ? "One key holds several values" : "Some keys hold several values";
   return [{ what, isBad: false, text, button: { does: "several" } }];
-}
-
-function sentence(text: string): string {
-  const capitalized = text.slice(0, 1).toUpperCase() + text.slice(1);
-  return /[.!?]$/.test(capitalized) ? capitalized : `${capitalized}.`;
 }

@@ -3,6 +3,7 @@ import { HashBadge } from "../components.tsx";
 import { fingerprintsOf } from "../fingerprint.ts";
 import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
 import { count, duration, plural } from "../format.ts";
+import { primariesIn } from "./primary.ts";
 import type { Rate } from "./rates.tsx";
 import { isUp } from "./verdict.ts";
 
@@ -43,7 +44,8 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
                 <td>
                   <strong>{nameOf(node)}</strong> <span class="soft small">{at !== node.name && at}</span>{" "}
                   {zone !== undefined && <span class="tag zone">{zone.name}</span>}{" "}
-                  {status?.primary?.role === "primary" && <span class="tag leader">primary</span>}
+                  {primariesIn(cluster).includes(node) && <span class="tag leader">primary</span>}
+                  {status?.primary?.whyCutOff !== undefined && <span class="tag down">refuses requests</span>}
                 </td>
                 <td>
                   {status === undefined ? (

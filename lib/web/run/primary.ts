@@ -1,12 +1,7 @@
 /** The primary in words, and what can be wrong with it. The page, `concord status`, `concord primary` and doctor share these texts. */
-import { clockTime, duration, listed, visible } from "../format.ts";
+import { clockTime, duration, listed, keyText } from "../format.ts";
 import { nameOf, type Cluster, type ClusterNode, type PrimaryReport, type SplitReport } from "../status.ts";
-
-interface Finding {
-  readonly what: string;
-  readonly isBad: boolean;
-  readonly text: string;
-}
+import { voterFindings, votersInEffect, type Finding } from "./voters.ts";
 
 const SPLITS_SHOWN = 5;
 const QUEUES_SHOWN = 3;
@@ -15,10 +10,13 @@ const WAIT_ADVICE =
   "It may hold newer writes. Start it, or go on without it: concord primary NAME --node=URL, with this node's name and URL.";
 
 /** As one node sees it. */
-export function primarySummary({ role, primary, hasSecondCopy, copies, waitsFor }: PrimaryReport): string {
+export function primarySummary(report: PrimaryReport): string {
+  const { role, primary, hasSecondCopy, copies, waitsFor, whyCutOff } = report;
+  if (whyCutOff !== undefined) return `Requests are refused: ${whyCutOff}.`;
   if (waitsFor !== undefined) return `This node waits for ${waitsFor}, the last primary. ${WAIT_ADVICE}`;
   if (role === "candidate") return "A new primary is taking over, and requests wait.";
   if (role === "searching" || primary === undefined) return "No primary is in reach, and requests wait.";
+  if (votersInEffect(report) !== undefined) return `The primary is ${nameOf(primary)}.`;
   if (!hasSecondCopy) return `The primary is ${nameOf(primary)}, and it has no second copy.`;
   return `The primary is ${nameOf(primary)}, with a second copy${copies.length > 0 ? ` on ${listed(copies)}` : ""}.`;
 }
@@ -27,9 +25,11 @@ export function splitText({ kept, yielded, fromMs, untilMs }: SplitReport, nowMs
   return `${kept} and ${yielded} from ${clockTime(fromMs, nowMs)} to ${clockTime(untilMs, nowMs)} (${duration(untilMs - fromMs)})`;
 }
 
-/** The nodes that report themselves as the primary. */
+/** The nodes that report themselves as the primary. With voters, one with an older term has lost its lease, and answers nothing. */
 export function primariesIn({ nodes }: Cluster): ClusterNode[] {
-  return nodes.filter(({ status }) => status?.primary?.role === "primary");
+  const claiming = nodes.filter(({ status }) => status?.primary?.role === "primary");
+  const termOf = ({ status }: ClusterNode) => (votersInEffect(status!.primary) === undefined ? undefined : status!.primary!.term);
+  return claiming.filter((node) => !claiming.some((other) => (termOf(other) ?? 0) > (termOf(node) ?? Infinity)));
 }
 
 /** The primary's own report is preferred, because a follower's may be out of date. Undefined without --primary. */
@@ -41,7 +41,14 @@ export function primaryFindings(cluster: Cluster): Finding[] {
   const report = primaryReportOf(cluster);
   const reporting = cluster.nodes.filter(({ status }) => status !== undefined);
   const always = sharedQueues(reporting);
-  return report === undefined ? always : [...always, ...roleFindings(cluster, report), ...strandedNodes(cluster), ...pastSplits(cluster)];
+  if (report === undefined) return always;
+  return [
+    ...always,
+    ...roleFindings(cluster, report),
+    ...voterFindings(cluster, report),
+    ...strandedNodes(cluster),
+    ...pastSplits(cluster),
+  ];
 }
 
 /** `primaries`: their names. */
@@ -51,12 +58,12 @@ export function twoPrimaries(primaries: readonly string[]): Finding[] {
 }
 
 function roleFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
-  if (primariesIn(cluster).length > 1) return [];
+  if (primariesIn(cluster).length > 1 || report.whyCutOff !== undefined) return [];
   if (report.waitsFor !== undefined)
     return [{ what: `The nodes wait for ${report.waitsFor}, the last primary`, isBad: true, text: WAIT_ADVICE }];
   if (report.primary === undefined || report.role === "searching" || report.role === "candidate")
     return [{ what: "There is no primary", isBad: true, text: "Requests wait until a node has taken over. If this lasts, see the logs." }];
-  if (report.hasSecondCopy) return [];
+  if (report.hasSecondCopy || votersInEffect(report) !== undefined) return [];
   const isSingle = cluster.nodes.length === 1;
   const remedy = isSingle ? "Add a node with --primary and --join." : "Start the nodes that are down, or wait for their repair.";
   const text = `If it fails now, its latest writes are missing until it returns, and lost with its disk. ${remedy}`;
@@ -69,7 +76,7 @@ function strandedNodes(cluster: Cluster): Finding[] {
   if (primary === undefined) return [];
   const text = "It cannot serve its clients. Check the network between the two.";
   return cluster.nodes
-    .filter(({ status }) => status?.primary?.role === "searching")
+    .filter(({ status }) => status?.primary?.role === "searching" && status.primary.whyCutOff === undefined)
     .map((node) => ({ what: `${nameOf(node)} does not reach the primary ${nameOf(primary)}`, isBad: true, text }));
 }
 
@@ -92,7 +99,7 @@ function sharedQueues(nodes: readonly ClusterNode[]): Finding[] {
   if (keys.length === 0) return [];
   const places = keys
     .slice(0, QUEUES_SHOWN)
-    .map((key) => `${visible(key)} on ${listed(shared.filter((one) => one.key === key).map(({ node }) => nameOf(node)))}`);
+    .map((key) => `${keyText(key)} on ${listed(shared.filter((one) => one.key === key).map(({ node }) => nameOf(node)))}`);
   const more = keys.length > QUEUES_SHOWN ? `; and ${keys.length - QUEUES_SHOWN} more` : "";
   const advice = "Two nodes can hand out the same job. Start all nodes with --primary, or connect the workers to one node.";
   return [{ what: "Workers pop from one queue on several nodes", isBad: false, text: `${places.join("; ")}${more}. ${advice}` }];

@@ -13,6 +13,7 @@ import { NodesCard } from "./nodes-card.tsx";
 import { useRates, type Rate } from "./rates.tsx";
 import { RepairsCard } from "./repairs-card.tsx";
 import { verdictOf } from "./verdict.ts";
+import { VotersCard } from "./voters-card.tsx";
 import { ZonesCard } from "./zones-card.tsx";
 
 const POLL_MS = 3_000;
@@ -25,7 +26,7 @@ export function RunView({ client }: { readonly client: ApiClient }) {
   const rates = useRates(cluster);
   if (cluster === undefined) return <ErrorMessage of={error} />;
   const [queried] = cluster.nodes;
-  const verdict = verdictOf(cluster);
+  const verdict = error === undefined ? verdictOf(cluster) : `${nameOf(queried!)} no longer reports. The figures below are old.`;
   return (
     <div class="run">
       <p class="verdict">{verdict}</p>
@@ -33,15 +34,30 @@ export function RunView({ client }: { readonly client: ApiClient }) {
       <p class="unseen" role="status">
         {verdict.replace(/ for \d+ \w+/g, "")}
       </p>
-      <FindingsCard client={client} cluster={cluster} />
+      {error === undefined ? <FindingsCard client={client} cluster={cluster} /> : <OtherPages nodes={cluster.nodes.slice(1)} />}
       <NodesCard cluster={cluster} rates={rates} />
       <RequestsCard node={queried!} nowMs={cluster.nowMs} rates={rates.get(queried!.address) ?? []} />
+      <VotersCard cluster={cluster} />
       <ZonesCard cluster={cluster} />
       <GroupCard cluster={cluster} />
       <DiskCard nodes={cluster.nodes} />
       <AgreementCard cluster={cluster} />
       <RepairsCard cluster={cluster} />
     </div>
+  );
+}
+
+/** A node's page may query only that node, so it offers the pages of the others. */
+function OtherPages({ nodes }: { readonly nodes: readonly ClusterNode[] }) {
+  const withPage = nodes.filter(({ address }) => /^https?:/.test(address));
+  return (
+    <p class="line wide-card">
+      {withPage.map((node) => (
+        <a key={node.address} class="button" href={`${node.address}/#run`}>
+          Ask {nameOf(node)}
+        </a>
+      ))}
+    </p>
   );
 }
 

@@ -2,6 +2,7 @@
 import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../status.ts";
 import { duration, listed } from "../format.ts";
 import { primariesIn, primaryReportOf, primarySummary } from "./primary.ts";
+import { votersInEffect, votersSummary } from "./voters.ts";
 
 /** Under write load, nodes differ briefly all the time. Only a longer lag counts as out of sync. */
 const DIFFERS_MS = 3_000;
@@ -33,7 +34,13 @@ export function memberState(member: EtcdGroup["members"][number]): string {
 function describePrimary(cluster: Cluster): string {
   const [primaries, report] = [primariesIn(cluster), primaryReportOf(cluster)];
   if (primaries.length > 1) return `${listed(primaries.map(nameOf))} are primaries at the same time.`;
-  return report === undefined ? "" : primarySummary(report);
+  if (report === undefined) return "";
+  const voters = votersInEffect(report);
+  const refusing = cluster.nodes.filter(({ status }) => status?.primary?.whyCutOff !== undefined).map(nameOf);
+  const refusal = `${listed(refusing)} ${refusing.length === 1 ? "refuses" : "refuse"} requests.`;
+  return [report.whyCutOff === undefined && primarySummary(report), voters && votersSummary(voters), refusing.length > 0 && refusal]
+    .filter(Boolean)
+    .join(" ");
 }
 
 function describeOutage(nodes: readonly ClusterNode[]): string {

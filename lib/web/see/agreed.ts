@@ -1,6 +1,6 @@
 /** Agreed keys and their etcd group in the story. The members of etcd talk on connections of their own, so no messages are shown. */
-import { brief, listed } from "../format.ts";
-import { dotsOf, nodeIn, type ClusterSnapshot, type Group, type NodeSnapshot } from "./cluster.ts";
+import { brief, briefKey, listed } from "../format.ts";
+import { versionOf, nodeIn, type ClusterSnapshot, type Group, type NodeSnapshot } from "./cluster.ts";
 import type { Step, StepDescription } from "./step.ts";
 
 /** Undefined without agreement. The report of a running node is preferred, because the others are out of date. */
@@ -24,7 +24,7 @@ export function majorityText({ needed, voters }: Group): string {
 export function agreedKindOf(before: ClusterSnapshot, after: ClusterSnapshot, name: string): "agreed" | "leader" | undefined {
   const leader = leaderOf(after);
   if (leader !== undefined && leader !== leaderOf(before) && nodeIn(before, leader)?.agreement !== undefined) return "leader";
-  const textOf = (node: NodeSnapshot | undefined) => node?.shownAgreed?.map((one) => one.key + dotsOf(one)).join();
+  const textOf = (node: NodeSnapshot | undefined) => node?.shownAgreed?.map((one) => one.key + versionOf(one)).join();
   const [had, has] = [before, after].map((cluster) => textOf(nodeIn(cluster, name)));
   if (had === undefined || has === had) return undefined;
   return before.nodes.some((node) => node.state === "up" && textOf(node) === has) ? undefined : "agreed";
@@ -57,11 +57,11 @@ export function describeInGroup(step: Step, group: Group): Partial<StepDescripti
 
 function describeChange({ data: { node }, earlier, after }: Step, group: Group): StepDescription {
   const [had, has] = [earlier ?? [], nodeIn(after, node)?.shownAgreed ?? []];
-  const put = has.filter((one) => !had.some((old) => old.key === one.key && dotsOf(old) === dotsOf(one)));
+  const put = has.filter((one) => !had.some((old) => old.key === one.key && versionOf(old) === versionOf(one)));
   const gone = had.filter(({ key }) => !has.some((one) => one.key === key));
   const [first, ...more] = [
-    ...put.map(({ key, values }) => `${brief(key)} = ${brief(values[0]?.text ?? "a value")}`),
-    ...gone.map(({ key }) => `${brief(key)} is gone`),
+    ...put.map(({ key, values }) => `${briefKey(key)} = ${brief(values[0]?.text ?? "a value")}`),
+    ...gone.map(({ key }) => `${briefKey(key)} is gone`),
   ];
   const stored = group.mode === "member" ? `a majority, ${majorityText(group)}, has` : "etcd has";
   return {

@@ -1,8 +1,12 @@
 /** The state of the cluster at one moment, as `concord up` reports it, and what can be read from it. */
+import { looksBinary, visible } from "../format.ts";
+
 export interface ShownKey {
   readonly key: string;
   /** Only in a ring. */
   readonly partition?: number;
+  /** The version of a collection or a merged value, which no single dot identifies. */
+  readonly tag?: string;
   /** The value that reads return comes first. */
   readonly values: readonly { readonly text?: string; readonly dot: string; readonly node: string }[];
 }
@@ -42,12 +46,20 @@ export interface NodeSnapshot {
   readonly keys?: number;
   /** Its version vector, such as "a1–3 b1". */
   readonly seen?: string;
+  /** Of a large store, only the first keys, the conflicts and the recent keys. */
   readonly shown?: readonly ShownKey[];
+  /** The keys that were written or deleted last, latest first. */
+  readonly recent?: readonly string[];
   /** Only in a ring: the number of partitions, and this node's copies. */
   readonly partitions?: number;
   readonly copies?: readonly Copy[];
   /** Only with --primary. */
   readonly role?: string;
+  readonly hasSecondCopy?: boolean;
+  /** The primary from which it awaits the answer to a write, or "". */
+  readonly forwardsTo?: string;
+  /** Only with voters: how many more of them may fail, as this node sees it. Negative without a majority. */
+  readonly spareVoters?: number;
   /** Only with agreement. */
   readonly agreement?: Group;
   readonly shownAgreed?: readonly ShownKey[];
@@ -91,16 +103,27 @@ export function agree({ nodes }: ClusterSnapshot): boolean {
   return haveSameData(nodes.filter(({ state }) => state === "up"));
 }
 
-export function dotsOf({ values }: ShownKey): string {
-  return values.map(({ dot }) => dot).join();
+export function versionOf({ tag, values }: ShownKey): string {
+  return tag ?? values.map(({ dot }) => dot).join();
+}
+
+/** The version of a key at a node: "" if the key is absent, and undefined if the node's preview does not tell. */
+export function versionAt(node: NodeSnapshot | undefined, key: string): string | undefined {
+  const { shown = [], shownAgreed = [], recent = [], keys = 0 } = node ?? {};
+  const found = [...shown, ...shownAgreed].find((one) => one.key === key);
+  if (found !== undefined) return versionOf(found);
+  return shown.length >= keys || recent.includes(key) ? "" : undefined;
+}
+
+export function valueText({ text }: ShownKey["values"][number]): string {
+  return text === undefined || looksBinary(text) ? "‹bytes›" : visible(text);
 }
 
 /** The reported keys that differ between nodes. */
 export function differingKeys({ nodes }: ClusterSnapshot): ReadonlySet<string> {
-  const held = nodes.map(({ shown = [] }) => new Map(shown.map((one) => [one.key, dotsOf(one)])));
   const differs = ({ key, partition }: ShownKey): boolean => {
-    const holders = held.filter((_, at) => partition === undefined || isReady(nodes[at], partition));
-    return holders.some((one) => one.get(key) !== holders[0]!.get(key));
+    const holders = nodes.filter((node) => partition === undefined || isReady(node, partition));
+    return new Set(holders.flatMap((node) => versionAt(node, key) ?? [])).size > 1;
   };
   return new Set(nodes.flatMap(({ shown = [] }) => shown.filter(differs).map(({ key }) => key)));
 }

@@ -1,5 +1,5 @@
 /** Describes the steps of a partitioned cluster, where they differ from those of full replication (describe.ts). */
-import { brief, listed, plural } from "../format.ts";
+import { briefKey, listed, plural } from "../format.ts";
 import { agree, holdersOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
 import type { StepDescription } from "./step.ts";
 import { namesIn, writerOf, type Step } from "./story.ts";
@@ -80,5 +80,5 @@ function describeWrite({ data, before, after }: Step): Partial<StepDescription> 
     data.partition ?? [after, before].flatMap((cluster) => nodeIn(cluster, writer)?.shown ?? []).find(({ key }) => key === name)?.partition;
   const forwarding = "Any node forwards a request to a holder.";
   if (more.length > 0 || partition === undefined) return { why: `Each key goes only to the holders of its partition. ${forwarding}` };
-  return { why: `${brief(name)} is in partition ${partition}, held by ${listed(holdersOf(after, partition))}. ${forwarding}` };
+  return { why: `${briefKey(name)} is in partition ${partition}, held by ${listed(holdersOf(after, partition))}. ${forwarding}` };
 }

@@ -1,8 +1,9 @@
 /** Describes each step for beginners: one sentence for what happened, and one for why. */
-import { brief, listed } from "../format.ts";
+import { brief, briefKey, listed } from "../format.ts";
 import { describeInGroup, groupOf } from "./agreed.ts";
+import { describeReply, describeTakeover } from "./describe-primary.ts";
 import { describeInRing } from "./describe-ring.ts";
-import { agree, isCutOff, isRing, linksOf, nodeIn, type ClusterSnapshot } from "./cluster.ts";
+import { agree, isCutOff, isRing, linksOf, nodeIn, valueText, versionAt, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 import type { StepDescription } from "./step.ts";
 import { commonEndOf, linksChangedIn, namesIn, writerOf, type Step } from "./story.ts";
 
@@ -42,13 +43,13 @@ function describeInFull(step: Step): StepDescription {
       return {
         what: `${from} sends what ${to} has not seen: ${someOf(namesSentIn(step))}.`,
         why: data.deletes?.length
-          ? `${to} removes ${someOf(data.deletes.map((key) => brief(key)))}: ${from} has seen that write but no longer has it, so it was deleted.`
+          ? `${to} removes ${someOf(data.deletes.map((key) => briefKey(key)))}: ${from} has seen that write but no longer has it, so it was deleted.`
           : messages.length > 1
             ? "Each node receives only what it is missing."
             : "Nothing else is sent.",
       };
     case "primary":
-      return { what: `${data.node} becomes the primary.`, why: "It decides all requests. The nodes that reach it pass theirs on to it." };
+      return describeTakeover(step);
     case "same":
       return {
         what: "Same picture again: all running nodes hold the same data.",
@@ -61,7 +62,7 @@ function describeInFull(step: Step): StepDescription {
 
 function describeNode({ data: { node = "", is, why }, before, after }: Step): StepDescription {
   const others = after.nodes.filter(({ name, state }) => name !== node && state === "up");
-  const consequence = others.length === 0 ? "No node is left to serve requests." : describeLoss(nodeIn(before, node)?.role);
+  const consequence = others.length === 0 ? "No node is left to serve requests." : describeLoss(nodeIn(before, node));
   if (is === "stopped") return { what: `${node} ${why === undefined ? "is stopped" : why}.`, why: consequence };
   if (is === "paused")
     return { what: `${node} is paused: it neither receives nor sends.`, why: `To the others this looks like a cut link. ${consequence}` };
@@ -73,13 +74,15 @@ function describeNode({ data: { node = "", is, why }, before, after }: Step): St
   return { what: `${node} starts.`, why: "It loads what is on its disk, and does not know what it missed." };
 }
 
-function describeLoss(role: string | undefined): string {
+function describeLoss(lost: NodeSnapshot | undefined): string {
+  const role = lost?.role;
+  if ((lost?.spareVoters ?? 1) <= 0) return "The others serve only while they are a majority of the voters.";
   if (role === undefined) return "The others still serve reads and writes. There is no leader to lose.";
   return role === "primary" ? "It was the primary, so another node takes over." : "It was not the primary, so the others go on.";
 }
 
 function namesSentIn({ data: { puts = [], deletes = [] } }: Step): string[] {
-  return [...puts.map((key) => brief(key)), ...deletes.map((key) => `the deletion of ${brief(key)}`)];
+  return [...puts.map((key) => briefKey(key)), ...deletes.map((key) => `the deletion of ${briefKey(key)}`)];
 }
 
 function describeWire(step: Step): StepDescription {
@@ -102,29 +105,43 @@ function describeWrite(step: Step): StepDescription {
   const { data, after } = step;
   const writer = writerOf(data) ?? "";
   const names = namesIn(data);
-  const { shown = [], keys = 0 } = after.nodes.find(({ name }) => name === writer) ?? {};
-  const valueOf = (name: string) => shown.find(({ key }) => key === name)?.values[0];
-  // A large store reports only its first keys, so a key that is not listed may have been written or deleted.
+  const node = nodeIn(after, writer);
   const verbFor = (name: string): "writes" | "deletes" | "changes" => {
-    if (data.deletes !== undefined) return data.deletes.includes(name) ? "deletes" : "writes";
-    return valueOf(name) !== undefined ? "writes" : shown.length >= keys ? "deletes" : "changes";
+    const version = step.isReported === false ? undefined : versionAt(node, name);
+    if (version !== undefined) return version === "" ? "deletes" : "writes";
+    return data.deletes?.includes(name) === true ? "deletes" : "changes";
   };
-  const labelOf = (name: string): string => {
-    const value = valueOf(name);
-    return `${brief(name)}${value === undefined || verbFor(name) === "deletes" ? "" : ` = ${brief(value.text ?? "a value")}`}`;
+  const withValue = (name: string): string => {
+    const value = verbFor(name) === "writes" ? node?.shown?.find(({ key }) => key === name)?.values[0] : undefined;
+    return briefKey(name, names) + (value === undefined ? "" : ` = ${brief(valueText(value))}`);
   };
-  const phrases = (["writes", "changes", "deletes"] as const).flatMap((verb) => {
-    const some = names.filter((name) => verbFor(name) === verb).map(labelOf);
-    return some.length === 0 ? [] : [`${verb} ${someOf(some)}`];
-  });
-  const first = names.map(valueOf).find((value) => value !== undefined);
-  const idText = first === undefined ? "" : `The write's ID is ${first.dot}. `;
-  return { what: `${writer} ${phrases.length === 0 ? "accepts a write" : listed(phrases)}.`, why: idText + describeDelivery(step, writer) };
+  const headline = (labelOf: (name: string) => string, count: number): string => {
+    const phrases = (["writes", "changes", "deletes"] as const).flatMap((verb) => {
+      const some = names.slice(0, count).filter((name) => verbFor(name) === verb);
+      return some.length === 0 ? [] : [`${verb} ${listed(some.map(labelOf))}`];
+    });
+    return `${writer} ${listed(phrases) || "accepts a write"}${names.length > count ? ", and more" : ""}.`;
+  };
+  const choices = [headline(withValue, NAMED_MAX), ...[NAMED_MAX, 2, 1].map((count) => headline((name) => briefKey(name, names), count))];
+  const what = choices.find(({ length }) => length <= HEADLINE_CHARS_MAX) ?? choices.at(-1)!;
+  return { what, why: describeIds(step, node?.letter) + describeDelivery(step, writer) };
 }
 
-function describeDelivery({ before, messages }: Step, writer: string): string {
+/** One line on a projector. A second line would move the stage. */
+const HEADLINE_CHARS_MAX = 80;
+
+function describeIds({ counters }: Step, letter = ""): string {
+  if (counters === undefined) return "";
+  const [first, last] = counters;
+  return first === last ? `The write's ID is ${letter}${last}. ` : `Its changes have the IDs ${letter}${first}–${last}. `;
+}
+
+function describeDelivery(step: Step, writer: string): string {
+  const { before, messages } = step;
   const links = linksOf(before, writer);
   const working = links.filter(({ state }) => state !== "cut" && state !== "idle");
+  const node = nodeIn(before, writer);
+  if (node?.role === "primary") return describeReply(step, node, working.length);
   if (links.length > 0 && working.length === 0) return "No other node is reachable, but the write is still accepted.";
   // Under load, one message may carry the writes of several steps.
   if (!messages.some(({ kind, arrives }) => kind === "data" && arrives)) return "It is saved.";
@@ -135,11 +152,12 @@ function describeDelivery({ before, messages }: Step, writer: string): string {
 const NAMED_MAX = 3;
 
 function someOf(names: readonly string[]): string {
-  return names.length <= NAMED_MAX ? listed(names) : `${names.slice(0, NAMED_MAX).join(", ")} and more`;
+  const some = names.slice(0, names.slice(0, NAMED_MAX).join().length > HEADLINE_CHARS_MAX / 2 ? 1 : NAMED_MAX);
+  return some.length === names.length ? listed(names) : `${some.join(", ")} and more`;
 }
 
 function describeSiblings({ nodes }: ClusterSnapshot): string | undefined {
   const key = nodes.flatMap(({ state, shown = [] }) => (state === "up" ? shown : [])).find(({ values }) => values.length > 1);
   if (key === undefined) return undefined;
-  return `${brief(key.key)} has ${key.values.length} values, a conflict: no writer had seen the other values. All are kept until a new write replaces them.`;
+  return `${briefKey(key.key)} has ${key.values.length} values, a conflict: no writer had seen the other values. All are kept until a new write replaces them.`;
 }

@@ -1,5 +1,5 @@
 /** The "Guess first" quiz: questions asked before actions whose outcome surprises most people. */
-import { brief } from "../format.ts";
+import { brief, briefKey } from "../format.ts";
 import { isRing, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 
 export interface Guess {
@@ -23,7 +23,7 @@ export function guessFor(action: Action, cluster: ClusterSnapshot): Guess | unde
   const others = cluster.nodes.filter(({ name, state }) => name !== action.node && state === "up");
   if (others.length === 0) return undefined;
   if (isRing(cluster)) return action.does === "stop" ? guessForStopInRing(node) : undefined;
-  if (action.does === "stop" && node.agreement === undefined) {
+  if (action.does === "stop" && node.agreement === undefined && node.role === undefined) {
     return {
       name: "stop",
       question: `${node.name} stops. Where can clients still write?`,
@@ -65,7 +65,7 @@ function guessForStopInRing({ name }: NodeSnapshot): Guess {
 function guessForStart(node: NodeSnapshot, other: NodeSnapshot): Guess | undefined {
   const deleted = (node.shown ?? []).find(({ key }) => !(other.shown ?? []).some((shown) => shown.key === key));
   if (deleted !== undefined && other.keys === other.shown?.length) {
-    const gone = brief(deleted.key);
+    const gone = briefKey(deleted.key);
     return {
       name: "deleted",
       question: `${node.name} still has ${gone}. The others have deleted it. What happens when ${node.name} is back?`,
@@ -86,12 +86,14 @@ function guessForStart(node: NodeSnapshot, other: NodeSnapshot): Guess | undefin
 
 function guessForJoin(wire: string, { nodes }: ClusterSnapshot): Guess | undefined {
   const [one, other] = nodes.filter(({ name }) => wire.split("-").includes(name));
-  for (const { key, values } of one?.shown ?? []) {
+  for (const { key, tag, values } of one?.shown ?? []) {
     const [here, there] = [values[0], other?.shown?.find((shown) => shown.key === key)?.values[0]];
+    // Collections merge, and never keep two values.
+    if (tag !== undefined) continue;
     if (here === undefined || there === undefined || here.dot === there.dot || here.text === there.text) continue;
     return {
       name: "join",
-      question: `${brief(key)} is ${brief(here.text ?? "one value")} at ${one!.name} and ${brief(there.text ?? "another")} at ${other!.name}. What happens when they reconnect?`,
+      question: `${briefKey(key)} is ${brief(here.text ?? "one value")} at ${one!.name} and ${brief(there.text ?? "another")} at ${other!.name}. What happens when they reconnect?`,
       answers: [
         "One value wins, and the other is lost",
         "Both are kept, and all nodes show the same one",

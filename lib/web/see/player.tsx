@@ -28,6 +28,9 @@ export interface Player {
 function nextOf(steps: readonly Step[], id: string | undefined): string | undefined {
   const at = steps.findIndex((step) => step.id === id);
   const left = steps.length - 1 - at;
+  // An application writes faster than anyone reads, so go to the last of many writes in a row.
+  const writes = [...steps.slice(at + 1), undefined].findIndex((step) => step?.kind !== "write");
+  if (writes > 2 * MANY) return steps[at + writes]!.id;
   return steps[left > TOO_MANY ? at + Math.ceil(left / 4) : at + 1]?.id;
 }
 

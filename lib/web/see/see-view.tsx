@@ -4,9 +4,10 @@
  * Events that take milliseconds are replayed at a readable pace, so the view can lag behind the cluster. It catches up automatically, and
  * the slider goes back to any step.
  */
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { ApiClient, ApiFailure } from "../request.ts";
 import { ErrorMessage } from "../components.tsx";
+import { plural } from "../format.ts";
 import { guessFor, type Action, type Guess } from "./guesses.ts";
 import { GuessCard } from "./guess-card.tsx";
 import { describeStep } from "./describe.ts";
@@ -25,15 +26,20 @@ export interface SeeViewProps {
   readonly clients: readonly ApiClient[];
   /** Called when the cluster has more nodes than there are clients. */
   readonly onGrown: (cluster: ClusterSnapshot) => void;
+  /** Tells the header whether the stage shows the present. */
+  readonly onMoment: (moment: string) => void;
 }
 
-export function SeeView({ client, clients, onGrown }: SeeViewProps) {
+export function SeeView({ client, clients, onGrown, onMoment }: SeeViewProps) {
   const { story, isConnected } = useStory(client);
   const player = usePlayer(story);
   const [hasQuiz, setQuiz] = useState(false);
   const now = story?.steps.at(-1)!.after;
   const { guess, error, act, answer } = useActions(client, player, hasQuiz ? now : undefined);
   useEffect(() => void (now !== undefined && now.nodes.length > clients.length && onGrown(now)), [now?.nodes.length]);
+  const behind = (story?.steps.length ?? 0) - 1 - player.at;
+  const moment = !isConnected ? "disconnected" : story === undefined ? "" : behind === 0 ? "live" : `${plural(behind, "step")} behind`;
+  useLayoutEffect(() => onMoment(moment), [moment]);
   if (story === undefined || now === undefined || player.step === undefined) return isConnected ? null : <ErrorMessage of={ENDED} />;
   const { step, at, isLast } = player;
   const { what, why } = describeStep(step);
@@ -47,7 +53,7 @@ export function SeeView({ client, clients, onGrown }: SeeViewProps) {
           <p>{why}</p>
         </div>
       </div>
-      <Stage step={step} before={story.steps[at - 1]} quiet={story.quiet} isNow={isLast} onAction={act} />
+      <Stage step={step} before={story.steps[at - 1]} now={now} quiet={story.quiet} isNow={isLast} onAction={act} />
       <Legend cluster={now} />
       <WriteCard nodes={now.nodes} clients={clients} onWrite={player.toNow} onAdd={isRing(now) ? () => act({ does: "add" }) : undefined} />
       <Timeline steps={story.steps} player={player} />

@@ -8,7 +8,16 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { HashBadge } from "../components.tsx";
 import { remPx } from "../hooks.tsx";
 import { fingerprintsOf, type Fingerprint } from "../fingerprint.ts";
-import { differingKeys, differingPartitions, isCutOff, isRing, linksIn, type Link, type NodeSnapshot } from "./cluster.ts";
+import {
+  differingKeys,
+  differingPartitions,
+  isCutOff,
+  isRing,
+  linksIn,
+  type ClusterSnapshot,
+  type Link,
+  type NodeSnapshot,
+} from "./cluster.ts";
 import type { Action } from "./guesses.ts";
 import { along, buttonBeside, heightMinOf, layoutOf, lengthOf, lineBetween, routesOf } from "./layout.ts";
 import type { Layout, Line, Place, Point } from "./layout.ts";
@@ -26,13 +35,14 @@ const BUTTONS_NODES_MAX = 3;
 export interface StageProps {
   readonly step: Step;
   readonly before: Step | undefined;
+  readonly now: ClusterSnapshot;
   readonly quiet: readonly Message[];
   /** Whether this is the latest step. Only then are live pings shown. */
   readonly isNow: boolean;
   readonly onAction: (action: Action) => void;
 }
 
-export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
+export function Stage({ step, before, now, quiet, isNow, onAction }: StageProps) {
   const stage = useRef<HTMLDivElement>(null);
   const { width, height } = useSize(stage);
   const hasArrived = useArrived(step);
@@ -85,6 +95,7 @@ export function Stage({ step, before, quiet, isNow, onAction }: StageProps) {
             key={node.name}
             node={node}
             before={before?.after.nodes[at]}
+            stateNow={now.nodes[at]!.state}
             cluster={shown}
             print={prints.get(node.hash ?? "")}
             look={looks[at]!}

@@ -65,6 +65,8 @@ export interface Step {
   readonly after: ClusterSnapshot;
   /** For a write step: the writer has reported its new state. */
   readonly isReported?: boolean;
+  /** The first and last counter of the write's IDs. Each changed key or member has its own. */
+  readonly counters?: readonly [number, number];
   /** For a wire step: further links of the same node that were cut or joined together with the first. */
   readonly moreLinks?: readonly (readonly [string, string])[];
   /** For the steps of rebalance.ts. */

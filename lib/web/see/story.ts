@@ -8,8 +8,9 @@
  * A repair enters the story only when its response changes something, and then as a whole: ping, request, response. So the order is always
  * causal, and a ping that merely crosses a write is no step.
  */
+import { keyText } from "../format.ts";
 import { agreedKindOf } from "./agreed.ts";
-import { agree, copyOf, haveSameData, isReady, nodeIn, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
+import { agree, copyOf, haveSameData, isReady, nodeIn, versionAt, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 import { hasMoved, sourceKey, withRebalance } from "./rebalance.ts";
 import type { ClusterEvent, ClusterEventData, Message, Step, StepKind, Story } from "./step.ts";
 
@@ -118,8 +119,8 @@ function withSilentRepair(story: Story, { event, data }: ClusterEvent): Story {
   const last = story.steps.at(-1)!;
   const after = changed(last.after, data.change);
   if (hasWritten(last.after, after, data.node!) || last.messages.some(({ kind, to }) => kind === "data" && to === data.node)) return story;
-  const [had, has] = [last.after, after].map((cluster) => (nodeIn(cluster, data.node)?.shown ?? []).map(({ key }) => key));
-  const deletes = had!.filter((key) => !has!.includes(key) && data.changed?.includes(key));
+  const had = (nodeIn(last.after, data.node)?.shown ?? []).map(({ key }) => key);
+  const deletes = had.filter((key) => versionAt(nodeIn(after, data.node), key) === "" && data.changed?.includes(key));
   return deletes.length === 0 ? story : addRepair(story, { ...answer, data: { ...answer.data, deletes } });
 }
 
@@ -129,11 +130,13 @@ function addChange(story: Story, clusterEvent: ClusterEvent): Story {
   const [earlier, last] = [story.steps.slice(0, -1), story.steps.at(-1)!];
   const after = changed(last.after, data.change);
   const kind = kindOf(clusterEvent, story.steps, after);
+  const written = kind === "write" &&
+    event === "store" && { counters: [writesOf(last.after, data.node) + 1, writesOf(after, data.node)] as const };
   if (kind !== undefined && !belongsTo(last, kind, clusterEvent)) {
     // The change that brought the nodes into sync belongs to the previous step.
     const ended = kind === "same" ? { ...last, after } : last;
     const started = startStep(kind, clusterEvent, beforeArrival(last.after, after, data), after);
-    const step = kind === "agreed" ? { ...started, earlier: nodeIn(last.after, data.node)?.shownAgreed } : started;
+    const step = kind === "agreed" ? { ...started, earlier: nodeIn(last.after, data.node)?.shownAgreed } : { ...started, ...written };
     // After a cut, a stop or a completed repair, the pending events lead nowhere.
     const pending = kind === "write" || data.is === "up" || data.cut === false ? story.pending : [];
     return { ...story, pending, steps: [...earlier, ended, step].slice(-STEPS_MAX) };
@@ -144,7 +147,7 @@ function addChange(story: Story, clusterEvent: ClusterEvent): Story {
   const isWriterUpdate = last.kind === "write" && event === "store" && data.node === writerOf(last.data);
   return {
     ...story,
-    steps: [...earlier, isWriterUpdate ? { ...step, isReported: true, before: beforeArrival(last.before, after, data) } : step],
+    steps: [...earlier, isWriterUpdate ? { ...step, ...written, isReported: true, before: beforeArrival(last.before, after, data) } : step],
   };
 }
 
@@ -171,6 +174,8 @@ function kindOf({ event, data }: ClusterEvent, steps: readonly Step[], after: Cl
     case "push":
       return "write";
     case "store":
+      // A node's first report tells what was already so.
+      if (nodeIn(last.after, data.node)?.hash === undefined) return undefined;
       if (hasWritten(last.after, after, data.node!)) return "write";
       if (nodeIn(after, data.node)?.role === "primary" && nodeIn(last.after, data.node)?.role !== "primary") return "primary";
       if (agree(after) && !agree(last.after) && !isWriteArriving(steps, data.node)) return "same";
@@ -194,7 +199,8 @@ function belongsTo(last: Step, kind: StepKind, { data }: ClusterEvent): boolean 
     const isSoon = (data.atMs ?? Infinity) - (last.data.atMs ?? 0) < TOGETHER_MS;
     return isSoon && data.cut === last.data.cut && commonEndOf([...linksChangedIn(last), data.between!]) !== undefined;
   }
-  if (kind !== "write" || writerOf(last.data) !== writerOf(data) || String(namesIn(last.data)) !== String(namesIn(data))) return false;
+  if (kind !== "write" || writerOf(last.data) !== writerOf(data) || !namesIn(last.data).some((name) => namesIn(data).includes(name)))
+    return false;
   // A node reports each write once. A second report is a second write of the same key.
   return last.isReported !== true;
 }
@@ -226,11 +232,12 @@ function isPartOf({ kind }: Step, { event }: ClusterEvent): boolean {
 function hasWritten(before: ClusterSnapshot, after: ClusterSnapshot, name: string): boolean {
   const [had, copies] = [nodeIn(before, name), nodeIn(after, name)?.copies];
   if (copies !== undefined) return copies.some(({ partition, writes }) => writes > (copyOf(had, partition)?.writes ?? Infinity));
-  const writesOf = ({ nodes }: ClusterSnapshot): number => {
-    const { letter = "", seen = "" } = nodes.find((node) => node.name === name) ?? {};
-    return Number(new RegExp(`(?:^| )${letter}(?:\\d+–)?(\\d+)`).exec(seen)?.[1] ?? 0);
-  };
-  return writesOf(after) > writesOf(before) && before.nodes.some((node) => node.name === name && node.seen !== undefined);
+  return writesOf(after, name) > writesOf(before, name) && had?.seen !== undefined;
+}
+
+function writesOf(cluster: ClusterSnapshot, name: string | undefined): number {
+  const { letter = "", seen = "" } = nodeIn(cluster, name) ?? {};
+  return Number(new RegExp(`(?:^| )${letter}(?:\\d+–)?(\\d+)`).exec(seen)?.[1] ?? 0);
 }
 
 /** The state in which only the originating node has changed. */
@@ -247,16 +254,20 @@ function changed(state: ClusterSnapshot, { nodes = {}, wires = {} }: NonNullable
 
 /** A label must be short enough to read while it moves. */
 const LABEL_MAX = 18;
+/** A node names no more keys of one message. */
+const NAMES_MAX = 10;
 
 function labelOf(names: string, count: number): string {
   if (names.length <= LABEL_MAX) return names;
-  return count === 1 ? `${names.slice(0, LABEL_MAX)}…` : `${count} keys`;
+  return count === 1 ? `${names.slice(0, LABEL_MAX)}…` : `${count}${count >= NAMES_MAX ? "+" : ""} keys`;
 }
 
 function messageOf({ id, event, data }: ClusterEvent): Message | undefined {
   const { from, to, arrives = true, same, seen, partition, puts = [], deletes = [] } = data;
   if (from === undefined || to === undefined) return undefined;
-  const names = [...puts.map((key) => `+${key}`), ...deletes.map((key) => `−${key}`)].join(" ");
+  const names = [...puts.map((key) => `+${keyText(key, LABEL_MAX - 1)}`), ...deletes.map((key) => `−${keyText(key, LABEL_MAX - 1)}`)].join(
+    " ",
+  );
   const common = { id, from, to, arrives };
   if (event === "repair-request" && partition !== undefined) return { ...common, kind: "asks", label: `partition ${partition}?` };
   if (event === "repair-request") return { ...common, kind: "asks", label: labelOf(`seen ${seen || "nothing"}`, 1) };

@@ -36,6 +36,7 @@ export function useStory(client: ApiClient): { readonly story: Story | undefined
         } catch {
           // The connection was lost. The loop reconnects.
         }
+        setConnected(false);
         if (!controller.signal.aborted) await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS));
       }
     };

@@ -14,6 +14,7 @@ import { startEtcd, type TestEtcd } from "../../support/etcd.ts";
 import { startCluster, startTestNode, startTimedNode, until } from "../../support/nodes.ts";
 import { connect, createClient } from "../../support/patience.ts";
 import { freePort, freePorts } from "../../support/ports.ts";
+import { openProxy } from "../../support/proxy.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { startLossyProxy } from "./support.ts";
@@ -207,6 +208,20 @@ test.serial("a prefix stays pending while a member runs without --agree", async 
   const isExplained = async () => /confirmed by plain/.test((await call(node, "PUT", "/v1/kv/lock:a", "1")).text);
   await until("the refusal names the member", isExplained, [plain, node]);
   t.is((await call(node, "PUT", "/v1/kv/other", "1")).status, 200);
+  await until("a rolling restart may go on", async () => (await call(node, "GET", "/readyz")).status === 200, [plain, node]);
+});
+
+test.serial("a new node is not ready while its prefix waits for a peer to reach etcd, and serves agreed keys once it is", async (t) => {
+  const namespace = `${randomUUID()}/`;
+  const proxy = await openProxy(t, Number(new URL(etcd.url).port), { fault: { kind: "refuse" } });
+  const late = await startTestNode(t, { agree: { endpoints: [proxy.url], namespace } });
+  const node = await startTestNode(t, { agree: { endpoints: [etcd.url], namespace }, merge, peers: [late.address] });
+  const isExplained = async () => /confirmed by \S+ yet/.test((await call(node, "PUT", "/v1/kv/lock:a", "1")).text);
+  await until("the refusal names the peer", isExplained, [late, node]);
+  await until("/readyz names the reason", async () => /cannot serve agreed keys/.test((await call(node, "GET", "/readyz")).text));
+  proxy.end();
+  await until("the node is ready", async () => (await call(node, "GET", "/readyz")).status === 200, [late, node]);
+  t.regex((await call(node, "GET", "/status")).text, /"prefix":"lock:","state":"active"/);
 });
 
 test.serial("without etcd a lone node serves agreed keys and refuses members, and a node with peers does not start", async (t) => {

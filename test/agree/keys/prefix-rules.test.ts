@@ -24,8 +24,17 @@ test("each obstacle names the nodes and the remedy", (t) => {
   t.regex(obstacle(node("b", "occupied"))!.why, /stored on b: .*concord export .*concord del .*concord import/);
   t.regex(obstacle(node("b", "clear", { store: "two" }))!.why, /^b and this node use different etcd clusters/);
   t.regex(obstacle(node("b", undefined, { isUp: false }))!.why, /not reached b: .*concord forget/);
-  t.regex(obstacle(node("b", undefined), node("c", "clear", { store: "" }))!.why, /confirmed by b, c: .*--agree/);
+  t.regex(obstacle(node("b", undefined), node("c", "clear", { store: "" }))!.why, /confirmed by b: .*--agree/);
+  t.regex(obstacle(node("c", "clear", { store: "" }))!.why, /confirmed by c yet: .*reached etcd/);
   t.truthy(obstacleTo("lock", "one", [node("a", "clear")]), "a report on another prefix does not count");
+});
+
+test("before etcd has answered this node, only a peer that is down or lacks --agree needs an operator", (t) => {
+  const peers = [node("b", "clear"), node("b", "clear", { store: "", isUp: false }), node("b", undefined)];
+  t.deepEqual(
+    peers.map((peer) => obstacleTo("lock:", "", [peer])?.isPassing),
+    [true, false, false],
+  );
 });
 
 test("a new node has the whole list from a node that has it, or once no node is missing", (t) => {

@@ -3,7 +3,7 @@ import test from "ava";
 import fc from "fast-check";
 import { nextGroupChange, type GroupSituation } from "../../../lib/agree/member/group-change.ts";
 import { nextOwnStep, rosterOf, type OwnSituation } from "../../../lib/agree/member/own-step.ts";
-import { parseReport, type GroupMember, type MemberReport, type Peer } from "../../../lib/agree/member/report.ts";
+import { parseReport, type GroupMember, type MemberReport, type AgreementPeer } from "../../../lib/agree/member/report.ts";
 import { upkeepFor } from "../../../lib/agree/member/upkeep.ts";
 import { holds } from "../../support/property.ts";
 
@@ -22,11 +22,16 @@ const groupMember = (n: number, more: Partial<GroupMember> = {}): GroupMember =>
   isLearner: false,
   ...more,
 });
-const peer = (member: MemberReport, isUp = true): Peer => ({ id: member.name.slice(0, -2), name: member.name, isUp, report: { member } });
+const peer = (member: MemberReport, isUp = true): AgreementPeer => ({
+  id: member.name.slice(0, -2),
+  name: member.name,
+  isUp,
+  report: { member },
+});
 const fresh = (n: number, more: Partial<MemberReport> = {}) =>
   report(n, { group: undefined, state: "empty", voters: 0, roster: "r", ...more });
 
-function step(own: MemberReport, peers: readonly Peer[], more: Partial<OwnSituation> = {}) {
+function step(own: MemberReport, peers: readonly AgreementPeer[], more: Partial<OwnSituation> = {}) {
   return nextOwnStep({
     report: own,
     peers,
@@ -54,6 +59,7 @@ test("a group is founded only by the lowest address, when every node has answere
   t.is(step(fresh(1), [], { isExpected: true }).kind, "wait");
   t.regex(JSON.stringify(step(fresh(1), [peer(fresh(2), false)])), /wait.*Start n2/);
   t.regex(JSON.stringify(step(fresh(1), [{ ...peer(fresh(2)), report: {} }])), /wait.*Restart n2/);
+  t.regex(JSON.stringify(step(fresh(1), [{ ...peer(fresh(2)), report: { prefixes: {} } }])), /wait.*being formed, and waits for n2/);
   t.deepEqual(step(fresh(1), [peer(report(2))]), { kind: "adopt", group: GROUP });
 });
 

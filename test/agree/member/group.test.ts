@@ -91,7 +91,7 @@ test("a group forms, keeps strangers out, and heals", async (t) => {
   t.regex(await staying[0]!.attention(), new RegExp(`--agree-recover=${id}`));
 });
 
-test("on a node that is cut off, doctor reports a partition instead of a recovery, and concord lock waits", async (t) => {
+test("on a node that is cut off, doctor reports a network split instead of a recovery, and concord lock waits", async (t) => {
   const cluster = await createProcessCluster(t, { count: 3, proxied: true, timeout: 15, Node: AgreeNode });
   const nodes = cluster.nodes as [AgreeNode, AgreeNode, AgreeNode];
   const [first, ...others] = nodes;
@@ -115,10 +115,7 @@ test("on a node that is cut off, doctor reports a partition instead of a recover
     return !text.includes("not reached") && text;
   };
   const report = await waitFor("doctor to reach all nodes", reachingBoth, { nodes });
-  t.regex(
-    report,
-    /^The cluster is split: node1 cannot reach node2 and node3\. .* node2 \S+ cut off .*! A network partition separates node1/,
-  );
+  t.regex(report, /^The cluster is split: node1 cannot reach node2 and node3\. .* node2 \S+ cut off .*! A network split separates node1/);
   t.notRegex(report, /agree-recover|concord forget|Only node1|Start (?:it|the)|been down/);
 
   const lock = (...flags: string[]) => {

@@ -3,6 +3,7 @@ import { createServer } from "node:http";
 import { mock } from "node:test";
 import test, { type ExecutionContext } from "ava";
 import type { Storage } from "../../../lib/core/ports.ts";
+import { createStartupApp } from "../../../lib/api/http/startup.ts";
 import { listenHttp } from "../../../lib/net/listener/server.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send } from "../../support/http.ts";
@@ -10,7 +11,7 @@ import { startCluster, startTestNode, until } from "../../support/nodes.ts";
 import { serveDuring } from "../../support/ports.ts";
 
 test("while the data is being opened, the node is alive but not ready, and reports why", async (t) => {
-  const server = await listenHttp({ hostname: "127.0.0.1", port: 0 });
+  const server = await listenHttp({ hostname: "127.0.0.1", port: 0, createStartupApp });
   t.teardown(() => server.close(0));
   t.is((await send(server.url, "GET", "/livez")).status, 200);
   const { status, json, headers } = await send(server.url, "GET", "/readyz?x=1");

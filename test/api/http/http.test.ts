@@ -129,7 +129,7 @@ const badRequests: readonly (readonly [
   ["no key to read", "GET", "/store/key", undefined, 400, /"key" is missing/],
   ["no key to delete", "DELETE", "/store/key", "{}", 400, /"key" is missing/],
   ["an empty key in the URL", "GET", "/store/key?key=", undefined, 400, /"key" is empty/],
-  ["an invalid token", "POST", "/store?token=x", '{"key":"a","value":1}', 400, /the token was not issued/],
+  ["an invalid token", "POST", "/store?token=x", '{"key":"a","value":1}', 400, /version token was not issued/],
   ["w that is not a number", "POST", "/store?w=two", '{"key":"a","value":1}', 400, /"w" is "two"/],
   ["more copies than nodes", "POST", "/store?w=2", '{"key":"a","value":1}', 400, /2 copies .* 1 nodes/],
   ["no pair to replicate", "POST", "/replicate", '{"key":"a"}', 400, /"value" is missing/],

@@ -179,7 +179,7 @@ test("ioredis: hashes and sets, and how they appear over HTTP", async (t) => {
   await redis.set("h:a", "text");
   t.is(await redis.type("h:a"), "string");
   await t.throwsAsync(redis.hget("s:a", "x"), { message: /^WRONGTYPE/ });
-  await t.throwsAsync(redis.xack("x", "group", "1-0"), { message: /XACK is not supported: .*consumer groups/ });
+  await t.throwsAsync(redis.geopos("x", "a"), { message: /GEOPOS is not supported: .*geo commands/ });
 });
 
 test("ioredis: commands that read some keys and write another", async (t) => {

@@ -1,8 +1,8 @@
 /** Runs one program on a node and on a real redis-server, and finds the replies that differ. */
-import { spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { tmpdir } from "node:os";
-import { isDeepStrictEqual } from "node:util";
+import { isDeepStrictEqual, promisify } from "node:util";
 import type { ExecutionContext } from "ava";
 import { freePort } from "../../support/ports.ts";
 import { needTool } from "../../torture/tools.ts";
@@ -31,6 +31,14 @@ export async function startRedisServer(t: ExecutionContext, first: readonly stri
     exited.then(() => reject(new Error(`redis-server has ended: ${log}`)), reject);
   });
   return port;
+}
+
+/** Runs `redis-cli --pipe`. Rejects if a command fails. */
+export async function pipeInto(port: number, commands: Buffer): Promise<void> {
+  needTool("redis-server");
+  const running = promisify(execFile)("redis-cli", ["-p", String(port), "--pipe"]);
+  running.child.stdin!.end(commands);
+  await running;
 }
 
 /** In ARGV, each command is preceded by its word count. */
@@ -100,7 +108,26 @@ function isSame(name: string, redis: Resp, node: Resp): boolean {
   const isTime = (reply: Resp): reply is string => typeof reply === "string" && /^:\d/.test(reply);
   if ((name === "TTL" || name === "EXPIRETIME") && isTime(redis) && isTime(node))
     return Math.abs(Number(redis.slice(1)) - Number(node.slice(1))) < TIME_STEP_S / 2;
+  if (name === "XINFO" || name === "XPENDING") [redis, node] = [withoutClock(name, redis), withoutClock(name, node)];
   return isDeepStrictEqual(normalize(name, redis), normalize(name, node));
+}
+
+const HOUR_MS = 3_600_000;
+
+/** Rounds the times in a reply about groups to hours before now. Leaves out the fields that are newer than Redis 7.0. */
+function withoutClock(name: string, reply: Resp): Resp {
+  if (typeof reply === "string") return reply;
+  const { type, items } = reply;
+  const isNewer = (item: Resp | undefined): boolean => item === "$inactive" || item === "$active-time";
+  const isPendingRow = /^\$\d+-\d+$/.test(typeof items[0] === "string" ? items[0] : "") && items.length > 2;
+  const rounded = items.map((item, at): Resp => {
+    if (typeof item !== "string") return withoutClock(name, item);
+    const isIdle = items[at - 1] === "$idle" || (name === "XPENDING" && isPendingRow && at === 2);
+    const isTime = items[at - 1] === "$seen-time" || (name === "XINFO" && isPendingRow && at === items.length - 2);
+    const ms = Number(item.slice(1));
+    return isIdle || isTime ? `${Math.min(9, Math.round(Math.abs(isIdle ? ms : Date.now() - ms) / HOUR_MS))} h` : item;
+  });
+  return { type, items: rounded.filter((_, at) => !isNewer(items[at]) && !isNewer(items[at - 1])) };
 }
 
 const UNORDERED = /^(?:KEYS|HKEYS|HVALS|HRANDFIELD|SPOP|SRANDMEMBER|ZRANDMEMBER|SMEMBERS|SUNION|SINTER|SDIFF|SSCAN)$/;

@@ -36,7 +36,8 @@ function mayChangeNothing([name, , ...rest]: Words): boolean {
 export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "error text": {
     example: "GET",
-    explains: ({ redis, node }) => isClientError(node) && errorCode(redis) === errorCode(node),
+    // A message is text, so it cannot quote a binary name.
+    explains: ({ redis, node }) => (isClientError(node) || matches(redis, /^-NOGROUP.*\xff/)) && errorCode(redis) === errorCode(node),
   },
   "error order": {
     example: "SET a text; HSET a f 1 g",
@@ -58,11 +59,11 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
       return /^(?:GET|STRLEN|GETRANGE)$/.test(words[0]!) && errorCode(redis) === "WRONGTYPE" && errorCode(node) === undefined;
     },
   },
-  "UTF-8": { example: "SET \xff 1" },
+  "key length": { example: `SET ${"\xff".repeat(255)} 1` },
   "member order": {},
   patterns: {
     example: "SET \xc3\xbc 1; KEYS ?",
-    explains: ({ words, node }) => words.includes("?") && /[\x80-\xff]/.test(JSON.stringify(node)),
+    explains: ({ words, node }) => words.includes("?") && /[\xc2-\xf4][\x80-\xbf]/.test(JSON.stringify(node)),
   },
   "decimal sums": {
     example: "SET a 1000.1; INCRBYFLOAT a 1",
@@ -104,11 +105,17 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
   "failed select": { example: "SELECT 16; GET a" },
   "score digits": { example: "ZADD z 0.1 a; ZSCORE z a" },
   "stream trimming": { example: "XADD x 1 f 1; XADD x MAXLEN ~ 1 2 f 2; XLEN x" },
+  "lowered stream id": {
+    example: "XADD x 9 f 1; XDEL x 9; XSETID x 5",
+    explains: ({ redis, node }) => redis === "+OK" && matches(node, /smaller than current max_deleted_entry_id/),
+    changesState: true,
+  },
   encodings: { example: "SET a 1; OBJECT ENCODING a" },
   "cached counts": { example: "PFADD p a; PFCOUNT p; GET p" },
   "scan cursors": { example: "SCAN 12345" },
   "script protocol": { example: "EVAL redis.setresp(3) 0" },
-  "script integers": { example: "EVAL return(struct.pack('i8',1)) 0" },
+  "script library": { example: "EVAL return(type(redis.breakpoint)) 0" },
+  "script integers": { example: "EVAL return(_G.string.format('%d',2^40)) 0" },
   // These need timing, several connections, several nodes or a flag.
   "paged commands": {},
   "stored deadlines": {},

@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
+import { BINARY_KEY_BYTES } from "../../../lib/core/data/binary-keys.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { SEED, holdsAsync } from "../../support/property.ts";
 import { findMismatches, startRedisServer } from "./compare.ts";
 import { DIFFERENCES } from "./differences.ts";
-import { anyBinaryProgram, anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
+import { anyBinaryProgram, anyGroupProgram, anyOrderedProgram, anyProgram, anyStreamProgram, type Step } from "./random-commands.ts";
 import { connectResp, type Send } from "./resp-client.ts";
 
 const RUNS = Number(process.env["RUNS"] ?? 100);
@@ -47,9 +48,39 @@ for (const protocol of ["2", "3"]) {
     await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
   });
 
+  test(`random programs with consumer groups get the same replies in RESP${protocol}`, async (t) => {
+    const [redis, node] = await (await startBoth(t))(protocol);
+    const property = fc.asyncProperty(anyGroupProgram, (program) => assertSame(redis, node, program));
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+  });
+
   test(`random programs with streams get the same replies in RESP${protocol}`, async (t) => {
     const [redis, node] = await (await startBoth(t))(protocol);
     const property = fc.asyncProperty(anyStreamProgram, (program) => assertSame(redis, node, program));
+    await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
+  });
+}
+
+/** Among them are one byte, a key of Spring's default template, and texts that look like the spelling of that byte. */
+const BINARY_KEYS: Readonly<Record<string, string>> = {
+  a: "\xff",
+  b: "f\xfe",
+  h: "\xac\xed\0\x05t\0\x03foo",
+  s: "\\xff\x80",
+  l: `${BINARY_KEY_BYTES}\\xff`,
+  z: "{\xc3",
+  x: "\xed\xa0\x80\0\r\n",
+  p: "\\xff",
+};
+
+for (const protocol of ["2", "3"]) {
+  test(`random programs with binary keys get the same replies in RESP${protocol}`, async (t) => {
+    const renaming = (send: Send): Send => {
+      return (...words) => send(...words.map((word) => (Object.hasOwn(BINARY_KEYS, word) ? BINARY_KEYS[word]! : word)));
+    };
+    const [redis, node] = (await (await startBoth(t))(protocol)).map(renaming);
+    const programs = fc.oneof(anyProgram, anyOrderedProgram, anyStreamProgram, anyBinaryProgram);
+    const property = fc.asyncProperty(programs, (program) => assertSame(redis!, node!, program));
     await holdsAsync(t, property, { seed: SEED + Number(protocol), numRuns: RUNS, unbiased: true });
   });
 }
@@ -78,9 +109,15 @@ const CORNER_CASES = [
   "SELECT 1; RPUSH l x y; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('LMPOP',1,'l','LEFT')} 1 l; SET a 1; RANDOMKEY; SCAN 0",
   "XADD x 1 f 1; XREAD BLOCK 0 STREAMS x 0; XREAD BLOCK 1 STREAMS x y $ 0; XREAD BLOCK -1 STREAMS x 0; MULTI; XREAD BLOCK 0 STREAMS x $; EXEC",
   "XADD x 18446744073709551615-7 f 1; XADD x * f 2; XADD x MAXLEN ~ 0 * f 3; XADD x MAXLEN ~ 5 LIMIT 9 * f 4; XSETID x 1; XREAD STREAMS x >",
+  "XGROUP CREATE x g $ MKSTREAM; XGROUP DESTROY x g; EXISTS x; XADD x 1 f 1; XGROUP CREATE x g 0; XREADGROUP GROUP g STREAMS BLOCK 0 STREAMS x >",
+  "XGROUP; XGROUP x; XGROUP CREATE x; XINFO GROUPS; XINFO x y; XREAD NOACK STREAMS x 0; XREADGROUP COUNT 1 NOACK STREAMS x >; XGROUP toString x",
   "BITFIELD a SET u63 0 -1 GET i64 0; EVAL return{redis.call('BITFIELD','a','GET','u63',0)[1]/2^60} 0",
   "MSET a 1 b 2; MULTI; DEL a; SADD s 1; MOVE b 1; KEYS *; SCAN 0 TYPE set; EVAL redis.call('DEL','s')return(redis.call('KEYS','*')) 0; SELECT 1; KEYS *; EXEC",
   "SET a 1; BITCOUNT a -1 -2 x",
+  "MSET u\xc3\xbc 1 u\xc3 2 u\xff\xfe 3 v\xff 4; KEYS u*; KEYS u\xc3*; KEYS u\xc3\xbc*; KEYS u\xff?; KEYS *[\xf0-\xff]; SCAN 0 MATCH v*; DBSIZE",
+  "SELECT 1; RPUSH \xff x y z; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('KEYS','*')} 1 \xff; BLPOP \xfe \xff 0; RANDOMKEY; SCAN 0",
+  "RPUSH l \xff \xfe; MSET w\xff 2 w\xfe 1; HSET \x80\xfe f x; SORT l BY w* GET \x80*->f GET #; SORT l ALPHA STORE \xfd; LRANGE \xfd 0 -1",
+  "HSET h \xff 1 \xfe 2 \xef\xbf\xbd 3; HSCAN h 0 MATCH \xff*; HSCAN h 0 MATCH \xef\xbf\xbd; XADD \xff 1 f 1; XREAD STREAMS \xff 0",
   "AUTH default secret; AUTH secret",
   "HMSET h f 1; APPEND h x; SETRANGE h 0 x; GETSET h x; GETDEL h; GETEX h; SET h x GET",
   "SET a 1 NX NX; GETEX a EX 0; SET a 2 EXAT 0; EXPIRE a 100000 NX NX; COPY a b REPLACE DB 0; SMOVE s a x",

@@ -52,7 +52,10 @@ async function startNode(t: ExecutionContext): Promise<{ readonly node: NodeProc
 
 function fill(send: Send, key: string): Promise<unknown> {
   const [name, ...args] = KEYS[key]!;
-  return Promise.all([send("DEL", key, "other"), send(name!, key, ...args)]);
+  const filled = [send("DEL", key, "other"), send(name!, key, ...args)];
+  // The group and the consumer `f` have the record pending.
+  if (key === "stream") filled.push(send("XGROUP", "CREATE", key, "f", "0"), send("XCLAIM", key, "f", "f", "0", "1", "FORCE", "JUSTID"));
+  return Promise.all(filled);
 }
 
 function encode(words: readonly string[]): string {
@@ -104,7 +107,7 @@ async function callsWithoutReading(node: NodeProcess, other: Send, words: readon
 
 /** These errors show that a command has understood its arguments. */
 const EXPECTED_ERRORS =
-  /NOSCRIPT|without MULTI|without any password|index out of range|not an integer|not a (valid )?float|into double|needs a primary/;
+  /NOSCRIPT|without MULTI|without any password|index out of range|not an integer|not a (valid )?float|into double|needs a primary|BUSYGROUP/;
 
 test.serial("every command survives large values, many arguments, extreme counts and a client that does not read", async (t) => {
   const { node, other } = await startNode(t);

@@ -159,18 +159,6 @@ for (const server of ["redis-server", "a node"]) {
 
 test("a command that is left out says so", async (t) => {
   const send = await connectLines(t, (await startTestNode(t)).port);
-  for (const name of [
-    "XGROUP",
-    "XREADGROUP",
-    "XACK",
-    "XAUTOCLAIM",
-    "GEOADD",
-    "GEORADIUS_RO",
-    "FUNCTION",
-    "FCALL",
-    "ACL",
-    "DUMP",
-    "RESTORE",
-  ])
+  for (const name of ["GEOADD", "GEORADIUS_RO", "FUNCTION", "FCALL", "ACL", "DUMP", "RESTORE"])
     t.regex(await send(`${name} a`), new RegExp(`^-ERR ${name} is not supported: .* left out: `));
 });

@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from "ava";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
-import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
+import { certificatesFor, clusterKeyFile, READ_TOKEN, secretFile, TOKEN_LINES, WRITE_TOKEN } from "../../support/secrets.ts";
 
 const PING = "*1\r\n$4\r\nPING\r\n";
 const HTTP = "GET /ping HTTP/1.1\r\nhost: localhost\r\n";
@@ -128,14 +128,17 @@ test.serial("a protocol error closes the connection with an error reply", async 
 });
 
 test.serial("Redis uses the same tokens and roles as HTTP", async (t) => {
-  const { port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t) });
+  const tokens = await secretFile(t, `${TOKEN_LINES}metrics a-token-for-metrics\n`);
+  const { port } = await startTestNode(t, { clusterKeyFile: await clusterKeyFile(t), tokenFile: tokens });
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
+  t.regex(await roundTrip("AUTH a-token-for-metrics\r\n"), /^-WRONGPASS .*only for metrics/);
   t.regex(await roundTrip("GET a\r\n"), /^-NOAUTH /);
   t.regex(await roundTrip("PING\r\n"), /^-NOAUTH /);
   t.regex(await roundTrip("HELLO 3\r\n"), /^-NOAUTH /);
   t.regex(await roundTrip("AUTH a-token-of-nobody\r\n"), /^-WRONGPASS /);
   t.is(await roundTrip(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
   t.is(await roundTrip("GET a\r\n"), "$-1\r\n");
+  t.regex(await roundTrip("CLIENT TRACKING ON\r\n"), /^-ERR .*clientSideCache.*DisableCache/);
   t.regex(await roundTrip("SET a b\r\n"), /^-NOPERM /);
   t.regex(await roundTrip("CLIENT KILL TYPE normal\r\n"), /^-NOPERM /);
   t.regex(await roundTrip(`HELLO 2 AUTH default ${WRITE_TOKEN}\r\n`), /^\*14\r\n/);

@@ -43,6 +43,11 @@ const PLACEHOLDERS: Readonly<Record<string, fc.Arbitrary<string>>> = {
   ),
   fresh: of("1-*", "2-*", "2-*", "7-*", "16-*", "0-*"),
   edge: mostly(of("-", "+", "2", "(2", "2-1", "(2-1", "7", "(7-0"), of("(-", "(0-0", "x", `(${UINT64_MAX}-${UINT64_MAX}`)),
+  group: mostly(of("g"), of("h", "\xff", "", "x".repeat(300))),
+  consumer: mostly(of("ann", "bob"), of("1", "\xff", "", "x".repeat(300))),
+  known: mostly(of("1-0", "1-1", "2-0", "2-1", "2-2", "7-0"), of("0", "x", "16")),
+  // Idle times are 0 or hours, so that no result depends on how fast a program runs.
+  idle: mostly(of("0", "0", "3600000"), of("-1", "x")),
   item: mostly(of("f", "g", "1", "2"), value),
   // Sums and products of these are exact, so Redis 7.0 prints them as later versions do.
   score: mostly(of("0", "1", "1", "2", "-3", "1.5", "-0.25", "1e2"), of("inf", "-inf", "+inf", "nan", "x", "", " 1", "1e400")),
@@ -129,6 +134,26 @@ const STREAM_TEMPLATES = `
   XREAD STREAMS stream id; XREAD COUNT some STREAMS x y 0 id; XREAD STREAMS stream $; XREAD STREAMS x y 0; XINFO STREAM stream
   XINFO STREAM stream FULL COUNT some; TYPE stream; EXISTS stream; COPY stream stream REPLACE; RENAME stream stream; DEL stream; EXPIRE stream time`;
 
+const GROUP_SETUP: Step = {
+  kind: "plain",
+  commands: ["XADD x 1-0 f 1", "XADD x 1-1 f 2", "XADD x 2-0 f 3", "XGROUP CREATE x g 0"].map((line) => line.split(" ")),
+};
+
+const GROUP_TEMPLATES = `
+  XADD stream fresh f 1; XADD x 2-* f 1; XADD x 7-* f 1; XDEL stream known; XTRIM stream MAXLEN some; XLEN stream; XRANGE stream - +
+  XGROUP CREATE stream group id; XGROUP CREATE stream group $ MKSTREAM; XGROUP CREATE stream group 0 MKSTREAM ENTRIESREAD some
+  XGROUP SETID stream group known; XGROUP SETID stream group $ ENTRIESREAD some; XGROUP SETID stream group -; XGROUP DESTROY stream group
+  XGROUP CREATECONSUMER stream group consumer; XGROUP DELCONSUMER stream group consumer; XGROUP SETID stream group 0 MKSTREAM
+  XREADGROUP GROUP group consumer STREAMS stream >; XREADGROUP GROUP g consumer COUNT 1 STREAMS x >; XREADGROUP GROUP g consumer COUNT 2 STREAMS x >
+  XREADGROUP GROUP group consumer NOACK COUNT some STREAMS stream >; XREADGROUP GROUP group consumer COUNT some STREAMS stream known
+  XREADGROUP GROUP g consumer STREAMS x 0; XREADGROUP GROUP group consumer COUNT 1 STREAMS x stream > 0; XREADGROUP GROUP g ann STREAMS x $
+  XACK stream group known; XACK x g known known known; XPENDING stream group; XPENDING stream group edge edge some
+  XPENDING x g - + some consumer; XPENDING stream group IDLE idle - + 10; XPENDING x g - +
+  XCLAIM stream group consumer idle known known; XCLAIM x g consumer 0 known known FORCE; XCLAIM x g consumer idle known JUSTID
+  XCLAIM x g consumer 0 known IDLE 7200000 RETRYCOUNT some; XCLAIM x g consumer 0 known TIME 1000 FORCE JUSTID LASTID known; XCLAIM x g ann 0 1 x
+  XAUTOCLAIM stream group consumer idle edge; XAUTOCLAIM x g consumer idle 0 COUNT some; XAUTOCLAIM x g consumer 0 known COUNT 1 JUSTID
+  XINFO GROUPS stream; XINFO GROUPS x; XINFO CONSUMERS stream group; XINFO STREAM stream; XINFO STREAM stream FULL COUNT some`;
+
 const BINARY_TEMPLATES = `
   SET string value; SET string value EX time; SADD set element; DEL string; TTL string; INCR string; GET string
   SETBIT string position bit; GETBIT string position; BITCOUNT string; BITCOUNT string index index; BITCOUNT string index index unit
@@ -188,6 +213,25 @@ export const anyStreamProgram = fc.oneof(
   programsOf(STREAM_TEMPLATES),
   programsOf(STREAM_TEMPLATES, "SET string value; GET key; SELECT database; MOVE stream database"),
 );
+
+/** Redis 7.2 creates a consumer at its first attempt, and 7.0 only at its first success. So it is created beforehand. */
+function withConsumer(words: Words): Words[] {
+  const [name, ...args] = words;
+  if (name!.endsWith("CLAIM")) return [["XGROUP", "CREATECONSUMER", ...args.slice(0, 3)], words];
+  const keys = name === "XREADGROUP" ? args.slice(args.indexOf("STREAMS") + 1) : [];
+  return [...keys.slice(0, keys.length / 2).map((one) => ["XGROUP", "CREATECONSUMER", one, args[1]!, args[2]!]), words];
+}
+
+export const anyGroupProgram = fc
+  .oneof(programsOf(GROUP_TEMPLATES), programsOf(GROUP_TEMPLATES, "COPY x y REPLACE; RENAME y x; DEL stream; MOVE y database; EXISTS y"))
+  .map((steps) => [
+    GROUP_SETUP,
+    ...steps.map((step): Step => ({
+      ...step,
+      commands: step.commands.flatMap(withConsumer),
+      ...("watch" in step && { watch: undefined }),
+    })),
+  ]);
 
 /** Any two times of a program are at least this many seconds apart, so that no result depends on how fast it runs. */
 export const TIME_STEP_S = 10_000;

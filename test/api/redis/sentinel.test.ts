@@ -25,8 +25,12 @@ function connectIoredis(t: ExecutionContext, options: Redis["options"]): Redis {
 }
 
 /** Resolves when every node knows all others and names the same primary, which comes first. */
-async function startWithPrimary(t: ExecutionContext, count: number): Promise<TestNode[]> {
-  const nodes = await startCluster(t, count, PRIMARY);
+async function startWithPrimary(
+  t: ExecutionContext,
+  count: number,
+  each = (_at: number): Partial<ServeOptions> => ({}),
+): Promise<TestNode[]> {
+  const nodes = await startCluster(t, count, (at) => ({ ...PRIMARY, ...each(at) }));
   const sends = await Promise.all(nodes.map(({ port }) => connectLines(t, port)));
   let port = 0;
   const isSettled = async (): Promise<boolean> => {
@@ -69,25 +73,27 @@ function fieldsOf(description: Resp): Record<string, string> {
 
 test.serial("replies have the types of a real Sentinel's, and only fields that it has, in RESP2 and RESP3", async (t) => {
   const [[sentinelPort, masterPort], [, follower]] = await Promise.all([startRedisSentinel(t), startWithPrimary(t, 2)]);
+  const replicaPort = await startRedisServer(t, ["--replicaof", "127.0.0.1", String(masterPort)]);
   const named = ["get-master-addr-by-name", "master", "replicas", "slaves", "sentinels"];
   const lines = [
     ...["masters", "myid", "nonsense", "master", "masters jobs", "failover other", "ckquorum other"],
     ...named.flatMap((word) => [`${word} jobs`, `${word} JOBS`]),
   ];
   for (const protocol of ["2", "3"]) {
-    const [real, master, own] = await Promise.all([sentinelPort, masterPort, follower!.port].map((port) => connectResp(t, port)));
-    for (const send of [real, master, own]) await send!("HELLO", protocol);
+    const ports = [sentinelPort, replicaPort, follower!.port];
+    const [real, replica, own] = await Promise.all(ports.map((port) => connectResp(t, port)));
+    for (const send of [real, replica, own]) await send!("HELLO", protocol);
     for (const line of lines) {
       const words = line.replace(/^\S+/, (word) => word.toUpperCase()).split(" ");
       const [expected, actual] = [shapeOf(await real!("SENTINEL", ...words)), shapeOf(await own!("SENTINEL", ...words))];
       t.like({ shape: expected }, { shape: actual }, line);
     }
-    t.deepEqual(shapeOf(await own!("ROLE")), shapeOf(await master!("ROLE")));
+    t.deepEqual(shapeOf(await own!("ROLE")), shapeOf(await replica!("ROLE")));
     t.deepEqual(new Set(itemsOf(await own!("SENTINEL", "HELP")).map(shapeOf)), new Set(["+"]));
   }
 });
 
-test.serial("every node describes the same cluster, and calls itself a master", async (t) => {
+test.serial("every node describes the same cluster, and calls itself a master in INFO", async (t) => {
   const nodes = await startWithPrimary(t, 3);
   const [primary, ...followers] = nodes.map(({ port }) => String(port));
   const ids = new Map<string, Resp>();
@@ -104,10 +110,18 @@ test.serial("every node describes the same cluster, and calls itself a master", 
     );
     const others = Object.fromEntries([...ids].filter(([other]) => other !== port));
     t.deepEqual(Object.fromEntries((await list("SENTINELS")).map((one) => [one["port"], `$${one["runid"]}`])), others);
-    const [role, , listed] = itemsOf(await send("ROLE"));
-    t.is(role, "$master");
-    const listedPorts = itemsOf(listed!).map((one) => (itemsOf(one)[1] as string).slice(1));
-    t.deepEqual(listedPorts.sort(), port === primary ? followers.toSorted() : []);
+    const role = itemsOf(await send("ROLE"));
+    if (port !== primary) t.deepEqual(role, ["$slave", "$localhost", `:${primary}`, "$connected", ":0"]);
+    else
+      t.deepEqual(
+        [
+          role[0],
+          ...itemsOf(role[2]!)
+            .map((one) => (itemsOf(one)[1] as string).slice(1))
+            .sort(),
+        ],
+        ["$master", ...followers.toSorted()],
+      );
     const expected = port === primary ? /role:master\r\nconnected_slaves:2\r\nslave0:ip=.*:primary/s : /role:master.*:follower/s;
     t.regex((await send("INFO", "replication")) as string, expected);
   }
@@ -204,7 +218,7 @@ test.serial("with tokens, TLS and ports for peers, clients get the ports for cli
   const secrets = { clusterKeyFile: await clusterKeyFile(t), tokenFile: await tokenFile(t), tls: paths };
   const peers = peerPorts.map((port) => `https://localhost:${port}`);
   const nodes = await Promise.all(
-    ports.map((port, at) => startTestNode(t, { ...PRIMARY, ...secrets, port, peerPort: peerPorts[at]!, peers })),
+    ports.map((port, at) => startTestNode(t, { ...PRIMARY, ...secrets, port, peerPort: peerPorts[at]!, sentinelPort: 0, peers })),
   );
   const tls = { ca: await readFile(paths.ca) };
   const sentinels = ports.map((port) => ({ host: "localhost", port }));
@@ -214,11 +228,83 @@ test.serial("with tokens, TLS and ports for peers, clients get the ports for cli
   const [replica] = (await reader.call("SENTINEL", "REPLICAS", "jobs")) as string[][];
   t.deepEqual([master!, replica![5]!].sort(), ports.map(String).sort());
   await t.throwsAsync(reader.call("SENTINEL", "FAILOVER", "jobs"), { message: /^NOPERM/ });
-  const stranger = connectIoredis(t, { ...sentinels[0], tls, enableReadyCheck: false });
-  for (const words of [["SENTINEL", "MASTERS"], ["ROLE"]] as const)
-    await t.throwsAsync(stranger.call(words[0], ...words.slice(1)), { message: /^NOAUTH/ });
   const secured = { tls, sentinelTLS: tls, enableTLSForSentinelMode: true, password: WRITE_TOKEN, sentinelPassword: READ_TOKEN };
-  t.is(await connectIoredis(t, { name: "jobs", sentinels, ...secured }).set("k", "v"), "OK");
+  for (const list of [sentinels, nodes.map(({ sentinelPort }) => ({ host: "localhost", port: sentinelPort! }))]) {
+    const stranger = connectIoredis(t, { ...list[0], tls, enableReadyCheck: false });
+    for (const words of [["SENTINEL", "MASTERS"], ["ROLE"]] as const)
+      await t.throwsAsync(stranger.call(words[0], ...words.slice(1)), { message: /^NOAUTH/ });
+    t.is(await connectIoredis(t, { name: "jobs", sentinels: list, ...secured }).set("k", "v"), "OK");
+  }
+});
+
+test.serial("the Sentinel port calls itself what a real Sentinel does, and serves no data", async (t) => {
+  const [[realPort], [node]] = await Promise.all([startRedisSentinel(t), startWithPrimary(t, 2, () => ({ sentinelPort: 0 }))]);
+  const [real, own] = [await connectLines(t, realPort), await connectLines(t, node!.sentinelPort!)];
+  const parts = [
+    ["ROLE", /.*/],
+    ["INFO replication", /.*/],
+    ["INFO", /# \w+|redis_mode:\w+/g],
+    ["HELLO 3", /\$mode .*/],
+    ...["GET k", "SET k v", "SELECT 1", "MULTI", "EVAL return 0", "CONFIG GET save"].map(
+      (line) => [line, /^-ERR unknown command/] as const,
+    ),
+  ] as const;
+  for (const [line, part] of parts)
+    t.deepEqual((await own(line)).match(part)?.toSorted(), (await real(line)).match(part)!.toSorted(), line);
+  t.regex(await own("INFO server"), new RegExp(`tcp_port:${node!.sentinelPort}\r`));
+  t.notRegex(await own("COMMAND LIST"), /\$set\b/i);
+  t.regex(await (await connectLines(t, node!.port))("INFO server"), /redis_mode:standalone/);
+  const response = await fetch(`http://127.0.0.1:${node!.sentinelPort}/store`);
+  t.is(response.status, 403);
+  t.regex(await response.text(), new RegExp(`only a Redis Sentinel: use port ${node!.port}`));
+});
+
+test.serial("the Sentinel port names the master's shared port and the others' Sentinel ports, and sends only events", async (t) => {
+  const nodes = await startWithPrimary(t, 3, (at) => (at < 2 ? { sentinelPort: 0 } : {}));
+  const [node, other] = nodes.filter(({ sentinelPort }) => sentinelPort !== undefined) as [TestNode, TestNode];
+  const [own, shared] = [await connectResp(t, node.sentinelPort!), await connectResp(t, node.port)];
+  const portsOf = async (send: typeof own, word: string) =>
+    itemsOf(await send("SENTINEL", word, "jobs")).map((one) => Number(fieldsOf(one)["port"]));
+  await until("the other Sentinel port", async () => (await portsOf(own, "SENTINELS")).length > 0, nodes);
+  t.deepEqual([await portsOf(own, "SENTINELS"), await portsOf(own, "REPLICAS")], [[other.sentinelPort], []]);
+  t.true((await portsOf(shared, "SENTINELS")).includes(other.port));
+  t.like(fieldsOf(await own("SENTINEL", "MASTER", "jobs")), {
+    port: String(nodes[0]!.port),
+    "num-slaves": "0",
+    "num-other-sentinels": "1",
+  });
+
+  const sentinels = [node, other].map(({ sentinelPort }) => ({ host: "127.0.0.1", port: sentinelPort! }));
+  const nodeRedis = await createSentinel({ name: "jobs", sentinelRootNodes: [...sentinels] }).connect();
+  t.teardown(() => nodeRedis.destroy());
+  const events: string[] = [];
+  const subscriber = connectIoredis(t, sentinels[0]!);
+  await subscriber.on("pmessage", (_, channel: string, message: string) => events.push(`${channel} ${message}`)).psubscribe("*");
+  t.is(await shared("PUBLISH", "news", "secret"), ":0");
+  t.is(await own("SENTINEL", "FAILOVER", "jobs"), "+OK");
+  await until("the switch", () => events.some((event) => event.startsWith(`+switch-master jobs localhost ${nodes[0]!.port} `)), nodes);
+  await until("node-redis to follow", () => nodes.slice(1).some(({ port }) => port === nodeRedis.getMasterNode()?.port), nodes);
+  await nodeRedis.destroy();
+  await other.stop();
+  const isDown = (event: string) => event.startsWith("+sdown sentinel ") && event.includes(` localhost ${other.sentinelPort} @`);
+  await until("the other Sentinel to be down", () => events.some(isDown), [node]);
+});
+
+test.serial("a Sentinel port needs a primary, no ring, and a free port", async (t) => {
+  const [port, sentinelPort] = (await freePorts(2)) as [number, number];
+  const ring = await temporaryFolder(t);
+  await (await startTestNode(t, { folder: ring, copies: 1 })).stop();
+  const cases = [
+    [{}, /requires a primary/],
+    [{ folder: await temporaryFolder(t) }, /requires a primary/],
+    [{ ...PRIMARY, copies: 1 }, /a ring has no single primary/],
+    [{ ...PRIMARY, folder: ring }, /a ring has no single primary/],
+    [{ ...PRIMARY, sentinelPort: port }, /which the node uses already/],
+    [{ ...PRIMARY, sentinelPort: 65_536 }, /from 0 to 65535/],
+    [{ ...PRIMARY, sentinelPort: (await startTestNode(t)).port }, /is taken already/],
+  ] as const;
+  for (const [options, message] of cases) await t.throwsAsync(startTestNode(t, { port, sentinelPort, ...options }), { message });
+  t.like(await startTestNode(t, { ...PRIMARY, port, sentinelPort }), { port, sentinelPort }, "the failures have released both ports");
 });
 
 test.serial("without a primary, and on a ring, SENTINEL says what to do, and ROLE works", async (t) => {

@@ -13,7 +13,7 @@ export interface Filling {
 
 /** The line once for each subcommand, without options and then with one option at a time. */
 export function formsOf(usage: string): string[] {
-  const hasSubcommands = /^\[?[A-Z]+ (?!.*\] \[).*\|/.test(usage);
+  const hasSubcommands = /^\[?[A-Z]+ (?!.*\] \[).*\||^CREATE /.test(usage);
   const lines = hasSubcommands ? usage.replace(/^\[(.*)\]$/, "$1").split(" | ") : [usage];
   return lines.flatMap((line) => {
     const flat = line
@@ -46,7 +46,7 @@ function wordFor(command: string, placeholder: string, { key, word, number }: Fi
   if (["bit", "integer"].includes(placeholder)) return number;
   if (["key", "source"].includes(placeholder)) return key;
   if (["value", "field", "element", "member", "pivot", "message", "argument", "channel"].includes(placeholder)) return word;
-  if (["name", "token", "section", "command", "event", "sha1"].includes(placeholder)) return word;
+  if (["name", "group", "consumer", "token", "section", "command", "event", "sha1"].includes(placeholder)) return word;
   if (placeholder === "count" && command.startsWith("EVAL")) return "0";
   if (["count", "offset", "limit", "length", "rank", "index", "increment", "decrement", "score", "weight"].includes(placeholder))
     return number;
@@ -58,7 +58,7 @@ function wordFor(command: string, placeholder: string, { key, word, number }: Fi
     ...{ start: "0", stop: "-1", end: "-1", min: ends[0]!, max: ends[1]!, script: "return ARGV", flags: "", version: "3" },
     ...{
       seconds: command.startsWith("B") ? "0.001" : "100",
-      milliseconds: command === "XREAD" ? "1" : "100000",
+      milliseconds: command.startsWith("XREAD") ? "1" : "100000",
       microseconds: "100000",
       nodes: "0",
       local: "0",

@@ -57,6 +57,15 @@ const SCRIPTS = String.raw`
   return {struct.pack('>I4hd', 2^32 - 1, -2, 2^40), struct.unpack('>I4', '\255\255\255\255')}
   return {cmsgpack.unpack('\206\255\255\255\255\210\128\0\0\0\207\0\0\1\162\176\0\0\1\203\66\122\43\0\0\0\16\0\147\192\1\195')}
   return {bit.band(1798246700123 * 4096 + 5, 0xfff), redis.call('ECHO', 2097151 * 0x100000000 + 7), cjson.encode({2^31, 3e9, {}})}
+  local v = struct.pack('dLc0', '1798246700123', 3, 'abc') return {v, struct.unpack('dLc0Lc0', v .. struct.pack('Lc0', #ARGV[1], ARGV[1]))}
+  return {struct.pack('>I4', 2^32 + 5), struct.pack('>i8<l', -2^53, -1), struct.size('!bLT'), struct.unpack('B', 'abc', 3), struct.unpack('c2', 123)}
+  return {(pcall(struct.unpack, 'L', 'short')), (pcall(struct.unpack, 'c0', '')), (pcall(struct.unpack, 'B', 'a', 0)), (pcall(struct.unpack, 'bc0', '\255a'))}
+  return {(pcall(struct.pack, 'L')), (pcall(struct.pack, 'L8', 1)), (pcall(struct.pack, 'i33', 1)), (pcall(struct.pack, '!3')), (pcall(struct.pack))}
+  return {cjson.encode({[3000000000] = 1}), cjson.encode({a = {{[1798246700123] = 3e9}}}), (pcall(cjson.encode, {[1000] = 1})), (pcall(cjson.encode, type))}
+  local twice = {[2^40] = 1} return {cjson.encode({twice, twice}), (pcall(cjson.encode)), cjson.encode(cjson.decode('[null]'))}
+  return {cmsgpack.pack(2^63), cmsgpack.pack(nil, {false, {[2^63] = 2^63}}, -2^63, 2^64, 1e19, 1/0), cmsgpack.pack('\207\127\255\255\255\255\255\255\255')}
+  return {redis.REDIS_VERSION:match('^7%.%d+%.%d+$') ~= nil, math.floor(redis.REDIS_VERSION_NUM / 65536)}
+  return {{big_number = '123\r\n4'}, {verbatim_string = {format = 'txt', string = 'hi'}}, {big_number = 1}, {verbatim_string = {string = 'hi'}}}
   error({err = 'MINE text'})
   error('MINE text', 0)
   undeclared = 1
@@ -118,6 +127,38 @@ test.serial("integers of up to 64 bits are formatted and parsed alike", async (t
   await holdsAsync(t, law, { numRuns: 150 });
 });
 
+test.serial("struct packs, unpacks and measures any layout alike", async (t) => {
+  const both = await startBoth(t);
+  const integer = fc.oneof(fc.integer(), fc.maxSafeInteger(), fc.double({ min: -(2 ** 63), max: 2 ** 64 - 2048, noNaN: true }));
+  const field = fc.oneof(
+    fc.tuple(fc.constantFrom(..."bBhHiIlLTfd", "i3", "I5", "i7", "i8", "I8", "I16"), integer.map(String)),
+    fc.tuple(fc.constantFrom("s", "c", "c3", "c0"), fc.string({ maxLength: 5 })),
+    fc.string().map((text) => ["Lc0", String(text.length), text]),
+    fc.tuple(fc.constantFrom(..."<>x !", "!2", "!4")),
+  );
+  const script = `
+    local function try(...) local all = {pcall(...)} for i, one in ipairs(all) do all[i] = type(one) == 'number' and ('%.17g'):format(one) or one end return all[1] and all end
+    local packed = try(struct.pack, unpack(ARGV))
+    return {packed, try(struct.size, ARGV[1]), packed and try(struct.unpack, ARGV[1], packed[2])}`;
+  const law = fc.asyncProperty(fc.array(field, { maxLength: 6 }), async (fields) => {
+    const args = [fields.map(([option]) => option).join(""), ...fields.flatMap(([, ...values]) => values)];
+    assert.deepEqual(...(await both("EVAL", script, "0", ...args)));
+  });
+  await holdsAsync(t, law, { numRuns: 500 });
+});
+
+test.serial("a time to live is accepted as far as in Redis, and shortened to 100 years", async (t) => {
+  const both = await startBoth(t);
+  const times = ["9223372036854", "9000000000000000", "99999999999999999", "9223372036854775807", "9999999999999999999"];
+  const lines = ["SET k 1 PX", "SET k 1 EX", "SET k 1 EXAT", "GETEX k PX", "EXPIRE k", "PEXPIRE k"].flatMap((line) =>
+    times.map((time) => `${line} ${time}`),
+  );
+  for (const line of [...lines, "EXPIRE k -9223372036854776", "PEXPIREAT k 9223372036854775807", "RENAME k j"])
+    t.deepEqual(...(await both(...line.split(" "))), line);
+  const [ttl] = await both("TTL", "j");
+  t.is(Math.floor(Number((ttl as string).slice(1)) / (365 * 86_400)), 100);
+});
+
 test.serial("numbers outside 64 bits become the smallest integer, as in Redis on x86-64", async (t) => {
   const send = await connectResp(t, (await startTestNode(t)).port);
   for (const number of ["1/0", "-1/0", "0/0", "1e21", "2^63"]) t.is(await send("EVAL", `return ${number}`, "0"), ":-9223372036854775808");
@@ -129,10 +170,52 @@ test.serial("errors name their cause", async (t) => {
     ["\nerror('mine')", /^-ERR user_script:2: mine$/],
     ["return 1 +", /^-ERR Error compiling script.*user_script:1: unexpected symbol/],
     ["return io", /^-ERR Script attempted to access nonexistent global variable 'io'$/],
-    ["return redis.call('XACK', 'a', 'b')", /XACK is not supported/],
+    ["return redis.call('GEOADD', 'a', 'b')", /GEOADD is not supported/],
     ["return redis.call('FLUSHALL')", /FLUSHALL is not allowed in a script/],
-    ["return struct.pack('>i8', 2^40)", /integers of up to 4 bytes/],
+    ["struct.unpack('L', 'short')", /user_script:1: data string too short/],
+    ["struct.pack('L', {})", /user_script:1: struct.pack needs a number, not table/],
+    ["cjson.encode({[1000] = 1})", /user_script:1: .*sparse array/],
+    ["struct.size('q')", /user_script:1: invalid format option 'q'/],
     ["redis.setresp(3)", /RESP2 only/],
   ] as const)
     t.regex((await send("EVAL", script, "0")) as string, message);
+});
+
+const anyCommand = fc.constantFrom(
+  ...["'INCR', 'n'", "'RPUSH', 'l', last", "'LPOP', 'l'", "'SET', 'n', 'x'", "'DEL', 'n', 'l'", "'HSET', 'h', last, 1", "'LLEN', 'l'"],
+  ...["'INCR', 'l'", "'NOSUCH'", "'GET'", "'GET', {}", "'RPUSH', 'l', ('x'):rep(40000)"],
+);
+
+const anyStatement = fc.oneof(
+  {
+    weight: 4,
+    arbitrary: fc
+      .tuple(fc.constantFrom("redis.call", "rcall", "(redis).call", "(rcall)", "redis.pcall"), anyCommand)
+      .map(([callee, words]) => `${callee}(${words})`),
+  },
+  fc.tuple(fc.constantFrom("redis.call", "redis.pcall"), anyCommand).map(([callee, words]) => `last = type(${callee}(${words}))`),
+  anyCommand.map((words) => `for i = 1, 3 do rcall(${words}) end`),
+  anyCommand.map((words) => `do local rcall = redis.pcall rcall(${words}) end`),
+  fc.constantFrom("last = last .. '!'", "do return last end", "error('own')"),
+);
+
+/** Each of these catches the error of a command. */
+const anyWrapper = fc.constantFrom(
+  "pcall(body)",
+  "xpcall(body, type)",
+  "coroutine.resume(coroutine.create(body))",
+  "_G['pc' .. 'all'](body)",
+);
+
+test("a random script that ignores replies ends at its first failed command, with the writes before it", async (t) => {
+  const both = await startBoth(t);
+  const statements = fc.array(anyStatement, { maxLength: 8 }).map((lines) => lines.join(";\n"));
+  const property = fc.asyncProperty(statements, fc.option(anyWrapper, { freq: 2 }), statements, async (first, wrapper, second) => {
+    const caught = wrapper === null ? `do ${first} end` : `local function body() ${first} end last = tostring(${wrapper});`;
+    await both("FLUSHALL");
+    const script = `local rcall, last = redis.call, 'a' ${caught} do ${second} end return last`;
+    const state = "return {redis.call('GET', 'n'), redis.call('LRANGE', 'l', 0, -1), redis.call('HLEN', 'h')}";
+    for (const one of [script, state]) assert.deepEqual(...(await both("EVAL", one, "0")));
+  });
+  await holdsAsync(t, property, { numRuns: 300 });
 });

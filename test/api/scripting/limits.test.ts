@@ -13,6 +13,7 @@ import { Status } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { Scripts } from "../../../lib/api/commands/scripting/scripts.ts";
 import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
+import { nextTurn } from "../../../lib/api/commands/turns.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import type { LocalKv } from "../../../lib/core/interface/operation.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
@@ -90,6 +91,34 @@ test.serial("SCRIPT KILL stops a script inside a library call, and its writes ar
   await until("the script is killed", async () => (await run("SCRIPT", "KILL")) === "OK");
   t.regex(await running, /^ERR Script killed by user/);
   t.is(await run("EVAL", "return redis.call('EXISTS', 'k')", "0"), "0");
+});
+
+test.serial("scripts on other keys pass a long one, and SCRIPT KILL still stops that one", async (t) => {
+  const run = runnerOn(await storeWithoutTimeLimit(t));
+  const [endless, quick] = [
+    await run("SCRIPT", "LOAD", "while true do end"),
+    await run("SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])"),
+  ];
+  const running = run("EVALSHA", endless, "1", "a");
+  await nextTurn();
+  for (const count of ["1", "2"]) t.is(await run("EVALSHA", quick, "1", "b"), count);
+  t.is(await run("SCRIPT", "KILL"), "OK");
+  t.regex(await running, /^ERR Script killed by user/);
+  t.is(await run("EVALSHA", quick, "1", "a"), "1");
+});
+
+test.serial("deleting stored keys earns time, and keys that do not exist count towards no limit", async (t) => {
+  const store = await storeWithoutTimeLimit(t);
+  const run = runnerOn(store);
+  await run("MSET", "a", "1", "b", "2");
+  await runAtomically(store, async (draft) => {
+    await runnerOn(draft)("EVAL", "for i = 1, 3 do redis.call('MSET', 'a', 1, 'new', 1) redis.call('DEL', 'b', 'new', 'absent') end", "0");
+    t.is(store.scripts.budgetFor(draft.values).earnedMs, 0.5);
+    return null;
+  });
+  const script =
+    "for i = 1, 110 do local keys = {} for j = 1, 1000 do keys[j] = i .. ':' .. j end redis.call('DEL', 'a', unpack(keys)) end return 1";
+  t.deepEqual([await run("EVAL", script, "0"), await run("DBSIZE")], ["1", "0"]);
 });
 
 test.serial("pipelined scripts run in order and share commits, and one that is aborted loses only its own writes", async (t) => {
@@ -175,9 +204,8 @@ test.serial("from the sources and compiled, the worker keeps a program alive whi
   for (const [file, ...flags] of [[join(sources, "lua-thread.ts"), "--import=tsx"], [join(compiled, "lua-thread.js")]]) {
     const program = `
       import { LuaThread } from ${JSON.stringify(pathToFileURL(file!))};
-      const job = { kind: "run", code: "return 6 * 7", keys: [], args: [] };
       const thread = new LuaThread();
-      for (let i = 0; i < 2; i++) console.log(String(await thread.run(job, { timeMs: 50_000, bytes: 0 })));`;
+      for (let i = 0; i < 2; i++) console.log(String(await thread.run(["run", "id", [], []], "return 6 * 7", { timeMs: 50_000, earnedMs: 0, bytes: 0 })));`;
     // Shorter than the time after which an idle worker is stopped.
     const { stdout } = await promisify(execFile)(process.execPath, [...flags, "--input-type=module", "--eval", program], {
       timeout: 55_000,

@@ -1,4 +1,4 @@
-/** `npm run bench -- cluster`: three nodes beside Valkey and etcd. README.md describes the method. */
+/** `npm run bench -- cluster`: three nodes beside Valkey and etcd. ../README.md describes the method. */
 import { parseArgs } from "node:util";
 import { oneOf, positive, PROGRAM_FLAGS, PROGRAM_USAGE, programOf, runBenchmark, sizesIn } from "../harness.ts";
 import { ROW_NAMES, type Setup } from "./setup.ts";

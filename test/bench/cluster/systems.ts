@@ -53,7 +53,7 @@ export async function startConcord(
   const urls = await Promise.all(ports.map(addressOf));
   const servers = await Promise.all(
     ports.map((port, at) => {
-      const own = [`--port=${port}`, `--address=${urls[at]}`, `--peers=${urls.toSpliced(at, 1).join()}`];
+      const own = [`--id=node${at + 1}`, `--port=${port}`, `--address=${urls[at]}`, `--peers=${urls.toSpliced(at, 1).join()}`];
       return launch([...program, "serve", ...own, `--data=${join(folder, String(port))}`, ...flags], { port });
     }),
   );

@@ -13,15 +13,25 @@ export const REST_MS = 40_000;
 const QUIET_MS = 200;
 const QUIET_POLLS_MAX = 25;
 
-/** The CPU time of all threads of the servers, and of their finished child processes, such as a rewrite of Valkey's log. */
+/** The CPU time of all threads of the servers, and of their child processes, such as PostgreSQL's or a rewrite of Valkey's log. */
 export function cpuUs(servers: readonly Server[]): number {
+  const pids = new Set(servers.map(({ child }) => String(child.pid)));
   let ticks = 0;
-  for (const { child } of servers) {
-    const stat = readFileSync(`/proc/${child.pid}/stat`, "latin1");
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    for (const field of fields.slice(11, 15)) ticks += Number(field);
+  for (const pid of readdirSync("/proc").filter((name) => /^\d+$/.test(name))) {
+    const fields = statOf(pid);
+    if (pids.has(pid) || pids.has(fields[1]!)) for (const field of fields.slice(11, 15)) ticks += Number(field);
   }
   return ticks * TICK_US;
+}
+
+/** The fields after the program's name; none if the process has ended. */
+function statOf(pid: string): string[] {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
+    return stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+  } catch {
+    return [];
+  }
 }
 
 /** Waits until the servers use at most a tenth of a core, but no longer than five seconds. */

@@ -1,4 +1,4 @@
-/** `npm run bench -- collections`: the cost of changing one member as a collection grows, beside Redis. README.md has the method. */
+/** `npm run bench -- collections`: the cost of changing one member as a collection grows, beside Redis. ../README.md has the method. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { WAL_LIMITS } from "../../../lib/storage/wal/wal-segment.ts";
@@ -162,7 +162,7 @@ async function measure(pair: Pair, collections: Collections, rounds: number): Pr
   return new Map([...sums].map(([command, sum]) => [command, divided(plus(sum, deferred), rounds * PIPELINE)]));
 }
 
-/** Prints the table of README.md. */
+/** Prints the table of ../README.md. */
 function report({ sizes }: Plan, concord: readonly Costs[], redis: readonly Costs[]): void {
   const row = (cells: readonly string[]): void => console.log(`| ${cells.map((cell) => cell.padEnd(19)).join(" | ")} |`);
   const shown = ({ cpuUs, bytes }: Usage): string => `${cpuUs.toFixed(cpuUs < 10 ? 1 : 0)} µs, ${bytes.toFixed(0)} B`;

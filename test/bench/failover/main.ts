@@ -1,6 +1,8 @@
-/** `npm run bench -- failover`: a cluster with a primary beside Redis with three Sentinels. README.md describes the method. */
+/** `npm run bench -- failover`: --primary and --voters beside Redis with three Sentinels. ../README.md describes the method. */
 import { parseArgs } from "node:util";
+import { FAILOVER_MS } from "../../../lib/core/interface/primary.ts";
 import { withTeardown, type Teardown } from "../../support/teardown.ts";
+import { votersFlag } from "../../torture/primary/cluster.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../../torture/site.ts";
 import { redisBenchmark, type Timing } from "../cluster/redis-programs.ts";
 import { findRedis, versionOf, type RedisProgram } from "../cluster/systems.ts";
@@ -14,6 +16,9 @@ const USAGE = `Usage: npm run bench -- failover ${SECTIONS.map((name) => `[${nam
   --rounds=3                 how often each failure and each speed is measured
 ${PROGRAM_USAGE}
 VALKEY_SERVER names the server to compare with. The default is valkey-server, or else redis-server.`;
+
+/** The master stops accepting writes when Sentinel gives up on it. The default lag of 10 s would outlast the failure. */
+const MIN_REPLICAS = ["min-replicas-to-write 1", `min-replicas-max-lag ${FAILOVER_MS / 1_000}`];
 
 const REQUESTS = 10_000;
 const LOADS = { SET: ["-t", "set"], GET: ["-t", "get"], INCR: ["-t", "incr"], "SET, one client": ["-t", "set", "-c", "1", "-n", "500"] };
@@ -48,8 +53,10 @@ function withSite<T>(body: (t: Teardown, site: Site) => Promise<T>): Promise<T> 
 
 async function compareFailure({ program, redis, rounds }: Plan, failure: keyof typeof FAILURES): Promise<void> {
   const systems: Record<string, (t: Teardown, site: Site) => Promise<System>> = {
-    Concord: (t, site) => startConcord(t, site, program),
+    "--primary": (t, site) => startConcord(t, site, program, "--primary"),
+    "--voters": (t, site) => startConcord(t, site, program, votersFlag(3)),
     [redis.name]: (t, site) => startSentinels(t, site, redis.program),
+    "min-replicas-to-write": (t, site) => startSentinels(t, site, redis.program, MIN_REPLICAS),
   };
   for (const [name, start] of Object.entries(systems)) {
     const trials: Figures[] = [];
@@ -58,18 +65,21 @@ async function compareFailure({ program, redis, rounds }: Plan, failure: keyof t
     const sum = (field: keyof Figures): string => trials.reduce((total, trial) => total + trial[field], 0).toLocaleString("en");
     const pauses = trials.map(({ pauseMs }) => (pauseMs / 1_000).toFixed(2)).join(", ");
     const harm = `${sum("acknowledged")} of ${sum("sent")} writes acknowledged, ${sum("lost")} of them lost, ${sum("repeated")} numbers repeated`;
-    console.log(`${failure.padEnd(6)} ${name.padEnd(11)} ${harm}, pauses of ${pauses} s`);
+    console.log(`${failure.padEnd(6)} ${name.padEnd(21)} ${harm}, pauses of ${pauses} s`);
   }
 }
 
 /** The rounds alternate between the targets. The first one warms up, and does not count. */
 function compareSpeed({ program, redis, rounds }: Plan): Promise<void> {
   return withSite(async (t, site) => {
-    const [concord, sentinels] = [await startConcord(t, site, program), await startSentinels(t, site, redis.program)];
+    const concord = await startConcord(t, site, program, "--primary");
+    const voters = await startConcord(t, site, program, votersFlag(3));
+    const sentinels = await startSentinels(t, site, redis.program);
     const primary = await concord.settled();
     const targets: Record<string, Server> = {
-      "Concord, at the primary": primary,
-      "Concord, through another node": concord.servers.find((server) => server !== primary)!,
+      "--primary, at the primary": primary,
+      "--voters, at the primary": await voters.settled(),
+      "--primary, through another node": concord.servers.find((server) => server !== primary)!,
       [`${redis.name}, at the master`]: await sentinels.settled(),
     };
     for (const [load, flags] of Object.entries(LOADS)) {
@@ -80,10 +90,14 @@ function compareSpeed({ program, redis, rounds }: Plan): Promise<void> {
           if (round > 0) timings.get(name)!.push(timing);
         }
       }
+      const [without = [], withVoters = []] = timings.values();
+      const ratios = withVoters.map(({ rate }, round) => rate / without[round]!.rate).sort((a, b) => a - b);
       for (const [name, all] of timings) {
         const { rate, p50, p99 } = all.sort((a, b) => a.rate - b.rate)[Math.floor(all.length / 2)]!;
-        console.log(`${load.padEnd(16)} ${name.padEnd(30)} ${Math.round(rate).toLocaleString("en")} /s, p50 ${p50} ms, p99 ${p99} ms`);
+        console.log(`${load.padEnd(16)} ${name.padEnd(32)} ${Math.round(rate).toLocaleString("en")} /s, p50 ${p50} ms, p99 ${p99} ms`);
       }
+      const [least, median, most] = [0, Math.floor(rounds / 2), rounds - 1].map((at) => ratios[at]!.toFixed(2));
+      console.log(`${load.padEnd(16)} ${"--voters / --primary".padEnd(32)} ${median}, from ${least} to ${most}`);
     }
   });
 }

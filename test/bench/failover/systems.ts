@@ -1,14 +1,14 @@
-/** The two systems of the failover benchmark, each on three machines. Both sync every write, and give a silent server three seconds. */
+/** The systems of the failover benchmark, each on three machines. All sync every write, and give a silent server three seconds. */
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { Redis } from "ioredis";
 import { FAILOVER_MS } from "../../../lib/core/interface/primary.ts";
-import { primaryOf, sameHash } from "../../support/process-clusters.ts";
+import { sameHash } from "../../support/process-clusters.ts";
 import { temporaryFolder, type Teardown } from "../../support/teardown.ts";
 import { waitFor } from "../../support/wait.ts";
-import { startNodes } from "../../torture/primary/cluster.ts";
+import { settled, startNodes } from "../../torture/primary/cluster.ts";
 import type { Machine, Site } from "../../torture/site.ts";
 
 /** What runs on one machine. */
@@ -30,19 +30,19 @@ export interface System {
   converged(): Promise<void>;
 }
 
-export async function startConcord(t: Teardown, site: Site, program: readonly string[]): Promise<System> {
-  const nodes = await startNodes(t, { count: 3, site, program, flags: ["--primary"] });
+export async function startConcord(t: Teardown, site: Site, program: readonly string[], flag: string): Promise<System> {
+  const nodes = await startNodes(t, { count: 3, site, program, flags: [flag] });
   const servers = nodes.map((node): Server => ({
     ...{ machine: node.machine!, port: node.port, sentinelPort: node.port },
     ...{ pid: () => node.pid, end: (signal) => node.end(signal), start: () => node.start() },
   }));
-  return { servers, settled: async () => servers[nodes.indexOf(await primaryOf(nodes))]!, converged: () => sameHash(nodes) };
+  return { servers, settled: async () => servers[nodes.indexOf(await settled(nodes))]!, converged: () => sameHash(nodes) };
 }
 
 const REDIS_PORT = 6379;
 const SENTINEL_PORT = 26_379;
 
-export async function startSentinels(t: Teardown, site: Site, program: string): Promise<System> {
+export async function startSentinels(t: Teardown, site: Site, program: string, settings: readonly string[] = []): Promise<System> {
   const home = await temporaryFolder(t);
   const first = site.machines[0]!.address;
   const servers: Server[] = [];
@@ -56,7 +56,7 @@ export async function startSentinels(t: Teardown, site: Site, program: string): 
     // After a split vote, Sentinel waits for twice this time. The default would be six minutes.
     watching.push("failover-timeout mymaster 5000");
     // Sentinel records each change of role in these files, so a restarted server reads its last one.
-    await writeFile(join(folder, "redis.conf"), [...common, ...durable, ...replica].join("\n"));
+    await writeFile(join(folder, "redis.conf"), [...common, ...durable, ...settings, ...replica].join("\n"));
     await writeFile(join(folder, "sentinel.conf"), [...common, ...watching.map((line) => `sentinel ${line}`)].join("\n"));
     const server = createProcess(t, machine, [program, join(folder, "redis.conf")]);
     const sentinel = createProcess(t, machine, [program, join(folder, "sentinel.conf"), "--sentinel"]);

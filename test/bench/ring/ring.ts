@@ -1,4 +1,4 @@
-/** `npm run bench -- ring`: a partitioned cluster beside an unpartitioned one. README.md describes the method. */
+/** `npm run bench -- ring`: a partitioned cluster beside an unpartitioned one. ../README.md describes the method. */
 import { rm } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";

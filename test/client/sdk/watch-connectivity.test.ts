@@ -17,13 +17,13 @@ function startNodeWithPeers(t: ExecutionContext, ...peers: readonly PeerStatus[]
   });
 }
 
-interface Outcome {
+interface WatchOutcome {
   /** The node that gets the next request, if the stream was closed. */
   readonly left: string | undefined;
   readonly state: string | undefined;
 }
 
-async function pollConnectivity(t: ExecutionContext, addresses: readonly string[]): Promise<Outcome> {
+async function pollConnectivity(t: ExecutionContext, addresses: readonly string[]): Promise<WatchOutcome> {
   const nodes = createNodes(addresses, { fetch: (input, init) => fetch(input, init), token: undefined, timeoutMs: 10_000 });
   let preferred: string | undefined;
   let isClosed = false;

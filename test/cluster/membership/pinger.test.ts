@@ -101,7 +101,7 @@ test("pings and pongs carry the node's identity and summary", (t) => {
       address: "a",
       instance: instanceOf("a"),
       summary: MINE,
-      extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, storesStreams: true },
+      extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, storesStreams: true, storesGroups: true },
     },
   });
   const theirs: Ping = { kind: "ping", exchange: 42, name: "node-b", address: "b", instance: instanceOf("b"), summary: MINE };
@@ -115,7 +115,7 @@ test("pings and pongs carry the node's identity and summary", (t) => {
         address: "a",
         instance: instanceOf("a"),
         summary: MINE,
-        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, storesStreams: true, takesDeltas: true, storesMembers: true },
+        extras: { id: "id-of-a-", reads: NEWEST_MESSAGE, storesStreams: true, storesGroups: true, takesDeltas: true, storesMembers: true },
       },
     },
   ]);

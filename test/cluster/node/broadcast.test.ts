@@ -3,7 +3,7 @@ import test from "ava";
 import type { Message, Publish } from "../../../lib/core/wire/message.ts";
 import { Broadcast, LOST_AFTER_MS, WAITING_BYTES_MAX } from "../../../lib/cluster/node/broadcast.ts";
 
-interface Peer {
+interface FakePeer {
   readonly address: string;
   readonly route: string;
   isUp: boolean;
@@ -11,7 +11,12 @@ interface Peer {
 }
 
 function open() {
-  const peers: Peer[] = ["b", "old"].map((address) => ({ address, route: `${address}:1`, isUp: true, reads: address === "old" ? 7 : 9 }));
+  const peers: FakePeer[] = ["b", "old"].map((address) => ({
+    address,
+    route: `${address}:1`,
+    isUp: true,
+    reads: address === "old" ? 7 : 9,
+  }));
   const sent: { readonly to: string; readonly message: Publish }[] = [];
   const heard: string[] = [];
   const lost: string[] = [];

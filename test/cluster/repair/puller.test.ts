@@ -91,7 +91,7 @@ test("a whole repair: request, merge, verification in its own step, join and rec
     dropped: 0,
     kept: 0,
     bytesIn: 111,
-    bytesOut: 52,
+    bytesOut: 55,
     entryBytesIn: 45,
     tookMs: 30,
     endedMs: START_MS + 30,

@@ -1,5 +1,8 @@
 /** Nodes that run Redis commands and replicate only on request. They use no sockets and no real time. */
+import { COMMANDS } from "../../../lib/api/commands/commands.ts";
+import { NULL_ARRAY, type Reply } from "../../../lib/api/commands/reply.ts";
 import { createCommandRunner, type CommandRunner } from "../../../lib/api/commands/runner.ts";
+import { runAtomically } from "../../../lib/api/commands/transactions/atomic.ts";
 import { dotsOf, type Siblings } from "../../../lib/core/data/entry.ts";
 import { formatDot, includesDot, type Dot } from "../../../lib/core/data/dot.ts";
 import { membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
@@ -29,7 +32,8 @@ export class CommandNodes {
     const clock = createClock();
     const nodes = await Promise.all(Array.from({ length: count }, (_, i) => createDrivenNode(`n${i}`, { clock, peers: ["absent"] })));
     for (const { node } of nodes)
-      for (const member of node.replica.membership.members()) member.storesMembers = member.storesStreams = storing === "members";
+      for (const member of node.replica.membership.members())
+        member.storesMembers = member.storesStreams = member.storesGroups = storing === "members";
     return new CommandNodes(nodes, clock);
   }
 
@@ -39,6 +43,23 @@ export class CommandNodes {
     this.clock.advance(1);
     const [name = "", ...given] = line.split(" ");
     return this.#runners[at]!.run(name, given);
+  }
+
+  /** Runs commands as one transaction, and resolves with their replies. */
+  async runTogether(at: number, lines: readonly string[]): Promise<unknown> {
+    this.#noteMembers();
+    this.clock.advance(lines.length);
+    return runAtomically(this.#runners[at]!.store, async (draft) => {
+      const replies: Reply[] = [];
+      for (const [name, ...words] of lines.map((line) => line.split(" "))) {
+        const reply = await COMMANDS.get(name!)!.run(
+          draft,
+          words.map((word) => Buffer.from(word)),
+        );
+        replies.push(reply === NULL_ARRAY ? null : reply);
+      }
+      return replies;
+    });
   }
 
   /** Pushes one node's state of the key and its members to another node. */
@@ -51,7 +72,13 @@ export class CommandNodes {
       const isGone = (dot: Dot): boolean => (this.#memberOfDot.get(formatDot(dot)) ?? KEY) === key && !includesDot(live, dot);
       return store.wireEntry(key, [...store.context.dots()].filter(isGone));
     });
-    const push = { kind: "push", exchange: 1, entries, context: store.context.clone(), extras: { storesStreams: true } } as const;
+    const push = {
+      kind: "push",
+      exchange: 1,
+      entries,
+      context: store.context.clone(),
+      extras: { storesStreams: true, storesGroups: true },
+    } as const;
     this.nodes[to]!.node.receive(`n${from}`, push, () => undefined);
     await flushMicrotasks();
   }
@@ -78,7 +105,7 @@ export class CommandNodes {
     const keys = new Set([...this.#memberOfDot.values(), ...this.nodes.flatMap((_, at) => this.memberKeys(at))]);
     for (const { store } of this.nodes.map(({ node }) => node.replica))
       for (const key of keys)
-        for (const dot of [...dotsOf(store.read(key)), ...store.recentRemovals.of(key).flatMap(({ by }) => by)])
+        for (const dot of [...dotsOf(store.read(key)), ...store.recentRemovals.of(key).flatMap((gone) => [gone.dot, ...gone.by])])
           this.#memberOfDot.set(formatDot(dot), key);
   }
 

@@ -141,6 +141,27 @@ test("a deletion of 17,000 members is at once, survives a crash, and spares conc
   t.deepEqual(nodes.map(jsonAt), [["other"], ["other"]]);
 });
 
+test("a write that deletes thousands of collections hides them at once, and removes their entries in further writes", async (t) => {
+  const { nodes, heal } = await startNodes(2);
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
+  const keys = Array.from({ length: 3_000 }, (_, i) => `k${i}`);
+  const changes = Array.from({ length: 8 }, (_, i) => set(`f${i}`));
+  await a.kv.write(keys.map((key) => ({ key, value: undefined, collection: { type: "hash", changes } })));
+  await heal();
+  const deleted = new Set<string>();
+  let entriesAtFirstEvent: number | undefined;
+  a.kv.watch("", ({ kind, key }) => {
+    if (kind === "delete") deleted.add(key);
+    entriesAtFirstEvent ??= rowKeys(a, "e").length;
+    if (deleted.size === 1) t.is(a.kv.count({}).count, 0);
+  });
+  const { changed } = await a.kv.write(keys.map((key) => ({ key, value: undefined })));
+  t.true(entriesAtFirstEvent! > 0 && changed.every(Boolean));
+  t.deepEqual([deleted.size, rowKeys(a, "e"), rowKeys(a, "k")], [keys.length, [], []]);
+  await heal();
+  t.deepEqual(rowKeys(b, "e"), []);
+});
+
 const step = fc.record({
   at: fc.nat(2),
   kind: fc.constantFrom("add", "add", "add", "remove", "delete", "meet"),

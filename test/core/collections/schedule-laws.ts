@@ -1,7 +1,9 @@
 /** Three laws that hold for every kind of data, under random schedules of commands and replication on three nodes. Planted bugs use them too. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
+import { COALESCED_MERGE_LAW, PAGE_LAW, SHARED_COMMIT_LAW, SUMMARY_LAW } from "./cache-laws.ts";
 import { CommandNodes } from "./command-nodes.ts";
+import { GROUP_LAW } from "./group-law.ts";
 import { STREAM_LAW } from "./stream-law.ts";
 
 const NODES = 3;
@@ -32,6 +34,7 @@ const KINDS = {
   "sorted set": { write: (key, mark) => `ZADD ${key} ${mark} m${mark}m`, isCollection: true },
   list: { write: (key, mark) => `RPUSH ${key} m${mark}m`, isCollection: true },
   stream: { write: (key, mark) => `XADD ${key} 7-* m${mark}m v`, isCollection: true },
+  "consumer group": { write: (key, mark) => `XGROUP CREATE ${key} m${mark}m 0 MKSTREAM`, isCollection: true },
   counter: { write: (key, mark) => `INCRBY ${key} ${mark}`, isCollection: false },
 } satisfies Record<string, Kind>;
 
@@ -65,8 +68,10 @@ function wholeValueOnce(name: string, kind: Kind): Law["property"] {
   const writes = anySchedule(fc.constantFrom(...Object.keys(WHOLE_WRITES)));
   return fc.asyncProperty(before, writes, async (changes, steps) => {
     const nodes = await CommandNodes.create(NODES);
-    for (const at of nodes.nodes.keys()) for (const mark of [2, 1, 2]) await nodes.run(at, kind.write("v", mark));
-    for (const step of changes) await ("from" in step ? nodes.send(step.from, step.at) : nodes.run(step.at, kind.write("k", step.action)));
+    const write = (at: number, key: string, mark: number): Promise<unknown> =>
+      nodes.run(at, kind.write(key, mark)).catch((error: Error) => assert.match(error.message, /^BUSYGROUP/));
+    for (const at of nodes.nodes.keys()) for (const mark of [2, 1, 2]) await write(at, "v", mark);
+    for (const step of changes) await ("from" in step ? nodes.send(step.from, step.at) : write(step.at, "k", step.action));
     // An increment that a write has not seen is added to it.
     if (name.startsWith("count")) await nodes.converge();
     const onEachNode = [...nodes.nodes.keys()].map((at) => ({ at, action: "PUT" }));
@@ -174,7 +179,17 @@ export interface Law {
   readonly numRuns: number;
 }
 
+/** The laws of the caches come first: with a bug planted in a cache, the others may crash or never end. */
 export const LAWS: readonly Law[] = [
+  {
+    title: "a summary describes the entries after writes, merges and a scrub, and never changes once read",
+    property: SUMMARY_LAW,
+    numRuns: 60,
+  },
+  { title: "walks over recent pages find the rows of the storage", property: PAGE_LAW, numRuns: 200 },
+  { title: "changes of a field that share a commit merge as they do one by one", property: COALESCED_MERGE_LAW, numRuns: 60 },
+  { title: "commands that share a commit do what they do one by one", property: SHARED_COMMIT_LAW, numRuns: 25 },
+  { title: "a consumer group matches its model on every node, and skips no record", property: GROUP_LAW, numRuns: 80 },
   { title: "a stream shows the records that nobody has removed, and its last id never falls", property: STREAM_LAW, numRuns: 60 },
   ...Object.entries<Kind>(KINDS).map(([name, kind]) => ({
     title: `${name}: writing the same whole value again, on any node, gives that value once`,

@@ -22,9 +22,11 @@ def record(job):
 
 if __name__ == "__main__":
     for job in itertools.count():
+        start = time.monotonic()
         try:
             record.delay(job)
             print("acknowledged", job, flush=True)
         except Exception as error:
             print(repr(error), flush=True)
-        time.sleep(0.02)
+        # The worker needs three requests for each job, and must keep up on a busy machine too.
+        time.sleep(min(0.2, 0.02 + 2 * (time.monotonic() - start)))

@@ -1,4 +1,4 @@
-/** Runs clients in other languages. Those in Python and Ruby print `acknowledged N` and `done N`. */
+/** Runs clients in other languages. They print `acknowledged N` and `done N`. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";

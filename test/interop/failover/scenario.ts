@@ -1,4 +1,4 @@
-/** The scenario that every queue runs: the primary is killed while a producer sends numbered jobs, and each acknowledged job must run. */
+/** The scenario that every queue runs: a node fails while a producer sends numbered jobs, and each acknowledged job must run. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ExecutionContext } from "ava";
 import { withTeardown, type Teardown } from "../../support/teardown.ts";
@@ -15,37 +15,43 @@ export class Ledger {
 }
 
 export interface Hooks {
-  /** Resolves when the primary may be killed. */
-  beforeKill(): Promise<unknown>;
-  afterKill?(): Promise<unknown>;
+  /** Resolves when the node may fail. */
+  beforeFault(): Promise<unknown>;
+  afterFault?(): Promise<unknown>;
 }
 
 /** Starts a producer and a worker. */
 export type Queue = (t: Teardown, cluster: PrimaryCluster, ledger: Ledger) => Promise<Hooks | void>;
 
-/** Jobs are acknowledged before the kill, and as many after it. */
+/** Jobs are acknowledged before the fault, and as many after it. */
 const JOBS = 100;
 
 /** The clients have stopped when this resolves. */
 export async function throughFailover(t: ExecutionContext, queue: Queue, running?: PrimaryCluster): Promise<void> {
   const cluster = running ?? (await startPrimaryCluster(t));
-  await withTeardown((clients) => play(t, clients, queue, cluster));
+  await t.notThrowsAsync(withTeardown((clients) => play(clients, queue, cluster)));
 }
 
-async function play(t: ExecutionContext, clients: Teardown, queue: Queue, cluster: PrimaryCluster): Promise<void> {
+/** Rejects if an acknowledged job does not run. Resolves with a function that checks as many further jobs. */
+export async function play(clients: Teardown, queue: Queue, cluster: PrimaryCluster, jobs = JOBS): Promise<() => Promise<void>> {
   const ledger = new Ledger();
   const { acknowledged, done, lines } = ledger;
   const options = { nodes: [{ name: "the clients", port: 0, lines }] };
+  const checkMore = async (): Promise<void> => {
+    const enough = acknowledged.length + jobs;
+    await waitFor("jobs to be acknowledged after the fault", () => acknowledged.length >= enough, options);
+    const missing = () => acknowledged.slice(0, enough).filter((job) => !done.has(job));
+    await waitFor("all acknowledged jobs to run", () => missing().length === 0, options).catch((error: Error) => {
+      throw new Error(`the acknowledged jobs ${missing().join()} never ran: ${error.message}`);
+    });
+  };
   const hooks = await queue(clients, cluster, ledger);
-  await waitFor("the first jobs", () => acknowledged.length >= JOBS && done.size > 0, options);
-  await hooks?.beforeKill();
-  await cluster.killPrimary();
-  await hooks?.afterKill?.();
-  const enough = acknowledged.length + JOBS;
-  await waitFor("jobs to be acknowledged after the kill", () => acknowledged.length >= enough, options);
-  const missing = () => acknowledged.slice(0, enough).filter((job) => !done.has(job));
-  await waitFor("all acknowledged jobs to run", () => missing().length === 0, options).catch((error: Error) => t.log(error.message));
-  t.deepEqual(missing(), [], "these acknowledged jobs never ran");
+  await waitFor("the first jobs", () => acknowledged.length >= jobs && done.size > 0, options);
+  await hooks?.beforeFault();
+  await cluster.fail();
+  await hooks?.afterFault?.();
+  await checkMore();
+  return checkMore;
 }
 
 /** Repeats `step` until the teardown. An error is noted, and the next step follows as it would in an application. */

@@ -145,7 +145,7 @@ test.serial("a pipeline travels as one call, and a script by its SHA", async (t)
   t.true((await requestsTo([primary], FORWARD_PATH)) - requests < 50);
   t.true(primary.proxy.counts.up < 10 * script.length);
 
-  const mixed = await Promise.all(["SET k 1", "GET \xff", "LPOP k", "GET k"].map(client));
+  const mixed = await Promise.all(["SET k 1", "INCRBY k x", "LPOP k", "GET k"].map(client));
   t.regex(mixed.join("\n"), /^\+OK\n-ERR .*\n-WRONGTYPE .*\n\$1$/, "an error concerns only its command");
 
   await client(`SET large ${"x".repeat(600_000)}`);

@@ -14,11 +14,17 @@ export interface Call {
   readonly startMs: number;
   /** Undefined if the outcome is unknown. */
   readonly end: { readonly ms: number; readonly reply: string } | undefined;
+  /** For an unknown outcome: the states that the call may lead to, instead of the one of `step`. */
+  readonly effects?: (state: string) => readonly string[];
+  /** For an unknown outcome: the call takes effect by this time, or never. */
+  readonly untilMs?: number | undefined;
+  /** For calls that stay open for ever: those with the same value here have the same effects, so only the first unused one is tried. */
+  readonly sameAs?: unknown;
 }
 
 interface Order {
   readonly state: string;
-  /** Bit sets of the open calls that have taken effect: those that will get a reply, and those that will not. */
+  /** Bit sets of the open calls that have taken effect: those that will end, and those that stay open. */
   readonly early: bigint;
   readonly unknown: bigint;
 }
@@ -28,7 +34,10 @@ const SHOWN_CALLS = 12;
 /** Describes the first reply that no order explains. Undefined if the history is linearizable. */
 export function findViolation(calls: readonly Call[], initial: string): string | undefined {
   const events = calls
-    .flatMap((call, at) => [{ ms: call.startMs, at, isReply: false }, ...(call.end ? [{ ms: call.end.ms, at, isReply: true }] : [])])
+    .flatMap(({ startMs, end, untilMs = end?.ms }, at) => [
+      { ms: startMs, at, isReply: false },
+      ...(untilMs === undefined ? [] : [{ ms: untilMs, at, isReply: true }]),
+    ])
     .sort((a, b) => a.ms - b.ms || Number(a.isReply) - Number(b.isReply));
   const open = new Map<bigint, Call>();
   let orders: readonly Order[] = [{ state: initial, early: 0n, unknown: 0n }];
@@ -61,13 +70,16 @@ function place(orders: readonly Order[], open: ReadonlyMap<bigint, Call>, wanted
   orders.forEach(add);
   for (const order of queue) {
     const { early, unknown } = order;
+    const tried = new Set<unknown>();
     if ((early & wanted) !== 0n) placed.push({ ...order, early: early & ~wanted });
     else
-      for (const [bit, { step, end }] of open) {
-        if (((early | unknown) & bit) !== 0n) continue;
+      for (const [bit, { step, end, effects, untilMs, sameAs }] of open) {
+        if (((early | unknown) & bit) !== 0n || tried.has(sameAs)) continue;
+        if (sameAs !== undefined) tried.add(sameAs);
         const [state, reply] = step(order.state);
-        if (end === undefined) add({ state, early, unknown: unknown | bit });
-        else if (reply === end.reply) add({ state, early: early | bit, unknown });
+        const states = end === undefined ? (effects?.(order.state) ?? [state]) : reply === end.reply ? [state] : [];
+        if (end === undefined && untilMs === undefined) for (const next of states) add({ state: next, early, unknown: unknown | bit });
+        else for (const next of end === undefined ? [order.state, ...states] : states) add({ state: next, early: early | bit, unknown });
       }
   }
   return placed;

@@ -15,7 +15,7 @@ import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
 import { needTool } from "../tools.ts";
 import { mountSmallDisk, startNodes, type Prepare } from "./cluster.ts";
 import * as faults from "./faults.ts";
-import { playRound, serve, type Outcome, type Round } from "./round.ts";
+import { failedOutcome, playRound, report, serve, type RoundOutcome, type Round } from "./round.ts";
 import { Workload } from "./workload.ts";
 
 interface Situation extends Pick<Round, "faults"> {
@@ -71,31 +71,23 @@ export async function run(seeds: Seeds): Promise<Verdict> {
   return { broken };
 }
 
-function playSeed(seed: number, log: Log): Promise<Outcome> {
+function playSeed(seed: number, log: Log): Promise<RoundOutcome> {
   const { name, faults: list, needsThree, prepare, beside } = SITUATIONS[(seed - 1) % SITUATIONS.length]!;
   const size = needsThree === true || Math.floor((seed - 1) / SITUATIONS.length) % 2 === 0 ? 3 : 2;
   log(`${seed}. ${name}, ${size} nodes`);
   return withTeardown(async (t) => {
     const site = await Site.open(t, size);
     const nodes = await startNodes(t, { count: size, site, flags: ["--primary"] }, prepare);
-    const play = async (): Promise<Outcome> => {
+    const play = async (): Promise<RoundOutcome> => {
       const checkOthers = await beside?.(nodes, t);
       const round = { seed, nodes, site, faults: list, faultMs: [500, 6_000], ...PACE } as const;
       const outcome = await playRound(t, round, (line) => log(`  ${line}`));
       return { ...outcome, broken: [...outcome.broken, ...((await checkOthers?.()) ?? [])] };
     };
-    const none = { counts: { replies: 0, refused: 0, unknown: 0 }, wasSplit: false };
-    const outcome = await play().catch((error: unknown) => ({ ...none, broken: [String(error).split("\n")[0]!] }));
+    const outcome = await play().catch(failedOutcome);
     report(outcome, nodes, log);
     return outcome;
   });
-}
-
-function report({ broken, counts, wasSplit }: Outcome, nodes: readonly NodeProcess[], log: Log): void {
-  const verdict = broken.length > 0 ? "BROKEN" : wasSplit ? "two primaries were reported, and nothing is lost" : "the promise held";
-  log(`  ${counts.replies} replies, ${counts.refused} refusals, ${counts.unknown} unknown outcomes: ${verdict}`);
-  if (broken.length === 0) return;
-  for (const { name, lines } of nodes) log([`${name}:`, ...lines.filter((line) => !line.includes("store hashes")).slice(-40)].join("\n  "));
 }
 
 function failsWithoutPrimary(log: Log): Promise<boolean> {
@@ -105,7 +97,7 @@ function failsWithoutPrimary(log: Log): Promise<boolean> {
     for (let times = 0; times < 10; times++) await serve(clients, nodes);
     await clients.stop();
     await sameHash(nodes);
-    const found = clients.findContradictions().map((why) => why.split("\n")[0]!);
+    const found = clients.judge().contradictions.map((why) => why.split("\n")[0]!);
     log(`without --primary: ${found.length === 0 ? "NO CONTRADICTION FOUND" : `${found.length} contradictions, such as ${found[0]!}`}`);
     return found.length > 0;
   });

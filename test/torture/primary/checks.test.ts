@@ -1,17 +1,40 @@
 /** Each check accepts what the promise allows, and rejects the nearest history that it does not. */
 import test from "ava";
 import type { Step } from "../agree/linearizable.ts";
-import { create, increment, read, remove, write } from "../agree/steps.ts";
+import { create, increment, read, remove, replace, write } from "../agree/steps.ts";
 import { findContradiction, findLostJob, findLostWrite, findMiscount, findQueueContradiction } from "./checks.ts";
 import type { LateCall, QueueCall } from "./checks.ts";
+import { judge, type History } from "./late-merges.ts";
 
 /** The calls run one after another. One without a reply has an unknown outcome. */
 function timed(at: number, reply: string | undefined) {
-  return { text: `call ${at}`, startMs: 2 * at, end: reply === undefined ? undefined : { ms: 2 * at + 1, reply } };
+  const [startMs, settledMs] = [1_000 * at, 1_000 * at + 1];
+  return { text: `call ${at}`, startMs, settledMs, end: reply === undefined ? undefined : { ms: settledMs, reply } };
 }
 
-function callsOf(...calls: readonly (readonly [step: Step, reply?: string | undefined, late?: Step])[]): LateCall[] {
-  return calls.map(([step, reply, late = step], at) => ({ ...timed(at, reply), step, late }));
+function callsOf(...calls: readonly (readonly [step: Step, reply?: string | undefined, ...parts: Step[]])[]): LateCall[] {
+  return calls.map(([step, reply, ...parts], at) => ({
+    ...timed(at, reply),
+    step,
+    merge: { parts: parts.length > 0 ? parts : [step], overwrites: step !== increment },
+  }));
+}
+
+/** For example "call 0 late, call 2 harmful". */
+function verdictOf(history: History): string {
+  const { contradiction, merges } = judge(history);
+  return contradiction === undefined
+    ? merges.map(({ write: text, isHarmful }) => `${text} ${isHarmful ? "harmful" : "late"}`).join(", ")
+    : "broken";
+}
+
+function judgeCalls(calls: readonly LateCall[], initial = ""): string {
+  return verdictOf({ calls, findContradiction: (reachOf) => findContradiction(calls, initial, reachOf) });
+}
+
+function judgeQueue(text: string, moved: readonly string[] = []): string {
+  const calls = queueOf(text);
+  return verdictOf({ calls, findContradiction: (reachOf) => findQueueContradiction(calls, moved, reachOf) });
 }
 
 /** For example "push a, pop a, pop ?, push b ?, list a+b". A question mark means no reply. */
@@ -45,7 +68,7 @@ test("a queue hands out each job once and in order, apart from late pushes", (t)
     "push a, pop ?, pop a",
     "push a ?, push b, list b, list a+b, pop a, pop b",
   ])
-    t.is(findQueueContradiction(queueOf(allowed)), undefined, allowed);
+    t.is(findQueueContradiction(queueOf(allowed), []), undefined, allowed);
   for (const [broken, why] of [
     ["push a, pop a, move a", /job a was handed out twice/],
     ["push a ?, pop a, pop a", /job a was handed out twice/],
@@ -54,7 +77,51 @@ test("a queue hands out each job once and in order, apart from late pushes", (t)
     ["push a, pop a, list a", /replied "a"/],
     ["push a, push b, push c, pop ?, pop c", /replied "c"/],
   ] as const)
-    t.regex(findQueueContradiction(queueOf(broken)) ?? "allowed", why, broken);
+    t.regex(findQueueContradiction(queueOf(broken), []) ?? "allowed", why, broken);
+});
+
+test("a late merge is counted only if a reply needs it, and its write is named", (t) => {
+  t.is(judgeCalls(callsOf([write("1")], [read, "1"])), "");
+  t.is(judgeCalls(callsOf([write("1")], [read, ""])), "");
+  t.is(judgeCalls(callsOf([write("1")], [write("2")], [read, ""], [read, "2"])), "call 1 late");
+  t.is(judgeCalls(callsOf([increment], [increment, "1"], [increment, "3"])), "call 0 late");
+  t.is(judgeCalls(callsOf([write("1")], [write("2"), "ok"], [remove, "ok"], [read, "1"])), "call 0 harmful");
+  t.is(judgeCalls(callsOf([write("1")], [remove, "no"], [read, "1"])), "call 0 late");
+});
+
+test("an unanswered write excuses nothing but its own effect", (t) => {
+  t.is(judgeCalls(callsOf([write("1"), "ok"], [write("2"), "ok"], [write("3")], [read, "1"])), "broken");
+  t.is(judgeCalls(callsOf([write("1"), "ok"], [write("2")], [read, "2"], [read, "1"])), "broken");
+  t.is(judgeCalls(callsOf([read, "1"], [write("1")])), "broken");
+  t.is(judgeCalls(callsOf([increment], [increment, "1"], [increment, "4"])), "broken");
+});
+
+test("each key of a late write arrives once, in any order", (t) => {
+  const half =
+    (at: number): Step =>
+    (state) => [state.split(",").with(at, "1").join(), "ok"];
+  const both = [write("1,1"), undefined, half(0), half(1)] as const;
+  t.is(judgeCalls(callsOf(both, [read, ",1"], [read, "1,1"]), ","), "call 0 late");
+  t.is(judgeCalls(callsOf(both, [read, ",1"], [read, "1,"]), ","), "broken");
+  t.is(judgeCalls(callsOf(both, [read, ",1"], [write("2,2"), "ok"], [read, "2,1"]), ","), "broken");
+});
+
+test("a late value that loses may fail a condition on the version, but none on the value", (t) => {
+  const calls = callsOf([write("1")], [write("2"), "ok"], [replace("2", "3"), "no"], [read, "2"]);
+  const versioned = calls.with(2, { ...calls[2]!, comparesVersions: true });
+  t.deepEqual([judgeCalls(versioned), judgeCalls(versioned.slice(1)), judgeCalls(calls)], ["call 0 late", "broken", "broken"]);
+});
+
+test("a late push, pop or move explains one job", (t) => {
+  t.is(judgeQueue("push a ?, push b, pop a, pop b"), "");
+  t.is(judgeQueue("push a ?, push b, list b, list a+b"), "call 0 late");
+  t.is(judgeQueue("push a ?, list a, list"), "broken");
+  t.is(judgeQueue("push a, pop ?, list a, list"), "call 1 late");
+  t.is(judgeQueue("push a, pop ?, push b, list a+b, list a"), "broken");
+  t.is(judgeQueue("push a, move ?, list", ["a"]), "");
+  t.is(judgeQueue("push a, move ?, pop a", ["a"]), "call 1 harmful");
+  t.is(judgeQueue("push a, pop a, move ?", ["a"]), "broken");
+  t.is(judgeQueue("push a, push b, move ?, pop a, move b", ["a", "b", "b"]), "broken");
 });
 
 test("after a split a job may run twice, but none is lost, torn or invented", (t) => {
@@ -77,4 +144,10 @@ test("a merge keeps every acknowledged addition and increment, and no refused on
     [1, 2, 3, 4].filter((total) => findMiscount(increments, total) === undefined),
     [2, 3],
   );
+});
+
+test("equal unanswered writes are not tried in every combination", (t) => {
+  const unanswered = Array.from({ length: 40 }, () => [increment] as const);
+  t.is(findContradiction(callsOf(...unanswered, [read, "20"], [read, "40"]), "0"), undefined);
+  t.regex(findContradiction(callsOf(...unanswered, [read, "20"], [read, "41"]), "0")!, /replied "41"/);
 });

@@ -5,20 +5,57 @@
  * arrives when that node returns. Its condition is not evaluated again. All other calls must fit one order.
  */
 import { findViolation, type Call, type Step } from "../agree/linearizable.ts";
+import { read } from "../agree/steps.ts";
+import { lateFromMs, type ReachOf, type Recorded } from "./late-merges.ts";
 
-/** A call with the step that it performs if it arrives late. */
-export interface LateCall extends Call {
-  readonly late: Step;
+/** What a write does if it arrives late. */
+export interface Merge {
+  /** One step for each key, because the keys may arrive one by one. */
+  readonly parts: readonly Step[];
+  /** It replaces the value. An increment does not, so it cannot undo another change. */
+  readonly overwrites: boolean;
 }
 
-export function findContradiction(calls: readonly LateCall[], initial: string): string | undefined {
-  return findViolation(
-    calls.map((call) => (call.end === undefined ? { ...call, step: call.late } : call)),
-    initial,
-  );
+export interface LateCall extends Call, Recorded {
+  readonly merge: Merge;
+  /** Its condition is a version token, which also changes when a late value loses against the current one. */
+  readonly comparesVersions?: boolean;
 }
 
-export interface QueueCall extends Omit<Call, "step"> {
+/** Ends a state in which a late value has lost against the current one. */
+const SIBLING = "~";
+
+export function findContradiction(calls: readonly LateCall[], initial: string, reachOf: ReachOf = () => "harmful"): string | undefined {
+  const changes = calls.filter(({ step, end }) => step !== read && end !== undefined && end.reply !== "no");
+  const expand = (call: LateCall): Call[] => {
+    if (call.end !== undefined) return [{ ...call, step: besideSibling(call) }];
+    const variant = (steps: readonly Step[], untilMs?: number): Call => ({
+      ...call,
+      untilMs,
+      sameAs: untilMs === undefined && new Set(steps).size === 1 ? steps[0] : undefined,
+      effects: (state) => steps.map((step) => step(state.replace(SIBLING, ""))[0]),
+    });
+    if (reachOf(call) === "prompt") return [variant([call.step], lateFromMs(call))];
+    const { parts, overwrites } = call.merge;
+    const sibling: Step[] = calls.some((one) => one.comparesVersions) ? [(state) => [state + SIBLING, ""]] : [];
+    const whole = parts.length === 1 ? [call.step] : [];
+    if (reachOf(call) === "harmful" || !overwrites) return parts.map((part) => variant([part, ...whole, ...sibling]));
+    const nextChangeMs = Math.min(...changes.map(({ startMs }) => startMs).filter((ms) => ms > lateFromMs(call)));
+    return [...parts.map((part) => variant([part, ...whole], nextChangeMs)), variant(sibling)];
+  };
+  return findViolation(calls.flatMap(expand), initial);
+}
+
+function besideSibling({ step, end, comparesVersions }: LateCall): Step {
+  return (state) => {
+    if (!state.endsWith(SIBLING)) return step(state);
+    if (comparesVersions === true && end!.reply === "no") return [state, "no"];
+    const [next, reply] = step(state.slice(0, -1));
+    return [next + SIBLING === state ? state : next, reply];
+  };
+}
+
+export interface QueueCall extends Recorded {
   /** `move` pops a job and pushes it to a second list. A reply is the job, or "" for none. `list` replies with all waiting jobs. */
   readonly does: "push" | "pop" | "move" | "list";
   /** The job of a push. */
@@ -44,20 +81,43 @@ export function findLostJob(calls: readonly QueueCall[], { waiting, moved }: Que
   return missing.length > unanswered ? `jobs ${missing.join()} are gone, but only ${unanswered} pops had no reply` : undefined;
 }
 
-/** Holds after a single failure: each job is handed out once, and acknowledged jobs in the order of their pushes. */
-export function findQueueContradiction(calls: readonly QueueCall[]): string | undefined {
+/** Holds while there is one primary: each job is handed out once, in the order of the pushes. `moved`: the second list in the end. */
+export function findQueueContradiction(
+  calls: readonly QueueCall[],
+  moved: readonly string[],
+  reachOf: ReachOf = () => "harmful",
+): string | undefined {
   const taken = [...jobsTaken(calls, "pop"), ...jobsTaken(calls, "move")];
   const twice = taken.find((job, at) => taken.indexOf(job) < at);
   if (twice !== undefined) return `job ${twice} was handed out twice`;
-  // A late job is sorted by the time of its push, and not appended. So the order is checked without those jobs.
-  const late = new Set(calls.filter(({ does, end }) => does === "push" && end === undefined).map(({ job }) => job));
-  const ordered = calls.flatMap(({ does, job, end, ...call }): Call[] => {
-    if (does === "push") return late.has(job) ? [] : [{ ...call, end, step: (state) => [[...jobsIn(state), job].join(), "ok"] }];
-    if (does !== "list") return end !== undefined && late.has(end.reply) ? [] : [{ ...call, end, step: popFirst }];
-    const reply = jobsIn(end!.reply).filter((one) => !late.has(one));
-    return [{ ...call, end: { ms: end!.ms, reply: reply.join() }, step: (state) => [state, state] }];
-  });
-  return findViolation(ordered, "");
+  const seen = new Set(calls.flatMap(({ does, end }) => (does === "push" ? [] : jobsIn(end?.reply ?? ""))));
+  const pushedMs = new Map(calls.filter(({ does }) => does === "push").map(({ job, startMs }) => [job, startMs]));
+  const expand = (call: QueueCall): Call[] => {
+    const { does, job, end } = call;
+    const step: Step = does === "push" ? (state) => [[...jobsIn(state), job].join(), "ok"] : does === "list" ? read : popFirst;
+    if (end !== undefined) return [{ ...call, step }];
+    // No reply depends on this push, and trying all its places would be slow.
+    if (does === "push" && !seen.has(job)) return [];
+    if (reachOf(call) === "prompt") return [{ ...call, step, untilMs: lateFromMs(call) }];
+    // A late job is sorted by the time of its push, and not appended. A late pop removes the job that it took then.
+    const insert = (jobs: string[]) => [...jobs, job].map((_, at) => jobs.toSpliced(at, 0, job).join());
+    const take = (jobs: string[]) => jobs.flatMap((one, at) => (pushedMs.get(one)! < lateFromMs(call) ? jobs.toSpliced(at, 1).join() : []));
+    return [{ ...call, step, effects: (state) => [step(state)[0], ...(does === "push" ? insert : take)(jobsIn(state))] }];
+  };
+  return findViolation(calls.flatMap(expand), "") ?? findReturnedJob(calls, moved, reachOf);
+}
+
+/** A late move puts its job into the second list, although a client has taken that job since. Each such move explains one job. */
+function findReturnedJob(calls: readonly QueueCall[], moved: readonly string[], reachOf: ReachOf): string | undefined {
+  const moves = calls.filter((call) => call.does === "move" && call.end === undefined && reachOf(call) === "harmful");
+  moves.sort((a, b) => a.startMs - b.startMs);
+  const takers = calls.filter(({ does, end }) => (does === "pop" || does === "move") && end !== undefined);
+  for (const { does, end } of takers.sort((a, b) => a.end!.ms - b.end!.ms)) {
+    const extra = moved.filter((job) => job === end!.reply).length - Number(does === "move");
+    const causes = moves.splice(0, extra).filter(({ startMs }) => startMs < end!.ms);
+    if (causes.length < extra) return `job ${end!.reply} was handed out, and another move put it into the second list`;
+  }
+  return undefined;
 }
 
 function popFirst(state: string): ReturnType<Step> {

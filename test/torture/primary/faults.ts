@@ -7,6 +7,7 @@ import { primaryOf } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
 import { pause } from "../agree/faults.ts";
+import type { Log } from "../seeds.ts";
 import type { Site } from "../site.ts";
 import { diskOf } from "./cluster.ts";
 
@@ -16,6 +17,7 @@ export interface Scene {
   readonly victim: NodeProcess;
   readonly others: readonly NodeProcess[];
   readonly prng: Prng;
+  readonly log: Log;
 }
 
 export interface Fault {
@@ -128,6 +130,16 @@ export const SPLIT: Fault = {
   begin: async (scene) => scene.site!.cut(scene.victim, scene.others),
 };
 
+/** For voters: only the other side goes on. */
+export const SILENT_CUT: Fault = { what: "cut off silently", movesRole: true, begin: (scene) => SPLIT.begin(scene) };
+
+export const REFUSING_CUT: Fault = {
+  what: "cut off by a firewall that refuses",
+  movesRole: true,
+  begin: async ({ site, victim, others }) =>
+    all(others.flatMap(({ machine }) => [site!.refuse(victim.machine!, machine!), site!.refuse(machine!, victim.machine!)])),
+};
+
 /** With three nodes, the third still reaches both. */
 export const ONE_CUT: Fault = {
   what: "cut from one other node",
@@ -144,7 +156,7 @@ export const ONE_WAY: Fault = {
       const [from, to] = isInbound ? [other, victim] : [victim, other];
       return site!.block(from.machine!, to.machine!, to.port);
     });
-    return () => undo.forEach((unblock) => unblock());
+    return all(undo);
   },
 };
 
@@ -175,6 +187,10 @@ export const FULL_DISK: Fault = {
     return () => rm(filler);
   },
 };
+
+export function all(undos: readonly (() => void)[]): () => void {
+  return () => undos.forEach((undo) => undo());
+}
 
 /** Default --failover is 3 s. */
 async function flap(prng: Prng, begin: () => () => void): Promise<void> {

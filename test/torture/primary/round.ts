@@ -5,9 +5,11 @@ import { primaryOf, sameHash } from "../../support/process-clusters.ts";
 import type { Teardown } from "../../support/teardown.ts";
 import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
+import type { Log } from "../seeds.ts";
 import type { Site } from "../site.ts";
+import { settled } from "./cluster.ts";
 import type { Fault, Scene } from "./faults.ts";
-import { Workload, type Pace } from "./workload.ts";
+import { Workload, type Findings, type Pace } from "./workload.ts";
 
 export interface Round extends Pace {
   readonly seed: number;
@@ -19,33 +21,46 @@ export interface Round extends Pace {
   readonly faultMs: readonly [number, number];
 }
 
-export interface Outcome {
+export interface RoundOutcome {
   readonly broken: readonly string[];
   readonly counts: Workload["counts"];
   /** Whether the nodes reported two primaries, so that only the merge was checked. */
   readonly wasSplit: boolean;
+  readonly findings: Findings;
+  readonly impacts: readonly Impact[];
+}
+
+/** What the clients of the other nodes saw of a fault. */
+export interface Impact {
+  readonly what: string;
+  readonly pauseMs: number;
+  readonly errors: number;
 }
 
 const REPLIES_PER_NODE = 40;
+const NO_FINDINGS: Findings = { histories: 0, unanswered: 0, contradictions: [], lateMerges: [] };
 
-export async function playRound(t: Teardown, round: Round, log: (line: string) => void): Promise<Outcome> {
+export async function playRound(t: Teardown, round: Round, log: Log): Promise<RoundOutcome> {
   const { seed, nodes, site, faults } = round;
   const prng = new Prng(`primary ${seed}`);
-  await primaryOf(nodes);
+  await settled(nodes);
   // Nodes that start slowly may each begin alone.
   const splitsAtStart = await splitsIn(nodes);
   if (splitsAtStart.length > 0) log("there were two primaries at the start, before any client");
   const clients = new Workload(nodes, seed, round);
   t.teardown(() => clients.stop());
   const broken: string[] = [];
+  const impacts: Impact[] = [];
   for (const fault of faults) {
+    clients.renew();
     await serve(clients, nodes);
-    const primary = await primaryOf(nodes);
+    const primary = await settled(nodes);
     const victim = fault.hitsFollower === true ? prng.pick(nodes.filter((node) => node !== primary)) : primary;
-    const scene = { site, primary, victim, others: nodes.filter((node) => node !== victim), prng };
-    const { pauseMs, problems } = await inject(fault, scene, clients, prng.between(...round.faultMs));
+    const scene = { site, primary, victim, others: nodes.filter((node) => node !== victim), prng, log };
+    const { pauseMs, errors, problems } = await inject(fault, scene, clients, prng.between(...round.faultMs));
     const what = `${victim === primary ? "the primary" : "the follower"} ${victim.name} ${fault.what}`;
     log(`${what}: the clients of the others waited ${Math.round(pauseMs)} ms`);
+    impacts.push({ what: `${victim === primary ? "the primary" : "a follower"} ${fault.what}`, pauseMs, errors });
     broken.push(...problems.map((problem) => `${what}: ${problem}`));
   }
   await serve(clients, nodes);
@@ -54,12 +69,30 @@ export async function playRound(t: Teardown, round: Round, log: (line: string) =
   const wasSplit = await hasSplitSince(splitsAtStart, nodes);
   broken.push(...(await clients.findLosses()));
   const maySplit = faults.some((fault) => fault.maySplit);
-  if (wasSplit && !maySplit) broken.push("the nodes report two primaries after single failures");
-  if (!wasSplit || !maySplit) broken.push(...clients.findContradictions());
-  return { broken, counts: clients.counts, wasSplit };
+  if (wasSplit && !maySplit) broken.push("the nodes report two primaries");
+  const findings = wasSplit && maySplit ? NO_FINDINGS : clients.judge();
+  return { broken: [...broken, ...findings.contradictions], counts: clients.counts, wasSplit, findings, impacts };
 }
 
-async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: number): Promise<{ pauseMs: number; problems: string[] }> {
+export function failedOutcome(error: unknown): RoundOutcome {
+  const counts = { replies: 0, refused: 0, unknown: 0 };
+  return { broken: [String(error).split("\n")[0]!], counts, wasSplit: false, findings: NO_FINDINGS, impacts: [] };
+}
+
+export function report({ broken, counts, wasSplit, findings }: RoundOutcome, nodes: readonly NodeProcess[], log: Log): void {
+  for (const { line, isHarmful } of findings.lateMerges) log(`  late merge${isHarmful ? " over a later change" : ""} in ${line}`);
+  const verdict = broken.length > 0 ? "BROKEN" : wasSplit ? "two primaries were reported, and nothing is lost" : "the promise held";
+  log(`  ${counts.replies} replies, ${counts.refused} refusals, ${counts.unknown} unknown outcomes: ${verdict}`);
+  if (broken.length === 0) return;
+  for (const { name, lines } of nodes) log([`${name}:`, ...lines.filter((line) => !line.includes("store hashes")).slice(-40)].join("\n  "));
+}
+
+async function inject(
+  fault: Fault,
+  scene: Scene,
+  clients: Workload,
+  faultMs: number,
+): Promise<Omit<Impact, "what"> & { problems: string[] }> {
   const { primary, victim, others } = scene;
   const nodes = [victim, ...others];
   const seen = others.map((node) => Object.assign(clients.at(node), { pauseMs: 0 }));
@@ -76,7 +109,7 @@ async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: nu
   } finally {
     await endFault();
   }
-  const current = await primaryOf(nodes);
+  const current = await settled(nodes);
   await serve(clients, nodes);
 
   const problems: string[] = [];
@@ -85,7 +118,7 @@ async function inject(fault: Fault, scene: Scene, clients: Workload, faultMs: nu
     problems.push(`clients of the others saw errors: ${[...new Set(failures)].join("; ")}`);
   if (successor !== undefined && current !== successor) problems.push(`${current.name} took the role from ${successor.name} afterwards`);
   if (fault.splits === true) await waitFor("a report of the split", () => hasSplitSince(splitsBefore, [current]), { nodes });
-  return { pauseMs: Math.max(...seen.map(({ pauseMs }) => pauseMs)), problems };
+  return { pauseMs: Math.max(...seen.map(({ pauseMs }) => pauseMs)), errors: failures.length, problems };
 }
 
 /** The end of each split that the nodes report. */

@@ -3,10 +3,11 @@ import type { Redis } from "ioredis";
 import type { Prng } from "../../../lib/sim/prng.ts";
 import { execute, KINDS, type Kind, type Turn } from "../agree/calls.ts";
 import { NotApplied, type Connection } from "../agree/connection.ts";
-import type { Call, Step } from "../agree/linearizable.ts";
-import { increment, read, remove, write } from "../agree/steps.ts";
+import type { Step } from "../agree/linearizable.ts";
+import { increment, read, remove, swap, write } from "../agree/steps.ts";
 import { findContradiction, findLostJob, findLostWrite, findMiscount, findQueueContradiction } from "./checks.ts";
-import type { LateCall, QueueCall, QueueEnd, Tally } from "./checks.ts";
+import type { LateCall, Merge, QueueCall, QueueEnd, Tally } from "./checks.ts";
+import type { History, Recorded } from "./late-merges.ts";
 
 export interface Visit {
   readonly to: Connection;
@@ -16,23 +17,21 @@ export interface Visit {
   readonly value: string;
 }
 
-export interface Subject {
+/** Its history has no contradiction, unless there were two primaries. */
+export interface Subject extends History {
   readonly key: string;
-  /** The checker's work can double with each unknown outcome, so a subject is replaced after a few. */
-  readonly isWorn: boolean;
   use(visit: Visit, prng: Prng): Promise<unknown>;
   /** Called at each node after the faults. */
   readBack(visit: Visit): Promise<unknown>;
   /** What must hold after any fault. */
   findLoss(): string | undefined;
-  /** What must hold unless there were two primaries. */
-  findContradiction(): string | undefined;
 }
 
 export const SUBJECTS: Readonly<Record<string, (key: string) => Subject>> = {
-  register: (key) => createObject(key, KINDS.register, (step, value) => (step === remove ? step : write(value))),
-  pair: (key) => createObject(key, KINDS.pair),
-  transfer: (key) => createObject(key, TRANSFER),
+  register: (key) =>
+    createObject(key, KINDS.register, (step, value) => ({ parts: [step === remove ? step : write(value)], overwrites: true })),
+  pair: (key) => createObject(key, KINDS.pair, (step, value) => ({ parts: step === swap ? [swap] : halvesOf(value), overwrites: true })),
+  transfer: (key) => createObject(key, TRANSFER, () => ({ parts: TRANSFER_PARTS, overwrites: false })),
   // A late SET may undo newer increments, so the script that counts with SET has its own key.
   script: (key) => createObject(key, only(KINDS.counter, "GET", "EVAL increment")),
   counter: (key) => createCounter(key),
@@ -40,22 +39,20 @@ export const SUBJECTS: Readonly<Record<string, (key: string) => Subject>> = {
   set: (key) => createSet(key),
 };
 
-const UNKNOWN_MAX = 4;
-const CALLS_MAX = 400;
-
-function isWorn(calls: readonly Pick<Call, "end">[]): boolean {
-  return calls.length >= CALLS_MAX || calls.filter(({ end }) => end === undefined).length >= UNKNOWN_MAX;
+function halvesOf(value: string): Step[] {
+  return [value, `-${value}`].map((half, at) => (state) => [state.split(",").with(at, half).join(), "ok"]);
 }
 
 /** Reports the call to `keep` unless it cannot have had an effect. So the checks also test that a refused call had none. */
-async function record(isRead: boolean, send: () => Promise<string>, keep: (times: Pick<Call, "startMs" | "end">) => void): Promise<string> {
+async function record(isRead: boolean, send: () => Promise<string>, keep: (times: Omit<Recorded, "text">) => void): Promise<string> {
   const startMs = performance.now();
   try {
     const reply = await send();
-    keep({ startMs, end: { ms: performance.now(), reply } });
+    const settledMs = performance.now();
+    keep({ startMs, settledMs, end: { ms: settledMs, reply } });
     return reply;
   } catch (error) {
-    if (!(error instanceof NotApplied) && !isRead) keep({ startMs, end: undefined });
+    if (!(error instanceof NotApplied) && !isRead) keep({ startMs, settledMs: performance.now(), end: undefined });
     throw error;
   }
 }
@@ -66,15 +63,26 @@ function only({ initial, calls }: Kind, ...names: readonly string[]): Kind {
 
 const ADD_TO_BOTH = "local n = redis.call('INCR', KEYS[1]) return {n, redis.call('INCR', KEYS[2])}";
 
-/** Two counters that only change together. If they ever differ, the reply is one that no state explains. */
+/** Adds 1 to these of the two counters. The state is their common value, or else both values. */
+function addTo(...which: readonly number[]): Step {
+  return (state) => {
+    const [a = "", b = a] = state.split(",");
+    const next = commonOf([a, b].map((value, at) => (which.includes(at) ? String(Number(value) + 1) : value)));
+    return [next, next];
+  };
+}
+
+const TRANSFER_PARTS = [addTo(0), addTo(1)];
+
+/** Two counters that only change together. Only a late merge can make them differ. */
 const TRANSFER: Kind = {
   initial: "",
   calls: {
     MGET: ({ to, key, record: keep }) => keep(read, () => to.redis((r) => r.mget(`${key}a`, `${key}b`)).then(commonOf)),
     "MULTI INCR": ({ to, key, record: keep }) =>
-      keep(increment, async () => commonOf((await to.redis((r) => execute(r.multi().incr(`${key}a`).incr(`${key}b`))))!)),
+      keep(addTo(0, 1), async () => commonOf((await to.redis((r) => execute(r.multi().incr(`${key}a`).incr(`${key}b`))))!)),
     "EVAL INCR": ({ to, key, record: keep }) =>
-      keep(increment, async () => commonOf((await to.redis((r) => r.eval(ADD_TO_BOTH, 2, `${key}a`, `${key}b`))) as number[])),
+      keep(addTo(0, 1), async () => commonOf((await to.redis((r) => r.eval(ADD_TO_BOTH, 2, `${key}a`, `${key}b`))) as number[])),
   },
 };
 
@@ -82,26 +90,28 @@ function commonOf(values: readonly (string | number | null)[]): string {
   return [...new Set(values)].join();
 }
 
-function createObject(key: string, kind: Kind, lateOf = (step: Step, _value: string) => step): Subject & { calls: readonly LateCall[] } {
+function createObject(
+  key: string,
+  kind: Kind,
+  mergeOf = (step: Step, _value: string): Merge => ({ parts: [step], overwrites: false }),
+): Omit<Subject, "calls"> & { calls: readonly LateCall[] } {
   const calls: LateCall[] = [];
   const choices = Object.entries(kind.calls);
   const run = ({ to, node, value }: Visit, [name, call]: (typeof choices)[number]): Promise<unknown> => {
     const keep: Turn["record"] = (step, send) => {
       const text = `${node} ${name} (${step === read ? "read" : value})`;
-      return record(step === read, send, (times) => calls.push({ text, step, late: lateOf(step, value), ...times }));
+      const comparesVersions = name === "PUT If-Match" && step !== read;
+      return record(step === read, send, (times) => calls.push({ text, step, merge: mergeOf(step, value), comparesVersions, ...times }));
     };
     return call({ to, key, value, record: keep });
   };
   return {
     key,
     calls,
-    get isWorn() {
-      return isWorn(calls);
-    },
     use: (visit, prng) => run(visit, prng.pick(choices)),
     readBack: (visit) => run(visit, choices[0]!),
     findLoss: () => undefined,
-    findContradiction: () => findContradiction(calls, kind.initial),
+    findContradiction: (reachOf) => findContradiction(calls, kind.initial, reachOf),
   };
 }
 
@@ -141,16 +151,14 @@ function createQueue(key: string): Subject {
   };
   return {
     key,
-    get isWorn() {
-      return isWorn(calls);
-    },
+    calls,
     use: (visit, prng) => run(visit, prng.pick(QUEUE_COMMANDS)),
     async readBack(visit) {
       const waiting = (await run(visit, LIST)).split(",").filter((job) => job !== "");
       end = { waiting, moved: await visit.to.redis((r) => r.lrange(`${key}moved`, 0, -1)) };
     },
     findLoss: () => findLostJob(calls, end),
-    findContradiction: () => findQueueContradiction(calls),
+    findContradiction: (reachOf) => findQueueContradiction(calls, end.moved, reachOf),
   };
 }
 
@@ -161,7 +169,7 @@ function createSet(key: string): Subject {
   let unseen: string | undefined;
   return {
     key,
-    isWorn: false,
+    calls: [],
     async use({ to, value }) {
       const members = ["a", "b", "c"].map((letter) => value + letter);
       await to.redis(async (r) => {

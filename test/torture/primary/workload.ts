@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
 import { waitFor } from "../../support/wait.ts";
 import { Connection, NotApplied, Unknown } from "../agree/connection.ts";
+import { judge } from "./late-merges.ts";
 import { SUBJECTS, type Subject, type Visit } from "./subjects.ts";
 
 interface Target {
@@ -26,6 +27,17 @@ export interface Pace {
   readonly timeoutMs: number;
 }
 
+/** What the histories show. Each text starts with its key. */
+export interface Findings {
+  readonly histories: number;
+  readonly unanswered: number;
+  readonly contradictions: readonly string[];
+  readonly lateMerges: readonly { readonly line: string; readonly isHarmful: boolean }[];
+}
+
+/** The checker's work can double with each unanswered write, so a subject is replaced after a few. */
+const UNANSWERED_MAX = 8;
+const CALLS_MAX = 3_000;
 const CLIENTS_PER_NODE = 4;
 const OUTAGE_PAUSE_MS = 100;
 
@@ -52,6 +64,11 @@ export class Workload {
     return this.#experiences.get(node)!;
   }
 
+  /** Goes on with new keys. Until then the keys of a fault stay in use, so that late merges meet later changes. */
+  renew(): void {
+    this.#current.clear();
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#clients);
@@ -72,11 +89,17 @@ export class Workload {
     return [...losses, ...this.#errors];
   }
 
-  findContradictions(): string[] {
-    return this.#subjects.flatMap((subject) => {
-      const why = subject.findContradiction();
-      return why === undefined ? [] : `${subject.key}: ${why}`;
-    });
+  judge(): Findings {
+    const ordered = this.#subjects.filter(({ calls }) => calls.length > 0);
+    const judged = this.#subjects.map((subject) => ({ key: subject.key, ...judge(subject) }));
+    return {
+      histories: ordered.length,
+      unanswered: ordered.reduce((sum, subject) => sum + unansweredIn(subject), 0),
+      contradictions: judged.flatMap(({ key, contradiction }) => (contradiction === undefined ? [] : `${key}: ${contradiction}`)),
+      lateMerges: judged.flatMap(({ key, merges }) =>
+        merges.map(({ write, isHarmful, explains }) => ({ line: `${key}: the unanswered ${write} explains why ${explains}`, isHarmful })),
+      ),
+    };
   }
 
   async #runClient(node: Target, prng: Prng, { thinkMs, timeoutMs }: Pace): Promise<void> {
@@ -113,10 +136,14 @@ export class Workload {
 
   #subjectOf(kind: string): Subject {
     const current = this.#current.get(kind);
-    if (current !== undefined && !current.isWorn) return current;
+    if (current !== undefined && current.calls.length < CALLS_MAX && unansweredIn(current) < UNANSWERED_MAX) return current;
     const subject = SUBJECTS[kind]!(`${kind}${this.#subjects.length}`);
     this.#subjects.push(subject);
     this.#current.set(kind, subject);
     return subject;
   }
+}
+
+function unansweredIn({ calls }: Subject): number {
+  return calls.filter(({ end }) => end === undefined).length;
 }

@@ -59,6 +59,12 @@ function count(store: CommandContext, keys: readonly Buffer[]): Reply {
   return integerReply(estimated < COUNT_MAX ? BigInt(estimated) : COUNT_MAX);
 }
 
+/** Undefined unless the bytes are an intact HyperLogLog. */
+export function cardinalityOf(bytes: Uint8Array): number | undefined {
+  const sketch = new HyperLogLog();
+  return hasHyperLogLogHeader(bytes) && sketch.include(bytes) ? Math.min(estimate(sketch), Number(COUNT_MAX)) : undefined;
+}
+
 /** Throws CommandError. */
 function unionOf(store: CommandContext, keys: readonly Buffer[]): HyperLogLog {
   const [union, budget] = [new HyperLogLog(), new ReplyBudget()];

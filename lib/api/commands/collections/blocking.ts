@@ -1,5 +1,5 @@
 /**
- * The clients that wait in a blocking pop or XREAD on this node.
+ * The clients that wait in a blocking pop, XREAD or XREADGROUP on this node.
  *
  * The node's watch wakes them, so it does not matter which node or protocol accepted the push. A woken client tries an ordinary pop, and
  * waits again if another was faster. Clients are served in the order of their arrival: none takes from a key while an earlier one waits.
@@ -108,7 +108,8 @@ export class WaitingClients implements Blocking {
     const { type, keys } = waiter.pop;
     const key = keys[index]!;
     const collection = waiter.isBlocked ? draft.values.get(key)?.collection : readCollection(draft, type, key);
-    if (collection?.type !== type || !isReady(waiter.pop, collection, index)) return false;
+    if (collection?.type !== type || collection.count === 0) return waiter.pop.group !== undefined;
+    if (!isReady(waiter.pop, collection, index)) return false;
     if (type === "stream") return true;
     for (const earlier of this.#queues.get(waiter.names[index]!)!) {
       if (earlier === waiter) break;
@@ -117,22 +118,27 @@ export class WaitingClients implements Blocking {
     return true;
   }
 
-  /** Wakes as many waiters as the key has members, or all readers of a stream. */
+  /** Wakes as many waiters as the key has members, or all readers of a stream, but only as many of a group as it has records for. */
   #offer(name: string, value: KvValue | undefined): void {
     const queue = this.#queues.get(name);
-    if (queue === undefined || value?.collection === undefined) return;
+    if (queue === undefined) return;
+    if (value?.collection?.type !== "stream") for (const waiter of queue) if (waiter.pop.group !== undefined) wake(waiter);
+    if (value?.collection === undefined) return;
     const { type } = value.collection;
     let count = type === "stream" ? Infinity : value.collection.count;
+    const news = new Map<string, Iterator<unknown>>();
     for (const waiter of queue) {
+      const { group } = waiter.pop;
       if (waiter.pop.type !== type || waiter.taken !== undefined) continue;
       if (count-- === 0) return;
-      wake(waiter);
+      if (group !== undefined && !news.has(group.name)) news.set(group.name, group.news(value.collection));
+      if (group === undefined || news.get(group.name)!.next().done !== true) wake(waiter);
     }
   }
 
   #add(waiter: Waiter): void {
     if (this.#waiters.size === 0)
-      this.#unwatch = ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, ({ key, value }) => this.#offer(key, value)));
+      this.#unwatch = ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, ({ key, value }) => this.#offerOrWakeAll(key, () => value)));
     this.#waiters.add(waiter);
     for (const name of waiter.names) this.#queues.set(name, (this.#queues.get(name) ?? new Set<Waiter>()).add(waiter));
   }
@@ -144,17 +150,17 @@ export class WaitingClients implements Blocking {
       const queue = this.#queues.get(name);
       queue?.delete(waiter);
       if (queue?.size === 0) this.#queues.delete(name);
-      else if (queue !== undefined) this.#passOn(name, queue);
+      // Those behind it may have been waiting only for it.
+      else if (queue !== undefined) this.#offerOrWakeAll(name, () => this.#kv.get(name));
     }
   }
 
-  /** Those behind a waiter that has left may have been waiting only for it. */
-  #passOn(name: string, queue: ReadonlySet<Waiter>): void {
+  #offerOrWakeAll(name: string, read: () => KvValue | undefined): void {
     try {
-      this.#offer(name, this.#kv.get(name));
+      this.#offer(name, read());
     } catch {
       // Each of them gets the error from its own attempt.
-      for (const waiter of queue) wake(waiter);
+      for (const waiter of this.#queues.get(name) ?? []) wake(waiter);
     }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Two ways to read members without stalling the node: an atomic read in steps that a ReplyBudget bounds, or a walk of any length.
  */
-import { ALL_BY_NAME, byTimeOfWriting, type Held, type Source, type Span } from "../../../core/collections/source.ts";
+import { ALL_BY_NAME, byTimeOfWriting, type Held, type MemberSource, type Span } from "../../../core/collections/source.ts";
 import { CollectionView, sourceIn, takeInSteps } from "../../../core/collections/view.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
@@ -37,13 +37,13 @@ export class BoundedCollection extends CollectionView {
   }
 }
 
-class BoundedSource implements Source {
-  readonly type: Source["type"];
-  readonly ends: Source["ends"];
-  readonly #source: Source;
+class BoundedSource implements MemberSource {
+  readonly type: MemberSource["type"];
+  readonly ends: MemberSource["ends"];
+  readonly #source: MemberSource;
   readonly #budget: ReplyBudget;
 
-  constructor(source: Source, budget: ReplyBudget) {
+  constructor(source: MemberSource, budget: ReplyBudget) {
     this.type = source.type;
     this.ends = source.ends;
     this.#source = source;
@@ -75,6 +75,10 @@ class BoundedSource implements Source {
 
   countIn(span: Span): number | undefined {
     return this.#source.countIn?.(span);
+  }
+
+  tally(name: string): number {
+    return this.#source.tally!(name);
   }
 }
 

@@ -15,7 +15,7 @@ import {
   type CommandContext,
 } from "../command.ts";
 import { CommandError } from "../reply.ts";
-import { changeCommand, readCommand, type Args, type Head, type Outcome } from "./members.ts";
+import { changeCommand, readCommand, type Args, type Head, type ChangeOutcome } from "./members.ts";
 
 const FIELDS = "FIELDS count field [field ...]";
 
@@ -51,7 +51,7 @@ export const FIELD_EXPIRY_COMMANDS: readonly Command[] = [
   ttlCommand("HPEXPIRETIME", "Returns the expiry of fields in Unix milliseconds", (atMs) => atMs),
 ];
 
-function setWithExpiry(hash: Collection, args: Args, store: CommandContext): Outcome {
+function setWithExpiry(hash: Collection, args: Args, store: CommandContext): ChangeOutcome {
   const at = args.findIndex((word) => optionName(word) === "FIELDS");
   const [options, count, pairs] = [args.slice(0, Math.max(0, at)), args[at + 1], args.slice(at + 2)];
   if (at < 0 || pairs.length === 0 || pairs.length !== 2 * parseInteger(count ?? Buffer.from("x")))

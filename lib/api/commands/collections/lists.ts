@@ -5,7 +5,16 @@ import { andThen } from "../../../core/routing/keyspace.ts";
 import { MANY, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
 import { byRank, visit, type BoundedCollection } from "./bounded.ts";
-import { changeCommand, listingCommand, parseIndex, readCommand, removalsOf, writeCommand, type Args, type Outcome } from "./members.ts";
+import {
+  changeCommand,
+  listingCommand,
+  parseIndex,
+  readCommand,
+  removalsOf,
+  writeCommand,
+  type Args,
+  type ChangeOutcome,
+} from "./members.ts";
 
 export type End = "left" | "right";
 
@@ -112,7 +121,7 @@ async function findIndexes(list: BoundedCollection, [value, ...options]: Args): 
   return count === undefined ? (indexes[0] ?? null) : indexes;
 }
 
-async function insert(list: BoundedCollection, [where, pivot, value]: Args): Promise<Outcome> {
+async function insert(list: BoundedCollection, [where, pivot, value]: Args): Promise<ChangeOutcome> {
   const isBefore = optionName(where) === "BEFORE";
   if (!isBefore && optionName(where) !== "AFTER") throw syntaxError("LINSERT takes BEFORE or AFTER");
   const [found] = await search(list, { value: pivot, reverse: false, count: 1 });
@@ -125,13 +134,13 @@ async function insert(list: BoundedCollection, [where, pivot, value]: Args): Pro
   return { changes: [{ kind: "insert", left, right, value: value! }], reply };
 }
 
-async function remove(list: BoundedCollection, [count, value]: Args): Promise<Outcome> {
+async function remove(list: BoundedCollection, [count, value]: Args): Promise<ChangeOutcome> {
   const wanted = parseIndex(count!);
   const changes = removalsOf(await search(list, { value, reverse: wanted < 0, count: Math.abs(wanted) || Infinity }));
   return { changes, reply: changes.length };
 }
 
-async function trim(list: BoundedCollection, args: Args): Promise<Outcome> {
+async function trim(list: BoundedCollection, args: Args): Promise<ChangeOutcome> {
   const [start, stop] = args.map(parseIndex).map((index) => (index < 0 ? list.count + index : index)) as [number, number];
   const isEmptied = stop < Math.max(0, start);
   const leftCount = isEmptied ? list.count : Math.min(list.count, Math.max(0, start));

@@ -4,20 +4,24 @@
  *
  * Only nodes send them. The argument after the key and the reply are JSON.
  */
+import { groupsOf } from "../../../core/collections/groups/group.ts";
 import { END, idPrefixOf } from "../../../core/collections/ids.ts";
 import { BINARY_MARK, bytesOfText, textOfBytes } from "../../../core/collections/member-json.ts";
 import { sortKey, type Span } from "../../../core/collections/source.ts";
 import { decodeFields, formatStreamId, HEAD_NAME } from "../../../core/collections/stream-records.ts";
 import { idOfRecord, Stream } from "../../../core/collections/stream.ts";
 import { sourceIn } from "../../../core/collections/view.ts";
+import { GROUP_MARK } from "../../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, CollectionType, MemberChange } from "../../../core/interface/collections.ts";
+import { cardinalityOf } from "../binary/hyperloglogs.ts";
 import { ONE_KEY, type Command, type CommandContext } from "../command.ts";
 import { parseGlob, type Glob } from "../glob.ts";
 import { CommandError } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
 import { keyOf, wrongTypeText, type KeyType } from "../values.ts";
 import { bytesOfMember } from "./bounded.ts";
+import { Progress } from "./groups/progress.ts";
 import { readCollection, writeMembers } from "./members.ts";
 import { STREAM_COMMANDS } from "./streams.ts";
 
@@ -38,6 +42,7 @@ export interface PageRequest {
   readonly match: string | undefined;
   /** The `next` of an earlier page. */
   readonly after: string | undefined;
+  readonly details: boolean;
 }
 
 interface Members {
@@ -55,6 +60,8 @@ export interface MemberPage extends Members {
   readonly token: string;
   readonly siblings: number;
   readonly expiresInMs: number | undefined;
+  readonly cardinality?: number | undefined;
+  readonly groups?: readonly object[] | undefined;
 }
 
 export interface ChangeRequest {
@@ -105,7 +112,30 @@ function readPage({ values, nowMs }: CommandContext, arg: Buffer, request: PageR
   const collection = values.collectionIn(key, value);
   const { tag, token, siblings, expiresInMs } = value;
   const members = collection === undefined ? { count: 0, members: [] } : membersOf(collection, request, nowMs());
-  return JSON.stringify({ type: values.typeOf(key, value), tag, token, siblings, expiresInMs, ...members } satisfies MemberPage);
+  const details =
+    request.details && (collection === undefined ? { cardinality: cardinalityOf(value.value) } : { groups: groupsIn(collection) });
+  return JSON.stringify({
+    type: values.typeOf(key, value),
+    tag,
+    token,
+    siblings,
+    expiresInMs,
+    ...members,
+    ...details,
+  } satisfies MemberPage);
+}
+
+function groupsIn(collection: Collection): object[] | undefined {
+  if (collection.type !== "stream") return undefined;
+  const progress = new Progress(new Stream(collection));
+  const groups = groupsOf(collection).map((group) => ({
+    name: group.state.group,
+    consumers: group.consumerCount,
+    pending: group.pendingCount(),
+    lastDeliveredId: formatStreamId(group.state.position),
+    lag: progress.lagOf(group.state),
+  }));
+  return groups.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 function membersOf(collection: Collection, request: PageRequest, nowMs: number): Members {
@@ -137,14 +167,14 @@ function spanOf(type: CollectionType, { after, reverse }: PageRequest, glob: Glo
 
 /** A search among names skips those that do not start like the pattern. */
 function rangeOf(type: CollectionType, glob: Glob | undefined): Omit<Span, "reverse"> {
-  if (type === "stream") return { by: "name", from: `${HEAD_NAME}\0`, to: END };
+  if (type === "stream") return { by: "name", from: `${HEAD_NAME}\0`, to: GROUP_MARK };
   if (type === "list" || glob === undefined) return { by: type === "zset" ? "score" : "name", from: "", to: END };
   // A binary name is matched in its base64 form.
   const from = glob.prefix.startsWith(BINARY_MARK[0]!) ? "" : idPrefixOf(Buffer.from(glob.prefix));
   return { by: "name", from, to: from + END };
 }
 
-/** A stream's head is no record. */
+/** A stream's head and groups are no records. */
 function countOf(collection: Collection): number {
   return collection.type === "stream" ? new Stream(collection).length : collection.count;
 }

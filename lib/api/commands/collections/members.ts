@@ -11,7 +11,8 @@ import type { CollectionResult, CollectionType, CollectionMember, MemberChange }
 import { REPLY_ITEMS_MAX, ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { collect, type Steps } from "../../../core/steps.ts";
 import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Pages, type CommandContext } from "../command.ts";
-import { parseGlob, type Glob } from "../glob.ts";
+import { parseKeyPattern, type KeyPattern } from "../key-patterns.ts";
+import { nameOfBytes } from "../../../core/data/reserved-keys.ts";
 import { CommandError, Pairs, sizeOfReply, wrongType, type Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
 import { BoundedCollection, bytesOfMember, readInTurns, visit, type Selection } from "./bounded.ts";
@@ -131,18 +132,23 @@ export function writeCommand(
   return { ...describe(head), effect: "write", keys: ONE_KEY, run };
 }
 
-export interface Outcome {
+export interface ChangeOutcome {
   readonly changes?: readonly MemberChange[];
   readonly reply: Reply;
 }
 
 /** `decide` may be called several times. */
-export function changeCommand(type: CollectionType, head: Head, decide: Read<Outcome>): Command {
+export function changeCommand(type: CollectionType, head: Head, decide: Read<ChangeOutcome>): Command {
   const run = (store: CommandContext, args: Args): Promise<Reply> => changeMembers(store, type, args, decide);
   return { ...describe(head), effect: "grouped", keys: ONE_KEY, run };
 }
 
-export function changeMembers(store: CommandContext, type: CollectionType, [key, ...args]: Args, decide: Read<Outcome>): Promise<Reply> {
+export function changeMembers(
+  store: CommandContext,
+  type: CollectionType,
+  [key, ...args]: Args,
+  decide: Read<ChangeOutcome>,
+): Promise<Reply> {
   return store.groups.run(store, [key!], async (draft) => {
     const { changes = [], reply } = await decide(readCollection(draft, type, key!), args, draft);
     if (changes.length > 0) await writeMembers(draft, type, key!, changes);
@@ -219,13 +225,13 @@ const SMALL_MEMBERS_MAX = 128;
 export function scanCommand(type: CollectionType, name: string, wordsOf: (member: CollectionMember) => readonly Reply[]): Command {
   const head: Head = [name, "key cursor [MATCH pattern] [COUNT count]", [2, 6], "Returns a page of members and the next cursor"];
   return readCommand(type, head, (collection, [cursor, ...options], { cursors }) => {
-    let glob: Glob | undefined;
+    let pattern: KeyPattern | undefined;
     let limit = 10;
     for (let at = 0; at < options.length; at += 2) {
       const [word, value] = [optionName(options[at]), options[at + 1]];
       if (value === undefined || (word !== "MATCH" && word !== "COUNT"))
         throw syntaxError(`${name} takes MATCH and COUNT, each with a value`);
-      if (word === "MATCH") glob = parseGlob(value.toString("utf8"));
+      if (word === "MATCH") pattern = parseKeyPattern(value);
       else limit = Math.min(parseIndex(value), PAGE_MEMBERS_MAX);
     }
     if (limit < 1) throw syntaxError("COUNT must be at least 1");
@@ -235,7 +241,7 @@ export function scanCommand(type: CollectionType, name: string, wordsOf: (member
     const { members, isLast } = firstPage(collection.members({ by: "name", min }), isSmall ? Infinity : limit);
     const page = isSmall && isLast ? [...collection.members()] : members;
     const next = isLast ? undefined : members.at(-1)!.name.toString("latin1");
-    return [cursors.issue(next), page.filter((member) => glob?.matches(member.name.toString("utf8")) !== false).flatMap(wordsOf)];
+    return [cursors.issue(next), page.filter((member) => pattern?.matches(nameOfBytes(member.name)) !== false).flatMap(wordsOf)];
   });
 }
 

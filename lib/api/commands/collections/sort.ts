@@ -1,5 +1,4 @@
 /** SORT and SORT_RO: the elements of a list, set or sorted set, ordered by themselves or by the values of other keys. */
-import { isUtf8 } from "node:buffer";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { collect, type Steps } from "../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
@@ -123,7 +122,7 @@ function lookUp({ store, database, budget }: Place, pattern: Buffer, element: Bu
     database,
     Buffer.concat([pattern.subarray(0, star), element, pattern.subarray(star + 1, hasField ? arrow : undefined)]),
   );
-  const value = key.length === 0 || !isUtf8(key) ? undefined : store.values.get(key);
+  const value = key.length === 0 ? undefined : store.values.get(key);
   if (value === undefined) return null;
   if (value.collection === undefined) budget.spend(0, value.value.length);
   if (store.values.kindOf(keyOf(key), value) !== (hasField ? "hash" : "string")) return null;

@@ -13,7 +13,7 @@ import {
   writeCommand,
   writeMembers,
 } from "./members.ts";
-import type { Args, Outcome } from "./members.ts";
+import type { Args, ChangeOutcome } from "./members.ts";
 
 const ADD_OPTIONS: readonly string[] = ["NX", "XX", "GT", "LT", "CH", "INCR"];
 
@@ -107,7 +107,7 @@ function isAllowed(options: ReadonlySet<string>, before: number | undefined, aft
   return !options.has("NX") && !(options.has("GT") && after <= before) && !(options.has("LT") && after >= before);
 }
 
-function incrementIf(set: Collection, { name, score: by }: Scored, options: ReadonlySet<string>): Outcome {
+function incrementIf(set: Collection, { name, score: by }: Scored, options: ReadonlySet<string>): ChangeOutcome {
   const before = set.get(name)?.score;
   const after = (before ?? 0) + by;
   if (!isAllowed(options, before, after)) return { reply: null };
@@ -115,7 +115,7 @@ function incrementIf(set: Collection, { name, score: by }: Scored, options: Read
   return { changes: [{ kind: "increment", name, by }], reply: new Double(after) };
 }
 
-function addIf(set: Collection, members: readonly Scored[], options: ReadonlySet<string>): Outcome {
+function addIf(set: Collection, members: readonly Scored[], options: ReadonlySet<string>): ChangeOutcome {
   /** A command may name a member twice. */
   const written = new Map<string, Scored>();
   let counted = 0;

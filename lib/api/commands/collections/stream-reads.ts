@@ -5,16 +5,15 @@ import { takeInSteps } from "../../../core/collections/view.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { collect, type Steps } from "../../../core/steps.ts";
-import { MANY, NO_KEYS, optionName, syntaxError, type Command, type CommandContext, type Pop } from "../command.ts";
+import { MANY, NO_KEYS, optionName, syntaxError, type Command, type CommandContext, type Effect, type Pop } from "../command.ts";
 import { clientKey } from "../databases.ts";
-import { CommandError, NestedMap, NULL_ARRAY, Status, type Reply } from "../reply.ts";
+import { CommandError, NestedMap, NULL_ARRAY, type Reply } from "../reply.ts";
 import { inTurns } from "../turns.ts";
-import { readInTurns, type BoundedCollection, type Selection } from "./bounded.ts";
+import { readInTurns, type Selection } from "./bounded.ts";
 import { describe, listingCommand, parseIndex, readCollection, readCommand, type Args, type Listing } from "./members.ts";
 import { parseId } from "./streams.ts";
 
 const READ_USAGE = "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]";
-const INFO_USAGE = "STREAM key [FULL [COUNT count]]";
 
 export const STREAM_READ_COMMANDS: readonly Command[] = [
   readCommand("stream", ["XLEN", "key", [1, 1], "Counts the records"], (collection) => new Stream(collection).length),
@@ -22,19 +21,12 @@ export const STREAM_READ_COMMANDS: readonly Command[] = [
   rangeCommand("XREVRANGE", "last first", true),
   {
     ...describe(["XREAD", READ_USAGE, [3, MANY], "Returns the records after an id in each stream, or waits for some; $ is the last id"]),
-    effect: "read",
-    effectWith: (args) => (args.slice(0, keysAt(args)).some((arg) => optionName(arg) === "BLOCK") ? "blocking" : "read"),
-    keys: NO_KEYS,
-    keyPositions(args) {
-      const first = keysAt(args);
-      return Array.from({ length: (args.length - first) >> 1 }, (_, index) => first + index);
-    },
+    ...readerTraits("read"),
     run: read,
   },
-  { ...describe(["XINFO", INFO_USAGE, [1, MANY], "Describes a stream"]), effect: "read", keys: [2, 2, 1], run: info },
 ];
 
-function replyOfRecord(record: CollectionMember | undefined): Reply {
+export function replyOfRecord(record: CollectionMember | undefined): Reply {
   return record === undefined ? null : [formatStreamId(idOfRecord(record)), decodeFields(record.value)];
 }
 
@@ -77,65 +69,96 @@ function parseBound(arg: Buffer, sequence: bigint): StreamId {
   return text === "+" ? STREAM_ID_MAX : parseId(arg, sequence);
 }
 
-function parseStart(arg: Buffer): StreamId {
+export function parseStart(arg: Buffer): StreamId {
   const id = arg[0] === EXCLUSIVE ? parseId(arg.subarray(1)) + 1n : parseBound(arg, 0n);
   if (id > STREAM_ID_MAX) throw new CommandError("ERR invalid start ID for the interval");
   return id;
 }
 
-function parseEnd(arg: Buffer): StreamId {
+export function parseEnd(arg: Buffer): StreamId {
   const id = arg[0] === EXCLUSIVE ? parseId(arg.subarray(1), ID_PART_MAX) - 1n : parseBound(arg, ID_PART_MAX);
   if (id < 0n) throw new CommandError("ERR invalid end ID for the interval");
   return id;
 }
 
-/** The position of XREAD's first key; the end if there is no STREAMS. Each option before it has one value. */
-function keysAt(args: Args): number {
+type Reader = "XREAD" | "XREADGROUP";
+
+/** The number of values that follow an option. */
+const VALUES: ReadonlyMap<string, number> = new Map(Object.entries({ COUNT: 1, BLOCK: 1, GROUP: 2 }));
+
+/** The positions of the options, and that of the first key: the end if there is no STREAMS. */
+function layoutOf(args: Args): { readonly options: readonly number[]; readonly first: number } {
+  const options: number[] = [];
   let at = 0;
-  while (at < args.length && optionName(args[at]) !== "STREAMS") at += 2;
-  return Math.min(at + 1, args.length);
+  for (; at < args.length && optionName(args[at]) !== "STREAMS"; at += 1 + (VALUES.get(optionName(args[at])) ?? 0)) options.push(at);
+  return { options, first: Math.min(at + 1, args.length) };
 }
 
-interface Reading {
+/** The effect and the keys of XREAD and XREADGROUP. `effect` is that without BLOCK. */
+export function readerTraits(effect: Effect): Pick<Command, "effect" | "effectWith" | "keys" | "keyPositions"> {
+  return {
+    effect,
+    effectWith: (args) => (layoutOf(args).options.some((at) => optionName(args[at]) === "BLOCK") ? "blocking" : effect),
+    keys: NO_KEYS,
+    keyPositions(args) {
+      const { first } = layoutOf(args);
+      return Array.from({ length: (args.length - first) >> 1 }, (_, index) => first + index);
+    },
+  };
+}
+
+export interface Reading {
   readonly keys: Args;
   readonly ids: Args;
   readonly count: number;
   /** Undefined without BLOCK. */
   readonly timeoutMs: number | undefined;
+  /** The names of the group and the consumer; empty without GROUP. */
+  readonly names: Args;
+  readonly needsAck: boolean;
 }
 
-function parseReading(args: Args): Reading {
-  const first = keysAt(args);
-  if (first === args.length) throw syntaxError(`XREAD takes ${READ_USAGE}`);
-  let [count, timeoutMs]: [number, number | undefined] = [Infinity, undefined];
-  for (let at = 0; at < first - 1; at += 2) {
+export function parseReading(reader: Reader, args: Args): Reading {
+  const { options, first } = layoutOf(args);
+  const hasGroup = reader === "XREADGROUP";
+  const refusal = (): CommandError => syntaxError(`${reader} takes ${hasGroup ? "GROUP, NOACK, " : ""}COUNT and BLOCK, and then STREAMS`);
+  if (first === args.length) throw refusal();
+  let [count, timeoutMs, names, needsAck]: [number, number | undefined, Args, boolean] = [Infinity, undefined, [], true];
+  for (const at of options) {
     const [word, value] = [optionName(args[at]), args[at + 1]!];
     if (word === "COUNT") count = Math.max(0, parseIndex(value)) || Infinity;
     else if (word === "BLOCK") timeoutMs = parseIndex(value) || Infinity;
-    else throw syntaxError("XREAD takes COUNT and BLOCK before STREAMS");
+    else if (word !== "GROUP" && word !== "NOACK") throw refusal();
+    else if (!hasGroup) throw new CommandError(`ERR The ${word} option is only supported by XREADGROUP. You called XREAD instead.`);
+    else if (word === "GROUP") names = args.slice(at + 1, at + 3);
+    else needsAck = false;
   }
   if (timeoutMs !== undefined && timeoutMs < 0) throw new CommandError("ERR timeout is negative");
-  if ((args.length - first) % 2 !== 0)
-    throw new CommandError("ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.");
+  if ((args.length - first) % 2 !== 0) {
+    const wanted = `for each stream key an ID or '${hasGroup ? ">" : "$"}' must be specified.`;
+    throw new CommandError(`ERR Unbalanced '${reader.toLowerCase()}' list of streams: ${wanted}`);
+  }
+  if (hasGroup && names.length === 0) throw new CommandError("ERR Missing GROUP option for XREADGROUP");
   const middle = (first + args.length) / 2;
-  return { keys: args.slice(first, middle), ids: args.slice(middle), count, timeoutMs };
+  return { keys: args.slice(first, middle), ids: args.slice(middle), count, timeoutMs, names, needsAck };
 }
 
 /** The id after which XREAD starts. `+` asks for the last record. */
 function positionIn(stream: Stream, arg: Buffer): StreamId {
   const text = arg.toString("latin1");
-  if (text === ">") throw new CommandError("ERR The > ID can be specified only when calling XREADGROUP, which is not supported");
+  if (text === ">")
+    throw new CommandError("ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.");
   if (text !== "$" && text !== "+") return parseId(arg);
   const last = text === "+" ? stream.last : undefined;
   return last === undefined ? stream.lastId : idOfRecord(last) - 1n;
 }
 
-function recordsAfter(collection: Collection, id: StreamId, count: number): Iterable<CollectionMember> {
+export function recordsAfter(collection: Collection, id: StreamId, count: number): Iterable<CollectionMember> {
   return id === STREAM_ID_MAX ? [] : firstRecords(collection, recordRange(id + 1n, STREAM_ID_MAX), count);
 }
 
 function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
-  const { keys, ids, count, timeoutMs } = parseReading(args);
+  const { keys, ids, count, timeoutMs } = parseReading("XREAD", args);
   const positions = keys.map((key, index) => positionIn(new Stream(readCollection(store, "stream", key)), ids[index]!));
   function* readAll(context: CommandContext): Steps<Reply> {
     const [reply, budget] = [new NestedMap(), new ReplyBudget()];
@@ -158,39 +181,4 @@ function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
       : store.blocking.pop(store, { type: "stream", keys, hasNews, take }, timeoutMs, NULL_ARRAY);
   const reply = readInTurns(store, keys, readAll);
   return reply instanceof Promise ? reply.then(orWait) : orWait(reply);
-}
-
-/** Redis's default for XINFO STREAM FULL. */
-const FULL_COUNT = 10;
-
-function info(store: CommandContext, [subcommand, key, ...options]: Args): Reply {
-  const word = optionName(subcommand);
-  if (word === "HELP" && key === undefined) return [new Status(`XINFO ${INFO_USAGE}`)];
-  if (word === "GROUPS" || word === "CONSUMERS")
-    throw new CommandError(`ERR XINFO ${word} is not supported: consumer groups are left out; follow the stream with XREAD`);
-  if (word !== "STREAM" || key === undefined) throw syntaxError(`XINFO takes ${INFO_USAGE}`);
-  const collection = readCollection(store, "stream", key);
-  if (collection.count === 0) throw new CommandError("ERR no such key");
-  const form = options.slice(0, 2).map(optionName).join(" ");
-  if (options.length > 0 && form !== (options.length === 3 ? "FULL COUNT" : "FULL")) throw syntaxError(`XINFO takes ${INFO_USAGE}`);
-  const count = options.length === 3 ? parseIndex(options[2]!) : FULL_COUNT;
-  return describeStream(collection, options.length === 0 ? undefined : count < 0 ? FULL_COUNT : count || Infinity);
-}
-
-/** `listed`: the number of records to include; undefined for only the first and the last. */
-function describeStream(collection: BoundedCollection, listed: number | undefined): Reply {
-  const { length, lastId, head, first, last } = new Stream(collection);
-  // There is no radix tree. These are the blocks of 100 records that Redis would need, since programs wait for the figure to grow.
-  const blocks = Math.ceil(length / 100);
-  const about = new Map<string, Reply>([
-    ["length", length],
-    ["radix-tree-keys", blocks],
-    ["radix-tree-nodes", blocks + 1],
-    ["last-generated-id", formatStreamId(lastId)],
-    ["max-deleted-entry-id", formatStreamId(head.maxDeletedId)],
-    ["entries-added", length + head.removed],
-    ["recorded-first-entry-id", formatStreamId(first === undefined ? 0n : idOfRecord(first))],
-  ]);
-  if (listed === undefined) return about.set("groups", 0).set("first-entry", replyOfRecord(first)).set("last-entry", replyOfRecord(last));
-  return about.set("entries", Array.from(recordsAfter(collection, 0n, listed), replyOfRecord)).set("groups", []);
 }

@@ -14,7 +14,7 @@ import type { CollectionMember } from "../../../core/interface/collections.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError, OK } from "../reply.ts";
 import { visit, type BoundedCollection } from "./bounded.ts";
-import { changeCommand, changeMembers, describe, parseIndex, type Args, type Head, type Outcome } from "./members.ts";
+import { changeCommand, changeMembers, describe, parseIndex, type Args, type Head, type ChangeOutcome } from "./members.ts";
 
 const ADD_USAGE = "key [NOMKSTREAM] [MAXLEN length | MINID id] id field value [field value ...]";
 
@@ -25,7 +25,7 @@ export const STREAM_COMMANDS: readonly Command[] = [
   streamCommand(["XSETID", "key id [ENTRIESADDED count] [MAXDELETEDID id]", [2, MANY], "Sets the last id of a stream"], setId),
 ];
 
-type Decide = (collection: BoundedCollection, args: Args, store: CommandContext) => Outcome | Promise<Outcome>;
+type Decide = (collection: BoundedCollection, args: Args, store: CommandContext) => ChangeOutcome | Promise<ChangeOutcome>;
 
 /** As in Redis, the arguments are checked before the key's type. */
 function streamCommand(head: Head, parse: (args: Args) => Decide): Command {
@@ -45,10 +45,15 @@ interface Trimming {
   readonly lengthMax: number;
   readonly idMin: StreamId;
   readonly limit: number;
+  /** XADD removes nothing until there are this many records too many. */
+  readonly excessMin: number;
 }
 
 /** Redis's default. */
 const APPROXIMATE_LIMIT = 10_000;
+
+/** Each trim also reads the stream's start and writes its head. So with `~` a stream may grow by a hundredth, up to this many records. */
+const APPROXIMATE_EXCESS_MAX = 100;
 
 interface Options {
   readonly trimming: Trimming | undefined;
@@ -57,9 +62,9 @@ interface Options {
   readonly rest: Args;
 }
 
-/** `~` allows a stream to stay longer than asked. Here it only bounds the work of one command. */
+/** `~` allows a stream to stay longer than asked. */
 function parseOptions(args: Args): Options {
-  let threshold: Omit<Trimming, "limit"> | undefined;
+  let threshold: Pick<Trimming, "lengthMax" | "idMin"> | undefined;
   let limit: number | undefined;
   let [at, mayCreate, isApproximate] = [0, true, false];
   for (; at < args.length; at++) {
@@ -77,8 +82,11 @@ function parseOptions(args: Args): Options {
     } else break;
   }
   if (limit !== undefined && !isApproximate) throw new CommandError("ERR syntax error, LIMIT cannot be used without the special ~ option");
-  const trimming = threshold && { ...threshold, limit: isApproximate ? (limit ?? APPROXIMATE_LIMIT) || Infinity : Infinity };
-  return { trimming, mayCreate, rest: args.slice(at) };
+  const rest = args.slice(at);
+  if (threshold === undefined) return { trimming: undefined, mayCreate, rest };
+  if (!isApproximate) return { trimming: { ...threshold, limit: Infinity, excessMin: -Infinity }, mayCreate, rest };
+  const excessMin = threshold.idMin > 0n ? -Infinity : Math.min(APPROXIMATE_EXCESS_MAX, threshold.lengthMax / 100);
+  return { trimming: { ...threshold, limit: (limit ?? APPROXIMATE_LIMIT) || Infinity, excessMin }, mayCreate, rest };
 }
 
 function parseNatural(option: string, arg: Buffer): number {
@@ -90,8 +98,9 @@ function parseNatural(option: string, arg: Buffer): number {
 type Named = Pick<CollectionMember, "name">;
 
 /** The records to remove. `added` is about to be appended. Only names are kept, so the size of the records does not matter. */
-async function trimmed(stream: Stream, { lengthMax, idMin, limit }: Trimming, added?: Named): Promise<Named[]> {
+async function trimmed(stream: Stream, { lengthMax, idMin, limit, excessMin }: Trimming, added?: Named): Promise<Named[]> {
   const excess = stream.length + (added === undefined ? 0 : 1) - lengthMax;
+  if (added !== undefined && excess < excessMin) return [];
   const count = Math.min(limit, idMin > 0n ? Infinity : excess);
   if (idMin === 0n) checkChangeCount(count + 1);
   const records: Named[] = [];
@@ -152,7 +161,7 @@ function trim(args: Args): Decide {
   };
 }
 
-function remove(collection: BoundedCollection, args: Args): Outcome {
+function remove(collection: BoundedCollection, args: Args): ChangeOutcome {
   if (collection.count === 0) return { reply: 0 };
   const sorted = args.map((arg) => parseId(arg)).sort((a, b) => Number(a - b));
   const ids = sorted.filter((id, at) => id !== sorted[at - 1]);

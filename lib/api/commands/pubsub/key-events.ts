@@ -5,7 +5,7 @@
  * type (`set`, `hset`, `sadd`, `zadd`, `rpush`) or its removal (`del`, `expired`), not the command. Changes in one batch may be reported as one event. Each
  * node notifies its own subscribers, and only watches while it has any.
  */
-import { splitDatabase } from "../../../core/data/reserved-keys.ts";
+import { bytesOfName, splitDatabase } from "../../../core/data/reserved-keys.ts";
 import type { KvEvent } from "../../../core/interface/kv.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Channels } from "./channels.ts";
@@ -44,9 +44,10 @@ export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Ch
   const onEvent = ({ kind, key: stored, value }: KvEvent): void => {
     const { event, flag } = kind === "put" ? EVENTS[value === undefined ? "string" : values.kindOf(stored, value)] : REMOVALS[kind];
     if (!flags.includes(flag)) return;
-    const { database, key } = splitDatabase(stored);
+    const { database, key: name } = splitDatabase(stored);
+    const key = bytesOfName(name);
     const notify = (channel: string, message: string): void =>
-      void channels.deliver({ channel: Buffer.from(channel, "utf8"), message: Buffer.from(message, "utf8") });
+      void channels.deliver({ channel: Buffer.from(channel, "latin1"), message: Buffer.from(message, "latin1") });
     if (flags.includes(TO_KEYSPACE)) notify(`__keyspace@${database}__:${key}`, event);
     if (flags.includes(TO_KEYEVENT)) notify(`__keyevent@${database}__:${event}`, key);
   };

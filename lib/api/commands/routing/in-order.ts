@@ -64,7 +64,7 @@ export function errorReplyOf({ keyspace }: CommandContext, error: unknown, decla
     const { kind } = keyspace.sources.of(error.key);
     if (kind === "agreed")
       return new CommandError(`CROSSSLOT ${JSON.stringify(error.key)} is an agreed key: declare it, and use no other kind of key`);
-    const hasMoved = keyspace.primacy !== undefined || declared.some((key) => !keyspace.isLocal(key));
+    const hasMoved = keyspace.isOneServer || declared.some((key) => !keyspace.isLocal(key));
     if (!hasMoved) return new CommandError(`CROSSSLOT ${error.message}; give all keys of the script the same {tag}`);
   }
   if (isElsewhere(error)) return undefined;

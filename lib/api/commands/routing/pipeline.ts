@@ -3,7 +3,6 @@
  * the primary and one wait for its second copy, and it stays in order when the role moves.
  */
 import type { Source } from "../../../core/interface/remote.ts";
-import { confirming } from "../../../core/routing/confirmed.ts";
 import { followMoves } from "../../../core/routing/spread.ts";
 import type { Command, CommandContext } from "../command.ts";
 import { CommandError, sizeOfReply, type Reply } from "../reply.ts";
@@ -71,10 +70,10 @@ export class Pipeline {
 }
 
 async function runAt(source: Source | undefined, store: CommandContext, batch: readonly Piped[]): Promise<Replies> {
-  const { sources, primacy } = store.keyspace;
+  const { sources, gate } = store.keyspace;
   if (source === undefined) return [await store.routed.run(store, batch[0]!.command, batch[0]!.args)];
   if (source !== sources.local) return forwardPipeline(source, store, batch);
-  return confirming(primacy, batch.some(({ command }) => command.effect !== "read") ? "write" : "read", () => runInOrder(store, batch));
+  return gate.confirming(batch.some(({ command }) => command.effect !== "read") ? "write" : "read", () => runInOrder(store, batch));
 }
 
 /** Returns false if the command has not run. */

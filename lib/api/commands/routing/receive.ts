@@ -51,7 +51,7 @@ function queueOf({ scripts }: CommandContext, { commands, databases, shas }: For
 async function run(store: CommandContext, forwarded: Forwarded, queue: readonly Received[]): Promise<Reply> {
   const { watched, notes, claim, isPipeline, scan } = forwarded;
   if (watched !== undefined) {
-    if (claim !== undefined && claim !== store.keyspace.primacy?.claim) return NULL_ARRAY;
+    if (claim !== undefined && claim !== store.keyspace.gate.claim()) return NULL_ARRAY;
     const wasCreated = () => [...watched].some(([key, tag]) => tag === undefined && !store.absences.isUnchanged(key, notes?.get(key)));
     return runTogether(store, { queue, watched, wasCreated });
   }

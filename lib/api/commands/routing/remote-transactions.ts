@@ -7,7 +7,7 @@ import { commitTo, remoteRetryLimit, snapshotOf } from "../../../core/transactio
 import { Transactions, type Body, type Transact, type TransactingSource, type Turn } from "../../../core/transactions/transactions.ts";
 import { effectOf, isScript, type Command, type CommandContext, type Together } from "../command.ts";
 import { unlessError, type Reply } from "../reply.ts";
-import { attempt, publish, type Outcome } from "../transactions/atomic.ts";
+import { attempt, publish, type AttemptOutcome } from "../transactions/atomic.ts";
 import { attemptShared } from "../transactions/group-commit.ts";
 import { runQueue } from "../transactions/together.ts";
 
@@ -34,7 +34,7 @@ export class RemoteTransactions {
     keys: readonly string[],
   ): Promise<Reply> {
     if (BLIND_WRITES.has(command.name) && effectOf(command, args) === "write") return command.run(writingTo(store, source), args);
-    const body: Body<Outcome> = (draft) => attemptShared(store, draft, async (drafted) => command.run(drafted, args));
+    const body: Body<AttemptOutcome> = (draft) => attemptShared(store, draft, async (drafted) => command.run(drafted, args));
     const writersTurn = keys.length > 1 || isScript(command) ? "alone" : "shared";
     return unlessError(await this.#run(source, store, keys, body, command.effect === "read" ? "none" : writersTurn));
   }
@@ -48,7 +48,7 @@ export class RemoteTransactions {
     source: TransactingSource,
     store: CommandContext,
     declared: readonly string[],
-    body: Body<Outcome>,
+    body: Body<AttemptOutcome>,
     turn: Turn,
   ): Promise<Reply> {
     const keys = [...new Set(declared)];

@@ -3,9 +3,8 @@
  * etcd it runs here (remote-transactions.ts).
  */
 import type { ConcordError } from "../../../core/errors.ts";
-import type { Primacy, Source } from "../../../core/interface/remote.ts";
+import type { Gate, Source } from "../../../core/interface/remote.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { confirming } from "../../../core/routing/confirmed.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Sources } from "../../../core/routing/sources.ts";
 import { ElsewhereError, followMoves, gather, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
@@ -39,13 +38,13 @@ export function createCommandRouting(keyspace: Keyspace): CommandRouting {
 
 class RoutedCommands implements CommandRouting {
   readonly #sources: Sources;
-  readonly #primacy: Primacy | undefined;
+  readonly #gate: Gate;
   readonly #takesPipelines: boolean;
   readonly #remote: RemoteTransactions;
 
-  constructor({ sources, primacy, takesPipelines }: Keyspace) {
+  constructor({ sources, gate, takesPipelines }: Keyspace) {
     this.#sources = sources;
-    this.#primacy = primacy;
+    this.#gate = gate;
     this.#takesPipelines = takesPipelines;
     this.#remote = new RemoteTransactions(sources);
   }
@@ -60,8 +59,8 @@ class RoutedCommands implements CommandRouting {
     if (keys.length === 0 || !this.#sources.areTogether(keys)) return undefined;
     const source = this.#sources.of(keys[0]!);
     if (source !== this.#sources.local) return source.runCommands === undefined ? undefined : source;
-    // Only a primary waits for a copy, and only a command that runs alone can send its reply in pages.
-    return this.#primacy !== undefined && command.inPages === undefined ? source : undefined;
+    // A batch waits at the gate only once. Only a command that runs alone can send its reply in pages.
+    return this.#gate.isOpen || command.inPages !== undefined ? undefined : source;
   }
 
   run(store: CommandContext, command: Command, args: Args): Reply | Promise<Reply> {
@@ -90,18 +89,17 @@ class RoutedCommands implements CommandRouting {
   #runTogetherHere(store: CommandContext, together: Together, isWrite: boolean): Reply | Promise<Reply> {
     const { notes, claim } = together;
     // The notes are those of a holder that the keys have left, and only it knew what happened to the absent keys.
-    if ((notes?.size ?? 0) > 0 || (claim !== undefined && claim !== this.#primacy?.claim)) return NULL_ARRAY;
-    return confirming(this.#primacy, isWrite ? "write" : "read", () => runTogether(store, together));
+    if ((notes?.size ?? 0) > 0 || (claim !== undefined && claim !== this.#gate.claim())) return NULL_ARRAY;
+    return this.#gate.confirming(isWrite ? "write" : "read", () => runTogether(store, together));
   }
 
-  /** With a primary, whatever declares no key runs there. */
   #sourceOf(keys: readonly string[]): Source {
-    return keys.length === 0 && this.#primacy?.isServing === false ? this.#primacy.source : this.#sources.ofAll(keys);
+    return keys.length === 0 ? this.#gate.keyless() : this.#sources.ofAll(keys);
   }
 
   #runAt(source: Source, store: CommandContext, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
     if (source === this.#sources.local)
-      return confirming(this.#primacy, command.effect === "read" ? "read" : "write", () => command.run(store, args));
+      return this.#gate.confirming(command.effect === "read" ? "read" : "write", () => command.run(store, args));
     return source.runCommands === undefined
       ? this.#remote.runCommand(source, store, command, args, keys)
       : forward(source, store, command, args);
@@ -110,7 +108,7 @@ class RoutedCommands implements CommandRouting {
   #runSplit(store: CommandContext, command: Command, args: Args, keys: readonly string[]): Reply | Promise<Reply> {
     const step = command.keys[2];
     // The command itself reports a missing value.
-    const isLive = command.effect === "read" && this.#primacy === undefined && this.isLocal(command, args);
+    const isLive = command.effect === "read" && this.#gate.isOpen && this.isLocal(command, args);
     if (args.length % step !== 0 || isLive) return command.run(store, args);
     const items = keys.map((key, at) => ({ key, args: args.slice(at * step, (at + 1) * step) }));
     const budget = new ReplyBudget();

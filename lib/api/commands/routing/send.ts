@@ -97,7 +97,7 @@ async function send(
 async function cache({ scripts, values }: CommandContext, { command: { name }, args }: Sent): Promise<Script | undefined> {
   // The holder reports a script that does not compile.
   const load = (text: Buffer): Promise<Script | undefined> =>
-    scripts.load(text, scripts.threads[name === "EVAL_RO" ? "ro" : "rw"], scripts.budgetFor(values.kv)).catch(() => undefined);
+    scripts.load(text, scripts.threads[name === "EVAL_RO" ? "ro" : "rw"], scripts.budgetFor(values)).catch(() => undefined);
   if (name.startsWith("EVALSHA")) return scripts.find(args[0]!);
   if (name !== "SCRIPT") return load(args[0]!);
   if (optionName(args[0]) === "LOAD" && args.length === 2) await load(args[1]!);

@@ -23,6 +23,9 @@ import { HELD_BYTES_MAX } from "./scripts.ts";
 
 type CommandTable = ReadonlyMap<string, Command>;
 
+/** Extends the time limit, so that a script can empty a queue that has run away. The keys of a transaction are limited, and so is this. */
+const MS_PER_DELETED_KEY = 0.5;
+
 /** Connection commands that Redis allows in scripts. They are not in the shared table. */
 const CONNECTION_COMMANDS: CommandTable = new Map(
   [
@@ -70,14 +73,14 @@ export function scriptCommands(commands: () => CommandTable): readonly Command[]
 async function manage({ scripts, values }: CommandContext, [subcommand, ...args]: readonly Buffer[]): Promise<Reply> {
   const word = optionName(subcommand);
   if (word === "EXISTS") return args.map((sha1) => Number(scripts.find(sha1) !== undefined));
-  if (word === "LOAD" && args.length === 1) return (await scripts.load(args[0]!, scripts.threads.rw, scripts.budgetFor(values.kv))).sha1;
+  if (word === "LOAD" && args.length === 1) return (await scripts.load(args[0]!, scripts.threads.rw, scripts.budgetFor(values))).sha1;
   if (word === "FLUSH") scripts.flush();
   else if (word !== "KILL" || args.length > 0) throw syntaxError("SCRIPT takes LOAD, EXISTS, FLUSH and KILL");
   else if (!scripts.kill()) throw new CommandError("NOTBUSY No scripts in execution right now.");
   return OK;
 }
 
-/** Scripts that are pipelined, or wait for the same keys, share one commit. Each has a draft of its own within it, because it may be aborted. */
+/** Scripts that are pipelined, or wait for the same keys, share one commit. */
 async function evaluate(
   store: CommandContext,
   commands: CommandTable,
@@ -93,7 +96,7 @@ async function evaluate(
     throw new CommandError(`ERR the keys and arguments of a script are limited to ${MESSAGE_BYTES_MAX} bytes`);
 
   const thread = store.scripts.threads[role];
-  const budget = store.scripts.budgetFor(store.values.kv);
+  const budget = store.scripts.budgetFor(store.values);
   const { bytes } = budget;
   const runOnce = async (draft: CommandContext): Promise<Reply> => {
     // Only now, because the script before it in a pipeline may be the one that loads it.
@@ -103,23 +106,24 @@ async function evaluate(
     // A retry gets back the memory budget of the previous attempt, but not its time.
     budget.bytes = bytes;
     const context: CallContext = { draft, commands, mayWrite: role === "rw" && script.writes !== false, budget };
-    const job = { kind: "run", code: script.code, keys: words.slice(0, keyCount), args: words.slice(keyCount) } as const;
-    const value = await thread.run(job, budget, (call) => runCall(context, call));
+    const job = ["run", script.sha1, words.slice(0, keyCount), words.slice(keyCount)] as const;
+    const value = await thread.run(job, script.code, budget, (call) => runCall(context, call));
     if (context.elsewhere !== undefined) throw context.elsewhere;
     charge(budget, value);
     return toReply(value);
   };
-  if (role === "ro") return unlessError(await runAtomically(store, runOnce, args.slice(0, keyCount), "none"));
+  // Inside MULTI a script has a draft of its own, because the other commands go on if it is aborted.
+  if (role === "ro" || store.drafts !== undefined) return unlessError(await runAtomically(store, runOnce, args.slice(0, keyCount), "none"));
   let failure: CommandError | undefined;
   const body = async (shared: CommandContext): Promise<Reply> => {
-    // A conflict repeats all scripts of the commit. One that was killed must not start again.
+    // All scripts of a commit may be repeated. One that was killed must not start again, but one that found the draft full may fit alone.
     if (failure !== undefined) throw failure;
-    return runAtomically(shared, runOnce, [], "none").catch((error: unknown) => {
-      if (error instanceof CommandError) failure = error;
+    return runOnce(shared).catch((error: unknown) => {
+      if (error instanceof CommandError && !shared.drafts![0]!.isFull) failure = error;
       throw error;
     });
   };
-  return unlessError(await store.groups.run(store, args.slice(0, keyCount), body));
+  return store.groups.run(store, args.slice(0, keyCount), body);
 }
 
 interface CallContext {
@@ -139,7 +143,10 @@ async function runCall(context: CallContext, words: readonly string[]): Promise<
   const name = optionName(first);
   const command = commands.get(name) ?? CONNECTION_COMMANDS.get(name) ?? draft.nodeCommands.get(name);
   const isWrite = command !== undefined && command.effect !== "read";
-  if (isWrite && mayWrite) charge(budget, words);
+  // A deletion holds nothing but its keys, which the draft counts.
+  if (isWrite && mayWrite && name !== "DEL" && name !== "UNLINK") charge(budget, words);
+  const own = draft.drafts!.at(-1)!;
+  const { deletedKeys } = own;
   try {
     if (first === undefined) throw new CommandError("ERR Please specify at least one argument for this redis lib call");
     if (name === "SELECT" && args.length === 1) {
@@ -159,6 +166,10 @@ async function runCall(context: CallContext, words: readonly string[]): Promise<
     const commandError = toCommandError(error);
     if (commandError === undefined) throw error;
     return toValue(commandError);
+  } finally {
+    const earnedMs = (own.deletedKeys - deletedKeys) * MS_PER_DELETED_KEY;
+    budget.timeMs += earnedMs;
+    budget.earnedMs += earnedMs;
   }
 }
 

@@ -1,29 +1,35 @@
-/** The main thread's handle on one Lua worker (worker.ts): starts it on demand, queues jobs for it, and terminates it when a job has to stop. */
-import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from "node:worker_threads";
+/** A queue of Lua jobs. It starts their worker (worker.ts) on demand, and terminates it when a job has to stop. */
+import { Worker } from "node:worker_threads";
 import { CommandError } from "../reply.ts";
 import { isTurnOver, nextTurn } from "../turns.ts";
-import type { Job, TimedMessage, Value, WorkerData } from "./messages.ts";
+import { Mailbox, WORKER } from "./mailbox.ts";
+import { FAILED_EARLIER, type Job, type Value, type Words, type WorkerMessage } from "./messages.ts";
 import { startStopwatch } from "./stopwatch.ts";
 
 /** What a script may still use. The scripts of one transaction share a budget. */
 export interface Budget {
   /** The time in which the script or one of its commands runs. Waiting for the node or for the machine does not count. */
   timeMs: number;
+  /** The part of the time that the script has earned by deleting keys. It extends the elapsed time too. */
+  earnedMs: number;
   /** For writes, published messages and replies, which the main thread holds until the commit. */
   bytes: number;
 }
 
 /** Runs a `redis.call`. Rejecting aborts the script. */
-export type CallHandler = (words: readonly string[]) => Promise<Value>;
+export type CallHandler = (words: Words) => Promise<Value>;
 
 export const TIME_MS_MAX = 5_000;
 
-/** With its waiting. On a busy node, a loop of quick commands would otherwise hold the worker for hours. */
-const ELAPSED_MS_MAX = 60_000;
+/** With its waiting, a script may take this many times as long. On a busy node, a loop of quick commands would otherwise run for hours. */
+const ELAPSED_FACTOR = 12;
 
 const CHECK_EVERY_MS = 50;
 
 const BLOCKING_MS_MAX = 1;
+
+/** After this time a job keeps its worker for itself, and those that wait get a second one. There is never a third. */
+const LONG_MS = 250;
 
 /** The running time of the scripts before it that a job waits for. */
 const QUEUE_MS_MAX = 2 * TIME_MS_MAX;
@@ -35,68 +41,103 @@ const IDLE_MS = 60_000;
 const HEAP_MB_MAX = 256;
 
 export class LuaThread {
+  /** The worker for the next job. */
   #instance: Instance | undefined;
-  #last: Promise<unknown> = Promise.resolve();
+  /** The workers that run a job, with the time at which it began. The earliest comes first. */
+  readonly #running = new Map<Instance, number>();
+  /** Resolves when the next job may start. */
+  #turn: Promise<void> = Promise.resolve();
+  #waiting = 0;
   #idleTimer: NodeJS.Timeout | undefined;
-  /** The running time of all jobs so far. */
+  /** The running time of all jobs that others had to wait for. */
   #usedMs = 0;
-  /** When the current job began; undefined when there is none. */
-  busySinceMs: number | undefined;
 
-  /** Rejects with CommandError if the job is killed, exceeds a limit, or has waited too long. */
-  run(job: Job, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
-    const usedBeforeMs = this.#usedMs;
-    const result = this.#last.then(() => {
+  /** When the earliest running job began. */
+  get busySinceMs(): number | undefined {
+    return this.#running.values().next().value;
+  }
+
+  /** `text`: its source or code. Rejects with CommandError if the job is killed, exceeds a limit, or has waited too long. */
+  async run(job: Job, text: string, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
+    const [turn, usedBeforeMs] = [this.#turn, this.#usedMs];
+    let endTurn!: () => void;
+    this.#turn = new Promise((resolve) => (endTurn = resolve));
+    this.#waiting++;
+    await turn;
+    this.#waiting--;
+    try {
       if (this.#usedMs - usedBeforeMs > QUEUE_MS_MAX) throw new CommandError("BUSY other scripts keep this node busy; try again");
       if (budget.timeMs <= 0) throw timedOut();
-      return this.#execute(job, budget, onCall);
-    });
-    // Without its value, which would otherwise be held until the next job.
-    this.#last = result.then(ignore, ignore);
-    return result;
+      return await this.#execute(job, text, budget, onCall, endTurn);
+    } finally {
+      endTurn();
+    }
   }
 
+  /** Stops the earliest running job. */
   kill(): void {
-    this.#instance?.stop(aborted("Script killed by user with SCRIPT KILL"));
+    this.#running.keys().next().value?.stop(aborted("Script killed by user with SCRIPT KILL"));
   }
 
-  async #execute(job: Job, budget: Budget, onCall: CallHandler): Promise<Value> {
+  async #execute(job: Job, text: string, budget: Budget, onCall: CallHandler, endTurn: () => void): Promise<Value> {
     clearTimeout(this.#idleTimer);
     const isNew = this.#instance?.isRunning !== true;
     const instance = isNew ? (this.#instance = new Instance()) : this.#instance!;
     // The start of the worker is not charged to the script.
-    if (isNew) await instance.receive();
-    const startMs = (this.busySinceMs = performance.now());
+    if (isNew) await instance.ready();
+    const startMs = performance.now();
+    this.#running.set(instance, startMs);
     const allowedMs = budget.timeMs;
     // This timer also keeps the process alive while the job runs.
     const timer = setInterval(() => {
-      const isLate = performance.now() - startMs > ELAPSED_MS_MAX;
+      const elapsedMs = performance.now() - startMs;
+      if (elapsedMs > LONG_MS && this.#waiting > 0 && this.#running.size === 1 && this.#instance === instance) {
+        this.#instance = undefined;
+        endTurn();
+      }
+      const elapsedMsMax = ELAPSED_FACTOR * (TIME_MS_MAX + budget.earnedMs);
+      const isLate = elapsedMs > elapsedMsMax;
       if (!isLate && instance.runningMs <= Math.max(0, budget.timeMs)) return;
       budget.timeMs = 0;
-      instance.stop(isLate ? aborted(`the script did not end within ${ELAPSED_MS_MAX / 1000} seconds on this busy node`) : timedOut());
+      instance.stop(
+        isLate ? aborted(`the script did not end within ${Math.round(elapsedMsMax / 1000)} seconds on this busy node`) : timedOut(),
+      );
     }, CHECK_EVERY_MS);
     try {
       instance.send(job);
+      /** The error of a command that the script has not waited for. */
+      let failure: Value | undefined;
       for (;;) {
-        const message = await instance.receiveSoon();
-        budget.timeMs -= message.usedMs;
-        if (message.kind === "done") return message.value;
-        if (message.kind === "aborted") throw aborted(message.reason);
+        const [kind, usedMs, commands, value] = await instance.receiveSoon();
+        budget.timeMs -= usedMs;
+        let reply: Value = text;
+        for (let at = 0; at < commands.length && failure === undefined; at++) {
+          if (budget.timeMs <= 0) throw timedOut();
+          if (isTurnOver()) await nextTurn();
+          instance.checkRunning();
+          const stopwatch = startStopwatch();
+          reply = await onCall(commands[at]!);
+          budget.timeMs -= stopwatch();
+          const isAwaited = kind === "call" && at === commands.length - 1;
+          if (!isAwaited && typeof reply === "object" && reply !== null && "err" in reply) failure = reply;
+        }
+        if (kind === "done") return failure ?? value;
+        if (kind === "aborted") throw aborted(value as string);
         if (budget.timeMs <= 0) throw timedOut();
-        if (isTurnOver()) await nextTurn();
-        const stopwatch = startStopwatch();
-        const value = message.kind === "call" ? await onCall(message.words) : null;
-        budget.timeMs -= stopwatch();
-        instance.send(value);
+        instance.send(failure === undefined ? reply : { ok: FAILED_EARLIER });
       }
     } catch (error) {
       instance.stop(error as Error);
       throw error;
     } finally {
       clearInterval(timer);
-      this.#usedMs += allowedMs - budget.timeMs;
-      this.busySinceMs = undefined;
-      this.#idleTimer = setTimeout(() => instance.stop(new Error("idle")), IDLE_MS).unref();
+      this.#running.delete(instance);
+      const stop = (): void => instance.stop(new Error("idle"));
+      if (this.#instance !== instance) stop();
+      else {
+        this.#usedMs += Math.max(0, allowedMs - budget.timeMs);
+        this.#idleTimer = setTimeout(stop, IDLE_MS).unref();
+      }
     }
   }
 }
@@ -109,23 +150,16 @@ function timedOut(): CommandError {
   return aborted(`the script ran for more than ${TIME_MS_MAX / 1000} seconds`);
 }
 
-function ignore(): void {}
-
-/** One worker, from start to termination. It sends exactly one message for each message that it receives, so no inbox is needed. */
+/** One worker, from start to termination. It sends exactly one message for each message that it receives. */
 class Instance {
   readonly #worker: Worker;
-  readonly #port: MessagePort;
-  readonly #signal = new Int32Array(new SharedArrayBuffer(4));
-  #receiver: { resolve(message: TimedMessage): void; reject(error: Error): void } | undefined;
+  readonly #mailbox = new Mailbox();
   #stoppedBy: Error | undefined;
   #stopwatch = startStopwatch();
 
   constructor() {
-    const { port1, port2 } = new MessageChannel();
-    this.#port = port1;
-    this.#worker = startWorker({ port: port2, signal: this.#signal });
-    port1.once("message", () => this.#worker.unref());
-    port1.on("message", (message: TimedMessage) => this.#receiver?.resolve(message)).unref();
+    this.#mailbox.send(WORKER, null);
+    this.#worker = startWorker(this.#mailbox.memory);
     this.#worker.on("error", (error: NodeJS.ErrnoException) =>
       this.stop(error.code === "ERR_WORKER_OUT_OF_MEMORY" ? aborted("the script needs too much memory") : error),
     );
@@ -137,40 +171,47 @@ class Instance {
 
   /** How long the worker has been at its current step; 0 if it waits for the main thread. */
   get runningMs(): number {
-    return Atomics.load(this.#signal, 0) === 1 ? this.#stopwatch() : 0;
+    return this.#mailbox.turn === WORKER ? this.#stopwatch() : 0;
+  }
+
+  async ready(): Promise<void> {
+    await this.#receive();
+    this.#worker.unref();
+  }
+
+  checkRunning(): void {
+    if (this.#stoppedBy !== undefined) throw this.#stoppedBy;
   }
 
   /** A job, or the reply to a call. */
-  send(message: Job | Value): void {
+  send(message: Value): void {
     this.#stopwatch = startStopwatch();
-    this.#port.postMessage(message);
-    Atomics.store(this.#signal, 0, 1);
-    Atomics.notify(this.#signal, 0);
+    this.#mailbox.send(WORKER, message);
   }
 
   /** Blocks for a moment, in which most scripts reach their next call. Waiting in the event loop would cost more than that call. */
-  receiveSoon(): TimedMessage | Promise<TimedMessage> {
-    if (this.#stoppedBy !== undefined) return this.receive();
-    Atomics.wait(this.#signal, 0, 1, BLOCKING_MS_MAX);
-    return (receiveMessageOnPort(this.#port)?.message as TimedMessage | undefined) ?? this.receive();
-  }
-
-  receive(): Promise<TimedMessage> {
-    if (this.#stoppedBy !== undefined) return Promise.reject(this.#stoppedBy);
-    return new Promise((resolve, reject) => (this.#receiver = { resolve, reject }));
+  receiveSoon(): WorkerMessage | Promise<WorkerMessage> {
+    if (this.isRunning) this.#mailbox.wait(WORKER, BLOCKING_MS_MAX);
+    return this.isRunning && this.#mailbox.turn !== WORKER ? (this.#mailbox.receive() as WorkerMessage) : this.#receive();
   }
 
   /** Interrupts the worker wherever it is, also inside a library function. */
   stop(error: Error): void {
     this.#stoppedBy ??= error;
-    this.#receiver?.reject(error);
+    this.#mailbox.wake();
     void this.#worker.terminate();
+  }
+
+  async #receive(): Promise<WorkerMessage> {
+    while (this.isRunning && this.#mailbox.turn === WORKER) await this.#mailbox.waitAsync(WORKER);
+    this.checkRunning();
+    return this.#mailbox.receive() as WorkerMessage;
   }
 }
 
-function startWorker(workerData: WorkerData): Worker {
+function startWorker(workerData: SharedArrayBuffer): Worker {
   // The flags of an embedding program, such as --input-type or --import, are not meant for this thread.
-  const options = { workerData, transferList: [workerData.port], execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX } };
+  const options = { workerData, execArgv: [], resourceLimits: { maxOldGenerationSizeMb: HEAP_MB_MAX } };
   if (import.meta.url.endsWith(".js"))
     return new Worker(new URL("./worker.js", import.meta.url), { ...options, execArgv: ["--enable-source-maps"] });
   // Run from the sources: tsx does not register itself in worker threads on Node 20.

@@ -1,40 +1,26 @@
 /** The messages between the main thread and a Lua worker, and the size limit that both sides apply to them. */
-import type { MessagePort } from "node:worker_threads";
 import { ELEMENT_BYTES } from "../reply.ts";
 
-/** A Redis reply. Strings are binary, one character for each byte (latin1): they are much cheaper to send between threads than Buffers. */
+/** A Redis reply. Strings are binary, one character for each byte (latin1). */
 export type Value = null | number | string | { readonly ok: string } | { readonly err: string } | readonly Value[];
 
-/** Checks the syntax, and returns the code that `run` takes. */
-export interface CompileJob {
-  readonly kind: "compile";
-  readonly source: string;
-}
+export type Words = readonly string[];
 
-export interface RunJob {
-  readonly kind: "run";
-  readonly code: string;
-  readonly keys: readonly string[];
-  readonly args: readonly string[];
-}
+/** `compile` checks the syntax, and returns the code that `run` needs. The worker asks for a job's text only if it lacks it. */
+export type Job = readonly [kind: "compile"] | readonly [kind: "run", sha1: string, keys: Words, args: Words];
 
-export type Job = CompileJob | RunJob;
+/**
+ * - `call`: the last of the commands waits for its reply.
+ * - `text`: asks for the source to compile, or for the code to run.
+ * - `done`: `value` is the job's result.
+ * - `aborted`: `value` names the limit that was exceeded. The worker must not be used again.
+ *
+ * `commands` run first, in order. `usedMs` is the time that the worker has run since it received its last message.
+ */
+export type WorkerMessage = readonly [kind: "call" | "text" | "done" | "aborted", usedMs: number, commands: readonly Words[], value: Value];
 
-export type WorkerMessage =
-  | { readonly kind: "ready" }
-  | { readonly kind: "call"; readonly words: readonly string[] }
-  | { readonly kind: "done"; readonly value: Value }
-  /** A limit was exceeded. The worker must not be used again. */
-  | { readonly kind: "aborted"; readonly reason: string };
-
-/** `usedMs` is the time that the worker has run since it received its last message. */
-export type TimedMessage = WorkerMessage & { readonly usedMs: number };
-
-/** `signal` is 1 while the worker has work. After each message it blocks until the main thread has put its answer into `port` and set it. */
-export interface WorkerData {
-  readonly port: MessagePort;
-  readonly signal: Int32Array;
-}
+/** Answers a call after an earlier command has failed. No command has this reply, because a status has no line break. */
+export const FAILED_EARLIER = "\n";
 
 /** The size limit of a message: twice the largest value that a node can store. */
 export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;

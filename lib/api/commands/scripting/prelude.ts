@@ -3,11 +3,13 @@
  *
  * The engine's globals are read-only, so the replacements reach the script as local variables.
  */
+import { REDIS_VERSION } from "../redis-version.ts";
 import { ELEMENT_BYTES } from "../reply.ts";
-import { MESSAGE_BYTES_MAX } from "./messages.ts";
+import { WIDE_LIBRARIES } from "./libraries.ts";
+import { FAILED_EARLIER, MESSAGE_BYTES_MAX } from "./messages.ts";
 
 /** The locals that the prelude passes to a script, in order. */
-export const LOCALS = "redis, string, struct, tonumber, pcall, __receiver";
+export const LOCALS = "redis, string, struct, cjson, cmsgpack, tonumber, pcall, __receiver, __ignored";
 
 const DEPTH_MAX = 32;
 
@@ -80,15 +82,6 @@ local function receiver(value)
   if type(value) ~= "string" then return value end
   return { format = function(_, ...) return wideFormat(value, ...) end }
 end
-
-local function narrowOnly(run)
-  return function(layout, ...)
-    for letter, size in tostring(layout):gmatch("([iIlLT])(%d*)") do
-      if letter:find("[lLT]") or (tonumber(size) or 4) > 4 then error("struct supports integers of up to 4 bytes; use 'd' for larger numbers", 2) end
-    end
-    return run(layout, ...)
-  end
-end
 `;
 
 const REDIS_API = `
@@ -112,22 +105,36 @@ local function errorIn(value)
   return type(err) == "string" and err
 end
 
-local function tryCall(...)
+local function invoke(host, ...)
   local words = { ... }
   for i = 1, select("#", ...) do
     if type(words[i]) == "number" then words[i] = numberText(words[i]) end
     if type(words[i]) ~= "string" then return { err = "ERR Lua redis lib command arguments must be strings or integers" } end
   end
-  return redis.pcall(unpack(words))
+  local reply = host(unpack(words))
+  if type(reply) == "table" and reply.ok == ${JSON.stringify(FAILED_EARLIER)} then error({ err = "ERR" }) end
+  return reply
 end
 
-local api = extend(redis, {
-  pcall = tryCall,
-  call = function(...)
-    local reply = tryCall(...)
+local function raising(host)
+  return function(...)
+    local reply = invoke(host, ...)
     if errorIn(reply) then error(reply) end
     return reply
-  end,
+  end
+end
+
+-- The engine's redis.call only queues the command, or returns false if the queue is full (worker.ts).
+local function queue(...) return redis.call(...) or redis.pcall(...) end
+
+local call, send = raising(redis.pcall), raising(queue)
+
+-- Wraps a function whose result the script ignores (source.ts).
+local function ignored(callee) return callee == call and send or callee end
+
+local api = extend(redis, {
+  pcall = function(...) return invoke(redis.pcall, ...) end,
+  call = call,
   error_reply = function(text)
     if type(text) ~= "string" then return { err = "ERR wrong number or type of arguments" } end
     text = text:gsub("^%-", "")
@@ -138,6 +145,8 @@ local api = extend(redis, {
   end,
   replicate_commands = function() return true end,
   set_repl = function() end,
+  REDIS_VERSION = "${REDIS_VERSION}",
+  REDIS_VERSION_NUM = ${REDIS_VERSION.split(".").reduce((sum, part) => sum * 256 + Number(part), 0)},
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
 })
 
@@ -172,6 +181,11 @@ local function emitReply(value, depth, tag)
   if errorIn(value) then return emitReply(value.err, depth, "err") end
   if type(rawget(value, "ok")) == "string" then return emitReply(value.ok, depth, "ok") end
   if type(rawget(value, "double")) == "number" then return emit("string", format("%.17g", value.double)) end
+  local big, verbatim = rawget(value, "big_number"), rawget(value, "verbatim_string")
+  if type(big) == "string" then return emitReply((big:gsub("[\\r\\n]", " ")), depth) end
+  if type(verbatim) == "table" and type(rawget(verbatim, "format")) == "string" and type(rawget(verbatim, "string")) == "string" then
+    return emitReply(verbatim.string, depth)
+  end
   local map, set = rawget(value, "map"), rawget(value, "set")
   emit("open")
   if type(map) == "table" then
@@ -188,7 +202,6 @@ end
 /** Each script gets its own copies of the tables that it could change. */
 const RUN = `
 local compiled = {}
-local narrowStruct = { pack = narrowOnly(struct.pack), unpack = narrowOnly(struct.unpack), size = narrowOnly(struct.size) }
 
 local function protectedCall(...) return unwrapError(pcall(...)) end
 
@@ -204,7 +217,9 @@ local function run(id, code, seed, keys, args)
   refill(KEYS, keys)
   refill(ARGV, args)
   local strings = extend(string, { format = wideFormat })
-  local ok, result = pcall(compiled[id], extend(api, {}), strings, extend(narrowStruct, {}), wideTonumber, protectedCall, receiver)
+  local json, msgpack = extend(cjson, { encode = encodeJson }), extend(cmsgpack, { pack = packMessage })
+  local structs = { pack = packStruct, unpack = unpackStruct, size = sizeOfStruct }
+  local ok, result = pcall(compiled[id], extend(api, {}), strings, structs, json, msgpack, wideTonumber, protectedCall, receiver, ignored)
   refill(KEYS, {})
   refill(ARGV, {})
   return ok, result
@@ -236,7 +251,7 @@ end
  * `secret` marks its calls to the worker, which are no commands.
  */
 export const PRELUDE = `local secret = table.remove(ARGV)
-${WIDE_INTEGERS}${REDIS_API}${REPLIES}${RUN}
+${WIDE_INTEGERS}${WIDE_LIBRARIES}${REDIS_API}${REPLIES}${RUN}
 while true do
   collect()
   local job = redis.pcall(secret, "next")

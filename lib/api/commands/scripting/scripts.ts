@@ -2,6 +2,7 @@
 import { hash } from "node:crypto";
 import type { KeyAccess } from "../../../core/transactions/draft.ts";
 import { CommandError } from "../reply.ts";
+import type { Values } from "../values.ts";
 import { LuaThread, TIME_MS_MAX, type Budget } from "./lua-thread.ts";
 import { MESSAGE_BYTES_MAX } from "./messages.ts";
 
@@ -29,7 +30,7 @@ export class Scripts {
   readonly #kv: KeyAccess;
   readonly #timeMs: number;
   readonly #cache = new Map<string, Script>();
-  readonly #budgets = new WeakMap<KeyAccess, Budget>();
+  readonly #budgets = new WeakMap<Values, Budget>();
   #cacheBytes = 0;
 
   constructor(kv: KeyAccess, timeMs = TIME_MS_MAX) {
@@ -37,10 +38,10 @@ export class Scripts {
     this.#timeMs = timeMs;
   }
 
-  /** `kv` is the node's own, or the draft of a transaction, whose scripts share one budget. */
-  budgetFor(kv: KeyAccess): Budget {
-    const budget = this.#budgets.get(kv) ?? { timeMs: this.#timeMs, bytes: HELD_BYTES_MAX };
-    if (kv !== this.#kv) this.#budgets.set(kv, budget);
+  /** `values` are the node's own, or those of a transaction, whose scripts share one budget. */
+  budgetFor(values: Values): Budget {
+    const budget = this.#budgets.get(values) ?? { timeMs: this.#timeMs, earnedMs: 0, bytes: HELD_BYTES_MAX };
+    if (values.kv !== this.#kv) this.#budgets.set(values, budget);
     return budget;
   }
 
@@ -55,7 +56,7 @@ export class Scripts {
     if (known !== undefined) return known;
     if (bytes.length > MESSAGE_BYTES_MAX) throw new CommandError(`ERR a script is limited to ${MESSAGE_BYTES_MAX} bytes`);
     const { source, writes } = readShebang(bytes.toString("latin1"));
-    const code = (await thread.run({ kind: "compile", source }, budget)) as string | { readonly err: string };
+    const code = (await thread.run(["compile"], source, budget)) as string | { readonly err: string };
     if (typeof code !== "string") throw new CommandError(code.err);
     const script = { sha1, code, text: Buffer.from(bytes), writes };
     if (!this.#cache.has(sha1)) this.#add(script);

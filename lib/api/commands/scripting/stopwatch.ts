@@ -1,13 +1,24 @@
 /** Measures the time that a script takes, without the time in which the machine runs other processes. */
 
+/** Reading the CPU time is a system call, and costs more than most steps of a script. So it is read only about this often. */
+const RESOLUTION_MS = 0.5;
+
+let sample = { atMs: -Infinity, cpuMs: 0 };
+
 /**
  * Returns a function that gives the milliseconds since this call. Node 20 has no clock for the CPU time of one thread. Elapsed time and the
  * CPU time of the whole process are both upper bounds of it, so the smaller one is used.
  */
 export function startStopwatch(): () => number {
-  const [startedMs, cpuBefore] = [performance.now(), process.cpuUsage()];
+  const startedMs = performance.now();
+  const { cpuMs } = startedMs - sample.atMs < RESOLUTION_MS ? sample : takeSample(startedMs);
   return () => {
-    const { user, system } = process.cpuUsage(cpuBefore);
-    return Math.min(performance.now() - startedMs, (user + system) / 1000);
+    const nowMs = performance.now();
+    return nowMs - startedMs < RESOLUTION_MS ? nowMs - startedMs : Math.min(nowMs - startedMs, takeSample(nowMs).cpuMs - cpuMs);
   };
+}
+
+function takeSample(atMs: number): typeof sample {
+  const { user, system } = process.cpuUsage();
+  return (sample = { atMs, cpuMs: (user + system) / 1000 });
 }

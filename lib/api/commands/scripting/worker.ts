@@ -3,14 +3,15 @@
  * files or the network. The time limit is enforced from outside (lua-thread.ts).
  */
 import { randomInt, randomUUID } from "node:crypto";
-import { receiveMessageOnPort, workerData } from "node:worker_threads";
+import { workerData } from "node:worker_threads";
 import { load, type ReplyValue } from "lua-redis-wasm";
-import { MESSAGE_BYTES_MAX, sizeOf, type Job, type Value, type WorkerData, type WorkerMessage } from "./messages.ts";
+import { Mailbox, MAILBOX_BYTES, MAIN } from "./mailbox.ts";
+import { MESSAGE_BYTES_MAX, sizeOf, type Job, type Value, type Words, type WorkerMessage } from "./messages.ts";
 import { PRELUDE } from "./prelude.ts";
 import { toCode } from "./source.ts";
 import { startStopwatch } from "./stopwatch.ts";
 
-const { port, signal } = workerData as WorkerData;
+const mailbox = new Mailbox(workerData as SharedArrayBuffer);
 
 /** The engine's instruction limit cannot be switched off. This is its maximum, which takes longer than the time limit. */
 const INSTRUCTIONS_MAX = 0xffff_ffff;
@@ -18,6 +19,9 @@ const INSTRUCTIONS_MAX = 0xffff_ffff;
 /** One call of the engine is a session. It ends between two jobs, before they have used up its instructions or filled its memory. */
 const SESSION_MS_MAX = 2_000;
 const SESSION_CODE_BYTES_MAX = 1024 * 1024;
+
+/** Beyond this size, a command is awaited even if the script ignores its reply. */
+const UNSENT_BYTES_MAX = 64 * 1024;
 
 const SECRET = randomUUID();
 
@@ -30,7 +34,7 @@ const RUN_PRELUDE = `return assert(loadstring(table.remove(ARGV), "=builtin"))()
 console.error = () => undefined; // oxlint-disable-line no-console
 
 const engine = (await load({ profile: "redis-7.0", limits: { maxFuel: INSTRUCTIONS_MAX } })).create({
-  redisCall: call,
+  redisCall: queue,
   redisPcall: call,
   log: () => undefined,
 });
@@ -67,18 +71,22 @@ const reply = new ReplyBuilder();
 /** The scripts that the running prelude has compiled, each with its number, and what that prelude has used. */
 let session = newSession();
 let stopwatch = startStopwatch();
-let job = exchange({ kind: "ready" }) as Job;
+/** The commands since the last message, and their size. */
+let [unsent, unsentBytes]: [Words[], number] = [[], 0];
+/** The text that the current job checks the syntax of. */
+let source = "";
+let job = exchange("done") as Job;
 
 for (;;) {
   try {
     session = newSession();
     const ending = fromEngine(engine.evalWithArgs(RUN_PRELUDE, [], [SECRET, PRELUDE].map(bytesOf)));
-    if (typeof ending === "string") exchange({ kind: "aborted", reason: ending });
-    else if (sizeOf(ending) > 2 * MESSAGE_BYTES_MAX) exchange({ kind: "aborted", reason: "the script's error message is too long" });
+    if (typeof ending === "string") exchange("aborted", ending);
+    else if (sizeOf(ending) > 2 * MESSAGE_BYTES_MAX) exchange("aborted", "the script's error message is too long");
     else if (ending !== null) finish(ending);
   } catch (error) {
     const isMemory = String(error).includes("OOM");
-    exchange({ kind: "aborted", reason: isMemory ? "the script needs more than 64 MiB of memory" : "the script overflowed the stack" });
+    exchange("aborted", isMemory ? "the script needs more than 64 MiB of memory" : "the script overflowed the stack");
   }
 }
 
@@ -86,29 +94,28 @@ function newSession() {
   return { ids: new Map<string, number>(), codeBytes: 0, usedMs: 0 };
 }
 
-/** Blocks until the main thread has answered: a call with its reply, and any other message with the next job. */
-function exchange(message: WorkerMessage): Job | Value {
+/** Blocks until the main thread has answered: `done` with the next job, and any other message with what it asks for. */
+function exchange(kind: WorkerMessage[0], value: Value = null): Value {
   const usedMs = stopwatch();
   session.usedMs += usedMs;
-  Atomics.store(signal, 0, 0);
-  port.postMessage({ ...message, usedMs });
-  Atomics.notify(signal, 0);
-  // A notification for the previous message can arrive late.
-  while (Atomics.load(signal, 0) === 0) Atomics.wait(signal, 0, 0);
+  mailbox.send(MAIN, [kind, usedMs, unsent, value] satisfies WorkerMessage);
+  [unsent, unsentBytes] = [[], 0];
+  while (mailbox.turn === MAIN) mailbox.wait(MAIN, Infinity);
   stopwatch = startStopwatch();
-  return receiveMessageOnPort(port)!.message as Job | Value;
+  return mailbox.receive();
 }
 
 function finish(value: Value): void {
-  job = exchange({ kind: "done", value: job.kind === "compile" ? compiled(job.source, value) : value }) as Job;
+  job = exchange("done", job[0] === "compile" ? compiled(value) : value) as Job;
 }
 
 /** `problem`: the result of CHECK_SYNTAX. */
-function compiled(source: string, problem: Value): Value {
+function compiled(problem: Value): Value {
   const failure = (text: string): Value => ({ err: `ERR Error compiling script (new function): ${text}` });
   if (typeof problem === "string") return failure(problem);
   try {
-    return toCode(source);
+    const code = toCode(source);
+    return code.length < MAILBOX_BYTES - MESSAGE_BYTES_MAX ? code : failure("the script is too long");
   } catch (error) {
     return failure(String(error));
   }
@@ -117,20 +124,31 @@ function compiled(source: string, problem: Value): Value {
 /** The arguments of the prelude's `run`; null to end the session. */
 function nextJob(): Value {
   if (session.usedMs > SESSION_MS_MAX || session.codeBytes > SESSION_CODE_BYTES_MAX) return null;
-  const { code, keys, args } = job.kind === "run" ? job : { code: CHECK_SYNTAX, keys: [], args: [job.source] };
-  const isNew = !session.ids.has(code);
-  if (isNew) {
-    session.ids.set(code, session.ids.size + 1);
-    session.codeBytes += code.length;
-  }
-  return [session.ids.get(code)!, isNew ? code : "", randomInt(2 ** 31), keys, args];
+  if (job[0] === "compile") source = exchange("text") as string;
+  const [, name = "", keys = [], args = [source]] = job;
+  const code = session.ids.has(name) ? "" : job[0] === "run" ? (exchange("text") as string) : CHECK_SYNTAX;
+  if (code !== "") session.ids.set(name, session.ids.size + 1);
+  session.codeBytes += code.length;
+  return [session.ids.get(name)!, code, randomInt(2 ** 31), keys, args];
 }
 
 function call(command: Buffer[]): ReplyValue {
-  const words = command.map((word) => word.toString("latin1"));
+  const words = wordsOf(command);
   if (words[0] === SECRET) return toEngine(callOfPrelude(words[1]!, words.slice(2)));
   if (sizeOf(words) > MESSAGE_BYTES_MAX) return toEngine({ err: `ERR a command in a script is limited to ${MESSAGE_BYTES_MAX} bytes` });
-  return toEngine(exchange({ kind: "call", words }) as Value);
+  unsent.push(words);
+  return toEngine(exchange("call"));
+}
+
+/** For a command whose reply the script ignores. It travels with the next message. Returns null if it does not fit. */
+function queue(command: Buffer[]): ReplyValue {
+  const words = wordsOf(command);
+  unsentBytes += sizeOf(words);
+  return unsentBytes > UNSENT_BYTES_MAX ? null : unsent.push(words);
+}
+
+function wordsOf(command: readonly Buffer[]): Words {
+  return command.map((word) => word.toString("latin1"));
 }
 
 function callOfPrelude(name: string, words: readonly string[]): Value {

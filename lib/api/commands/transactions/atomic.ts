@@ -11,7 +11,7 @@ import type { Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
 
 /** The result of one attempt. Its messages are published only if the attempt commits. */
-export interface Outcome {
+export interface AttemptOutcome {
   readonly reply: Reply;
   readonly published: readonly Publication[];
 }
@@ -24,7 +24,7 @@ export async function runAtomically(store: CommandContext, body: Body, keys: rea
   return publish(store, await store.transactions.run(keys.map(String), (draft) => attempt(store, draft, body), turn));
 }
 
-export async function attempt(store: CommandContext, draft: Draft, body: Body): Promise<Outcome> {
+export async function attempt(store: CommandContext, draft: Draft, body: Body): Promise<AttemptOutcome> {
   const published: Publication[] = [];
   const channels: CommandContext["channels"] = {
     ...store.channels,
@@ -47,12 +47,11 @@ export async function attempt(store: CommandContext, draft: Draft, body: Body): 
   return { reply, published };
 }
 
-export function publish({ channels, groups, keyspace: { primacy } }: CommandContext, { reply, published }: Outcome): Reply {
+export function publish({ channels, groups, keyspace }: CommandContext, { reply, published }: AttemptOutcome): Reply {
   if (published.length === 0) return reply;
   const send = (): void => published.forEach((publication) => channels.publish(publication));
   // A message may tell of the writes, so a primary sends it only once they are confirmed.
-  const term = groups === IN_TRANSACTION ? undefined : primacy?.ownTerm;
-  const confirmed = term === undefined ? undefined : primacy!.confirmed(term);
+  const confirmed = groups === IN_TRANSACTION ? undefined : keyspace.gate.confirmed();
   if (confirmed === undefined) send();
   else confirmed.then(send, () => undefined);
   return reply;

@@ -1,20 +1,21 @@
 /**
- * Group commit for commands that read before they write, such as LPOP. The commands that a client has pipelined form a group, which takes
+ * Group commit for commands that read before they write, such as LPOP, EVAL and EXEC. The commands that a client has pipelined form a group, which takes
  * one shared turn: it runs on one draft with those of other clients that wait for the same keys, and all are committed as one write.
  */
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { BATCH_JOBS_MAX } from "../../../core/transactions/batcher.ts";
 import type { Draft } from "../../../core/transactions/draft.ts";
+import { Withdrawal } from "../../../core/transactions/transactions.ts";
 import type { Body, Groups, CommandContext } from "../command.ts";
 import { CommandError, sizeOfReply, unlessError, type Reply } from "../reply.ts";
 import { createPacer } from "../turns.ts";
-import { attempt, publish, type Outcome } from "./atomic.ts";
+import { attempt, publish, type AttemptOutcome } from "./atomic.ts";
 
 interface Group {
   readonly keys: Set<string>;
-  readonly bodies: ((draft: Draft) => Promise<Outcome>)[];
+  readonly bodies: ((draft: Draft) => Promise<AttemptOutcome>)[];
   /** Resolves when the group is submitted, with a promise for each body. */
-  readonly outcomes: Promise<Promise<Outcome>[]>;
+  readonly outcomes: Promise<Promise<AttemptOutcome>[]>;
 }
 
 export class ClientGroups implements Groups {
@@ -38,7 +39,7 @@ export class ClientGroups implements Groups {
 
   /** A connection starts its pipelined commands synchronously, so the group is complete in the next microtask. */
   #begin({ transactions }: CommandContext): Group {
-    const submit = (): Promise<Outcome>[] => {
+    const submit = (): Promise<AttemptOutcome>[] => {
       if (this.#last === group) this.#last = undefined;
       return transactions.runAll([...group.keys], group.bodies);
     };
@@ -50,20 +51,16 @@ export class ClientGroups implements Groups {
 /** The commands on one draft hold their replies and the event loop together, so they share these limits. */
 const limits = new WeakMap<Draft, { readonly budget: ReplyBudget; readonly pace: ReturnType<typeof createPacer> }>();
 
-/**
- * Runs a command on a draft that others share. A CommandError becomes its reply, and the others go on. Any other error may come after a
- * part of the command's writes, so it discards the draft.
- */
-export async function attemptShared(store: CommandContext, draft: Draft, body: Body): Promise<Outcome> {
+/** Runs a command on a draft that others share. A CommandError becomes its reply and discards its writes, and the others go on. */
+export async function attemptShared(store: CommandContext, draft: Draft, body: Body): Promise<AttemptOutcome> {
   if (!limits.has(draft)) limits.set(draft, { budget: new ReplyBudget(), pace: createPacer() });
   const { budget, pace } = limits.get(draft)!;
-  const outcome = await attempt(store, draft, async (drafted) => {
-    try {
-      return await body(drafted);
-    } catch (error) {
-      if (error instanceof CommandError) return error;
-      throw error;
-    }
+  const { changes } = draft;
+  const outcome = await attempt(store, draft, body).catch((error: unknown): AttemptOutcome => {
+    if (!(error instanceof CommandError)) throw error;
+    const failed = { reply: error, published: [] };
+    if (draft.changes !== changes) throw new Withdrawal(failed);
+    return failed;
   });
   budget.spend(0, sizeOfReply(outcome.reply));
   await pace();

@@ -1,7 +1,7 @@
 /** Runs the commands of a MULTI as one transaction on this node. */
 import { OverBudgetError, ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { isElsewhere } from "../../../core/routing/spread.ts";
-import type { CommandContext, Together } from "../command.ts";
+import type { Body, CommandContext, Together } from "../command.ts";
 import { NULL_ARRAY, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
 import { createPacer } from "../turns.ts";
 import { runAtomically } from "./atomic.ts";
@@ -11,7 +11,10 @@ export function runTogether(store: CommandContext, together: Together): Promise<
   const keys = [...[...watched.keys()].map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
   // A read-only token can send a slow script. Writers must not queue behind it.
   const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
-  return runAtomically(store, (draft) => runQueue(draft, together), keys, hasReadOnlyScript ? "none" : "alone");
+  const body: Body = (draft) => runQueue(draft, together);
+  if (hasReadOnlyScript) return runAtomically(store, body, keys, "none");
+  // On a shared draft, others could create and delete a watched key unnoticed.
+  return watched.size > 0 ? runAtomically(store, body, keys) : store.groups.run(store, keys, body);
 }
 
 /** Reads the watched keys through the draft, so that its commit validates them too. As in Redis, a failed command does not stop the others. */

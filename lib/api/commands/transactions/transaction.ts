@@ -75,7 +75,7 @@ export class Transaction {
     return andThen(this.#store.keyspace.reader(names, { omitsMembers: true }), (reader) => {
       // The connection may have closed meanwhile.
       if (watched !== this.#watched) return OK;
-      watched.claim ??= this.#store.keyspace.primacy?.claim;
+      watched.claim ??= this.#store.keyspace.gate.claim();
       const { keyspace } = this.#store;
       const isNew = (name: string): boolean => !watched.tags.has(name);
       const remote = names.filter((name) => isNew(name) && !keyspace.isLocal(name) && reader.get(name) === undefined);

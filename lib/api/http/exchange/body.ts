@@ -11,10 +11,11 @@
  */
 import type { IncomingMessage } from "node:http";
 import { digestOf } from "../../../net/auth/signature.ts";
+import { arrivalMsMax, BODY_BYTES_MAX } from "../../../net/http/limits.ts";
 import { assert } from "../../../core/errors.ts";
 import { isUtf16, notUtf8, withoutBom } from "../../../core/json/text.ts";
 import type { HttpContext } from "./context.ts";
-import { CLOSE, HttpError, RETRY } from "./errors.ts";
+import { CLOSE, HttpError, RETRY } from "../../../net/http/errors.ts";
 
 /** Each method rejects with HttpError. */
 export interface Bodies {
@@ -31,9 +32,6 @@ export interface BodyLimits {
   readonly timeMs: number;
 }
 
-/** Fits the largest value (8 MiB) with some escaping, or tens of thousands of typical pairs. */
-export const BODY_BYTES_MAX = 10 * 1024 * 1024;
-
 const BODY_TIME_MS = 10_000;
 
 /** Total for all bodies that are being read. */
@@ -44,9 +42,6 @@ const FRAMES_BUDGET_BYTES = 24 * 1024 * 1024;
 
 /** Smaller bodies are bounded well enough by the number of connections. */
 const SMALL_BYTES = 64 * 1024;
-
-/** The minimum upload rate: a sixth of 400 kbit/s, because a peer's pushes and repairs share the link with other traffic. */
-const BYTES_PER_SECOND_MIN = 8 * 1024;
 
 /** Enough for a body somewhat over the limit. A client that sends more may miss the response. */
 const DISCARD_BYTES_MAX = 4 * 1024 * 1024;
@@ -99,14 +94,6 @@ function largeBytesOf({ headers }: IncomingMessage, bytesMax: number): number {
   const isChunked = declared === undefined && headers["transfer-encoding"] !== undefined;
   const bytes = isChunked ? bytesMax : Math.min(Number(declared ?? 0), bytesMax);
   return bytes <= SMALL_BYTES ? 0 : bytes;
-}
-
-/**
- * The time allowed for a body of which `bytes` have arrived. A fixed timeout would limit size, since a megabyte takes 20 seconds on a slow
- * link. So each byte extends the deadline, and a client that trickles gets little more than `fixedMs`.
- */
-export function arrivalMsMax(fixedMs: number, bytes: number): number {
-  return fixedMs + (1_000 * bytes) / BYTES_PER_SECOND_MIN;
 }
 
 export function hasBody({ headers }: IncomingMessage): boolean {

@@ -1,38 +1,9 @@
-/** Hono's context as the node uses it: what the server passes to the app, and what middleware passes to a handler. */
-import type { IncomingMessage, ServerResponse } from "node:http";
+/** Hono's context as the node uses it: what middleware passes to a handler, besides the listener's bindings. */
 import { Hono, type Context, type MiddlewareHandler } from "hono";
-import type { Envelope } from "../../../core/wire/stream.ts";
-import type { Routed } from "../../../net/listener/meter.ts";
-import type { Pipelined } from "../../../net/listener/pipelining.ts";
-import type { ErrorFormat, HttpError } from "./errors.ts";
+import type { ErrorFormat } from "../../../net/http/errors.ts";
+import type { Bindings } from "../../../net/listener/app.ts";
 import type { UnreadBudget } from "./unread-budget.ts";
-import { checkUrl, pathOf } from "./url.ts";
-
-/** `c.env`. Node's own request is needed for the raw URL and for the body of a GET, which a `Request` cannot carry. */
-export interface Bindings {
-  readonly incoming: IncomingMessage;
-  readonly outgoing: ServerResponse & Routed & Pipelined & { omitsContentType?: boolean };
-  /** Set when the node is embedded: the path it is mounted at, such as /kv, and the raw URL after that path. */
-  readonly mount?: { readonly path: string; readonly url: string };
-  /** The request comes from `node.fetch`, not from a socket. */
-  readonly isInProcess?: boolean;
-  /** Set when the node has its own listener. */
-  readonly load?: ListenerLoad;
-  /** Set for the request that opens a peer's lasting connection. Without a call, the connection is refused. */
-  readonly acceptStream?: (handler: StreamHandler) => void;
-  /** Set when peers and clients use separate ports. */
-  readonly port?: { readonly serves: "clients" | "peers"; readonly other: number };
-}
-
-/** Answers one request of such a connection. A rejection closes the connection. */
-export type StreamHandler = (request: Envelope) => Promise<Omit<Envelope, "number">>;
-
-export interface ListenerLoad {
-  /** The 503 to send when the listener is over its limits. */
-  readonly error: HttpError | undefined;
-  /** Runs the work now, or in a later turn of the event loop when many requests are waiting. */
-  readonly enqueue: (work: () => void) => void;
-}
+import { checkUrl, pathOf } from "../../../net/http/url.ts";
 
 export interface HttpEnv {
   Bindings: Bindings;
@@ -56,11 +27,6 @@ export function namedHandlers<Name extends string>(handlers: Record<Name, Handle
 }
 
 export type Middleware = MiddlewareHandler<HttpEnv>;
-
-/** What a server needs of a Hono app. */
-export interface FetchApp {
-  readonly fetch: (request: Request, env: Bindings) => Response | Promise<Response>;
-}
 
 /** Percent escapes of ASCII letters. */
 const ESCAPED_LETTER = /%(?:[46][1-9a-f]|[57][0-9a])/gi;

@@ -50,15 +50,19 @@ export interface StreamOptions<E extends LoggedEvent> {
 export interface EventStreams {
   /** Throws ConcordError. */
   open<E extends LoggedEvent>(c: HttpContext, options: StreamOptions<E>): Response;
+  /** Ends the open streams. Their readers reconnect. */
+  readonly closeAll: () => void;
 }
 
 /** All streams end when `stopping` is aborted, so that they do not delay the shutdown. */
 export function createEventStreams(stopping: AbortSignal, limits: StreamLimits): EventStreams {
   const closers = new Set<() => void>();
-  stopping.addEventListener("abort", () => {
+  const closeAll = (): void => {
     for (const close of [...closers]) close();
-  });
+  };
+  stopping.addEventListener("abort", closeAll);
   return {
+    closeAll,
     open(c, options) {
       const headers = { "content-type": "text/event-stream", "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
       if (c.req.method === "HEAD") return c.body(null, 200, headers);

@@ -1,15 +1,20 @@
 /** Responses of any size: many pages of keys, and large collections. They are built in chunks, between which the node serves others. */
 import { setImmediate } from "node:timers/promises";
 import { isObjectType, memberJson } from "../../../core/collections/member-json.ts";
-import { LARGE_COLLECTION_BYTES, type Collection } from "../../../core/interface/collections.ts";
+import {
+  LARGE_COLLECTION_BYTES,
+  type Collection,
+  type CollectionMember,
+  type CollectionType,
+} from "../../../core/interface/collections.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import type { HttpContext } from "./context.ts";
-import type { HeaderValues } from "./errors.ts";
+import type { HeaderValues } from "../../../net/http/errors.ts";
 import { json, JSON_HEADERS, respondWithStream } from "./response.ts";
 import { valueField } from "./value.ts";
 
-/** Text, or a large collection whose JSON belongs in that place. */
-export type Part = string | Collection;
+/** Text, a large collection whose JSON belongs in that place, or text that is made as the client reads. */
+export type Part = string | Collection | Generator<string>;
 
 export interface Page {
   readonly parts: readonly Part[];
@@ -83,7 +88,7 @@ async function* chunksOf(nextPage: NextPage): AsyncGenerator<string, string> {
 function* textsOf(parts: readonly Part[]): Generator<string> {
   for (const part of parts) {
     if (typeof part === "string") yield part;
-    else yield* collectionTexts(part);
+    else yield* "members" in part ? collectionTexts(part) : part;
   }
 }
 
@@ -93,9 +98,13 @@ function* collectionTexts(collection: Collection): Generator<string> {
   let separator = "";
   yield opening!;
   for (const member of collection.members({ by: "name" })) {
-    // JSON that a client wrote may have line breaks between its tokens, and an export has one line for each key.
-    yield separator + memberJson(collection.type, member).replace(/[\r\n]/g, "");
+    yield separator + memberLine(collection.type, member);
     separator = ",";
   }
   yield closing!;
+}
+
+/** JSON that a client wrote may have line breaks between its tokens, and an export has one line for each key. */
+export function memberLine(type: CollectionType, member: CollectionMember): string {
+  return memberJson(type, member).replace(/[\r\n]/g, "");
 }

@@ -6,7 +6,7 @@
  */
 import type { ServerResponse } from "node:http";
 import type { HttpContext } from "./context.ts";
-import { errorFormatOf, formatError, type HeaderValues, type HttpError } from "./errors.ts";
+import { errorFormatOf, formatError, type HeaderValues, type HttpError } from "../../../net/http/errors.ts";
 
 /** Larger bodies are written in chunks of this size, so that the listener can tell a slow reader from a stalled one. */
 export const CHUNK_BYTES = 64 * 1024;

@@ -1,7 +1,7 @@
 /** Counts large bodies until their clients have read them. Clients that request and never read would otherwise fill the memory. */
 import type { ServerResponse } from "node:http";
 import { UNREAD_BYTES_MAX } from "../../../core/interface/reply-budget.ts";
-import { HttpError, RETRY } from "./errors.ts";
+import { HttpError, RETRY } from "../../../net/http/errors.ts";
 
 /** Smaller bodies are bounded well enough by the number of connections. */
 const LARGE_BYTES = 16 * 1024;

@@ -8,7 +8,7 @@ import { isUtf8 } from "node:buffer";
 import { KEY_BYTES_MAX, NAME_BYTES_MAX } from "../../../core/data/codec.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { notUtf8, textOfType, bytesOver } from "../../../core/json/text.ts";
-import { HttpError } from "./errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 
 const JSON_TYPE = "application/json";
 const BYTES_TYPE = "application/octet-stream";

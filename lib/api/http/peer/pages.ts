@@ -7,7 +7,7 @@
 import { runDeferred } from "../../../core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../core/wire/message.ts";
 import { framePartSteps, pagePartSteps, PageSender } from "../../../core/wire/pages.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 
 /** Passes a request to this node and returns its reply. Rejects with HttpError. */
 export type FetchPage = (request: RepairRequest) => Promise<Message | undefined>;

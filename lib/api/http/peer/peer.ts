@@ -12,11 +12,12 @@ import { PAGES_FOLLOW, PAGES_WANTED, canStream } from "../../../core/wire/pages.
 import { POLL_HEADERS } from "../../../core/wire/transport.ts";
 import { STREAM_HEADER } from "../../../core/wire/stream.ts";
 import type { Seal } from "../../../net/auth/verifier.ts";
-import { namedHandlers, type Handler, type StreamHandler } from "../exchange/context.ts";
-import { HttpError, RETRY } from "../exchange/errors.ts";
+import { namedHandlers, type Handler } from "../exchange/context.ts";
+import type { StreamHandler } from "../../../net/listener/app.ts";
+import { HttpError, RETRY } from "../../../net/http/errors.ts";
 import { respond, respondWithStream } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
-import { FrameBudget } from "./frame-budget.ts";
+import { FrameBudget } from "../../../net/http/frame-budget.ts";
 import { pagesOf } from "./pages.ts";
 
 /** The part of a node that receives messages. */

@@ -2,7 +2,7 @@
 import type { RingReport, RingRoutes } from "../../../core/interface/ring-status.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import { keyOf, namedHandlers, type HttpContext, type Middleware } from "../exchange/context.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { json, respond } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
 

@@ -10,7 +10,7 @@ import { andThen, type Keyspace } from "../../../core/routing/keyspace.ts";
 import { membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import { keyOf, namedHandlers } from "../exchange/context.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
 import { jsonOfParts, valueParts } from "../exchange/parts.ts";
 import { submitWrite } from "../exchange/submit-write.ts";

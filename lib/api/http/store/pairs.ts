@@ -8,7 +8,7 @@ import { isUtf8 } from "node:buffer";
 import { notUtf8 } from "../../../core/json/text.ts";
 import { inPair, parsePairs, validateJson, type JsonError, type Pair } from "../../../core/json/json.ts";
 import type { Put } from "../../../core/interface/operation.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { base64Bytes, checkKey, checkValue, contentTypeOf, millisecondsOf, SECONDS_MAX } from "../exchange/value.ts";
 
 export interface ParsedWrite {

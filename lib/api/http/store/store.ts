@@ -11,7 +11,7 @@ import type { Put } from "../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../core/interface/remote.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../core/routing/keyspace.ts";
 import { namedHandlers, type HttpContext } from "../exchange/context.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { json, JSON_HEADERS } from "../exchange/response.ts";
 import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Part } from "../exchange/parts.ts";
 import { hasLeft, submitWrite } from "../exchange/submit-write.ts";

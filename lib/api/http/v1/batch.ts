@@ -8,7 +8,7 @@ import * as v from "valibot";
 import { elementsOf, membersOf } from "../../../core/json/json-parts.ts";
 import { validateJson } from "../../../core/json/json.ts";
 import type { KeyOperation } from "../../../core/interface/operation.ts";
-import { blameOperation, HttpError } from "../exchange/errors.ts";
+import { blameOperation, HttpError } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";

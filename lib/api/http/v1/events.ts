@@ -37,9 +37,13 @@ export function createEvents({ events, stopping }: OperationDeps, limits: Stream
     description:
       "Server-sent events. Messages to and from peers: ping, pong, push, push-ack, repair-request, repair-answer, read-request, read-answer. The node's own " +
       "activity: store (the data changed; also sent once at the start), peer-up, peer-down, in-sync, differs, repair-started, repair-ended, " +
-      "repair-stalled, refused. Last-Event-ID resumes after that event, for up to a minute. A reset event means that the missed events are no longer available.",
+      "repair-stalled, refused, forward-started and forward-ended (writes are on their way to the primary). " +
+      "Last-Event-ID resumes after that event, for up to a minute. A reset event means that the missed events are no longer available.",
     query: {
-      keys: v.optional(schemas.flag("Includes the first keys and the start of their values in store events."), "false"),
+      keys: v.optional(
+        schemas.flag("Includes the first keys, conflicts and recently changed keys, with the start of their values, in store events."),
+        "false",
+      ),
       recent: v.optional(
         schemas.flag("Sends the retained events first: those since the first reader connected, at most a minute old."),
         "false",

@@ -1,7 +1,7 @@
 /** POST /v1/kv/<key>/increment: adds to a counter. Concurrent increments on different nodes all count. */
 import * as v from "valibot";
 import { validateJson } from "../../../core/json/json.ts";
-import { HttpError, httpErrorOf } from "../exchange/errors.ts";
+import { HttpError, httpErrorOf } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
 import { submitWrite } from "../exchange/submit-write.ts";
 import { conditionOf, etagOf } from "./conditions.ts";

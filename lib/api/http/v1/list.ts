@@ -10,7 +10,7 @@ import { databasePrefix } from "../../../core/data/reserved-keys.ts";
 import type { KvRangeOptions, KvValue } from "../../../core/interface/kv.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import type { KeyType } from "../../commands/values.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { isLargeCollection, jsonOfParts, type Part } from "../exchange/parts.ts";
 import { etagOf } from "./conditions.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";

@@ -8,7 +8,7 @@ import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
 import { followMoves } from "../../../core/routing/spread.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
 import { isLargeCollection } from "../exchange/parts.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
@@ -72,10 +72,10 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
   };
 }
 
-/** Throws HttpError if two nodes could both grant this lock. With a primary that takes a network split. */
+/** Throws HttpError if two nodes could both grant this lock. With a primary that takes a network split without voters. */
 function storeOf({ keyspace, members, policies }: OperationDeps, stored: string): Source {
   const source = keyspace.sources.of(stored);
-  if (isLinearizable(source) || keyspace.primacy !== undefined || members.list().members.length <= 1) return source;
+  if (isLinearizable(source) || keyspace.isOneServer || members.list().members.length <= 1) return source;
   const { key } = splitDatabase(stored);
   const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
   const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;

@@ -3,7 +3,7 @@
  * GET /v1/preview shows what such a change would do.
  */
 import * as v from "valibot";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
 import { createOperation, type Operation, type OperationDeps } from "./operation.ts";
 

@@ -10,7 +10,7 @@ import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Policies } from "../../../core/policy/names.ts";
 import type { CommandContext } from "../../commands/command.ts";
 import { keyOf, type Handler, type HttpContext } from "../exchange/context.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import type { Bodies } from "../exchange/body.ts";
 import type { RingApi } from "../peer/ring.ts";
 import type { NodeEvents } from "./node-events.ts";

@@ -2,7 +2,7 @@
 import type { Kv, KvValue } from "../../../core/interface/kv.ts";
 import { textOfType } from "../../../core/json/text.ts";
 import type { KeyType } from "../../commands/values.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 import { json, respond } from "../exchange/response.ts";
 import { isLargeCollection, jsonOfParts } from "../exchange/parts.ts";
 import { etagOf, matchesTag } from "./conditions.ts";

@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { parseGlob, type Glob } from "../../commands/glob.ts";
 import { CommandError } from "../../commands/reply.ts";
 import { KEY_TYPES } from "../../commands/values.ts";
-import { HttpError } from "../exchange/errors.ts";
+import { HttpError } from "../../../net/http/errors.ts";
 
 const SECONDS = /^\d{1,10}(?:\.\d{1,9})?$/;
 const COUNT = /^[1-9]\d{0,3}$/;

@@ -1,6 +1,7 @@
 /** GET /v1/watch: changes of keys as server-sent events. Each is sent once it is durable on this node. */
 import * as v from "valibot";
 import { databasePrefix, OTHER_DATABASES } from "../../../core/data/reserved-keys.ts";
+import { ConcordError } from "../../../core/errors.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { createEventStreams, STREAM_LIMITS, type StreamLimits } from "../exchange/event-stream.ts";
 import { bytesWithType, createFeed, RESET_HINT, type Feed, type FeedEvent } from "./feed.ts";
@@ -27,6 +28,7 @@ export function createWatch({ keyspace, commands, stopping }: OperationDeps, lim
     return feeds.get(scope)!;
   };
   const streams = createEventStreams(stopping, limits);
+  keyspace.gate.onCutOff(streams.closeAll);
   return createOperation({
     summary: "Watches keys",
     description:
@@ -40,6 +42,8 @@ export function createWatch({ keyspace, commands, stopping }: OperationDeps, lim
     errorStatuses: [400, 503],
     example: "curl -N 'localhost:8001/v1/watch?prefix=user/'",
     handle(c, { query, headers: { "last-event-id": lastEventId } }) {
+      const whyCutOff = keyspace.gate.whyCutOff();
+      if (whyCutOff !== undefined) throw new ConcordError("unavailable", whyCutOff);
       const prefix = databasePrefix(query.db) + query.prefix;
       const bytesOf = query.types ? bytesWithType : ({ bytes }: FeedEvent) => bytes;
       const feedOf = (): Feed => feedFor(query.db);

@@ -5,6 +5,8 @@ import type { Session, SessionCommand } from "../session-types.ts";
 
 type Filter = (client: Session) => boolean;
 
+const WITHOUT_TRACKING = "turn the client's cache off: remove clientSideCache in node-redis, or set DisableCache in rueidis";
+
 export const CLIENT: SessionCommand = {
   name: "CLIENT",
   usage: "ID | GETNAME | SETNAME name | SETINFO name value | INFO | LIST | KILL filter value ...",
@@ -22,6 +24,7 @@ function run(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply 
   if (word === "LIST") return session.about.clients().filter(listFilter(args)).map(lineAbout).join("");
   if (word === "KILL" && args.length > 0) return kill(session, args);
   if (word === "SETINFO" && args.length === 2) return OK;
+  if (word === "TRACKING" || word === "CACHING") throw new CommandError(`ERR CLIENT ${word} is not supported: ${WITHOUT_TRACKING}`);
   if (word !== "SETNAME" || args.length !== 1) {
     const advice = "CLIENT takes ID, INFO, LIST, KILL filter value, GETNAME, SETNAME name, and SETINFO name value";
     throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': ${advice}`);

@@ -165,7 +165,7 @@ function searchOf(spec: KeySpec): readonly [begin: Reply, keys: Reply] {
     case "counted":
       return [step("index", { index: spec.index }), step("keynum", { keynumidx: 0, firstkey: 1, keystep: 1 })];
     case "half":
-      return [step("keyword", { keyword: spec.keyword, startfrom: 1 }), step("range", { lastkey: -1, keystep: 1, limit: 2 })];
+      return [step("keyword", { keyword: spec.keyword, startfrom: spec.start }), step("range", { lastkey: -1, keystep: 1, limit: 2 })];
     case "unknown":
       return [step("unknown", {}), step("unknown", {})];
   }

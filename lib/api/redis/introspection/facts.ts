@@ -7,7 +7,7 @@
 export type KeySpec = { readonly flags: string } & (
   | { readonly kind: "range"; readonly index: number; readonly last: number; readonly step: number }
   | { readonly kind: "counted"; readonly index: number }
-  | { readonly kind: "half"; readonly keyword: string }
+  | { readonly kind: "half"; readonly keyword: string; readonly start: number }
   | { readonly kind: "unknown" }
 );
 
@@ -166,9 +166,18 @@ const LISTS: readonly Row[] = [
 const STREAMS: readonly Row[] = [
   ["XLEN", "readonly fast @stream", INSPECTS],
   ["XRANGE XREVRANGE", "readonly @stream", READS],
-  ["XREAD", "readonly blocking @stream", [{ kind: "half", keyword: "STREAMS", flags: "RO access" }]],
-  ["XINFO", ""],
-  ["XINFO|STREAM:-3", "readonly @stream", [at(2, "RO access")]],
+  ["XREAD", "readonly blocking @stream", [{ kind: "half", keyword: "STREAMS", start: 1, flags: "RO access" }]],
+  ["XREADGROUP", "write blocking @stream", [{ kind: "half", keyword: "STREAMS", start: 4, flags: "RO access" }]],
+  ["XINFO XGROUP", ""],
+  ["XGROUP|CREATE:-5 XGROUP|CREATECONSUMER:5", "write denyoom @stream", [at(2, "RW insert")]],
+  ["XGROUP|SETID:-5", "write @stream", [at(2, "RW update")]],
+  ["XGROUP|DESTROY:4 XGROUP|DELCONSUMER:5", "write @stream", [at(2, "RW delete")]],
+  ["XACK", "write fast @stream", UPDATES],
+  ["XCLAIM", "write fast @stream", UPDATES, VARIES],
+  ["XAUTOCLAIM", "write fast @stream", DELETES, VARIES],
+  ["XPENDING", "readonly @stream", READS, VARIES],
+  ["XINFO|CONSUMERS:4", "readonly @stream", [at(2, "RO access")], VARIES],
+  ["XINFO|GROUPS:3 XINFO|STREAM:-3", "readonly @stream", [at(2, "RO access")]],
   ["XADD", "write denyoom fast @stream", UPDATES, VARIES],
   ["XSETID", "write denyoom fast @stream", UPDATES],
   ["XTRIM", "write @stream", DELETES, VARIES],

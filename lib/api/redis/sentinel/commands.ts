@@ -1,13 +1,14 @@
 /**
- * SENTINEL, ROLE and their sections of INFO: how Redis Sentinel clients find the primary (lib/server/primary/README.md).
+ * SENTINEL, ROLE and their sections of INFO: how Redis Sentinel clients find the primary (README.md).
  *
- * Every node calls itself a master in ROLE and INFO, because it accepts writes, and some clients refuse to write to a replica.
+ * Every node calls itself a master in INFO and HELLO, because it accepts writes, and some clients refuse to write to a replica. Sentinel
+ * clients use ROLE to check what a Sentinel has told them, so there a follower is a replica.
  */
 import { MANY, NO_KEYS, optionName } from "../../commands/command.ts";
 import { CommandError, NULL_ARRAY, OK, Status, type Reply } from "../../commands/reply.ts";
 import type { ConnectionContext, Session, SessionCommand } from "../session-types.ts";
 import type { Sentinel } from "./sentinel.ts";
-import { addressOf, otherSentinels, type Instance, type Topology } from "./topology.ts";
+import { addressOf, listedReplicas, otherSentinels, type Instance, type Topology } from "./topology.ts";
 
 type Fields = Readonly<Record<string, string | number>>;
 
@@ -23,8 +24,8 @@ const SUBCOMMANDS: ReadonlyMap<string, Subcommand> = new Map<string, Subcommand>
   ["CKQUORUM", { takesName: true, about: "Check that another node is up and can take over.", run: checkQuorum }],
   ["FAILOVER", { takesName: true, about: "Hand the primary's role over to another node.", run: failOver }],
   [ADDRESS, { takesName: true, about: "Return the host and port of the primary.", run: masterAddress }],
-  ["MASTER", { takesName: true, about: "Describe the primary.", run: master }],
-  ["MASTERS", { takesName: false, about: "Describe the primary, in a list.", run: async (...given) => [await master(...given)] }],
+  ["MASTER", { takesName: true, about: "Describe the primary.", run: knownMaster }],
+  ["MASTERS", { takesName: false, about: "Describe the primary, in a list.", run: masters }],
   ["MYID", { takesName: false, about: "Return the id of this node.", run: ({ topology }) => topology.self.id }],
   ["REPLICAS", { takesName: true, about: "Describe all nodes but the primary.", run: replicas }],
   ["SENTINELS", { takesName: true, about: "Describe all nodes but this one.", run: sentinels }],
@@ -57,10 +58,20 @@ export const SENTINEL_COMMANDS: readonly SessionCommand[] = [
     usage: "",
     count: [0, 0],
     keys: NO_KEYS,
-    about: "Returns master, because every node accepts writes; the primary also lists its followers",
-    run: (session) => ["master", 0, followersOf(session).map((follower) => [...addressOf(follower, session.localAddress), "0"])],
+    about: "Returns slave on a node that follows a primary, sentinel on the Sentinel port, and otherwise master",
+    run: role,
   },
 ];
+
+function role(session: Session): Reply {
+  const { about, localAddress } = session;
+  if (about.mode === "sentinel") return ["sentinel", [about.sentinel!.name]];
+  const topology = about.sentinel?.topology;
+  if (topology === undefined || topology.master.id === topology.self.id)
+    return ["master", 0, followersOf(session).map((follower) => [...addressOf(follower, localAddress), "0"])];
+  const [host, port] = addressOf(topology.master, localAddress);
+  return ["slave", host, Number(port), topology.isChanging ? "connect" : "connected", 0];
+}
 
 function runSentinel(session: Session, [first, ...args]: readonly Buffer[]): Reply | Promise<Reply> {
   const { sentinel, cluster } = session.about;
@@ -90,26 +101,37 @@ function help(): Reply {
 }
 
 async function masterAddress(sentinel: Sentinel, { localAddress }: Session): Promise<Reply> {
-  return addressOf((await sentinel.settled()).master, localAddress);
+  const { master, whyCutOff } = await sentinel.settled();
+  return whyCutOff === undefined ? addressOf(master, localAddress) : NULL_ARRAY;
 }
 
-async function master(sentinel: Sentinel, session: Session): Promise<Reply> {
+/** node-redis asks the next Sentinel only after an error, and not after a master that is flagged as down. */
+async function knownMaster(sentinel: Sentinel, session: Session): Promise<Reply> {
   const topology = await sentinel.settled();
+  if (topology.whyCutOff !== undefined) throw new CommandError(`NOQUORUM ${topology.whyCutOff}`);
+  return describeMaster(topology, sentinel, session);
+}
+
+async function masters(sentinel: Sentinel, session: Session): Promise<Reply> {
+  return [describeMaster(await sentinel.settled(), sentinel, session)];
+}
+
+function describeMaster(topology: Topology, sentinel: Sentinel, session: Session): Reply {
   return describe(topology.master, sentinel, session, {
     name: sentinel.name,
     flags: topology.master.isUp ? "master" : "s_down,o_down,master,disconnected",
     "role-reported": "master",
     "config-epoch": topology.term,
-    "num-slaves": topology.replicas.length,
+    "num-slaves": listedReplicas(topology).length,
     "num-other-sentinels": otherSentinels(topology).length,
-    quorum: 1,
+    quorum: sentinel.voters()?.needed ?? 1,
   });
 }
 
 function replicas(sentinel: Sentinel, session: Session): Reply {
   const { topology } = sentinel;
   const [masterHost, masterPort] = addressOf(topology.master, session.localAddress);
-  return topology.replicas.map((replica) =>
+  return listedReplicas(topology).map((replica) =>
     describe(replica, sentinel, session, {
       name: addressOf(replica, session.localAddress).join(":"),
       flags: flagsOf(replica, "slave"),
@@ -138,9 +160,15 @@ function describe(instance: Instance, { failoverMs }: Sentinel, { localAddress }
   return new Map(Object.entries(fields).map(([field, value]) => [field, String(value)]));
 }
 
-/** There is no quorum. Monitoring uses this command to learn whether a failover could succeed, which takes a second node. */
-function checkQuorum({ topology }: Sentinel): Reply {
-  const usable = 1 + otherSentinels(topology).filter(({ isUp }) => isUp).length;
+/** Monitoring uses this command to learn whether a failover could succeed. That takes a second node, or a majority without the primary. */
+function checkQuorum(sentinel: Sentinel): Reply {
+  const [{ topology }, voters] = [sentinel, sentinel.voters()];
+  const usable = voters === undefined ? 1 + otherSentinels(topology).filter(({ isUp }) => isUp).length : voters.needed + voters.spare;
+  if (topology.whyCutOff !== undefined) throw new CommandError(`NOQUORUM ${topology.whyCutOff}`);
+  if (voters !== undefined && voters.spare < 1)
+    throw new CommandError(
+      `NOQUORUM ${usable} usable Sentinels. A majority is ${voters.needed}, so none would be left without the primary`,
+    );
   if (usable === 1) throw new CommandError("NOQUORUM 1 usable Sentinels. This node serves alone, and no other could take over");
   return new Status(`OK ${usable} usable Sentinels. Quorum and failover authorization can be reached`);
 }
@@ -148,6 +176,7 @@ function checkQuorum({ topology }: Sentinel): Reply {
 async function failOver(sentinel: Sentinel, session: Session): Promise<Reply> {
   session.checkWriter();
   const topology = await sentinel.settled();
+  if (topology.whyCutOff !== undefined) throw new CommandError(`NOQUORUM ${topology.whyCutOff}`);
   if (topology.isChanging) throw new CommandError("INPROG Failover already in progress");
   if (!topology.replicas.some(({ isUp }) => isUp)) throw new CommandError("NOGOODSLAVE No suitable replica to promote");
   await sentinel.handOver();
@@ -184,6 +213,6 @@ export function sentinelInfo({ about: { sentinel }, localAddress }: ConnectionCo
   if (sentinel === undefined) return undefined;
   const { name, topology } = sentinel;
   const state = `status=${topology.master.isUp ? "ok" : "odown"},address=${addressOf(topology.master, localAddress).join(":")}`;
-  const counts = `slaves=${topology.replicas.length},sentinels=${1 + otherSentinels(topology).length}`;
+  const counts = `slaves=${listedReplicas(topology).length},sentinels=${1 + otherSentinels(topology).length}`;
   return { sentinel_masters: 1, sentinel_tilt: 0, master0: `name=${name},${state},${counts}` };
 }

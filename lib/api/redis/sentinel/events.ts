@@ -1,5 +1,5 @@
 /** The messages that Sentinel publishes, derived from the difference between two topologies. */
-import { addressOf, type Instance, type Topology } from "./topology.ts";
+import { addressOf, otherSentinels, type Instance, type Topology } from "./topology.ts";
 
 export const EVENT_CHANNELS = ["+switch-master", "+new-epoch", "+sdown", "-sdown", "+odown", "-odown", "+slave", "+sentinel"] as const;
 
@@ -26,10 +26,9 @@ export function eventsBetween(before: Topology, after: Topology, name: string, l
     if (replica.isUp !== (known?.isUp ?? true)) events.push([replica.isUp ? "-sdown" : "+sdown", asReplica]);
   }
 
-  for (const sentinel of [after.master, ...after.replicas]) {
-    if (sentinel.id === after.self.id) continue;
+  for (const sentinel of otherSentinels(after)) {
     const asSentinel = `sentinel ${sentinel.id} ${at(sentinel)} @ ${master}`;
-    const known = [before.master, ...before.replicas].find(({ id }) => id === sentinel.id);
+    const known = otherSentinels(before).find(({ id }) => id === sentinel.id);
     if (known === undefined) events.push(["+sentinel", asSentinel]);
     if (sentinel.isUp !== (known?.isUp ?? true)) events.push([sentinel.isUp ? "-sdown" : "+sdown", asSentinel]);
   }

@@ -1,5 +1,6 @@
 /** Holds the current topology for the SENTINEL commands, and publishes its changes to this node's subscribers. */
 import { EventEmitter, once } from "node:events";
+import type { VotersStatus } from "../../../core/interface/voters.ts";
 import type { Channels, Subscriber } from "../../commands/pubsub/channels.ts";
 import { EVENT_CHANNELS, eventsBetween } from "./events.ts";
 import type { Instance, Topology } from "./topology.ts";
@@ -11,6 +12,8 @@ export interface SentinelDeps {
   readonly channels: Pick<Channels, "reserve" | "announce">;
   /** Makes another node the primary. Rejects with ConcordError. */
   readonly handOver: () => Promise<unknown>;
+  /** Undefined unless voters are in effect. */
+  readonly voters: () => VotersStatus | undefined;
 }
 
 /** About as long as a takeover after a crash. A client that asks meanwhile gets the next primary instead of an error. */
@@ -23,20 +26,27 @@ const MASTER_WAIT_MS = 1_000;
  */
 const [AFTER_EXIT_MS, AFTER_SILENCE_MS] = [2_300, 250];
 
+/** A node that is cut off expects no primary, so its clients should ask elsewhere at once. */
+function isUnsettled({ isChanging, whyCutOff }: Topology): boolean {
+  return isChanging && whyCutOff === undefined;
+}
+
 export class Sentinel {
   readonly name: string;
   readonly failoverMs: number;
   readonly handOver: SentinelDeps["handOver"];
+  readonly voters: SentinelDeps["voters"];
   readonly #channels: SentinelDeps["channels"];
   readonly #changes = new EventEmitter().setMaxListeners(0);
   #topology: Topology;
   /** Sends the delayed event, if there is one. */
   #sendDelayed: (() => void) | undefined;
 
-  constructor({ name, failoverMs, channels, handOver }: SentinelDeps, topology: Topology) {
+  constructor({ name, failoverMs, channels, handOver, voters }: SentinelDeps, topology: Topology) {
     this.name = name;
     this.failoverMs = failoverMs;
     this.handOver = handOver;
+    this.voters = voters;
     this.#channels = channels;
     this.#topology = topology;
     channels.reserve(EVENT_CHANNELS);
@@ -48,7 +58,7 @@ export class Sentinel {
 
   /** The topology, after a short wait if no primary is known. */
   async settled(): Promise<Topology> {
-    if (this.#topology.isChanging)
+    if (isUnsettled(this.#topology))
       await once(this.#changes, "settled", { signal: AbortSignal.timeout(MASTER_WAIT_MS) }).catch(() => undefined);
     return this.#topology;
   }
@@ -67,7 +77,7 @@ export class Sentinel {
           after.replicas.find(({ id }) => id === before.master.id),
         );
     }
-    if (!after.isChanging) this.#changes.emit("settled");
+    if (!isUnsettled(after)) this.#changes.emit("settled");
   }
 
   /** Only the subscribers that listen to nothing else, as ioredis does, get it late. */

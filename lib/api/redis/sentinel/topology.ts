@@ -7,6 +7,7 @@ export interface Instance {
   /** Where the node serves clients. */
   readonly host: string;
   readonly port: number;
+  readonly sentinelPort?: number | undefined;
   readonly isUp: boolean;
   /** It refuses connections, so its clients have lost theirs. */
   readonly hasExited?: boolean;
@@ -21,10 +22,24 @@ export interface Topology {
   readonly isChanging: boolean;
   /** All nodes but the master. */
   readonly replicas: readonly Instance[];
+  /** Set while this node has no majority, and so cannot know the master. */
+  readonly whyCutOff?: string | undefined;
+  /** Set for the clients of the Sentinel port. */
+  readonly isOwnPort?: boolean;
 }
 
-export function otherSentinels({ self, master, replicas }: Topology): Instance[] {
-  return [master, ...replicas].filter(({ id }) => id !== self.id);
+/** Clients add these to their list, so each must be of the kind that they already talk to. */
+export function otherSentinels({ self, master, replicas, isOwnPort = false }: Topology): Instance[] {
+  const others = [master, ...replicas].filter(({ id }) => id !== self.id);
+  return isOwnPort ? others.flatMap((one) => (one.sentinelPort === undefined ? [] : { ...one, port: one.sentinelPort })) : others;
+}
+
+/**
+ * The Sentinel port lists none. StackExchange.Redis connects to all listed nodes, takes each for a master because INFO says so, and then
+ * ignores a switch to a node that it already knows.
+ */
+export function listedReplicas({ replicas, isOwnPort = false }: Topology): readonly Instance[] {
+  return isOwnPort ? [] : replicas;
 }
 
 /**

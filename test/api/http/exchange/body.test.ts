@@ -5,15 +5,15 @@ import { createServer, request, type IncomingMessage } from "node:http";
 import { connect, type AddressInfo, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
-import type { HttpError } from "../../../../lib/api/http/exchange/errors.ts";
+import type { HttpError } from "../../../../lib/net/http/errors.ts";
 import { readBody, readBodyBytes, type BodyLimits } from "../../../../lib/api/http/exchange/body.ts";
 
-type Outcome =
+type BodyOutcome =
   | { ok: true; text: string }
   | { ok: true; bytes: Uint8Array }
   | { ok: false; status: number; problem: string; close: boolean };
 
-function outcomeOf(reading: Promise<string | Uint8Array>): Promise<Outcome> {
+function outcomeOf(reading: Promise<string | Uint8Array>): Promise<BodyOutcome> {
   return reading.then(
     (body) => (typeof body === "string" ? { ok: true, text: body } : { ok: true, bytes: body }),
     ({ status, message, details }: HttpError) => ({
@@ -28,7 +28,7 @@ function outcomeOf(reading: Promise<string | Uint8Array>): Promise<Outcome> {
 interface Served {
   readonly port: number;
   /** The reader's result for the next request. */
-  readonly next: () => Promise<Outcome>;
+  readonly next: () => Promise<BodyOutcome>;
 }
 
 const events = ["data", "end", "close", "error"] as const;
@@ -43,8 +43,8 @@ async function serve(
   limits: Partial<BodyLimits> = {},
   read: typeof readBody | typeof readBodyBytes = readBody,
 ): Promise<Served> {
-  const outcomes: Outcome[] = [];
-  const waiting: ((outcome: Outcome) => void)[] = [];
+  const outcomes: BodyOutcome[] = [];
+  const waiting: ((outcome: BodyOutcome) => void)[] = [];
   const server = createServer((incoming, answer) => {
     const before = countListeners(incoming);
     void outcomeOf(read(incoming, { bytesMax: 1_000, timeMs: 5_000, ...limits })).then((outcome) => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { decodeCursor, encodeCursor } from "../../../../lib/api/http/v1/list.ts";
-import { HttpError } from "../../../../lib/api/http/exchange/errors.ts";
+import { HttpError } from "../../../../lib/net/http/errors.ts";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";
 import { holds } from "../../../support/property.ts";

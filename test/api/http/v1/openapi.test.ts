@@ -5,7 +5,7 @@ import { promisify } from "node:util";
 import test from "ava";
 import { ROUTES } from "../../../../lib/api/http/routes.ts";
 import type { OpenApi } from "../../../../lib/api/http/v1/openapi/openapi.ts";
-import { PROBLEM_KINDS } from "../../../../lib/api/http/exchange/errors.ts";
+import { PROBLEM_KINDS } from "../../../../lib/net/http/errors.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { send } from "../../../support/http.ts";
 import { startTestNode } from "../../../support/nodes.ts";

@@ -5,12 +5,15 @@
  * it is sent as base64. The response is streamed in pages, so memory use does not depend on the store's size.
  */
 import * as v from "valibot";
+import { isObjectType, textOfBytes } from "../../../../core/collections/member-json.ts";
+import { GROUP_MARK } from "../../../../core/data/reserved-keys.ts";
+import type { MemberRange } from "../../../../core/interface/collections.ts";
 import type { KvListing, KvValue } from "../../../../core/interface/kv.ts";
 import { andThen, type Keyspace, type MaybePromise } from "../../../../core/routing/keyspace.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { validateJson } from "../../../../core/json/json.ts";
 import { textOfType } from "../../../../core/json/text.ts";
-import { isLargeCollection, STREAMED_PAGE, streamPages, type Page, type Part } from "../../exchange/parts.ts";
+import { isLargeCollection, memberLine, STREAMED_PAGE, streamPages, type Page, type Part } from "../../exchange/parts.ts";
 import { exactField, expiresIn } from "../../exchange/value.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
@@ -46,7 +49,14 @@ export const exportedLine = v.pipe(
     ...members,
     siblings: v.optional(v.pipe(v.array(v.object(members)), v.description("The other values of a key that holds several."))),
     continues: v.optional(
-      v.pipe(v.number(), v.description("Only in an import: adds the members to a collection, of which earlier lines held this many.")),
+      v.pipe(
+        v.number(),
+        v.description("In an import, or with inParts: adds the members to a collection, of which earlier lines held this many."),
+      ),
+    ),
+    more: v.optional(v.pipe(v.literal(true), v.description("With inParts: the next line continues this collection."))),
+    hidden: v.optional(
+      v.pipe(v.number(), v.description("With inParts: how many collections of other types the key hides. They are left out.")),
     ),
     waiting: v.optional(
       v.pipe(v.literal(true), v.description("Replaces the value if this node's disk has lost it and no peer has repaired it yet.")),
@@ -71,28 +81,30 @@ export function createExport({ keyspace }: OperationDeps): Operation {
     query: {
       prefix: v.optional(schemas.prefix, ""),
       after: v.optional(after),
+      inParts: v.optional(schemas.flag("Splits a large collection into several lines, a stream's consumer groups first."), "false"),
     },
     headers: {},
     responses: { 200: { description: "A stream of lines.", content: { [LINES_TYPE]: exportedLine } } },
     errorStatuses: [400, 503],
     example: "curl 'localhost:8001/v1/export?prefix=user/'",
-    handle: (c, { query }) => streamPages(c, { "content-type": LINES_TYPE }, pagesOfLines(keyspace, query.prefix, query.after)),
+    handle: (c, { query }) =>
+      streamPages(c, { "content-type": LINES_TYPE }, pagesOfLines(keyspace, query.prefix, query.after, query.inParts)),
   });
 }
 
-function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined): () => MaybePromise<Page> {
+function pagesOfLines(keyspace: Keyspace, prefix: string, from: string | undefined, inParts: boolean): () => MaybePromise<Page> {
   const nextPage = keyspace.pager({ prefix, ...(from !== undefined && { after: from }), ...STREAMED_PAGE, atOneRevision: true });
   // Listed values of this node are only valid until the next await.
   return () =>
     andThen(nextPage(), (page) => {
       const conflicting = page.entries.filter(({ value }) => hasSiblingLines(value)).map(({ key }) => key);
       const reading = keyspace.reader(conflicting, { withSiblings: true });
-      return andThen(reading, (reader) => ({ parts: linesOf(page, reader), isLast: page.cursor === undefined }));
+      return andThen(reading, (reader) => ({ parts: linesOf(page, reader, inParts), isLast: page.cursor === undefined }));
     });
 }
 
-function linesOf(page: KvListing, reader: KeyReader): Part[] {
-  const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value) }));
+function linesOf(page: KvListing, reader: KeyReader, inParts: boolean): Part[] {
+  const lines = page.entries.map(({ key, value }) => ({ key, line: lineOf(reader, key, value, inParts) }));
   for (const key of page.waiting ?? []) lines.push({ key, line: `{"key":${JSON.stringify(key)},"waiting":true}\n` });
   // A client resumes after the last key that it received, so lost keys must be in order too.
   if (page.waiting !== undefined) lines.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
@@ -103,18 +115,58 @@ function hasSiblingLines({ siblings, rule, collection }: KvValue): boolean {
   return siblings > 1 && collection === undefined && !isMerge(rule);
 }
 
-function lineOf(reader: KeyReader, key: string, value: KvValue): string | Part[] {
-  const name = `{"key":${JSON.stringify(key)},`;
+function lineOf(reader: KeyReader, key: string, value: KvValue, inParts: boolean): string | Part[] {
+  const siblings = hasSiblingLines(value) ? reader.siblings(key) : [];
+  // A line has no place for a collection that a string value or another collection hides.
+  const values = siblings.filter(({ collection }) => collection === undefined);
+  const hidden = value.collection === undefined ? siblings.length - values.length : value.siblings - 1;
+  const name = `{"key":${JSON.stringify(key)},${inParts && hidden > 0 ? `"hidden":${hidden},` : ""}`;
+  if (isLargeCollection(value) && inParts) return [partLinesOf(name, value)];
   if (isLargeCollection(value)) return [`${name}"value":`, value.collection!, `${metadataOf(value)}}\n`];
   if (!hasSiblingLines(value)) return `${name}${membersOf(value)}}\n`;
-  // A line has no place for a collection that a string value hides.
-  const values = reader.siblings(key).filter(({ collection }) => collection === undefined);
   // Some policies show a sibling other than the latest.
   const shown = values.find((one) => one.contentType === value.contentType && Buffer.compare(one.value, value.value) === 0) ?? value;
   const others = values.filter((one) => one !== shown).map((one) => `{${membersOf(one, SIBLING_DEPTH_MAX)}}`);
   if (others.length === 0) return `${name}${membersOf(shown)}}\n`;
   return `${name}${membersOf(shown)},"siblings":[${others.join(",")}]}\n`;
 }
+
+/** A line ends with the member that takes it past this size. */
+const PART_CHARS = 128 * 1024;
+
+/** `name`: the start of each line. */
+function partLinesOf(name: string, value: KvValue): Generator<string> {
+  // The members are read later, but the other properties of a listed value are only valid now.
+  const { rule, expiresInMs, partsExpireInMs, collection } = value;
+  const { type } = collection!;
+  const [opening, closing] = isObjectType(type) ? "{}" : "[]";
+  let [texts, ttls, chars, earlier] = [[] as string[], new Map<string, number>(), 0, 0];
+  const line = (more: string): string => {
+    const metadata = metadataOf({ rule, collection, partsExpireInMs: ttls, expiresInMs: earlier === 0 ? expiresInMs : undefined });
+    return `${name}"value":${opening}${texts.join(",")}${closing}${metadata}${earlier === 0 ? "" : `,"continues":${earlier}`}${more}}\n`;
+  };
+  return (function* () {
+    for (const range of type === "stream" ? GROUPS_FIRST : [{ by: "name" } as const]) {
+      for (const member of collection!.members(range)) {
+        if (chars >= PART_CHARS) {
+          yield line(',"more":true');
+          [texts, ttls, chars, earlier] = [[], new Map<string, number>(), 0, earlier + texts.length];
+        }
+        texts.push(memberLine(type, member));
+        chars += texts.at(-1)!.length;
+        const ttlMs = partsExpireInMs?.size ? partsExpireInMs.get(textOfBytes(member.name)) : undefined;
+        if (ttlMs !== undefined) ttls.set(textOfBytes(member.name), ttlMs);
+      }
+    }
+    yield line("");
+  })();
+}
+
+/** Redis can only be told of a trimmed pending record while the stream is empty (cmd/commands/files/redis-streams.ts). */
+const GROUPS_FIRST: readonly MemberRange[] = [
+  { by: "name", min: { at: Buffer.from(GROUP_MARK) } },
+  { by: "name", max: { at: Buffer.from(GROUP_MARK), isExclusive: true } },
+];
 
 /** Readers accept 64 levels of nesting, and the sibling list uses two of them. */
 const SIBLING_DEPTH_MAX = 62;
@@ -124,7 +176,7 @@ function membersOf(value: KvValue, depthMax?: number): string {
 }
 
 /** Empty, or members that start with a comma. */
-function metadataOf(value: KvValue): string {
+function metadataOf(value: Pick<KvValue, "rule" | "collection" | "expiresInMs" | "partsExpireInMs">): string {
   const { rule } = value;
   const ttl = expiresIn(value);
   const fields = rule === "fields" ? value.partsExpireInMs : undefined;

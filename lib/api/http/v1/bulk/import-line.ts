@@ -12,7 +12,7 @@ import { bytesOver, notUtf8 } from "../../../../core/json/text.ts";
 import { decimalOf } from "../../../../core/policy/decimal.ts";
 import { PART_TTL_MS_MAX } from "../../../../core/policy/parts.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
-import { HttpError } from "../../exchange/errors.ts";
+import { HttpError } from "../../../../net/http/errors.ts";
 import { base64Bytes, checkKey, contentTypeOf, millisecondsOf } from "../../exchange/value.ts";
 import { isMerge, type Merge } from "./export.ts";
 

@@ -18,7 +18,7 @@ import { COLLECTION_KEY_BYTES_MAX } from "../../../../core/data/reserved-keys.ts
 import type { Policies, PolicyName } from "../../../../core/policy/names.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
-import { HttpError } from "../../exchange/errors.ts";
+import { HttpError } from "../../../../net/http/errors.ts";
 import { json } from "../../exchange/response.ts";
 import { hasLeft } from "../../exchange/submit-write.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";

@@ -6,7 +6,7 @@
 import * as v from "valibot";
 import type { KvValue } from "../../../../core/interface/kv.ts";
 import { validateJson } from "../../../../core/json/json.ts";
-import { HttpError, httpErrorOf } from "../../exchange/errors.ts";
+import { HttpError, httpErrorOf } from "../../../../net/http/errors.ts";
 import { jsonOfParts, type Part } from "../../exchange/parts.ts";
 import { checkKey } from "../../exchange/value.ts";
 import { entry, entryParts, entryText, PAGE_BYTES } from "../list.ts";

@@ -22,6 +22,20 @@ const receipt = { key: v.string(), copies: v.number(), token: v.string() };
 const anyObject = v.record(v.string(), v.unknown());
 const oneMember = v.pipe(anyObject, v.description('One pair, such as {"key1":"value1"}.'));
 
+const primaryStatus = v.looseObject({
+  role: v.picklist(["primary", "candidate", "follower", "searching"]),
+  whyCutOff: optional("Why a node with voters refuses requests."),
+  voters: v.optional(
+    v.object({
+      isInEffect: v.boolean(),
+      members: v.array(v.object({ name: v.string(), state: v.picklist(["counts", "joining", "down"]) })),
+      needed: v.pipe(v.number(), v.description("The size of a majority.")),
+      spare: v.pipe(v.number(), v.description("How many more voters may fail. Negative without a majority.")),
+      pending: v.optional(v.object({ names: v.array(v.string()), why: text("What this list waits for, before it takes effect.") })),
+    }),
+  ),
+});
+
 interface SuccessResponse {
   readonly status?: number;
   readonly description: string;
@@ -151,7 +165,7 @@ export const BASE_ROUTES: Readonly<Record<string, Description>> = {
   "GET /status": describe(
     "The status of the node and its peers",
     "localhost:8001/status",
-    { description: "The status.", schema: anyObject },
+    { description: "The status. It has more fields than these.", schema: v.looseObject({ primary: v.optional(primaryStatus) }) },
     {
       query: { history: optional("true adds the history of the last hour: agreement between nodes, repairs, requests and rejections.") },
     },

@@ -6,7 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import type { DocumentedResponse, DocumentedRoute, OpenApi } from "./openapi.ts";
-import { PROBLEM_KINDS } from "../../exchange/errors.ts";
+import { PROBLEM_KINDS } from "../../../../net/http/errors.ts";
 
 const STYLE = `
 :root { color-scheme: light dark; --line: #8884; --soft: #8882; }

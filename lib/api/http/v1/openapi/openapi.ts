@@ -1,12 +1,12 @@
 /**
  * GET /openapi.json: the OpenAPI 3.1 document, generated on first use from the schemas that validate requests.
  *
- * The usual generator libraries bring their own lenient URL decoding, which is unsafe for keys (see exchange/url.ts).
+ * The usual generator libraries bring their own lenient URL decoding, which is unsafe for keys (see net/http/url.ts).
  */
 import { toJsonSchema, type JsonSchema } from "@valibot/to-json-schema";
 import type { GenericSchema } from "valibot";
 import * as v from "valibot";
-import { PROBLEM_KINDS } from "../../exchange/errors.ts";
+import { PROBLEM_KINDS } from "../../../../net/http/errors.ts";
 import type { ResponseSpec, Fields } from "../operation.ts";
 import type { Description } from "./base-routes.ts";
 

@@ -14,7 +14,7 @@ import {
 import { runRouted, type Command, type CommandContext } from "../../../commands/command.ts";
 import { CommandError } from "../../../commands/reply.ts";
 import { WAIT_AT_HOLDER } from "../../../commands/routing/copies.ts";
-import { HttpError, PROBLEM_KINDS, type ProblemName } from "../../exchange/errors.ts";
+import { HttpError, PROBLEM_KINDS, type ProblemName } from "../../../../net/http/errors.ts";
 import { json } from "../../exchange/response.ts";
 import { hasLeft } from "../../exchange/submit-write.ts";
 import { checkKey, expiresIn } from "../../exchange/value.ts";
@@ -63,6 +63,8 @@ const changeBody = v.variant(
   `the type is one of ${COLLECTION_TYPES.join(", ")}`,
 );
 
+const group = v.object({ name: text, consumers: v.number(), pending: v.number(), lastDeliveredId: text, lag: v.nullable(v.number()) });
+
 const page = v.object({
   key: v.string(),
   type: schemas.keyType,
@@ -77,6 +79,8 @@ const page = v.object({
   token: v.string(),
   siblings: v.optional(v.number()),
   expiresIn: v.optional(v.number()),
+  cardinality: v.optional(v.pipe(v.number(), v.description("With details: a HyperLogLog's count, as from PFCOUNT."))),
+  groups: v.optional(v.pipe(v.array(group), v.description("With details: a stream's consumer groups, as from XINFO GROUPS."))),
 });
 
 const receipt = v.object({
@@ -103,21 +107,22 @@ export function createReadMembers({ commands }: OperationDeps): Operation {
       match: v.optional(
         schemas.pattern("Only members whose name matches, in the order of names; in a list the value, and in a stream the id."),
       ),
+      details: v.optional(schemas.flag("Adds a HyperLogLog's count, or a stream's consumer groups."), "false"),
     },
     headers: {},
     responses: { 200: { description: "A page. Even if it is short, follow the cursor.", content: { "application/json": page } } },
     errorStatuses: [400, 404, 503],
     example: "curl 'localhost:8001/v1/collections/scores?limit=10&reverse'",
     async handle(c, { key, query }) {
-      const { limit, reverse } = query;
+      const { limit, reverse, details } = query;
       const [stored, match] = [storedKey(query.db, key), query.match?.pattern];
       const scope = JSON.stringify(["members", stored, reverse, match]);
-      const request: PageRequest = { limit, reverse, match, after: query.cursor && decodeCursor(query.cursor, scope) };
+      const request: PageRequest = { limit, reverse, match, details, after: query.cursor && decodeCursor(query.cursor, scope) };
       const found = await run<MemberPage | null>(commands, READ_MEMBERS, stored, request);
       if (found === null) throw new HttpError(404, `${JSON.stringify(key)} does not exist`, { kind: "key-not-found" });
-      const { type, count, members, examined, next, tag, token, siblings } = found;
+      const { type, count, members, examined, next, tag, token, siblings, cardinality, groups } = found;
       const about = { etag: etagOf(tag), token, siblings: siblings > 1 ? siblings : undefined, expiresIn: expiresIn(found) };
-      return json(c, { key, type, count, members, examined, cursor: next && encodeCursor(next, scope), ...about });
+      return json(c, { key, type, count, members, examined, cursor: next && encodeCursor(next, scope), ...about, cardinality, groups });
     },
   });
 }

@@ -19,7 +19,7 @@ import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import type { RoutedWriteOptions as WriteOptions } from "../../../../core/routing/routed-writes.ts";
 import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
 import { textOf, wrongTypeText, type KeyType } from "../../../commands/values.ts";
-import { HttpError } from "../../exchange/errors.ts";
+import { HttpError } from "../../../../net/http/errors.ts";
 import { replaceCollection } from "../bulk/import-plan.ts";
 import type { OperationDeps } from "../operation.ts";
 

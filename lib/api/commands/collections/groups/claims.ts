@@ -1,0 +1,155 @@
+/** XCLAIM and XAUTOCLAIM, which hand pending records to another consumer. */
+import type { Group } from "../../../../core/collections/groups/group.ts";
+import { removalOf, writeOf, type Pending } from "../../../../core/collections/groups/members.ts";
+import { textOfBytes } from "../../../../core/collections/member-json.ts";
+import { formatStreamId, parseStreamId, type StreamId } from "../../../../core/collections/stream-records.ts";
+import type { Collection, MemberChange } from "../../../../core/interface/collections.ts";
+import { collect, isNewStep, type Steps } from "../../../../core/steps.ts";
+import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../../command.ts";
+import { CommandError, type Reply } from "../../reply.ts";
+import { inTurns } from "../../turns.ts";
+import { changeMembers, describe, type Args, type ChangeOutcome } from "../members.ts";
+import { parseStart, replyOfRecord } from "../stream-reads.ts";
+import { parseId } from "../streams.ts";
+import { parseNumber, recordsAt, requireGroup, visitOf } from "./lookup.ts";
+
+const CLAIM_USAGE =
+  "key group consumer milliseconds id [id ...] [IDLE milliseconds] [TIME milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]";
+const AUTO_USAGE = "key group consumer milliseconds start [COUNT count] [JUSTID]";
+
+export const CLAIM_COMMANDS: readonly Command[] = [
+  {
+    ...describe(["XCLAIM", CLAIM_USAGE, [5, MANY], "Gives these pending records to a consumer, if they have been idle for that long"]),
+    effect: "grouped",
+    keys: ONE_KEY,
+    run: (store, args) => changeMembers(store, "stream", args, async (stream, _, { nowMs }) => inTurns(claim(stream, args, nowMs()))),
+  },
+  {
+    ...describe(["XAUTOCLAIM", AUTO_USAGE, [5, MANY], "Like XCLAIM, for the pending records from an id on"]),
+    effect: "grouped",
+    keys: ONE_KEY,
+    run: autoClaim,
+  },
+];
+
+interface Terms {
+  readonly consumer: string;
+  readonly nowMs: number;
+  readonly idleMsMin: number;
+  readonly isJustId: boolean;
+  /** What a claimed record gets instead of the present time, and of one more delivery. */
+  readonly deliveredMs?: number | undefined;
+  readonly deliveries?: number | undefined;
+}
+
+/** The claims of one command. */
+class Claims {
+  readonly replies: Reply[] = [];
+  /** The ids that were pending, and whose records are gone. */
+  readonly dropped: string[] = [];
+  readonly #stream: Collection;
+  readonly #group: Group;
+  readonly #terms: Terms;
+  readonly #changes: MemberChange[] = [];
+  /** By id, because a command may name one twice. */
+  readonly #claimed = new Map<string, Pending>();
+
+  constructor(stream: Collection, group: Group, terms: Terms) {
+    this.#stream = stream;
+    this.#group = group;
+    this.#terms = terms;
+  }
+
+  get changes(): MemberChange[] {
+    return [...this.#changes, ...visitOf(this.#group, this.#terms.consumer, this.#terms.nowMs, this.replies.length > 0)];
+  }
+
+  /** Without `stored`, the record becomes pending. */
+  add(id: StreamId, stored: Pending | undefined): void {
+    const { consumer, nowMs, idleMsMin, isJustId, deliveredMs = nowMs } = this.#terms;
+    const text = formatStreamId(id);
+    const [pending, records] = [this.#claimed.get(text) ?? stored, recordsAt(this.#stream, id)];
+    if (records.length === 0) {
+      if (pending !== undefined) this.#changes.push(removalOf(pending));
+      return void this.dropped.push(text);
+    }
+    if (pending !== undefined && idleMsMin > 0 && nowMs - pending.deliveredMs < idleMsMin) return;
+    const deliveries = this.#terms.deliveries ?? Math.min((pending?.deliveries ?? 1) + Number(!isJustId), Number.MAX_SAFE_INTEGER);
+    const claimed: Pending = { kind: "pending", group: this.#group.state.group, id, consumer, deliveredMs, deliveries };
+    this.#claimed.set(text, claimed);
+    this.#changes.push(writeOf(claimed));
+    this.replies.push(...(isJustId ? [text] : records.map(replyOfRecord)));
+  }
+}
+
+interface ClaimOptions extends Pick<Terms, "isJustId" | "deliveredMs" | "deliveries"> {
+  readonly isForced: boolean;
+  readonly lastId: StreamId;
+}
+
+function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
+  let [isForced, isJustId, timeMs, deliveries, lastId] = [false, false, nowMs, -1, 0n];
+  for (let at = 0; at < args.length; at++) {
+    const [word, hasValue] = [optionName(args[at]), at + 1 < args.length];
+    const number = (): number => parseNumber(args[++at]!, `Invalid ${word} option argument for XCLAIM`);
+    if (word === "FORCE") isForced = true;
+    else if (word === "JUSTID") isJustId = true;
+    else if (word === "IDLE" && hasValue) timeMs = nowMs - number();
+    else if (word === "TIME" && hasValue) timeMs = number();
+    else if (word === "RETRYCOUNT" && hasValue) deliveries = number();
+    else if (word === "LASTID" && hasValue) lastId = parseId(args[++at]!);
+    else throw new CommandError(`ERR Unrecognized XCLAIM option '${String(args[at]).slice(0, 128)}'`);
+  }
+  const deliveredMs = timeMs < 0 || timeMs > nowMs ? undefined : timeMs;
+  return { isForced, isJustId, lastId, deliveredMs, deliveries: deliveries < 0 ? undefined : deliveries };
+}
+
+function* claim(stream: Collection, [key, name, consumer, idle, ...rest]: Args, exactMs: number): Steps<ChangeOutcome> {
+  const [group, nowMs] = [requireGroup(stream, key!, name!), Math.floor(exactMs)];
+  const idleMsMin = parseNumber(idle!, "Invalid min-idle-time argument for XCLAIM");
+  const parsed = rest.map((arg) => parseStreamId(arg.toString("latin1"), 0n));
+  const ids = parsed.slice(0, [...parsed, undefined].indexOf(undefined)) as StreamId[];
+  const { isForced, lastId, ...options } = parseClaimOptions(rest.slice(ids.length), nowMs);
+  const claims = new Claims(stream, group, { consumer: textOfBytes(consumer!), nowMs, idleMsMin, ...options });
+  yield* collect(ids, (id) => {
+    const pending = group.pendingAt(id);
+    if (pending !== undefined || isForced) claims.add(id, pending);
+  });
+  const moved = lastId > group.state.position ? [writeOf({ ...group.state, position: lastId, start: lastId })] : [];
+  return { changes: [...claims.changes, ...moved], reply: claims.replies };
+}
+
+/** Redis's default, and how many pending records it examines for each one that is asked for. */
+const [AUTO_COUNT, EXAMINED_FOR_EACH] = [100, 10];
+
+/** Keeps one command within the budget of a read. The reply's cursor leads to the rest. */
+const EXAMINED_MAX = 100_000;
+
+function autoClaim(store: CommandContext, [key, name, consumer, idle, start, ...options]: Args): Promise<Reply> {
+  const idleMsMin = parseNumber(idle!, "Invalid min-idle-time argument for XAUTOCLAIM");
+  const first = parseStart(start!);
+  let [count, isJustId] = [AUTO_COUNT, false];
+  for (let at = 0; at < options.length; at++) {
+    const word = optionName(options[at]);
+    if (word === "JUSTID") isJustId = true;
+    else if (word === "COUNT" && at + 1 < options.length) count = parseNumber(options[++at]!, "COUNT must be > 0");
+    else throw syntaxError("XAUTOCLAIM takes COUNT count and JUSTID");
+    if (count < 1 || count === Number.MAX_SAFE_INTEGER) throw new CommandError("ERR COUNT must be > 0");
+  }
+  function* decide(stream: Collection, nowMs: number): Steps<ChangeOutcome> {
+    const group = requireGroup(stream, key!, name!);
+    const claims = new Claims(stream, group, { consumer: textOfBytes(consumer!), nowMs, idleMsMin, isJustId });
+    const examinedMax = Math.min(EXAMINED_FOR_EACH * count, EXAMINED_MAX);
+    let [examined, next] = [0, 0n];
+    for (const pending of group.pending(undefined, first)) {
+      if (examined === examinedMax || claims.replies.length + claims.dropped.length >= count) {
+        next = pending.id;
+        break;
+      }
+      claims.add(pending.id, pending);
+      if (isNewStep(++examined)) yield;
+    }
+    return { changes: claims.changes, reply: [formatStreamId(next), claims.replies, claims.dropped] };
+  }
+  return changeMembers(store, "stream", [key!], async (stream, _, { nowMs }) => inTurns(decide(stream, Math.floor(nowMs()))));
+}

@@ -1,0 +1,74 @@
+/** The primary's changes of the voters: it puts a new list into effect, and admits the voters that are new or have lost data. */
+import { epochOf } from "../../core/interface/voters.ts";
+import type { Admission } from "../../core/wire/voter-state.ts";
+import type { Self } from "../membership/pinger.ts";
+import type { Pusher } from "../repair/pusher.ts";
+import type { LeaderState } from "./leader-state.ts";
+import type { ElectionPeer } from "./peer.ts";
+import type { Voters } from "./voters.ts";
+
+export class Admissions {
+  /** The admissions that the heartbeats announce. */
+  granted: readonly Admission[] = [];
+  readonly #self: Self;
+  readonly #voters: Voters;
+  readonly #leader: LeaderState;
+  readonly #pusher: Pusher;
+  /** By name. */
+  readonly #begun = new Map<string, Admission>();
+
+  constructor(self: Self, voters: Voters, leader: LeaderState, pusher: Pusher) {
+    this.#self = self;
+    this.#voters = voters;
+    this.#leader = leader;
+    this.#pusher = pusher;
+  }
+
+  review(peers: readonly ElectionPeer[], nowMs: number): void {
+    const followers = peers.filter((peer) => this.#leader.isFollowing(peer, nowMs));
+    if (this.#voters.isPending) this.#changeList(followers, nowMs);
+    this.granted = this.#voters.isInEffect ? this.#voters.names.flatMap((name) => this.#admit(name, followers, nowMs) ?? []) : [];
+  }
+
+  /** All voters of the new list must follow. They include a quorum of the old list, so no later quorum of that list can miss the change. */
+  #changeList(followers: readonly ElectionPeer[], nowMs: number): void {
+    const [voters, leader, own] = [this.#voters, this.#leader, this.#self.name];
+    const isListed = (peer: ElectionPeer): boolean => voters.hasSameList(peer) && voters.wanted.includes(peer.voter!.name);
+    const ready = followers.filter((peer) => isListed(peer) && leader.confirmedBy(peer, nowMs) >= 0);
+    if (!voters.wanted.every((name) => name === own || ready.some(({ voter }) => voter!.name === name))) return;
+    if (voters.isInEffect && !voters.isQuorum(ready, voters.wanted.includes(own))) return;
+    voters.establish(leader.claim.term);
+    leader.requireQuorum(voters, nowMs);
+    this.#begun.clear();
+  }
+
+  /** Returns the admission of a follower, once it has caught up and a quorum has stored its epoch. */
+  #admit(name: string, followers: readonly ElectionPeer[], nowMs: number): Admission | undefined {
+    const voters = this.#voters;
+    const named = followers.filter(({ voter }) => voter?.name === name);
+    if (name === this.#self.name) {
+      const own = voters.counts ? undefined : this.#begin(name, this.#self.instance, voters.losses);
+      if (own !== undefined && this.#isStored(name, followers)) voters.admit(own.epoch);
+      return undefined;
+    }
+    const [peer] = named;
+    if (peer === undefined || named.some((one) => voters.isCounted(one))) return undefined;
+    const admission = this.#begin(name, peer.state!.instance, peer.voter!.losses, peer);
+    const hasCaughtUp = this.#leader.confirmedBy(peer, nowMs) >= 0;
+    return hasCaughtUp && this.#isStored(name, followers) ? admission : undefined;
+  }
+
+  #begin(name: string, instance: string, losses: number, peer?: ElectionPeer): Admission {
+    const begun = this.#begun.get(name);
+    if (begun?.instance === instance && begun.losses === losses && begun.epoch === epochOf(this.#voters.list, name)) return begun;
+    const admission = { instance, losses, epoch: this.#voters.raiseEpoch(name) };
+    this.#begun.set(name, admission);
+    // What it has confirmed so far may be lost.
+    if (peer !== undefined) this.#pusher.requireRepair(peer.member.address);
+    return admission;
+  }
+
+  #isStored(name: string, followers: readonly ElectionPeer[]): boolean {
+    return this.#voters.isQuorum(followers.filter(({ voter }) => this.#voters.agrees(voter?.list, name)));
+  }
+}

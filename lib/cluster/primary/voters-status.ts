@@ -1,0 +1,52 @@
+/** Describes the voters for operators. */
+import type { VotersStatus } from "../../core/interface/voters.ts";
+import type { ElectionPeer } from "./peer.ts";
+import type { Voters } from "./voters.ts";
+
+export interface VotersView {
+  readonly voters: Voters;
+  readonly ownName: string;
+  readonly peers: readonly ElectionPeer[];
+  readonly reached: readonly ElectionPeer[];
+  readonly primaryName: string | undefined;
+}
+
+export function votersStatusOf(view: VotersView): VotersStatus {
+  const { voters, ownName, reached } = view;
+  const members = voters.names.map((name): VotersStatus["members"][number] => {
+    if (name === ownName) return { name, state: voters.counts ? "counts" : "joining" };
+    const named = reached.filter(({ member }) => member.name === name);
+    return { name, state: named.length === 0 ? "down" : named.some((peer) => voters.isCounted(peer)) ? "counts" : "joining" };
+  });
+  return {
+    isInEffect: voters.isInEffect,
+    members,
+    needed: voters.majority,
+    spare: members.filter(({ state }) => state === "counts").length - voters.majority,
+    pending: voters.isPending ? { names: voters.wanted, why: whyPending(view) } : undefined,
+  };
+}
+
+export function whyNoQuorum(view: VotersView): string {
+  const { isInEffect, members, needed } = votersStatusOf(view);
+  if (!isInEffect) return `all voters must meet once before they serve: ${whyPending(view)}`;
+  const others = members.flatMap(({ name, state }) => {
+    if (state === "counts") return [];
+    return state === "down" ? `${name} is out of reach` : `${name} has not caught up`;
+  });
+  return `this node reaches no majority of the voters (it needs ${needed} of ${members.length}): ${others.join(", ")}`;
+}
+
+function whyPending({ voters, ownName, peers, reached, primaryName }: VotersView): string {
+  const { wanted, names, majority } = voters;
+  if (voters.isInEffect && names.filter((name) => wanted.includes(name)).length < majority)
+    return `a new list must keep at least ${majority} of ${names.join(", ")}; change it in several steps`;
+  const needed = new Set([...wanted, primaryName ?? ownName].filter((name) => name !== ownName));
+  const reasons = [...needed].flatMap((name) => {
+    const named = peers.filter(({ member }) => member.name === name);
+    if (named.length === 0) return `no member is called ${name} (start it, or correct the name, which is its --id)`;
+    if (named.some((peer) => reached.includes(peer) && voters.hasSameList(peer))) return [];
+    return named.some(({ member }) => member.isUp) ? `${name} must be restarted with --voters=${wanted.join()}` : `${name} is down`;
+  });
+  return reasons.length === 0 ? "the voters are catching up" : reasons.join("; ");
+}

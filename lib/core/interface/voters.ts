@@ -1,0 +1,69 @@
+/** The voters of a cluster with a primary: what a node stores about them, and what it shows. lib/cluster/primary/VOTERS.md has the rules. */
+
+export const VOTERS_MAX = 9;
+
+/** A name on the list of voters. Each process that is admitted under the name gets a higher epoch, which voids the earlier ones. */
+export interface Seat {
+  readonly name: string;
+  readonly epoch: number;
+}
+
+export interface VoterList {
+  /** The term in which the list took effect, or 0 if it has not yet. */
+  readonly term: number;
+  /** Sorted by name. */
+  readonly seats: readonly Seat[];
+}
+
+/** It is synced before any message announces it. A node that has one never serves without a majority. */
+export interface VoterRecord {
+  /** The highest claim that the node has accepted: its term, and the id of its node. */
+  readonly term: number;
+  readonly primary: string;
+  readonly list: VoterList;
+  /** The name under which this node was admitted, with that seat's epoch. Undefined while its vote does not count. */
+  readonly admittedAs: string | undefined;
+}
+
+export interface VoterOptions {
+  /** The list that this node is to work with. It replaces the stored one when all its voters run with it. */
+  readonly names: readonly string[];
+  /** Undefined for a folder that has run without voters. Such a node works as before until the list takes effect. */
+  readonly record: VoterRecord | undefined;
+}
+
+/** For a folder that is new or has lost its record. The node may have been a voter, so it must not serve alone. */
+export function blankRecord(names: readonly string[]): VoterRecord {
+  return { term: 0, primary: "\0".repeat(8), list: listOf(names, 0), admittedAs: undefined };
+}
+
+export function listOf(names: readonly string[], term: number): VoterList {
+  return { term, seats: names.toSorted().map((name) => ({ name, epoch: 0 })) };
+}
+
+export function epochOf(list: VoterList | undefined, name: string): number | undefined {
+  return list?.seats.find((seat) => seat.name === name)?.epoch;
+}
+
+export interface VotersStatus {
+  /** False until all voters have met for the first time. */
+  readonly isInEffect: boolean;
+  /** `joining`: it answers, but is new or has lost data, and counts once it has caught up. `down`: this node does not reach it. */
+  readonly members: readonly { readonly name: string; readonly state: "counts" | "joining" | "down" }[];
+  /** The size of a majority. */
+  readonly needed: number;
+  /** How many more voters may fail. Negative if fewer than a majority count. */
+  readonly spare: number;
+  /** This node's list, while it has not taken effect, and what it waits for. */
+  readonly pending?: { readonly names: readonly string[]; readonly why: string } | undefined;
+}
+
+export type VoterEvent =
+  /** A list has taken effect. Every node reports it. */
+  | { readonly kind: "voters-changed"; readonly names: readonly string[] }
+  /** This node's vote counts from now on. */
+  | { readonly kind: "voter-admitted" }
+  /** It no longer counts, until it has caught up again. */
+  | { readonly kind: "voter-suspended"; readonly why: string }
+  /** This node was the primary, or was taking over, and has given up. */
+  | { readonly kind: "primary-resigned"; readonly why: string };

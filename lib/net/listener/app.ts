@@ -1,0 +1,37 @@
+/** What a listener needs of the app that it serves, and what it passes to that app with each request. */
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Envelope } from "../../core/wire/stream.ts";
+import type { HttpError } from "../http/errors.ts";
+import type { Routed } from "./meter.ts";
+import type { Pipelined } from "./pipelining.ts";
+
+/** `c.env`. Node's own request is needed for the raw URL and for the body of a GET, which a `Request` cannot carry. */
+export interface Bindings {
+  readonly incoming: IncomingMessage;
+  readonly outgoing: ServerResponse & Routed & Pipelined & { omitsContentType?: boolean };
+  /** Set when the node is embedded: the path it is mounted at, such as /kv, and the raw URL after that path. */
+  readonly mount?: { readonly path: string; readonly url: string };
+  /** The request comes from `node.fetch`, not from a socket. */
+  readonly isInProcess?: boolean;
+  /** Set when the node has its own listener. */
+  readonly load?: ListenerLoad;
+  /** Set for the request that opens a peer's lasting connection. Without a call, the connection is refused. */
+  readonly acceptStream?: (handler: StreamHandler) => void;
+  /** Set when peers and clients use separate ports. */
+  readonly port?: { readonly serves: "clients" | "peers"; readonly other: number };
+}
+
+/** Answers one request of such a connection. A rejection closes the connection. */
+export type StreamHandler = (request: Envelope) => Promise<Omit<Envelope, "number">>;
+
+export interface ListenerLoad {
+  /** The 503 to send when the listener is over its limits. */
+  readonly error: HttpError | undefined;
+  /** Runs the work now, or in a later turn of the event loop when many requests are waiting. */
+  readonly enqueue: (work: () => void) => void;
+}
+
+/** What a server needs of a Hono app. */
+export interface FetchApp {
+  readonly fetch: (request: Request, env: Bindings) => Response | Promise<Response>;
+}

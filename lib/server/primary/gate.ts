@@ -1,0 +1,157 @@
+/** On a primary, holds back every result until the followers have all that it could have seen. So the next primary contradicts no reply. */
+import { ConcordError } from "../../core/errors.ts";
+import { LARGE_COLLECTION_BYTES } from "../../core/interface/collections.ts";
+import type { KvListing, KvListOptions, KvValue } from "../../core/interface/kv.ts";
+import type { LocalKv } from "../../core/interface/operation.ts";
+import type { Primary } from "../../core/interface/primary.ts";
+import type { Gate, KeyWatcher, MaybePromise, RemoteSnapshot, Source } from "../../core/interface/remote.ts";
+import { OverBudgetError } from "../../core/interface/reply-budget.ts";
+import { keepPage } from "../../core/routing/kept-pages.ts";
+import { localSource } from "../../core/routing/local-source.ts";
+import { isElsewhere } from "../../core/routing/spread.ts";
+import { receivedValue, sentValue } from "../forwarding/values.ts";
+
+/** A larger collection is read in pages, which may include later changes in any mode. */
+const KEPT_BYTES_MAX = 64 * 1024;
+
+interface Role {
+  readonly isServing: boolean;
+  readonly ownTerm: number | undefined;
+  readonly source: Source;
+}
+
+/** `keep` copies the parts of a result that later writes would change. */
+type Confirming = <T>(effect: "read" | "write", run: () => MaybePromise<T>, keep?: (result: T) => T) => MaybePromise<T>;
+
+export function primaryGate(kv: LocalKv, primary: Primary, role: Role): Gate {
+  const confirming: Confirming = (effect, run, keep) => runConfirmed(primary, role, effect === "write", run, keep);
+  const confirmed = () => (role.ownTerm === undefined ? undefined : primary.confirmed(role.ownTerm));
+  const local = confirmedSource(localSource(kv), confirming);
+  return {
+    ...{ isOpen: false, local, confirming, confirmed },
+    claim: () => (primary.current === undefined ? "" : `${primary.current.term}:${primary.current.id}`),
+    keyless: () => (role.isServing ? local : role.source),
+    watch(prefix, watcher) {
+      const onOutage = (why: string | undefined) => watcher.onOutage?.(why === undefined ? undefined : { why, affects: () => true });
+      const stops = [watchConfirmed(kv, confirmed, prefix, watcher), followCutOff(primary, onOutage)];
+      if (primary.whyCutOff !== undefined) onOutage(refusalOf(primary));
+      return () => stops.forEach((stop) => stop());
+    },
+    whyCutOff: () => refusalOf(primary),
+    onCutOff: (listener) => void followCutOff(primary, (why) => why !== undefined && listener()),
+  };
+}
+
+/** The message for clients, while this node is cut off. */
+export function refusalOf({ whyCutOff }: Primary): string | undefined {
+  return whyCutOff === undefined ? undefined : `this node cannot serve: ${whyCutOff}; ask another node`;
+}
+
+/** Reports when the node is cut off, and with undefined when that ends. Returns a function that stops. */
+function followCutOff(primary: Primary, listener: (why: string | undefined) => void): () => void {
+  let wasCutOff = primary.whyCutOff !== undefined;
+  return primary.onChange(() => {
+    const why = refusalOf(primary);
+    if (wasCutOff === (why !== undefined)) return;
+    wasCutOff = !wasCutOff;
+    listener(why);
+  });
+}
+
+/** Errors wait too, because they can reveal a value. If the node is deposed meanwhile, a read rejects with `elsewhere`. */
+function runConfirmed<T>(primary: Primary, role: Role, isWrite: boolean, run: () => MaybePromise<T>, keep?: (result: T) => T) {
+  if (!role.isServing) return Promise.reject(notPrimary());
+  const term = role.ownTerm!;
+  // A blocking command may outlast a term, and then sees the writes of the next one.
+  const confirm = (): Promise<void> | undefined => primary.confirmed(role.isServing ? role.ownTerm! : term);
+  const after = (confirmed: Promise<void>, hasWritten: boolean, next: () => T): Promise<T> =>
+    confirmed.then(next, (error: unknown) => Promise.reject(hasWritten ? (error as Error) : notPrimary()));
+  const onResult = (result: T): MaybePromise<T> => {
+    const confirmed = confirm();
+    if (confirmed === undefined) return result;
+    const kept = keep === undefined ? result : keep(result);
+    return after(confirmed, isWrite, () => kept);
+  };
+  const onError = (error: unknown): Promise<T> => {
+    const rethrow = (): never => {
+      throw error;
+    };
+    const confirmed = isElsewhere(error) || error instanceof OverBudgetError ? undefined : confirm();
+    const wasRefused = error instanceof ConcordError && error.code === "condition-failed";
+    return confirmed === undefined ? rethrow() : after(confirmed, isWrite && !wasRefused, rethrow);
+  };
+  let result: MaybePromise<T>;
+  try {
+    result = run();
+  } catch (error) {
+    return onError(error);
+  }
+  return result instanceof Promise ? result.then(onResult, onError) : onResult(result);
+}
+
+function notPrimary(): ConcordError {
+  return new ConcordError("elsewhere", "it is not the primary");
+}
+
+/** The value as it is now. A collection otherwise reads its members on demand. */
+function keepValue(value: KvValue): KvValue {
+  return value.collection === undefined || (value.approximateBytes ?? 0) > KEPT_BYTES_MAX ? value : receivedValue(sentValue(value));
+}
+
+function keepListing({ omitsMembers, omitsLargeCollections }: KvListOptions): (page: KvListing) => KvListing {
+  if (omitsMembers === true) return keepPage;
+  const isOmitted = ({ approximateBytes = 0 }: KvValue) => omitsLargeCollections === true && approximateBytes >= LARGE_COLLECTION_BYTES;
+  const keep = (value: KvValue) => (isOmitted(value) ? value : keepValue(value));
+  return (page) => keepPage({ ...page, entries: page.entries.map(({ key, value }) => ({ key, value: keep(value) })) });
+}
+
+function confirmedSource(local: Source, confirming: Confirming): Source {
+  const read = <T>(run: () => MaybePromise<T>, keep?: (result: T) => T): MaybePromise<T> => confirming("read", run, keep);
+  const keepValues = (values: readonly (KvValue | undefined)[]) => values.map((value) => value && keepValue(value));
+  const keepSnapshot = (snapshot: RemoteSnapshot): RemoteSnapshot => ({
+    ...snapshot,
+    values: keepValues(snapshot.values),
+    siblings: snapshot.siblings?.map((some) => some.map(keepValue)),
+  });
+  return {
+    read: async (keys, options) => read(() => local.read(keys, options), keepSnapshot),
+    write: async (operations, options) => confirming("write", () => local.write(operations, options)),
+    list: (options) => read(() => local.list(options), keepListing(options)),
+    count: (options) => read(() => local.count(options)),
+    conflicts: (options) => read(() => local.conflicts(options), keepListing(options)),
+    why: async (key) => read(() => local.why(key)),
+    holders: async (key) => read(() => local.holders(key)),
+  };
+}
+
+/**
+ * Passes on the changes of this node's copy, in order. Those of a follower are on two nodes already, so a watch stays on its node when the
+ * role moves. A change that a deposed primary could not confirm becomes a gap.
+ */
+function watchConfirmed(kv: LocalKv, confirmedSoFar: Gate["confirmed"], prefix: string, watcher: KeyWatcher): () => void {
+  let last: Promise<boolean> | undefined;
+  let isStopped = false;
+  const stop = kv.watch(prefix, (event) => {
+    if (isStopped) return;
+    const confirmed = confirmedSoFar();
+    if (confirmed === undefined && last === undefined) return watcher.onEvent(event);
+    const kept = { ...event, value: event.value && keepValue(event.value) };
+    const outcome =
+      confirmed?.then(
+        () => true,
+        () => false,
+      ) ?? true;
+    const turn = Promise.resolve(last).then(() => outcome);
+    last = turn;
+    void turn.then((isConfirmed) => {
+      if (last === turn) last = undefined;
+      if (isStopped) return;
+      if (isConfirmed) watcher.onEvent(kept);
+      else watcher.onGap();
+    });
+  });
+  return () => {
+    isStopped = true;
+    stop();
+  };
+}

@@ -1,0 +1,133 @@
+/**
+ * Checks the promise of voters after every step of every node, under any faults.
+ *
+ *   two-primaries       at most one node may answer
+ *   acknowledged-lost   that node holds every write that a client was told of, or has read
+ *   no-service          some node serves within SERVICE_MS while a majority that counts is healthy and connected
+ *
+ * A cluster that is converted gets the promise once all its nodes have stored the list.
+ */
+import type { Replica } from "../../cluster/replica/replica.ts";
+import { Context } from "../../core/data/context.ts";
+import type { Dot } from "../../core/data/dot.ts";
+import { epochOf } from "../../core/interface/voters.ts";
+import type { Machine } from "../world/machine.ts";
+import type { Network } from "../world/network.ts";
+import type { World } from "../world/world.ts";
+
+/** Long enough for a primary that cannot get confirmations to resign, and for several failed candidates. */
+const SERVICE_MS = 20_000;
+const CHECK_EVERY_MS = 250;
+
+export class VoterChecks {
+  readonly #world: World;
+  readonly #network: Network;
+  readonly #machines: readonly Machine[];
+  /** The writes that clients were told of, or have read. */
+  readonly #shown = new Context();
+  #isPromised: boolean;
+  /** For each healthy majority: since when nobody has served. */
+  #unserved = new Map<string, number>();
+
+  constructor(world: World, network: Network, machines: readonly Machine[]) {
+    this.#world = world;
+    this.#network = network;
+    this.#machines = machines;
+    this.#isPromised = world.plan.primary!.voters![0]!.fromMs === 0;
+    world.mayLoseData = (node) => this.#mayLoseData(node);
+    const { linkMs, diskMs } = world.plan.settings;
+    // A round trip of up to 800 ms leaves next to nothing of a lease.
+    if (linkMs <= 50 && diskMs <= 20) this.#checkService();
+  }
+
+  watch(replica: Replica): void {
+    const step = replica.step.bind(replica);
+    replica.step = (input, now) => {
+      const outputs = step(input, now);
+      if (this.#isPromised && replica.primary!.isSure(now.monotonicMs)) this.#checkPrimary(replica);
+      return outputs;
+    };
+  }
+
+  onReply(dots: readonly Dot[]): void {
+    for (const dot of this.#isPromised ? dots : []) this.#shown.add(dot);
+  }
+
+  onListChanged(): void {
+    const { coverage, plan } = this.#world;
+    const terms = new Set(this.#machines.map(({ voterRecord }) => voterRecord?.list.term ?? 0));
+    if (terms.has(0)) return;
+    if (!this.#isPromised) coverage.count("converted");
+    if (terms.size > 1 && plan.primary!.voters!.length > 1) coverage.count("voters-replaced");
+    this.#isPromised = true;
+  }
+
+  /** Once the faults are over, the last list is in effect, and all its voters count. */
+  checkSettled(): void {
+    for (const { name, running } of this.#machines) {
+      const { members, pending } = running!.node.primary!.status().voters!;
+      const late = members.find(({ name: voter, state }) => state !== "counts" && !this.#isReplaced(voter));
+      if (pending !== undefined || late !== undefined)
+        this.#world.fail("voter-missing", `at ${name}: ${pending?.why ?? `${late!.name} is ${late!.state}`}`);
+    }
+    if (this.#machines.some(({ name, voterRecord }) => (voterRecord?.admittedAs ?? name) !== name))
+      this.#world.coverage.count("machine-replaced");
+  }
+
+  #checkPrimary(replica: Replica): void {
+    const { nowMs } = this.#world.events;
+    const sure = this.#machines.filter(({ isRunning, running }) => isRunning && running!.node.replica.primary!.isSure(nowMs));
+    if (sure.length > 1) this.#world.fail("two-primaries", `${sure.map(({ name }) => name).join(" and ")} may both answer`);
+    if (!replica.store.context.covers(this.#shown))
+      this.#world.fail("acknowledged-lost", `${replica.self.name} may answer without a write that a client knows of`);
+  }
+
+  #checkService(): void {
+    const { events, coverage } = this.#world;
+    events.after(CHECK_EVERY_MS, () => this.#checkService());
+    const running = this.#machines.filter(({ isAwake }) => isAwake).map((machine) => machine.running!.node);
+    if (running.some(({ primary }) => primary!.whyCutOff !== undefined)) coverage.count("cut-off");
+    const isServed = running.some(
+      ({ primary, replica }) => primary!.route === "here" && replica.primary!.election.serving!.commitPosition >= 0,
+    );
+    const majorities = this.#healthyMajorities();
+    if (isServed && majorities.length === 1) coverage.count("majority-served");
+    this.#unserved = new Map(majorities.map((names) => [names, (isServed ? undefined : this.#unserved.get(names)) ?? events.nowMs]));
+    for (const [names, sinceMs] of this.#unserved)
+      if (events.nowMs - sinceMs >= SERVICE_MS) this.#world.fail("no-service", `${names} have been able to talk for ${SERVICE_MS} ms`);
+  }
+
+  #healthyMajorities(): string[] {
+    const able = this.#machines.filter((machine) => machine.isHealthy && this.#counts(machine));
+    const size = ((able[0]?.voterRecord!.list.seats.length ?? 0) >> 1) + 1;
+    const talks = (one: Machine, other: Machine): boolean =>
+      this.#network.isSound(one.name, other.name) && this.#network.isSound(other.name, one.name);
+    let groups: Machine[][] = [[]];
+    for (const machine of able)
+      groups = [...groups, ...groups.filter((group) => group.every((other) => talks(machine, other))).map((group) => [...group, machine])];
+    return groups.filter(({ length }) => length === size).map((group) => group.map(({ name }) => name).join(" "));
+  }
+
+  /** Its disk is sound, and no disk has a newer list or a newer epoch for its name. */
+  #counts({ voterRecord, disk }: Machine): boolean {
+    if (voterRecord?.admittedAs === undefined || disk.damaged || disk.damage.size > 0) return false;
+    const { list, admittedAs } = voterRecord;
+    return this.#machines.every(({ voterRecord: other }) => {
+      if (other === undefined || other.list.term !== list.term) return (other?.list.term ?? 0) < list.term;
+      return epochOf(other.list, admittedAs)! <= epochOf(list, admittedAs)!;
+    });
+  }
+
+  /** A majority must keep its data. A machine that has been replaced counts as a lost disk. */
+  #mayLoseData(node: string): boolean {
+    const [first, ...later] = this.#world.plan.primary!.voters!;
+    if (later.length > 0 || first!.fromMs > 0) return false;
+    const isIntact = (machine: Machine): boolean =>
+      first!.names.includes(machine.name) && !this.#isReplaced(machine.name) && this.#counts(machine);
+    return 2 * this.#machines.filter((machine) => machine.name !== node && isIntact(machine)).length > first!.names.length;
+  }
+
+  #isReplaced(name: string): boolean {
+    return this.#world.plan.nodes.some(({ replaces }) => replaces === name);
+  }
+}

@@ -1,0 +1,39 @@
+/** The voters, as the primary sees them, or else the queried node. */
+import type { Cluster } from "../status.ts";
+import { primaryReportOf } from "./primary.ts";
+import { pendingText, votersSummary } from "./voters.ts";
+
+const STATES = { counts: ["ok", "counts"], joining: ["warn", "catching up"], down: ["bad", "out of reach"] };
+
+export function VotersCard({ cluster }: { readonly cluster: Cluster }) {
+  const voters = primaryReportOf(cluster)?.voters;
+  if (voters === undefined) return null;
+  const { isInEffect, members, spare, pending } = voters;
+  return (
+    <section class="card wide-card" aria-label="Voters">
+      <h2>Voters</h2>
+      {isInEffect && <p class={spare > 0 ? "ok" : spare === 0 ? "warn" : "bad"}>{votersSummary(voters)}</p>}
+      {pending !== undefined && <p class="warn">{pendingText(pending)}</p>}
+      {isInEffect && (
+        <table>
+          <thead>
+            <tr>
+              <th>voter</th>
+              <th>state</th>
+            </tr>
+          </thead>
+          <tbody>
+            {members.map(({ name, state }) => (
+              <tr key={name}>
+                <td>
+                  <strong>{name}</strong>
+                </td>
+                <td class={STATES[state][0]}>{STATES[state][1]}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+    </section>
+  );
+}

@@ -1,0 +1,91 @@
+/** The voters in words, and what can be wrong with them. The page, `concord status`, `concord primary` and doctor share these texts. */
+import { listed, sentence } from "../format.ts";
+import { nameOf, type Cluster, type PrimaryReport, type VotersReport } from "../status.ts";
+
+export interface Finding {
+  readonly what: string;
+  readonly isBad: boolean;
+  readonly text: string;
+}
+
+const STATES = { counts: "counts", joining: "is catching up", down: "is out of reach" };
+
+/** Undefined while the node works as with --primary alone, or waits for the first meeting of the voters. */
+export function votersInEffect(report: PrimaryReport | undefined): VotersReport | undefined {
+  return report?.voters?.isInEffect === true ? report.voters : undefined;
+}
+
+export function votersSummary({ members, needed, spare }: VotersReport): string {
+  const counting = needed + spare;
+  const count = `${counting} of ${members.length} voters ${counting === 1 ? "counts" : "count"}`;
+  if (spare < 0) return `${count}, and a majority is ${needed}.`;
+  return `${count}, so ${spare === 0 ? "no" : spare} more may fail.`;
+}
+
+export function voterStates(members: VotersReport["members"]): string {
+  return members.map(({ name, state }) => `${name} ${STATES[state]}`).join(", ");
+}
+
+export function pendingText({ names, why }: NonNullable<VotersReport["pending"]>): string {
+  return `--voters=${names.join()} is not in effect yet: ${why}.`;
+}
+
+/** `report`: that of the primary, if there is one. */
+export function voterFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
+  const voters = votersInEffect(report);
+  return [...cutOffNodes(cluster), ...(voters === undefined ? [] : marginFindings(voters)), ...pendingLists(cluster, report)];
+}
+
+function cutOffNodes({ nodes }: Cluster): Finding[] {
+  return nodes.flatMap((node) => {
+    const report = node.status?.primary;
+    if (report?.whyCutOff === undefined) return [];
+    const remedy =
+      " Start the voters that are down. Check the network between the others. " +
+      "If a majority is gone for good, follow the recipe in lib/server/primary/README.md.";
+    const text = sentence(report.whyCutOff) + (votersInEffect(report) === undefined ? "" : remedy);
+    return { what: `${nameOf(node)} refuses requests`, isBad: true, text };
+  });
+}
+
+function marginFindings({ members, needed, spare }: VotersReport): Finding[] {
+  const missing = members.filter(({ state }) => state !== "counts");
+  if (missing.length > 0 && spare >= 0) {
+    const what = spare === 0 ? "One more failure stops the cluster" : "Not all voters count";
+    const text = `${voterStates(missing)}. A voter counts again by itself, once it is in reach and has caught up.`;
+    return [{ what, isBad: spare === 0, text }];
+  }
+  if (members.length % 2 === 1) return [];
+  const text = `A majority is ${needed}, so they survive no more failures than ${members.length - 1} would. List an odd number in --voters.`;
+  return [{ what: `There are ${members.length} voters`, isBad: false, text }];
+}
+
+/** A node that refuses requests has given this reason already. */
+function pendingLists({ nodes }: Cluster, preferred: PrimaryReport): Finding[] {
+  const waiting = nodes.filter(({ status }) => status?.primary?.voters?.pending !== undefined && status.primary.whyCutOff === undefined);
+  const listOf = (report: PrimaryReport | undefined) => report?.voters?.pending?.names.join();
+  return [...new Set(waiting.map(({ status }) => listOf(status!.primary)))].map((list) => {
+    const same = waiting.filter(({ status }) => listOf(status!.primary) === list);
+    const { voters } = listOf(preferred) === list ? preferred : same[0]!.status!.primary!;
+    const meanwhile = votersInEffect(preferred) === undefined ? "a network split can make two primaries" : "the old list applies";
+    const text = `${pendingText(voters!.pending!)} Until then ${meanwhile}. This is expected during a rolling restart.`;
+    return { what: `${listed(same.map(nameOf))} ${same.length === 1 ? "waits" : "wait"} for a new list of voters`, isBad: true, text };
+  });
+}
+
+/** For three or more nodes with --primary and no voters. It is advice: such a cluster is healthy. */
+export function suggestVoters({ nodes }: Cluster): Finding[] {
+  const reports = nodes.flatMap(({ status }) => status ?? []);
+  if (nodes.length < 3 || !reports.every(({ primary }) => primary !== undefined && primary.voters === undefined)) return [];
+  const names = nodes.map(({ name }) => name).toSorted();
+  const hasIds = new Set(names).size === names.length && names.every((name) => /^[^:]+$/.test(name));
+  const list = (hasIds ? names : names.map((_, at) => `node${at + 1}`)).slice(0, nodes.length < 5 ? 3 : 5);
+  const needs = [
+    ...(hasIds ? [] : ["its own --id from that list"]),
+    ...(reports.some(({ disk }) => disk === undefined) ? ["a data folder instead of --memory"] : []),
+  ];
+  const text =
+    "With --primary alone, a network split makes two primaries, and can lose jobs. With voters, only a majority serves. " +
+    `Restart the nodes one at a time, and add --voters=${list.join()}${needs.length === 0 ? "" : ` (each needs ${listed(needs)})`}`;
+  return [{ what: "These nodes could use voters", isBad: false, text }];
+}

@@ -1,0 +1,211 @@
+/** Plays a scenario (scenarios/README.md), and checks the promise of voters after every event. */
+import { readdirSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Node } from "../../../lib/cluster/node/node.ts";
+import { entryAt } from "../../../lib/core/data/layout.ts";
+import type { ConcordError } from "../../../lib/core/errors.ts";
+import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
+import type { Claim } from "../../../lib/core/wire/heartbeat.ts";
+import type { Message } from "../../../lib/core/wire/message.ts";
+import { drain } from "../../../lib/sim/simulate.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { damage } from "../../support/stores.ts";
+import { ScenarioCluster, type Machine } from "./scenario-cluster.ts";
+
+const FOLDER = "test/cluster/primary/scenarios";
+const WAIT_MS_MAX = 20_000;
+
+export const SCENARIOS = readdirSync(FOLDER).flatMap((file) => (file.endsWith(".txt") ? file.slice(0, -4) : []));
+
+export function pathOf(scenario: string): string {
+  return join(FOLDER, `${scenario}.txt`);
+}
+
+/** `text`: the scenario with what really happened. A violation ends it. */
+export async function play(scenario: string): Promise<{ readonly text: string; readonly violation: string | undefined }> {
+  const player = new Player();
+  for (const line of readFileSync(pathOf(scenario), "utf8").split("\n")) {
+    if (line.startsWith("  ") || player.violation !== undefined) continue;
+    player.lines.push(line);
+    if (line !== "" && !line.startsWith("#")) await player.run(line);
+  }
+  return { text: player.lines.join("\n"), violation: player.violation };
+}
+
+class Player {
+  readonly lines: string[] = [];
+  violation: string | undefined;
+  readonly #cluster = new ScenarioCluster(this);
+  /** The last acknowledged value of each key. */
+  readonly #acknowledged = new Map<string, string>();
+  /** What was last said of each subject, so that only changes are shown. */
+  readonly #said = new Map<string, string>();
+  #isTracing = false;
+  #awaited: string | undefined;
+
+  async run(line: string): Promise<void> {
+    const [command, ...words] = line.split(/ +/);
+    const flags = new Map(
+      words.filter((word) => word.startsWith("--")).map((word) => word.slice(2).split("=") as [string, string | undefined]),
+    );
+    const names = words.filter((word) => !word.startsWith("--"));
+    const machines = () => names.map((name) => this.#cluster.machine(name));
+    const first = () => this.#cluster.machine(names[0]!);
+    switch (command) {
+      case "start":
+        for (const machine of machines()) await this.#start(machine, flags);
+        return;
+      case "kill":
+        return machines().forEach((machine) => (machine.process = undefined));
+      case "wipe":
+        return void Object.assign(first(), { process: undefined, storage: createMemoryStorage(), record: undefined, hasRun: false });
+      case "damage":
+        damage(first().storage, entryAt(names[1]!), 40);
+        return void first().process!.node.scrub("scheduled");
+      case "disk":
+        return void Object.assign(first(), { isFull: flags.has("full"), diskMs: Number(flags.get("ms") ?? 1) });
+      case "cut":
+      case "heal":
+        return this.#changeLinks(command, names, flags);
+      case "trace":
+        this.#isTracing = names[0] === "on";
+        return;
+      case "wait":
+        return names[0] === "until" ? this.#pass(WAIT_MS_MAX, names.slice(1).join(" ")) : this.#pass(1_000 * Number(names[0]));
+      case "write":
+      case "read":
+        return void this.#request(first(), names[1]!, names[2]);
+      case "hand-over":
+        return void first()
+          .process!.node.primary!.handOver(names[1])
+          .catch((error: Error) => this.#say(error.message));
+      case "status":
+        return [...this.#cluster.machines.values()].forEach((machine) => this.#say(statusOf(machine)));
+      default:
+        throw new Error(`unknown command: ${line}`);
+    }
+  }
+
+  onMessage(from: string, to: string, message: Message): void {
+    const text = describe(message);
+    const isNews = !message.kind.startsWith("heartbeat") || this.#isNews(`${from} ${to} ${message.kind}`, text!);
+    if (this.#isTracing && text !== undefined && isNews) this.#say(`${from} → ${to}  ${text}`);
+  }
+
+  onEvent({ address }: Machine, event: ReplicaEvent): void {
+    if (event.kind === "primary-changed" && event.primary.isSelf) this.#say(`${address} is the primary of term ${event.primary.term}`);
+    if (event.kind === "primary-resigned") this.#say(`${address} resigns: ${event.why}`);
+    if (event.kind === "voters-changed") this.#say(`${address} stores the voters ${event.names.join()}`);
+    if (event.kind === "voter-admitted") this.#say(`${address} counts`);
+    if (event.kind === "voter-suspended") this.#say(`${address} no longer counts: ${event.why}`);
+  }
+
+  #start(machine: Machine, flags: ReadonlyMap<string, string | undefined>): Promise<void> {
+    machine.voters = flags.get("voters")?.split(",") ?? machine.voters;
+    machine.name = flags.get("id") ?? machine.name;
+    machine.clockAheadMs = 1_000 * Number(flags.get("clock") ?? 0);
+    return this.#cluster.start(machine);
+  }
+
+  #changeLinks(command: string, names: readonly string[], flags: ReadonlyMap<string, string | undefined>): void {
+    const sides = names
+      .join(" ")
+      .split(" | ")
+      .map((side) => side.split(" "));
+    if (command === "cut") this.#cluster.cuts.push({ sides, refuses: flags.has("refusing"), kinds: flags.get("only") ?? "" });
+    else this.#cluster.cuts = this.#cluster.cuts.filter((cut) => names.length > 0 && cut.sides.join("|") !== sides.join("|"));
+  }
+
+  /** Goes to this node only, and is not forwarded. */
+  async #request({ address, process, record }: Machine, key: string, value: string | undefined): Promise<void> {
+    const [{ kv }, primary] = [process!, process!.node.primary!];
+    const what = value === undefined ? `the read of ${key}` : `${key}=${value}`;
+    if (primary.route !== "here") return this.#say(`${address} does not begin ${what}`);
+    const [{ term }, expected] = [primary.current!, this.#acknowledged.get(key)];
+    try {
+      const found = value ?? Buffer.from(kv.get(key)?.value ?? Buffer.from("nothing")).toString();
+      if (value !== undefined) await kv.write([{ key, value: Buffer.from(value) }]);
+      await primary.confirmed(term);
+      this.#say(`${address} ${value === undefined ? "reads" : "acknowledges"} ${key}=${found}`);
+      if (value !== undefined && record !== undefined) this.#acknowledged.set(key, value);
+      if (value === undefined && found !== (expected ?? found)) this.violation = "acknowledged-lost";
+    } catch (error) {
+      this.#say(`${address} fails ${what}: ${(error as ConcordError).code}`);
+    }
+  }
+
+  async #pass(ms: number, awaited?: string): Promise<void> {
+    const { events } = this.#cluster;
+    const untilMs = events.nowMs + ms;
+    const isOver = (): boolean => this.violation !== undefined || this.#awaited !== awaited;
+    this.#awaited = awaited;
+    do {
+      await drain();
+      this.#observe();
+    } while (!isOver() && events.next(untilMs));
+    if (this.#awaited !== undefined) this.violation ??= "no-progress";
+  }
+
+  #observe(): void {
+    const running = [...this.#cluster.machines.values()].filter(({ process }) => process !== undefined);
+    for (const { address, process } of running) {
+      const { election } = process!.node.replica.primary!;
+      const isCandidate = election.role(this.#cluster.events.nowMs) === "candidate";
+      if (isCandidate && this.#isNews(address, claimOf(election.claim))) this.#say(`${address} claims term ${election.claim.term}`);
+    }
+    const serving = running.filter(({ record, process }) => record !== undefined && process!.node.primary!.route === "here");
+    if (serving.length > 1) this.violation = "two-primaries";
+    for (const { process } of serving)
+      if ([...this.#acknowledged.keys()].some((key) => isMissing(process!.node, key))) this.violation = "acknowledged-lost";
+  }
+
+  #isNews(subject: string, text: string): boolean {
+    const isNews = this.#said.get(subject) !== text;
+    this.#said.set(subject, text);
+    return isNews;
+  }
+
+  #say(text: string): void {
+    this.lines.push(`  ${(this.#cluster.events.nowMs / 1_000).toFixed(3).padStart(6)}  ${text}`);
+    if (this.#awaited !== undefined && text.includes(this.#awaited)) this.#awaited = undefined;
+  }
+}
+
+function isMissing({ replica: { store, scrubber } }: Node, key: string): boolean {
+  return !scrubber.isRunning && store.reader.get(entryAt(key)) === undefined;
+}
+
+function statusOf({ address, process }: Machine): string {
+  if (process === undefined) return `${address}: down`;
+  const primary = process.node.primary!;
+  const { role, term, voters } = primary.status();
+  const notes = [
+    primary.whyCutOff ?? [],
+    voters?.isInEffect === true && voters.pending ? `its list waits: ${voters.pending.why}` : [],
+  ].flat();
+  return [`${address}: ${role} in term ${term}`, ...notes].join("; ");
+}
+
+function claimOf({ term, id }: Claim): string {
+  return term === 0 ? "no vote" : `term ${term} for ${id.trim()}`;
+}
+
+function describe(message: Message): string | undefined {
+  switch (message.kind) {
+    case "heartbeat":
+    case "heartbeat-ack": {
+      const { role, claim, report } = message.state;
+      return `${message.kind === "heartbeat" ? "heartbeat" : "answer"}: ${role}, ${claimOf(claim)}${report?.isHolding === true ? ", holds requests" : ""}`;
+    }
+    case "push":
+      return message.entries.length === 0 ? undefined : `push of ${message.entries.map(({ key }) => key).join(", ")}`;
+    case "push-ack":
+      return `push confirmed under ${claimOf(message.extras!.claim!)}`;
+    case "repair-request":
+      return "repair request";
+    case "repair-answer":
+      return `repair answer with ${message.entries.map(({ key }) => key).join(", ") || "nothing"}`;
+    default:
+      return undefined;
+  }
+}
