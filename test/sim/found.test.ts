@@ -40,3 +40,17 @@ test.serial("a ring's first node is not expected back after it has left without 
 test.serial("a node that renews its id after a late ping of its earlier process may replace the old one in the table", async (t) => {
   t.is((await simulate(generatePlan(146_356_510, { ring: "zones" }))).failure, undefined);
 });
+
+test.serial("a copy that was filled before a restart may lag while the node fills its other copies", async (t) => {
+  const { failure, transcript } = await simulate(generatePlan(210_080_015, { ring: true }), { transcript: true });
+  t.is(failure, undefined);
+  const situation = [
+    "n1 → n2 partition 3: repair-answer with k1",
+    "n1 writes k1",
+    "n2 reports ring-copy 3 ready",
+    "n2 crashes",
+    "n2 reports ring-copy 2 ready",
+  ];
+  const seen = transcript.flatMap((line) => situation.filter((step) => line.includes(step)));
+  t.true(seen.join().includes(situation.join()), "the seed still plays this situation");
+});

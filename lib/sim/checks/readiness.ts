@@ -12,7 +12,7 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
   if (filling === undefined && !mark.isSet) return undefined;
   const { ledger, events, coverage } = world;
   const startMs = events.nowMs;
-  const earlier = ledger.records.filter((record) => isSettled(world, name, record));
+  const earlier = ledger.records.filter((record) => isSettled(world, name, record) && !isFilled(world, name, record));
   let hasWaited = false;
   let isChecked = false;
   const probe = (): void => {
@@ -43,6 +43,11 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
 function isSettled({ disks, plan: { ring } }: World, name: string, { dot, key }: WriteRecord): boolean {
   const copies = [...disks].filter(([other, disk]) => other !== name && (!ring || disk.isComplete(partitionOf(key, ring.partitions))));
   return copies.length > 0 && copies.every(([, disk]) => disk.isLive(dot));
+}
+
+/** Whether the node has completed its copy of the value's partition. ring/moves.ts has checked that copy, and it may lag like any other. */
+function isFilled({ disks, plan: { ring } }: World, name: string, { key }: WriteRecord): boolean {
+  return ring !== undefined && disks.get(name)!.isComplete(partitionOf(key, ring.partitions));
 }
 
 /** Whether the value belongs to the node's share, and the node sees a copy that it must wait for. */
