@@ -85,7 +85,8 @@ export async function simulate(plan: Plan, options: { readonly transcript?: bool
   faults.heal();
   const rounds = world.failure === undefined ? await converge(world, [...machines.values()]) : 0;
   if (world.failure === undefined) checkPrimary?.();
-  return { failure: world.failure, coverage: world.coverage, rounds, transcript: world.transcript ?? [] };
+  // A copy, because a run that fails can leave a node starting, which logs more lines later.
+  return { failure: world.failure, coverage: world.coverage, rounds, transcript: [...(world.transcript ?? [])] };
 }
 
 export async function run(world: World, untilMs: number): Promise<void> {
