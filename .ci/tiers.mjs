@@ -7,6 +7,9 @@ const SMOKE = /^test\/smoke\//;
 /** These belong to the full tier although they start no process. */
 const SLOW = /^test\/(e2e\/|released\/|api\/redis\/large-collections)/;
 
+/** So do these, which race against real timers, and can fail on a starved machine. */
+const TIMED = /^test\/(api\/redis\/long-commands|api\/http\/exchange\/deadlines|net\/transport\/slow-line)/;
+
 /** Started last, one of these would run alone at the end. */
 const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
 
@@ -20,7 +23,7 @@ export class TestFiles {
 
   isQuick(file) {
     const startsProcesses = (module) => this.#modules[module].imports.some(({ path }) => path === "node:child_process");
-    return SMOKE.test(file) || !(SLOW.test(file) || this.#reachedFrom(file).some(startsProcesses));
+    return SMOKE.test(file) || !(SLOW.test(file) || TIMED.test(file) || this.#reachedFrom(file).some(startsProcesses));
   }
 
   usesSeed(file) {

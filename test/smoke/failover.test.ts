@@ -5,7 +5,7 @@ import { primaryOf, sameHash, startProcessCluster } from "../support/process-clu
 
 test("after a kill of the primary another node goes on with every acknowledged write, and the old one follows it", async (t) => {
   // A kill is noticed at once. The long times keep a busy machine from being taken for a silent node.
-  const { nodes } = await startProcessCluster(t, { count: 3, timeout: 60, flags: ["--primary"] });
+  const { nodes } = await startProcessCluster(t, { count: 3, timeout: 60, flags: ["--primary", "--failover=60"] });
   const killed = await primaryOf(nodes);
   const others = nodes.filter((node) => node !== killed);
   const client = await connectLines(t, others[0]!.port);
