@@ -1,6 +1,8 @@
-/** Loaded into the process of each test file. Appends the file's duration to the list that test.mjs prints. */
+/** Loaded into the process of each test file. Logs the file's start and its duration, so test.mjs can name slow and unfinished files. */
 import { appendFileSync } from "node:fs";
 import test from "ava";
 
 const source = test.meta.file.replace(/^.*\/dist\/(test\/.*)\.js$/, "$1.ts");
-process.on("exit", () => appendFileSync(process.env.TEST_TIMES, `${process.uptime().toFixed().padStart(5)} s  ${source}\n`));
+const log = (seconds) => appendFileSync(process.env.TEST_TIMES, `${JSON.stringify([source, seconds])}\n`);
+log(null);
+process.on("exit", () => log(Math.round(process.uptime())));

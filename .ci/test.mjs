@@ -2,6 +2,7 @@
  * `npm test` runs the quick tier, and `npm run test:full` (--full) the other one: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
+ * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -25,10 +26,14 @@ const paths = words.filter((word) => !word.startsWith("-"));
 const { NODE_EXTRA_CA_CERTS: _, ...env } = process.env;
 env.SEED ??= String(isFull ? seedOfCommit() : 1);
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
+process.on("exit", () => rmSync(join(env.TEST_TIMES, ".."), { recursive: true }));
 console.log(`SEED=${env.SEED} replays the random cases of this run`);
 const total = { passed: 0, failed: 0, skipped: 0 };
 /** Printed again at the end, because the output is long and CI may keep only its end. */
 const failures = [];
+/** The name of each child process that is running. */
+const running = new Map();
+if (env.TEST_DEADLINE) setTimeout(abort, Math.max(0, env.TEST_DEADLINE * 1000 - Date.now())).unref();
 
 // A partial run leaves old bundles in place, because another run may be using them.
 if (paths.length === 0) for (const folder of ["cmd", "scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
@@ -39,13 +44,10 @@ if (paths.length > 0) await runFiles(named);
 else if (isFull) await Promise.all([runFiles(named.filter((file) => !files.isQuick(file) || files.usesSeed(file))), runFullSteps()]);
 else await Promise.all([runFiles(named.filter((file) => files.isQuick(file))), runQuickSteps()]);
 
-printSlowestFiles();
-if (failures.length > 0) console.log(`\nThe failures again:\n${failures.join("\n")}`);
-const summary = `${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`;
-console.log(`\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.\n${summary}`);
+console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
 
-/** Each commit tries new random cases, and CI tries the same ones as the commit's author. Outside a git checkout the seed is random. */
+/** Each commit tries new random cases, and the same ones on every machine. Outside a git checkout the seed is random. */
 function seedOfCommit() {
   const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD^{tree}"], { encoding: "utf8" });
   return status === 0 ? parseInt(stdout.slice(0, 7), 16) : Math.floor(Math.random() * 2 ** 28);
@@ -81,9 +83,9 @@ async function simulate(from, seedsByMode) {
   }
 }
 
-/** Prints one line on success, and the whole output on failure. A step has no deadline, so it leaves the CPU to the tests. */
+/** Prints one line on success, and the whole output on failure. A step has no timeouts, so it leaves the CPU to the tests. */
 async function step(name, args) {
-  const { code, output, seconds } = await node(args, { priority: constants.priority.PRIORITY_BELOW_NORMAL });
+  const { code, output, seconds } = await node(name, args, { priority: constants.priority.PRIORITY_BELOW_NORMAL });
   total[code === 0 ? "passed" : "failed"]++;
   const lastLine = output.trim().split("\n").at(-1);
   console.log(code === 0 ? `✔ ${name} (${seconds} s) ${lastLine}` : failed(`${name} (exit code ${code})`, output));
@@ -134,7 +136,8 @@ async function withoutMissingTools(chosen) {
 async function runAva(sources, flag, echo) {
   const bundles = sources.map((file) => `dist/${file.replace(/\.ts$/, ".js")}`);
   const ava = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js", flag, ...avaFlags];
-  const { code, output } = await node([...ava, ...bundles], { echo });
+  const name = sources.length === 1 ? sources[0] : "the quick tier";
+  const { code, output } = await node(name, [...ava, ...bundles], { echo });
   // With --match, some of the named files may have no such test.
   if (output.includes("find any matching tests") && named.length > sources.length) return `- no matching test in ${sources[0]}`;
   const lines = stripVTControlCharacters(output).split("\n");
@@ -144,19 +147,43 @@ async function runAva(sources, flag, echo) {
   total.skipped += sum(/^ *(\d+) tests? skipped *$/);
   if (code === 0) return `✔ ${sources[0]}\n${lines.filter((line) => /^ +[✔√ℹ-] /u.test(line)).join("\n")}`;
   total.failed += Math.max(1, sum(/^ *(\d+) (?:(?:tests?|hooks?) failed|uncaught exceptions?|unhandled rejections?) *$/));
-  return failed(sources.length === 1 ? sources[0] : "the quick tier", output);
+  return failed(name, output);
 }
 
-function printSlowestFiles() {
+/** Pairs of a file that has started and its duration in seconds, which is null until it ends. */
+function fileTimes() {
   const rows = readFileSync(env.TEST_TIMES, { encoding: "utf8", flag: "a+" }).split("\n").filter(Boolean);
-  rmSync(join(env.TEST_TIMES, ".."), { recursive: true });
-  console.log("\nThe slowest files:");
-  for (const row of rows.sort((a, b) => parseInt(b) - parseInt(a)).slice(0, 10)) console.log(row);
+  return [...new Map(rows.map((row) => JSON.parse(row)))];
 }
 
-function node(args, { echo, priority }) {
+function summary() {
+  const ended = fileTimes().filter(([, seconds]) => seconds !== null);
+  const slowest = ended.sort(([, a], [, b]) => b - a).slice(0, 10);
+  return [
+    "\nThe slowest files:",
+    ...slowest.map(([file, seconds]) => `${String(seconds).padStart(5)} s  ${file}`),
+    ...(failures.length > 0 ? ["\nThe failures again:", ...failures] : []),
+    `\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.`,
+    `${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`,
+  ].join("\n");
+}
+
+function abort() {
+  const unfinished = fileTimes().flatMap(([file, seconds]) => (seconds === null ? [file] : []));
+  failures.push("✘ The run has reached its deadline. Still running:", ...new Set([...running.values(), ...unfinished]));
+  total.failed++;
+  process.stdout.write(`${summary()}\n`, () => {
+    // On this signal ava also ends its workers.
+    for (const child of running.keys()) child.kill("SIGINT");
+    process.exit(1);
+  });
+}
+
+function node(name, args, { echo, priority }) {
   const startedMs = performance.now();
   const child = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "pipe"] });
+  running.set(child, name);
+  child.on("close", () => running.delete(child));
   if (priority !== undefined) setPriority(child.pid, Math.max(priority, getPriority()));
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
