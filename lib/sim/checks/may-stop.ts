@@ -4,15 +4,19 @@
  *   only-copy    other disks hold what this one held when it was asked
  *   unfit-copy   its own writes are on a node that has a disk, has space, and stays
  */
-import { StopCheck } from "../../cluster/maintenance/stop-check.ts";
+import { StopCheck, type StopQuestion } from "../../cluster/maintenance/stop-check.ts";
 import { isInMemory } from "../generate/may-stop.ts";
 import type { Prng } from "../prng.ts";
+import type { Disk } from "../world/disk.ts";
 import type { Machine, RunningNode } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
 import { fateOf, type WriteRecord } from "./ledger.ts";
 
 const WAIT_MS = 3_000;
 const POLL_MS = 50;
+
+/** The stop that each node is rehearsing. */
+const rehearsals = new WeakMap<RunningNode, StopQuestion>();
 
 export function scheduleStopQuestions(world: World, machines: readonly Machine[]): void {
   for (const machine of machines) new Operator(world, machine, machines).askLater();
@@ -49,14 +53,17 @@ class Operator {
     const askedMs = events.nowMs;
     const held = ledger.records.filter(({ dot }) => disk.knows(dot));
     const deleted = held.filter(({ dot }) => !disk.isLive(dot));
-    const unfit = this.#others.filter((other) => this.#isUnfit(other));
+    const stayedUnfit = this.#others.map((other) => this.#watchUnfit(other));
     // A stop is only rehearsed: the node gives its verdict, and runs on.
     const stops = this.#prng.chance(0.4);
     const question = stops ? check.askBeforeStop() : check.ask();
+    if (stops) rehearsals.set(running, question);
     const answer = (reasons: readonly string[], records: readonly WriteRecord[]): void => {
       this.#world.log(() => `${name} ${stops ? "may lose its folder" : "may stop"}: ${reasons.join("; ") || "yes"}`);
       coverage.count(reasons.length === 0 ? "may-stop-yes" : "may-stop-no");
-      if (reasons.length === 0 && this.#world.lastLossMs < askedMs) this.#checkYes(records, deleted, unfit);
+      const fit = this.#others.filter((_, at) => !stayedUnfit[at]!()).map((other) => other.disk);
+      if (reasons.length === 0 && this.#world.lastLossMs < askedMs) this.#checkYes(records, deleted, fit);
+      rehearsals.delete(running);
       running.node.replica.isStopping = false;
       this.askLater();
     };
@@ -75,18 +82,21 @@ class Operator {
     later(0, poll);
   }
 
-  #isUnfit({ name, disk, running, isLeaving }: Machine): boolean {
+  /** Returns a test of whether one cause has kept the node unfit since this call. Between two causes it may have answered as fit. */
+  #watchUnfit(other: Machine): () => boolean {
+    const { name, disk, running, isLeaving } = other;
     const world = this.#world;
-    if (isInMemory(world, name) && !isInMemory(world, this.#machine.name)) return true;
-    return disk.fullUntilMs > world.events.nowMs || isLeaving || running?.node.replica.isStopping === true;
+    if (isInMemory(world, name) && !isInMemory(world, this.#machine.name)) return () => true;
+    const { fullUntilMs } = disk;
+    const stop = running && rehearsals.get(running);
+    const isSameStop = () => stop !== undefined && stop === (other.running && rehearsals.get(other.running));
+    return () => fullUntilMs > world.events.nowMs || (isLeaving && other.isLeaving) || isSameStop();
   }
 
-  /** `unfit`: the nodes that were unfit when the question was asked. */
-  #checkYes(records: readonly WriteRecord[], deleted: readonly WriteRecord[], unfit: readonly Machine[]): void {
+  #checkYes(records: readonly WriteRecord[], deleted: readonly WriteRecord[], fit: readonly Disk[]): void {
     const { name, disk } = this.#machine;
     if (this.#others.some((other) => other.disk.damaged)) return;
     const all = this.#others.map((other) => other.disk);
-    const fit = this.#others.filter((other) => !unfit.includes(other) || !this.#isUnfit(other)).map((other) => other.disk);
     const revived = deleted.find((record) => fateOf(record, all) === "live");
     if (revived !== undefined) this.#world.fail("only-copy", `${name} may stop, but no other disk knows that ${revived.key} was replaced`);
     for (const record of records.filter(({ dot }) => disk.isLive(dot))) {
