@@ -26,7 +26,12 @@ function install(folder) {
   console.error(`installing ${missing.length} ${missing.length === 1 ? "package" : "packages"}, which can take a minute …`);
   // No install scripts: lmdb and esbuild ship prebuilt binaries, and our own `prepare` would compile the whole package.
   const args = [existsSync(join(folder, "node_modules")) ? "install" : "ci", "--ignore-scripts", "--loglevel=error"];
-  const { status, error } = spawnSync("npm", args, { cwd: folder, stdio: ["ignore", 2, 2], shell: process.platform === "win32" });
+  const { status, error } = spawnSync("npm", args, {
+    cwd: folder,
+    stdio: ["ignore", 2, 2],
+    timeout: 30 * 60_000,
+    shell: process.platform === "win32",
+  });
   if (status === 0) return;
   console.error(`npm ${args[0]} failed: ${error?.message ?? `exit code ${status}`}`);
   process.exit(1);

@@ -2,12 +2,14 @@
  * `npm test` runs the quick tier, and `npm run test:full` (--full) the other one: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
- * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails.
+ * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. The default is an hour after the start.
  */
 import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
-import { availableParallelism, constants, getPriority, setPriority, tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { bundleCommand, bundleTests } from "./bundle.mjs";
 import { TestFiles } from "./tiers.mjs";
@@ -16,6 +18,9 @@ import { TestFiles } from "./tiers.mjs";
 const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
 const FILES_MAX = Math.min(availableParallelism() + 1, 6);
 const REASON_LINES = 60;
+const RUN_MINUTES = 60;
+/** For each child process: a step, a file of the full tier, or all quick files. */
+const STEP_MINUTES = 35;
 
 const words = process.argv.slice(2);
 const isFull = words.includes("--full");
@@ -33,16 +38,21 @@ const total = { passed: 0, failed: 0, skipped: 0 };
 const failures = [];
 /** The name of each child process that is running. */
 const running = new Map();
-if (env.TEST_DEADLINE) setTimeout(abort, Math.max(0, env.TEST_DEADLINE * 1000 - Date.now())).unref();
+const runMs = env.TEST_DEADLINE ? Math.max(0, env.TEST_DEADLINE * 1000 - Date.now()) : RUN_MINUTES * 60_000;
+setTimeout(abort, runMs, "has reached its deadline").unref();
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => abort(`got ${signal}`));
+process.on("exit", () => [...running.keys()].forEach(killGroup));
 
 // A partial run leaves old bundles in place, because another run may be using them.
 if (paths.length === 0) for (const folder of ["cmd", "scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
 const named = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
 const [, modules] = await Promise.all([bundleCommand(), bundleTests(named)]);
 const files = new TestFiles(modules);
-if (paths.length > 0) await runFiles(named);
-else if (isFull) await Promise.all([runFiles(named.filter((file) => !files.isQuick(file) || files.usesSeed(file))), runFullSteps()]);
-else await Promise.all([runFiles(named.filter((file) => files.isQuick(file))), runQuickSteps()]);
+const isInTier = (file) => (isFull ? !files.isQuick(file) || files.usesSeed(file) : files.isQuick(file));
+const available = await withoutMissingTools(paths.length > 0 ? named : named.filter(isInTier));
+for (const file of available) if (files.runsAlone(file)) await runSerially(file);
+const runSteps = isFull ? runFullSteps : runQuickSteps;
+await Promise.all([runFiles(available.filter((file) => !files.runsAlone(file))), paths.length === 0 && runSteps()]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -83,15 +93,13 @@ async function simulate(from, seedsByMode) {
   }
 }
 
-/** Prints one line on success, and the whole output on failure. A step has no timeouts, so it leaves the CPU to the tests. */
 async function step(name, args) {
-  const { code, output, seconds } = await node(name, args, { priority: constants.priority.PRIORITY_BELOW_NORMAL });
+  const { code, output } = await node(name, args);
   total[code === 0 ? "passed" : "failed"]++;
-  const lastLine = output.trim().split("\n").at(-1);
-  console.log(code === 0 ? `✔ ${name} (${seconds} s) ${lastLine}` : failed(`${name} (exit code ${code})`, output));
+  if (code !== 0) failed(`${name} (exit code ${code})`, output);
 }
 
-/** Returns the whole report, and saves the reasons for the summary. In ava's output they follow a horizontal line. */
+/** Saves the reasons for the summary. In ava's output they follow a horizontal line. */
 function failed(name, output) {
   const lines = stripVTControlCharacters(output)
     .split("\n")
@@ -99,19 +107,22 @@ function failed(name, output) {
   const reasonsAt = lines.findIndex((line) => /^ *─+$/u.test(line));
   const reasons = reasonsAt < 0 ? lines.slice(-REASON_LINES) : lines.slice(reasonsAt + 1, reasonsAt + REASON_LINES);
   failures.push(`✘ ${name}`, ...reasons.map((line) => line.slice(0, 240)), ...lines.filter((line) => line.includes("✘")));
-  return `✘ ${name}\n${output}`;
 }
 
 /** Quick files share one ava. Each other file gets its own, which runs one test at a time, and so one cluster. */
 async function runFiles(chosen) {
-  const available = await withoutMissingTools(chosen);
-  const quick = available.filter((file) => files.isQuick(file));
-  if (quick.length > 0) await runAva(quick, `--concurrency=${FILES_MAX}`, process.stdout);
-  const queue = files.longestFirst(available.filter((file) => !files.isQuick(file)));
+  const quick = chosen.filter((file) => files.isQuick(file));
+  if (quick.length > 0) await runAva(quick, [`--concurrency=${FILES_MAX}`]);
+  const queue = files.longestFirst(chosen.filter((file) => !files.isQuick(file)));
   const work = async () => {
-    while (queue.length > 0) console.log(await runAva([queue.shift()], "--serial"));
+    while (queue.length > 0) await runSerially(queue.shift());
   };
   await Promise.all(Array.from({ length: CLUSTERS_MAX }, work));
+}
+
+/** The file stops at its first failure, because each further one could cost another timeout. */
+function runSerially(file) {
+  return runAva([file], ["--serial", "--fail-fast"]);
 }
 
 /** Installs the programs that the files need. Returns the files that have all of theirs. */
@@ -124,7 +135,10 @@ async function withoutMissingTools(chosen) {
       needTool(tool);
     } catch (error) {
       const lost = available.filter((file) => files.toolsOf(file).includes(tool));
-      for (const file of lost) console.log(isFailure ? failed(`cannot run ${file}`, error.message) : `- skipped ${file}: ${error.message}`);
+      for (const file of lost) {
+        if (isFailure) failed(`cannot run ${file}`, error.message);
+        else console.log(`- skipped ${file}: ${error.message}`);
+      }
       total[isFailure ? "failed" : "skipped"] += lost.length;
       available = available.filter((file) => !lost.includes(file));
     }
@@ -132,22 +146,22 @@ async function withoutMissingTools(chosen) {
   return available;
 }
 
-/** Adds the results to the total. Returns the output. */
-async function runAva(sources, flag, echo) {
+/** Adds the results to the total. */
+async function runAva(sources, flags) {
   const bundles = sources.map((file) => `dist/${file.replace(/\.ts$/, ".js")}`);
-  const ava = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js", flag, ...avaFlags];
-  const name = sources.length === 1 ? sources[0] : "the quick tier";
-  const { code, output } = await node(name, [...ava, ...bundles], { echo });
+  const ava = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js", ...flags, ...avaFlags];
+  const name = sources.length === 1 ? sources[0] : "quick";
+  const { code, output } = await node(name, [...ava, ...bundles]);
   // With --match, some of the named files may have no such test.
-  if (output.includes("find any matching tests") && named.length > sources.length) return `- no matching test in ${sources[0]}`;
+  if (output.includes("find any matching tests") && named.length > sources.length) return;
   const lines = stripVTControlCharacters(output).split("\n");
   const sum = (pattern) => lines.reduce((count, line) => count + Number(pattern.exec(line)?.[1] ?? 0), 0);
   // After a failure ava does not print how many tests passed.
   total.passed += sum(/^ *(\d+) tests? passed *$/) || lines.filter((line) => /^ {2}[✔√] /u.test(line)).length;
   total.skipped += sum(/^ *(\d+) tests? skipped *$/);
-  if (code === 0) return `✔ ${sources[0]}\n${lines.filter((line) => /^ +[✔√ℹ-] /u.test(line)).join("\n")}`;
+  if (code === 0) return;
   total.failed += Math.max(1, sum(/^ *(\d+) (?:(?:tests?|hooks?) failed|uncaught exceptions?|unhandled rejections?) *$/));
-  return failed(name, output);
+  failed(name, output);
 }
 
 /** Pairs of a file that has started and its duration in seconds, which is null until it ends. */
@@ -168,33 +182,41 @@ function summary() {
   ].join("\n");
 }
 
-function abort() {
+function abort(why) {
   const unfinished = fileTimes().flatMap(([file, seconds]) => (seconds === null ? [file] : []));
-  failures.push("✘ The run has reached its deadline. Still running:", ...new Set([...running.values(), ...unfinished]));
+  failures.push(`✘ The run ${why}. Still running:`, ...new Set([...running.values(), ...unfinished]));
   total.failed++;
-  process.stdout.write(`${summary()}\n`, () => {
-    // On this signal ava also ends its workers.
-    for (const child of running.keys()) child.kill("SIGINT");
-    process.exit(1);
-  });
+  process.stdout.write(`${summary()}\n`, () => process.exit(1));
 }
 
-function node(name, args, { echo, priority }) {
+/** Prints the output as it comes, each line after the name. */
+async function node(name, args) {
   const startedMs = performance.now();
-  const child = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "pipe"] });
+  // In its own process group, so that the nodes that it starts end with it.
+  const child = spawn(process.execPath, args, { env, stdio: ["ignore", "pipe", "pipe"], detached: true });
   running.set(child, name);
-  child.on("close", () => running.delete(child));
-  if (priority !== undefined) setPriority(child.pid, Math.max(priority, getPriority()));
   let output = "";
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.setEncoding("utf8").on("data", (text) => {
-      output += text;
-      echo?.write(text);
-    });
+  const print = (line) => {
+    output += `${line}\n`;
+    if (line.trim() !== "") console.log(`[${name.replace(/^test\/|\.test\.ts$/g, "")}] ${line}`);
+  };
+  for (const input of [child.stdout, child.stderr]) createInterface({ input }).on("line", print);
+  const timer = setTimeout(() => {
+    print(`✘ did not end within ${STEP_MINUTES} minutes`);
+    killGroup(child);
+  }, STEP_MINUTES * 60_000);
+  child.once("exit", () => killGroup(child));
+  const [code, signal] = await once(child, "close");
+  clearTimeout(timer);
+  running.delete(child);
+  print(`ended after ${Math.round((performance.now() - startedMs) / 1000)} s`);
+  return { code: code ?? signal, output };
+}
+
+function killGroup({ pid }) {
+  try {
+    process.kill(-pid, "SIGKILL");
+  } catch {
+    // All its processes have ended.
   }
-  return new Promise((resolve) => {
-    child.on("close", (code, signal) =>
-      resolve({ code: code ?? signal, output, seconds: Math.round((performance.now() - startedMs) / 1000) }),
-    );
-  });
 }

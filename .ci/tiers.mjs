@@ -10,6 +10,9 @@ const SLOW = /^test\/(e2e\/|released\/|api\/redis\/large-collections)/;
 /** So do these, which race against real timers, and can fail on a starved machine. */
 const TIMED = /^test\/(api\/redis\/long-commands|api\/http\/exchange\/deadlines|net\/transport\/slow-line)/;
 
+/** Without voters, starved nodes elect two primaries. These files forbid that under short timeouts, so nothing runs beside them. */
+const ALONE = /^test\/torture\/primary\/campaign/;
+
 /** Started last, one of these would run alone at the end. */
 const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
 
@@ -24,6 +27,10 @@ export class TestFiles {
   isQuick(file) {
     const startsProcesses = (module) => this.#modules[module].imports.some(({ path }) => path === "node:child_process");
     return SMOKE.test(file) || !(SLOW.test(file) || TIMED.test(file) || this.#reachedFrom(file).some(startsProcesses));
+  }
+
+  runsAlone(file) {
+    return ALONE.test(file);
   }
 
   usesSeed(file) {

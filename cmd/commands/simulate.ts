@@ -21,6 +21,8 @@ const COVERAGE_FROM_SEEDS: Readonly<Record<Mode, number>> = { "full-copy": 400, 
 /** Default for --seeds. */
 const SEEDS = 200;
 
+const PROGRESS_EVERY_MS = 30_000;
+
 /** Limits shrinking to a few seconds. */
 const SHRINK_RUNS_MAX = 800;
 
@@ -77,7 +79,7 @@ export const simulateCommand = createCommand({
     ["concord simulate --rule=data/rule.ts", "test your own merge rule and explain any failure step by step"],
     ["npm run sim -- --seeds 2000", "simulate 2,000 clusters in a clone of the repository"],
   ],
-  async run(values, { stdout }) {
+  async run(values, { stdout, stderr }) {
     if (values.rule !== undefined) {
       const [from, count] = values.seed === undefined ? [values.from, values.seeds ?? String(SCHEDULES)] : [values.seed, "1"];
       return judgeRule(values.rule, integer("from", from, 0, SEED_MAX), integer("seeds", count, 1, 1_000_000), stdout);
@@ -96,7 +98,8 @@ export const simulateCommand = createCommand({
     if (values.seed !== undefined) return replay(generatePlan(integer("seed", values.seed, 0, SEED_MAX), limits), stdout);
     const count = integer("seeds", values.seeds ?? String(SEEDS), 1, 10_000_000);
     const startedMs = performance.now();
-    const campaign = await runSeeds({ from: integer("from", values.from, 0, SEED_MAX), count, limits });
+    const onSeed = values.quiet === true ? () => undefined : showProgress(count, stderr);
+    const campaign = await runSeeds({ from: integer("from", values.from, 0, SEED_MAX), count, limits, onSeed });
     const perSecond = campaign.seeds / ((performance.now() - startedMs) / 1000);
     if (campaign.failed !== undefined) return showFailure(campaign.failed.plan, campaign.failed.outcome, values.shrink, stdout);
     const free = limits.nodes === undefined && limits.operations === undefined && limits.faults === undefined;
@@ -106,6 +109,15 @@ export const simulateCommand = createCommand({
 });
 
 const SEED_MAX = Number.MAX_SAFE_INTEGER;
+
+function showProgress(count: number, stderr: Output): (done: number) => void {
+  let shownMs = performance.now();
+  return (done) => {
+    if (performance.now() < shownMs + PROGRESS_EVERY_MS) return;
+    shownMs = performance.now();
+    stderr.write(`${done} of ${count} seeds have passed\n`);
+  };
+}
 
 function modeOf({ ring, primary }: Plan | PlanLimits): Mode {
   if (ring !== undefined && ring !== false) return "ring";

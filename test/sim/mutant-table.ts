@@ -39,7 +39,6 @@ const durability: readonly Mutant[] = [
   },
   {
     name: "the open batch is acknowledged together with the batch before it",
-    from: 2,
     file: "lib/cluster/node/node.ts",
     find: "for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);",
     replace: `for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);
@@ -47,7 +46,6 @@ const durability: readonly Mutant[] = [
   },
   {
     name: "a batch without changes overtakes the batch in flight",
-    from: 2,
     file: "lib/cluster/node/node.ts",
     find: "return this.#inFlight === undefined && !this.#open.isEmpty",
     replace: "return (this.#inFlight === undefined || this.replica.placement.data.pendingRows === 0) && !this.#open.isEmpty",
@@ -84,21 +82,18 @@ const visibility: readonly Mutant[] = [
   },
   {
     name: "a write batch does not see its own writes",
-    from: 2,
     file: "lib/core/rows/overlay.ts",
     find: "if (pending !== undefined) return pending;",
     replace: "",
   },
   {
     name: "a write batch does not see the batch in flight",
-    from: 3,
     file: "lib/core/rows/overlay.ts",
     find: "return this.#writing.size === 0 ? undefined : this.#writing.get(key);",
     replace: "return undefined;",
   },
   {
     name: "a reader sees data that is not yet durable",
-    from: 3,
     file: "lib/cluster/node/kv.ts",
     find: "() => storage.get(entryAt(key))",
     replace: "() => store.reader.get(entryAt(key))",
@@ -116,49 +111,42 @@ const causality: readonly Mutant[] = [
   },
   {
     name: "a counter is used twice",
-    from: 2,
     file: "lib/core/store/dots-and-stamps.ts",
     find: "this.#counter++;",
     replace: "if (this.#counter !== 9) this.#counter++;",
   },
   {
     name: "a token covers all values of the key",
-    from: 3,
     file: "lib/core/store/local-write.ts",
     find: "if (policy === undefined) return observed;",
     replace: "if (policy === undefined) return dotsOf(before);",
   },
   {
     name: "an incarnation is kept although another process uses it",
-    from: 4,
     file: "lib/core/store/store.ts",
     find: "this.#dots.rotate();",
     replace: "this.#touch();",
   },
   {
     name: "a write ignores the dots that its token saw on other nodes",
-    from: 3,
     file: "lib/core/store/store.ts",
     find: "for (const seen of observed) this.#see(seen);",
     replace: "",
   },
   {
     name: "a write claims dots that it has not seen",
-    from: 3,
     file: "lib/core/store/store.ts",
     find: "entry: { key, record, gone: observed } };",
     replace: "entry: { key, record, gone: [...observed, ...dotsOf(before)] } };",
   },
   {
     name: "a merge keeps only the incoming values",
-    from: 3,
     file: "lib/core/store/store.ts",
     find: "const merged = remove(merge(before, this.context, theirs, theirContext), entry.gone);",
     replace: "const merged = remove(theirs.length > 0 ? theirs : merge(before, this.context, theirs, theirContext), entry.gone);",
   },
   {
     name: "a merge accepts values that were already removed here",
-    from: 3,
     file: "lib/core/data/entry.ts",
     find: "else keepUnlessSeen(theirs[j++]!, myContext, merged);",
     replace: "else merged.push(theirs[j++]!);",
@@ -168,11 +156,9 @@ const causality: readonly Mutant[] = [
     file: "lib/core/data/entry.ts",
     find: "if (a.writer !== b.writer) return a.writer < b.writer ? -1 : 1;",
     replace: "if (a.writer !== b.writer) return 0;",
-    from: 71,
   },
   {
     name: "a clock that is far ahead advances the other clocks",
-    from: 84,
     file: "lib/core/data/time.ts",
     find: "if (isFarAhead(received, nowMs)) return last;",
     replace: "",
@@ -188,7 +174,6 @@ const digests: readonly Mutant[] = [
   },
   {
     name: "an entry that arrives twice is counted twice",
-    from: 3,
     file: "lib/core/store/store.ts",
     find: "if (sameSiblings(before, after)) return {",
     replace: `if (sameSiblings(before, after)) for (const sibling of after) this.tally.root.add(sibling.digest);
@@ -199,7 +184,6 @@ const digests: readonly Mutant[] = [
 const expiry: readonly Mutant[] = [
   {
     name: "an expired value is removed without a dot",
-    from: 2,
     file: "lib/core/store/store.ts",
     find: "const change = this.remove(key, [dot], nowMs);",
     replace: `const before = this.read(key);
@@ -209,7 +193,6 @@ const expiry: readonly Mutant[] = [
   },
   {
     name: "values from other nodes are swept without a grace period",
-    from: 2,
     file: "lib/core/store/expiry.ts",
     find: "=== ownName ? 0 : SWEEP_FOREIGN_AFTER_MS;",
     replace: "=== ownName ? 0 : 0;",
@@ -228,11 +211,9 @@ const operations: readonly Mutant[] = [
     file: "lib/core/data/condition.ts",
     find: "tagOf(digestKey, key, dotsShown(unexpired, nowMs))",
     replace: "tagOf(digestKey, key, dotsShown(siblings, nowMs))",
-    from: 60,
   },
   {
     name: "a touch resolves conflicts",
-    from: 10,
     file: "lib/cluster/replica/operations.ts",
     find: "observed: dotsOf(touches), isStored: true, touches }",
     replace: "observed: touches.length > 0 ? undefined : dotsOf(touches), isStored: true, touches }",
@@ -251,21 +232,18 @@ const reads: readonly Mutant[] = [
     file: "lib/cluster/replica/reads.ts",
     find: 'const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");',
     replace: "const outcome = { ...this.#store.merge({ ...entry, record: new Uint8Array(0), gone: [] }, new Context(), now.wallMs) };",
-    from: 43,
   },
   {
     name: "a read treats values that the peer never saw as deleted",
     file: "lib/cluster/replica/reads.ts",
     find: "held.filter((dot) => this.#store.context.has(dot) && !includesDot(live, dot))",
     replace: "held.filter((dot) => !includesDot(live, dot))",
-    from: 30,
   },
 ];
 
 const merging: readonly Mutant[] = [
   {
     name: "a merging write absorbs all values but replaces only those its writer read",
-    from: 6,
     file: "lib/core/store/local-write.ts",
     find: "if (policy === undefined) return observed;",
     replace: "if (policy !== undefined || true) return observed;",
@@ -276,11 +254,9 @@ const merging: readonly Mutant[] = [
     find: "return stored(policy, { contentType, value, held, read: observed, expiries, dot, stamp });",
     replace: `const readHeld = observed === undefined ? held : held.filter((sibling) => includesDot(observed, sibling.dot));
   return stored(policy, { contentType, value, held: readHeld, read: observed, expiries, dot, stamp });`,
-    from: 17,
   },
   {
     name: "an increment starts from zero",
-    from: 41,
     file: "lib/core/store/local-write.ts",
     find: "return increment(held, dot, input.increment);",
     replace: "return increment(held.length > 1 ? [] : held, dot, input.increment);",
@@ -290,32 +266,27 @@ const merging: readonly Mutant[] = [
     file: "lib/core/policy/counter.ts",
     find: "if (share.counter > (joined.get(name)?.counter ?? 0)) joined.set(name, share);",
     replace: "if (share.counter < (joined.get(name)?.counter ?? Infinity)) joined.set(name, share);",
-    from: 41,
   },
   {
     name: "a resolved key stays in the list of conflicts",
-    from: 3,
     file: "lib/core/store/live-set.ts",
     find: "if (siblings.length > 1 !== before.length > 1) this",
     replace: "if (siblings.length > 1) this",
   },
   {
     name: "an empty key accepts a value that was already seen",
-    from: 17,
     file: "lib/core/store/arrival.ts",
     find: "if (context.has(dot) || dot.incarnation === incarnation) return undefined;",
     replace: "if (dot.incarnation === incarnation) return undefined;",
   },
   {
     name: "a key written by a client counts as new when a peer sends it",
-    from: 2,
     file: "lib/core/store/live-set.ts",
     find: "this.#newKeys?.note(key);\n    this.#overlay.set(",
     replace: "this.#overlay.set(",
   },
   {
     name: "the row table packs its stale rows instead of its current rows",
-    from: 2,
     file: "lib/core/rows/row-table.ts",
     find: "if (this.counts(row)) pack.addRow(rows, row);",
     replace: "if (!this.counts(row)) pack.addRow(rows, row);",
@@ -334,7 +305,6 @@ const merging: readonly Mutant[] = [
   },
   {
     name: "a fast-path merge treats several values as one",
-    from: 3,
     file: "lib/core/data/codec.ts",
     find: "record[0] !== 1 || ",
     replace: "",

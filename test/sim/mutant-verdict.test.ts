@@ -15,7 +15,7 @@ test("a bug is caught if a check fails with it and passes without it", async (t)
 });
 
 test("a bug is not caught if it survives, only crashes, or its seed fails anyway", async (t) => {
-  t.is(await verdictOf({ seeds: 2_000, seed: undefined, check: undefined }), "survived 2000 seeds");
+  t.is(await verdictOf({ seeds: 2_000, seed: undefined, check: undefined }), "not found in 2000 seeds; --reseed searches longer");
   const crash = "ReferenceError: x is not defined\n    at y";
   const why = "seed 5 crashes without failing a check: ";
   t.is(await verdictOf({ check: CRASHED, detail: crash }), `${why}ReferenceError: x is not defined`);

@@ -36,7 +36,7 @@ export async function whyNotCaught(
   { seeds, seed, check, detail = "" }: MutantResult,
   unchanged: (seed: number) => Promise<string | undefined>,
 ): Promise<string | undefined> {
-  if (check === undefined || seed === undefined) return `survived ${seeds} seeds`;
+  if (check === undefined || seed === undefined) return `not found in ${seeds} seeds; --reseed searches longer`;
   if (check === CRASHED || CRASH.test(detail)) return `seed ${seed} crashes without failing a check: ${detail.split("\n", 1)[0]}`;
   const already = await unchanged(seed);
   return already === undefined ? undefined : `seed ${seed} fails without the bug as well: ${already}`;

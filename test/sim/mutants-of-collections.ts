@@ -4,7 +4,6 @@ import type { Mutant } from "./mutants-of-repair.ts";
 export const COLLECTION_MUTANTS: readonly Mutant[] = [
   {
     name: "streams: of concurrent heads only one counts",
-    from: 4,
     file: "lib/core/collections/entries.ts",
     find: "if (id === HEAD_NAME) return encodeHead(",
     replace: "if (id === HEAD_NAME && false) return encodeHead(",
@@ -12,7 +11,6 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "streams: a removal forgets the last id",
-    from: 2_013,
     file: "lib/core/collections/stream.ts",
     find: "lastId: higherId(this.lastId, highest),",
     replace: "lastId: this.head.lastId,",
@@ -47,28 +45,24 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "collections: a deletion leaves the members",
-    from: 100,
     file: "lib/core/collections/writer.ts",
     find: "this.removeSeen(() => true);",
     replace: "this.removeSeen(() => false);",
   },
   {
     name: "collections: adding a member that is present writes nothing",
-    from: 100,
     file: "lib/core/collections/writer.ts",
     find: "const additions = additionsIn(held);",
     replace: "const additions = additionsIn(held);\n    if (before?.score === after.score) return;",
   },
   {
     name: "collections: a member that arrives from a peer is not counted",
-    from: 100,
     file: "lib/core/store/store.ts",
     find: "this.collections.onArrival(arrival);",
     replace: "",
   },
   {
     name: "collections: a member's old score stays in the index",
-    from: 100,
     file: "lib/core/collections/derived.ts",
     find: "if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);",
     replace: "",

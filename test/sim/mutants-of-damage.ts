@@ -4,7 +4,6 @@ import type { Mutant } from "./mutants-of-repair.ts";
 export const DAMAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "the context keeps the dots that a damaged disk has lost",
-    from: 7,
     file: "lib/core/store/quarantine.ts",
     find: "for (const { dot } of lost) if (this.#context.remove(dot)) changed.add(dot.incarnation);",
     replace: "if (lost.length < 0) changed.add(lost[0]!.dot.incarnation);",
@@ -20,20 +19,17 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
     file: "lib/core/store/quarantine.ts",
     find: "this.#overlay.set(markAt(key), encodeMark(joinMarks(known, mark)));",
     replace: "if (encodeMark(joinMarks(known, mark)).length < 0) this.#overlay.set(markAt(key), undefined);",
-    from: 13,
   },
   {
     name: "a lost key is reported as never written",
     file: "lib/cluster/node/kv.ts",
     find: "if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);",
     replace: "",
-    from: 13,
   },
   {
     name: "an unreadable record is reported as absent",
     file: "lib/cluster/node/collection-kv.ts",
     find: "    throw damagedReadError(error);",
     replace: "    return undefined as never;",
-    from: 28,
   },
 ];

@@ -7,6 +7,5 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     file: "lib/cluster/replica/background-work.ts",
     find: "this.#isBehind = 2 * siblings >= limit;",
     replace: "this.#isBehind = changes.length > limit;",
-    from: 992,
   },
 ];

@@ -14,7 +14,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a receipt for any mark is accepted",
-    from: 26,
     file: HANDOFF,
     find: "receipts.includes(this.#mark)",
     replace: "receipts.length > 0",
@@ -22,7 +21,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: the mark is reused, so an old receipt is accepted",
-    from: 390,
     file: HANDOFF,
     find: "this.#mark = newIncarnation(this.#random);",
     replace: "this.#mark = this.usedMark ??= newIncarnation(this.#random);",
@@ -30,7 +28,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a repair that began before the freeze yields a receipt",
-    from: 526,
     file: HANDOFF,
     find: "if (request.mark === atStart && request.mark === onLastPage) request",
     replace: "request",
@@ -38,7 +35,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a repair that did not join yields a receipt",
-    from: 179,
     file: "lib/cluster/repair/puller.ts",
     find: 'if (result === "joined") this.receipts.onJoined(',
     replace: "this.receipts.onJoined(",
@@ -46,7 +42,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a client writes after the freeze",
-    from: 6,
     file: "lib/cluster/replica/full-copy.ts",
     find: "copy.isFrozen ? rejectWhileLeaving(input.ticket) : this.#writes",
     replace: "this.#writes",
@@ -54,7 +49,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a push is accepted after the freeze",
-    from: 6,
     file: "lib/cluster/replica/copy.ts",
     find: 'if (this.isFrozen) return [{ type: "reply"',
     replace: 'if (false) return [{ type: "reply"',
@@ -62,7 +56,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: a member that is leaving issues receipts",
-    from: 5,
     file: LEAVE,
     find: "...puller.pause(now), ",
     replace: "",
@@ -70,7 +63,6 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "leaving: the receipt is sent before the repair is durable",
-    from: 41,
     file: "lib/cluster/node/node.ts",
     find: "if (changes.length === 0) return onDurable(batch);",
     replace: `if (changes.length === 0) return onDurable(batch);

@@ -6,7 +6,6 @@ const MOVES = "lib/cluster/ring/moves.ts";
 const bugs: readonly Mutant[] = [
   {
     name: "a client writes to a closed copy",
-    from: 6,
     file: "lib/cluster/ring/requests.ts",
     find: 'stores.stateOf(partition) === "ready" ?',
     replace: 'stores.stateOf(partition) !== "filling" ?',
@@ -14,7 +13,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a closed copy accepts a push",
-    from: 6,
     file: "lib/cluster/replica/copy.ts",
     find: 'if (this.isFrozen) return [{ type: "reply"',
     replace: 'if (false) return [{ type: "reply"',
@@ -22,7 +20,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "the table is ignored, so the receipts of the former holders suffice",
-    from: 4,
     file: MOVES,
     find: "if (table !== this.#table) for",
     replace: "if (copies.all.some(({ isFrozen }) => isFrozen)) table = this.#table;\n    if (table !== this.#table) for",
@@ -30,7 +27,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a receipt for any mark is accepted",
-    from: 8,
     file: MOVES,
     find: "freeze.isProvenBy(peer.report.receipts)",
     replace: "peer.report.receipts.length > 0",
@@ -38,7 +34,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a holder's old receipt counts for later marks",
-    from: 8,
     file: MOVES,
     find: "freeze.isProvenBy(peer.report.receipts)",
     replace: "(freeze.isProvenBy(peer.report.receipts) ? (this.senders ??= new Set()).add(peer.id) : this.senders)?.has(peer.id)",
@@ -46,7 +41,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a new table leaves a copy frozen",
-    from: 4,
     file: MOVES,
     find: "if (table !== this.#table) for",
     replace: "if (false) for",
@@ -61,7 +55,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a copy is ready after a repair that did not join",
-    from: 7,
     file: "lib/cluster/ring/jobs/copy-outputs.ts",
     find: 'if (result === "joined") moves.onJoined(copy);',
     replace: "moves.onJoined(copy);",
@@ -69,7 +62,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a copy is filled from one that is still filling",
-    from: 46,
     file: MOVES,
     find: "ready.length > 0 ? ready : live.filter(({ copies }) => isComplete(copies[partition]?.state));",
     replace: `live.filter(({ copies }) => isOpen(copies[partition]));
@@ -85,7 +77,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a copy that is still filling is dropped without receipts",
-    from: 34,
     file: MOVES,
     find: 'state === "filling" && store.context.isEmpty',
     replace: 'state === "filling"',
@@ -93,7 +84,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a half-dropped copy is reopened at startup",
-    from: 5,
     file: "lib/core/partitions/open-partitions.ts",
     find: 'if (row !== undefined && row !== "damaged") return decodeCopy(row);',
     replace: 'if (row !== undefined && row !== "damaged" && decodeCopy(row).state !== "dropping") return decodeCopy(row);',
@@ -115,7 +105,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "an absent node is unassigned",
-    from: 2,
     file: "lib/cluster/ring/table-editor.ts",
     find: 'belongs === "here" ? "member"',
     replace: 'belongs === "here" ? (membership.findNode({ id, instance: "" })?.status === "dead" ? "gone" : "member")',

@@ -4,35 +4,30 @@ import type { Mutant } from "./mutants-of-repair.ts";
 export const PARTS_MUTANTS: readonly Mutant[] = [
   {
     name: "the merge mode of a write is ignored",
-    from: 6,
     file: "lib/core/store/local-write.ts",
     find: "(input.parts ?? policyHeld(held))",
     replace: "policyHeld(held)",
   },
   {
     name: "an increment of a property absorbs the shares of other nodes",
-    from: 8,
     file: "lib/core/policy/parts.ts",
     find: "part.isShare === true && part.dot.incarnation === dot.incarnation && increments.has(part.name)",
     replace: "part.isShare === true && increments.has(part.name)",
   },
   {
     name: "a reset of a counter does not subtract the increments that it has seen",
-    from: 35,
     file: "lib/core/policy/counter.ts",
     find: "offset: subtract(value, sumOf(counter.shares)),",
     replace: "offset: value,",
   },
   {
     name: "an overwritten reset of a counter wins",
-    from: 99,
     file: "lib/core/policy/counter.ts",
     find: "const latest = bases.toSorted(compareBases).at(-1);",
     replace: "const latest = bases.toSorted(compareBases).at(0);",
   },
   {
     name: "a counter delta is stored without the shares that it omits",
-    from: 7,
     file: "lib/core/policy/counter-delta.ts",
     find: "return value && { ...sibling, contentType: COUNTER_TYPE, value };",
     replace: "return value && { ...sibling, digest: contentHash(digestKey, key, DELTA_TYPE, sibling.value) };",

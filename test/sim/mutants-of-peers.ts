@@ -18,7 +18,6 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a member that answers at the address of another replaces it",
-    from: 13,
     file: "lib/cluster/membership/wrong-node.ts",
     find: "if (hasCoexisted) return false;",
     replace: "if (hasCoexisted) return true;",
@@ -27,7 +26,6 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a node confirms a write that was meant for another",
-    from: 2,
     file: "lib/cluster/replica/peer-pings.ts",
     find: "extras.to = member.id;",
     replace: "extras.to = undefined;",
@@ -49,7 +47,6 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a node forms a cluster before it has met all known members",
-    from: 149,
     file: "lib/cluster/replica/member-exchange.ts",
     find: "if (this.#identity.hasId || this.#isWaiting) return;",
     replace: "if (this.#identity.hasId) return;",
@@ -64,7 +61,6 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "cluster identity: a first node that lost its folder is not readmitted",
-    from: 36,
     file: "lib/cluster/membership/cluster-identity.ts",
     find: "one.isAlone && (one.isNew || other.knowsYourAddress)",
     replace: "one.isAlone && other.isJoining",
@@ -72,7 +68,6 @@ export const PEER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "one peer is treated as storing no data",
-    from: 4,
     file: "lib/cluster/membership/pinger.ts",
     find: "if (!this.isCompared(ping)) return false;",
     replace: "if (!this.isCompared(ping) || member === this.#membership.members()[0]) return false;",

@@ -8,14 +8,12 @@ const MODE = "lib/cluster/primary/primary-mode.ts";
 const bugs: readonly Mutant[] = [
   {
     name: "a candidate serves before it has repaired",
-    from: 33,
     file: ELECTION,
     find: "catchUp.isDone(peer) || catchUp.hasFailed(peer)",
     replace: "sameClaim(peer.state.claim, this.claim)",
   },
   {
     name: "a batch of an older claim is confirmed",
-    from: 16,
     file: MODE,
     find: "extras?.claim !== undefined && sameClaim(extras.claim, leader.claim)",
     replace: "true",
@@ -28,14 +26,12 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a read is answered before its batch is confirmed",
-    from: 2,
     file: "lib/cluster/node/primary.ts",
     find: "return last.opened;",
     replace: "return undefined;",
   },
   {
     name: "a node takes over while a peer still reaches the primary",
-    from: 12,
     file: ELECTION,
     find: "reached: this.reachedOf(peers, now.monotonicMs),",
     replace: `reached: this.reachedOf(peers, now.monotonicMs).filter(
@@ -43,35 +39,30 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a node acts on its timers after a pause",
-    from: 8,
     file: MODE,
     find: "if (wasPaused) this.#restartTimers(nowMs);",
     replace: "",
   },
   {
     name: "the role is handed over before the successor has caught up",
-    from: 3,
     file: ELECTION,
     find: "state.confirmedBy(successor, nowMs) < pusher.position || !state.isDrained",
     replace: "false",
   },
   {
     name: "a lease never ends",
-    from: 8,
     file: MODE,
     find: "this.election.serving?.isSure(nowMs) === true && !this.#isPaused(nowMs)",
     replace: "this.election.serving !== undefined",
   },
   {
     name: "followers that have left count for a paused primary",
-    from: 51,
     file: "lib/cluster/primary/rules.ts",
     find: "!hasLeft(id)",
     replace: "true",
   },
   {
     name: "a candidate fetches nothing from a lagging peer",
-    from: 29,
     file: "lib/cluster/primary/catch-up.ts",
     find: "peer.isEqualTo(this.#store.summary())",
     replace: "peer.state?.priority !== 4",

@@ -16,14 +16,13 @@ export interface Mutant {
   readonly laws?: boolean;
   /** The bug is sought with this scenario of test/cluster/primary/ instead. */
   readonly scenario?: string;
-  /** The first seed to try. Default: 1. Set it to a seed that is known to catch the bug, to save time. */
-  readonly from?: number;
+  /** The bug is sought with this plan of found/ instead. A seed then varies only what the plan leaves open, such as the delays. */
+  readonly plan?: string;
 }
 
 const repair: readonly Mutant[] = [
   {
     name: "the context is joined after a part of the exchange",
-    from: 2,
     file: "lib/cluster/repair/pull.ts",
     find: "if (answer.more && answer.found === undefined) this.#requests.cover(answer);",
     replace: `if (answer.more && answer.found === undefined) {
@@ -38,7 +37,6 @@ const repair: readonly Mutant[] = [
     replace: `#conclude(): CheckResult {
     this.stop();
     if (this.#drops.length === 0) return { verified: true, drops: [], differences: 0, peerLacks: 0 };`,
-    from: 21,
   },
   {
     name: "a full push removes whatever it did not name",
@@ -51,18 +49,15 @@ const repair: readonly Mutant[] = [
     file: "lib/cluster/repair/finish.ts",
     find: "const outcome = this.#store.drop(dot);",
     replace: "const outcome = counts.dropped < 0 ? this.#store.drop(dot) : undefined;",
-    from: 7,
   },
   {
     name: "removals are judged by their count, ignoring the peer's removal accounting",
-    from: 32,
     file: "lib/core/store/guards.ts",
     find: "if (unaccounted === 0) return true;",
     replace: "if (unaccounted === 0) return this.allowsWithoutProof(removals, held);",
   },
   {
     name: "removals from a verified repair are missing from the removal accounting",
-    from: 2,
     file: "lib/core/store/store.ts",
     find: "this.tally.gone += news.dotCount();",
     replace: "",
@@ -72,25 +67,21 @@ const repair: readonly Mutant[] = [
     file: "lib/cluster/repair/answer-page.ts",
     find: "if (this.shouldPause) return counter - 1;",
     replace: "if (this.shouldPause) return counter;",
-    from: 33,
   },
   {
     name: "a page built in several steps reports the context from its last step",
     file: "lib/cluster/repair/answer.ts",
     find: "context: this.#began?.context ?? this.#bound() };",
     replace: "context: relativeTo(seen, this.#store.context) };",
-    from: 127,
   },
   {
     name: "a page is marked as last although a write arrived while it was built",
     file: "lib/cluster/repair/answer.ts",
     find: "(this.#began !== undefined && !sameSummary(this.#began.summary, summary))",
     replace: "false",
-    from: 276,
   },
   {
     name: "nodes that are both behind wait for each other",
-    from: 90,
     file: "lib/cluster/repair/puller.ts",
     find: "(this.#behind.get(peer) ?? 0) < BEHIND_MAX;",
     replace: "(this.#behind.get(peer) ?? 0) < 1e9 * BEHIND_MAX;",
@@ -100,14 +91,12 @@ const repair: readonly Mutant[] = [
 const sketch: readonly Mutant[] = [
   {
     name: "a sketch drifts: removed dots stay in it",
-    from: 2,
     file: "lib/cluster/repair/sketches.ts",
     find: "else this.#tables.remove(incarnationLow32(dot.incarnation), dot.counter);",
     replace: "",
   },
   {
     name: "a sketch drifts: only one of its tables is updated",
-    from: 2,
     file: "lib/cluster/repair/sketch.ts",
     find: "large.put(mapping, low, high, sign);",
     replace: "if (sign > 0) large.put(mapping, low, high, sign);",
@@ -123,56 +112,48 @@ const sketch: readonly Mutant[] = [
     file: "lib/cluster/repair/pull.ts",
     find: "this.#shown = { drops: decoded.drops, onlyTheirs: decoded.superseded };\n    return this.#verify(page);",
     replace: "this.#beginFinish([...decoded.drops.dots()]);\n    return undefined;",
-    from: 366,
   },
   {
     name: "the context is joined after decoding a sketch, before the missing entries arrive",
     file: "lib/cluster/repair/pull.ts",
     find: "this.#requests.fetch(missing, theirs);",
     replace: "this.#requests.fetch(missing, theirs);\n      this.#store.joinContext(theirs);",
-    from: 7,
   },
 ];
 
 const messages: readonly Mutant[] = [
   {
     name: "an acknowledgement that arrives twice counts for the next push",
-    from: 15,
     file: "lib/cluster/repair/push-stream.ts",
     find: "if (push?.exchange !== exchange) return;",
     replace: "if (push === undefined || exchange < 0) return;",
   },
   {
     name: "stream: a push ends inside a write batch",
-    from: 14,
     file: "lib/cluster/repair/push.ts",
     find: "const fits = count <= PUSH_ENTRIES_MAX &&",
     replace: "const fits = count <= 2 &&",
   },
   {
     name: "stream: the push after a lost one leaves out its changes",
-    from: 2,
     file: "lib/cluster/repair/push-stream.ts",
     find: "if (this.#isRepeating) this.skipTo(push.end, this.#sentMs);",
     replace: "this.acknowledged = push.end;",
   },
   {
     name: "stream: a refused push leaves no gap",
-    from: 74,
     file: "lib/cluster/repair/push-stream.ts",
     find: "else if (!accepted) this.skipTo(push.end, this.#sentMs);",
     replace: "else if (!accepted) this.acknowledged = this.#start = push.end;",
   },
   {
     name: "stream: any acknowledgement closes a gap",
-    from: 2,
     file: "lib/cluster/repair/push-stream.ts",
     find: "if (extras?.gap === this.gap) this.gap = undefined;",
     replace: "this.gap = undefined;",
   },
   {
     name: "stream: a gap is reported as repaired when the repair is only scheduled",
-    from: 2,
     file: "lib/cluster/repair/puller.ts",
     find: "if (this.#gaps.awaitedBy(peer) === undefined) return true;",
     replace: "if (!isNew) return true;",
@@ -182,11 +163,9 @@ const messages: readonly Mutant[] = [
     file: "lib/core/data/relative-context.ts",
     find: "gained: context.clone()",
     replace: "gained: context",
-    from: 80,
   },
   {
     name: "a push queue without a limit",
-    from: 8,
     file: "lib/cluster/repair/pusher.ts",
     find: "if (keys < this.#options.pushKeysMax) continue;",
     replace: "if (keys < 1e6 * this.#options.pushKeysMax) continue;",

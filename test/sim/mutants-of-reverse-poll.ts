@@ -4,7 +4,6 @@ import type { Mutant } from "./mutants-of-repair.ts";
 export const REVERSE_POLL_MUTANTS: readonly Mutant[] = [
   {
     name: "a peer that cannot connect is not polled",
-    from: 5,
     file: "lib/cluster/node/reverse-poll.ts",
     find: "this.#deps.later(GRACE_MS, () => isSilent() && this.#poll(peer));",
     replace: "this.#deps.later(GRACE_MS, () => !isSilent() && this.#poll(peer));",
@@ -12,7 +11,6 @@ export const REVERSE_POLL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "the reply to a polled request is discarded",
-    from: 5,
     file: "lib/cluster/node/reverse-poll.ts",
     find: "if (reply !== undefined && !this.#isClosed) this.#deps.poll(peer, reply, false, () => undefined);",
     replace: "if (reply !== undefined && this.#isClosed) this.#deps.poll(peer, reply, false, () => undefined);",

@@ -20,7 +20,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "the table does not follow a changed zone",
-    from: 6,
     file: `${RING}/table-editor.ts`,
     find: "entries.length === 0 ||",
     replace: "true ||",
@@ -28,7 +27,6 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a restarted node has forgotten the zones",
-    from: 64,
     file: `${RING}/layout.ts`,
     find: "reader.left === 0 ? [] : readZones(reader)",
     replace: "[]",

@@ -3,19 +3,26 @@
  * bug, the checks have a gap and the command fails. mutant-verdict.ts defines "caught".
  *
  * Most bugs share one copy and one process, and are switched on one at a time (mutant-switches.ts). With `--apart` each bug gets its own,
- * which takes three times as long and must give the same result. Other arguments select bugs by a part of their name.
+ * which takes three times as long and must give the same result. `--reseed` searches longer, and saves the seeds that have moved.
+ * Other arguments select bugs by a part of their name.
  */
 import { fork, type ChildProcess } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build, type Plugin } from "esbuild";
 import { ROOT } from "../support/launch.ts";
-import type { Search } from "./mutant-child.ts";
+import type { Trial, TrialResult } from "./mutant-child.ts";
+import { saveSeed, seedOf } from "./mutant-seeds.ts";
 import { withSwitches } from "./mutant-switches.ts";
 import { MUTANTS, type Mutant } from "./mutant-table.ts";
 import { CRASHED, problemOf, whyNotCaught, type MutantResult } from "./mutant-verdict.ts";
 
-const SEEDS_MAX = 2_000;
+/** The search for one bug, in CPU time, so that a busy machine finds the same bugs. */
+const BUDGET_MS = 60_000;
+const RESEED_BUDGET_MS = 15 * 60_000;
+
+/** One seed takes a few seconds at most. */
+const HANG_MS = 5 * 60_000;
 
 const CHILD = join(ROOT, "test/sim/mutant-child.ts");
 /** Inside node_modules, so that the copies can resolve their dependencies. */
@@ -32,19 +39,24 @@ interface Row {
 /** A bundle of the simulator, and the process that runs it. */
 interface Copy {
   /** Returns an error message if there is no result. */
-  search(search: Search): Promise<MutantResult | string>;
+  run(trial: Trial): Promise<TrialResult | string>;
   close(): void;
 }
 
 const only = process.argv
   .slice(2)
-  .filter((word) => word !== "--apart")
+  .filter((word) => word !== "--apart" && word !== "--reseed")
   .join(" ");
 const chosen = MUTANTS.filter(({ name }) => name.includes(only));
+if (chosen.length === 0) {
+  console.error(`no planted bug has "${only}" in its name`);
+  process.exit(2);
+}
+const reseeds = process.argv.includes("--reseed");
 const startedMs = performance.now();
 const rows: Row[] = [];
 /** Results of the unchanged program, cached by seed and faults. Many bugs are caught by the same few seeds. */
-const unchanged = new Map<string, MutantResult | string>();
+const unchanged = new Map<string, string | undefined>();
 const isolated = new Set(chosen.filter((mutant) => process.argv.includes("--apart") || definitionError(mutant) !== undefined));
 mkdirSync(COPIES, { recursive: true });
 const folder = mkdtempSync(join(COPIES, "mutants-"));
@@ -54,10 +66,13 @@ try {
     const row = await runMutant(mutant);
     rows.push(row);
     console.log(lineOf(row));
+    if (reseeds && row.problem === undefined) saveSeed(mutant, row.result!.seed!, MUTANTS);
   }
   // If a bug had corrupted the shared process, all later bugs would wrongly count as caught.
-  const after = failedCheckOf(await shared.search({ bug: undefined, from: 1, count: 3, faults: undefined }));
-  if (after !== undefined) throw new Error(`with all bugs switched off, the copy fails: ${after}`);
+  for (const seed of [1, 2, 3]) {
+    const after = failedCheckOf(await shared.run({ seed }));
+    if (after !== undefined) throw new Error(`with all bugs switched off, the copy fails: ${after}`);
+  }
 } finally {
   shared.close();
   rmSync(folder, { recursive: true, force: true });
@@ -104,21 +119,37 @@ async function runMutant(mutant: Mutant): Promise<Row> {
 }
 
 function searchFor(mutant: Mutant): Promise<MutantResult | string> {
-  const { name, file, find, replace, from = 1, faults, ring, primary, laws, scenario } = mutant;
-  const search = { bug: name, from, count: SEEDS_MAX, faults, ring, primary, laws, scenario };
-  if (!isolated.has(mutant)) return shared.search(search);
+  const { file, find, replace } = mutant;
+  if (!isolated.has(mutant)) return searchIn(shared, mutant);
   const own = createCopy("own", new Map([[file, textOf(file).replace(find, () => replace)]]));
-  return own.search(search).finally(() => own.close());
+  return searchIn(own, mutant).finally(() => own.close());
 }
 
-async function runUnchanged(seed: number, { faults, ring, primary, laws, scenario }: Mutant): Promise<string | undefined> {
-  const name = `${seed} ${ring} ${primary} ${laws} ${scenario} ${faults?.join(" ") ?? ""}`;
-  if (!unchanged.has(name))
-    unchanged.set(name, await shared.search({ bug: undefined, from: seed, count: 1, faults, ring, primary, laws, scenario }));
-  return failedCheckOf(unchanged.get(name)!);
+async function searchIn(copy: Copy, mutant: Mutant): Promise<MutantResult | string> {
+  let leftMs = reseeds ? RESEED_BUDGET_MS : BUDGET_MS;
+  for (let seeds = 1, seed = seedOf(mutant); ; seeds++, seed++) {
+    const outcome = await copy.run({ ...trialOf(mutant, seed), bug: mutant.name });
+    if (typeof outcome === "string") return outcome;
+    const { check, detail, cpuMs } = outcome;
+    leftMs -= cpuMs;
+    // A scenario is the same with every seed.
+    if (check !== undefined || leftMs <= 0 || mutant.scenario !== undefined) return { seeds, seed, check, detail };
+    if (seeds % 100 === 0) console.log(`… ${mutant.name}: ${seeds} seeds so far`);
+  }
 }
 
-function failedCheckOf(outcome: MutantResult | string): string | undefined {
+function trialOf({ name: _name, file: _file, find: _find, replace: _replace, ...where }: Mutant, seed: number): Trial {
+  return { ...where, seed };
+}
+
+async function runUnchanged(seed: number, mutant: Mutant): Promise<string | undefined> {
+  const trial = trialOf(mutant, seed);
+  const key = JSON.stringify(trial);
+  if (!unchanged.has(key)) unchanged.set(key, failedCheckOf(await shared.run(trial)));
+  return unchanged.get(key);
+}
+
+function failedCheckOf(outcome: TrialResult | string): string | undefined {
   return typeof outcome === "string" ? outcome : outcome.check;
 }
 
@@ -131,20 +162,22 @@ function createCopy(name: string, sources: ReadonlyMap<string, string>): Copy {
     child?.kill("SIGKILL");
     child = undefined;
   };
-  const search = async (request: Search): Promise<MutantResult | string> => {
-    const outcome = (await compiled) ?? (await requestSearch((child ??= fork(path, { cwd: ROOT, execArgv: [] })), request));
+  const run = async (trial: Trial): Promise<TrialResult | string> => {
+    const outcome = (await compiled) ?? (await requestTrial((child ??= fork(path, { cwd: ROOT, execArgv: [] })), trial));
     if (typeof outcome === "string" || outcome.check === CRASHED) close();
     return outcome;
   };
-  return { search, close };
+  return { run, close };
 }
 
-function requestSearch(child: ChildProcess, search: Search): Promise<MutantResult | string> {
-  return new Promise((resolve) => {
+function requestTrial(child: ChildProcess, trial: Trial): Promise<TrialResult | string> {
+  let timer: NodeJS.Timeout;
+  return new Promise<TrialResult | string>((resolve) => {
+    timer = setTimeout(resolve, HANG_MS, `seed ${trial.seed} did not end within ${HANG_MS / 1000} s`);
     child.removeAllListeners("exit").once("exit", () => resolve("the child process exited without a result"));
-    child.once("message", (result: MutantResult) => resolve(result));
-    child.send(search, () => undefined);
-  });
+    child.once("message", resolve);
+    child.send(trial, () => undefined);
+  }).finally(() => clearTimeout(timer));
 }
 
 /** Returns an error message on failure. Types are not checked, because some planted bugs would be type errors. */
@@ -169,6 +202,6 @@ function compile(outfile: string, sources: ReadonlyMap<string, string>): Promise
 function lineOf({ mutant, result, problem, seconds: took }: Row): string {
   const time = `${took.toFixed(1)} s`.padStart(7);
   if (problem !== undefined) return `✘ ${time}  ${mutant.name}: ${problem}`;
-  const advice = result?.seed === (mutant.from ?? 1) ? "" : ` (quicker with from: ${result?.seed})`;
+  const advice = result?.seed === seedOf(mutant) ? "" : ` (the seed has moved${reseeds ? "" : "; --reseed saves it"})`;
   return `✔ ${time}  ${mutant.name.padEnd(64)} seed ${String(result?.seed).padStart(4)}  ${result?.check}${advice}`;
 }

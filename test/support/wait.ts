@@ -11,6 +11,9 @@ export interface WaitOptions {
   readonly withinMs?: number;
 }
 
+/** The first wait of this process that used up its patience. The file has failed then, so its other tests do not wait as long again. */
+let ranOut: string | undefined;
+
 /** Polls until the result is neither false nor undefined. */
 export async function waitFor<T>(
   what: string,
@@ -21,7 +24,10 @@ export async function waitFor<T>(
   for (let intervalMs = 22; ; intervalMs = Math.min(1.1 * intervalMs, POLL_INTERVAL_MS_MAX)) {
     const result = await poll();
     if (result !== false && result !== undefined) return result as Exclude<T, false | undefined>;
+    if (ranOut !== undefined) throw new Error(`did not wait for ${what}, because the wait for ${ranOut} ran out`);
     if (performance.now() > deadlineMs) {
+      // Ava sets this variable. A campaign or a benchmark goes on with its next round.
+      if (withinMs >= PATIENCE_MS && process.env.NODE_ENV === "test") ranOut = what;
       const lines = nodes.flatMap((node) => ["", `${node.name} (port ${node.port}):`, ...node.lines.slice(-30)]);
       throw new Error([`waited ${withinMs} ms for ${what}`, ...lines].join("\n"));
     }

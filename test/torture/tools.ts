@@ -58,6 +58,10 @@ function pathOf(...programs: readonly string[]): string | undefined {
 /** Suites run in parallel, so wait for the dpkg lock. */
 function apt(args: readonly string[]): { readonly ok: boolean; readonly output: string } {
   const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
-  const { status, stdout, stderr } = spawnSync("apt-get", ["-o", "DPkg::Lock::Timeout=120", "-q", ...args], { env, encoding: "utf8" });
+  const { status, stdout, stderr } = spawnSync("apt-get", ["-o", "DPkg::Lock::Timeout=120", "-q", ...args], {
+    env,
+    encoding: "utf8",
+    timeout: 15 * 60_000,
+  });
   return { ok: status === 0, output: `${stdout}\n${stderr}` };
 }
