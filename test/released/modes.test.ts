@@ -19,7 +19,7 @@ import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { kindsOf, type KindReplies } from "./kinds.ts";
 import { ModeCluster, modesOf, RECORDED_NODES, type Mode } from "./modes.ts";
-import { readRecorded, releasedProgram, releasesWith, storageFormatOf, unpacked } from "./releases.ts";
+import { FIFTH, readRecorded, releasedProgram, releasesWith, storageFormatOf, unpacked } from "./releases.ts";
 
 type Recorded = Record<Mode, { readonly ports: readonly number[]; readonly read: KindReplies }>;
 
@@ -74,7 +74,12 @@ for (const release of releasesWith("modes.json")) {
       await cluster.start();
       await expectKinds(t, cluster.nodes, "old", recorded.read);
     });
+  }
+}
 
+for (const release of [...releasesWith("modes.json"), FIFTH]) {
+  const { readKinds, writeKinds, expectKinds } = helpersFor(release);
+  for (const mode of modesOf(release)) {
     test.serial(`${release}, ${mode}: each node serves every kind of key while one is upgraded, and after it goes back`, async (t) => {
       const program = await releasedProgram(t, release);
       const cluster = await ModeCluster.create(t, mode, await temporaryFolder(t), 3);

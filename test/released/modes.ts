@@ -8,12 +8,13 @@ import { freePorts } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { isSinceFourth } from "./releases.ts";
+import { FIFTH, isSinceFourth } from "./releases.ts";
 
 export type Mode = "unpartitioned" | "ring" | "zones" | "agreed" | "primary";
 
 /** The modes that are recorded. To save time, a release has only one kind of ring. */
 export function modesOf(release: string): readonly Mode[] {
+  if (release === FIFTH) return ["zones", "primary"];
   return isSinceFourth(release) ? ["unpartitioned", "zones", "agreed", "primary"] : ["unpartitioned", "ring", "agreed"];
 }
 

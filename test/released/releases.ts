@@ -22,6 +22,8 @@
  * Since 0.4.0 the ring has zones, a primary is a fourth mode, and kinds.ts also writes streams, HyperLogLogs and bits. There is also:
  *
  *   kinds.json        the replies to the reads of kinds.ts; stopped.br, killed.br and files.br hold those keys too
+ *
+ * Of 0.5.0 only the program is kept. Its flags, replies and storage format are those of 0.4.0.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -33,9 +35,12 @@ import { unpack, writeFiles } from "./pack.ts";
 
 export const RELEASED = join(ROOT, "test/released");
 
-/** The commits of the releases. */
+/** 0.5.0. It differs from 0.4.0 in its pings and in what it saves about members and the primary, so the tests upgrade running clusters. */
+export const FIFTH = "63f7825";
+
+/** The commits of the releases that are recorded in full. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })
-  .filter((entry) => entry.isDirectory())
+  .filter((entry) => entry.isDirectory() && entry.name !== FIFTH)
   .map((entry) => entry.name)
   .sort();
 
@@ -49,7 +54,7 @@ export function isSinceFourth(commit: string): boolean {
 
 /** The storage format of the release's recorded folder. */
 export function storageFormatOf(commit: string): number {
-  const marker = unpack(readFileSync(join(RELEASED, commit, "stopped.br"))).get(MARKER_FILE)!;
+  const marker = unpack(readFileSync(join(RELEASED, commit === FIFTH ? "c86a3e5" : commit, "stopped.br"))).get(MARKER_FILE)!;
   return (JSON.parse(Buffer.from(marker).toString()) as { format: number }).format;
 }
 

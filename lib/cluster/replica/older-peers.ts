@@ -2,7 +2,7 @@
  * A node exchanges no data with peers that would harm it:
  *
  * - Version 0.3.0 takes the records of a stream for the leftovers of an emptied collection, and would delete them on all nodes.
- * - Version 0.4.0 takes the members of consumer groups for records, hides binary keys, and puts them into other partitions.
+ * - Versions 0.4.0 and 0.5.0 take the members of consumer groups for records, hide binary keys, and put them into other partitions.
  * - A node without voters accepts writes that no majority has seen.
  */
 import type { DerivedRows } from "../../core/collections/derived.ts";
