@@ -19,6 +19,7 @@ import { createKv } from "../cluster/node/kv.ts";
 import { partitionedStores } from "../cluster/node/kv-stores.ts";
 import { Node } from "../cluster/node/node.ts";
 import { Replica, type ReplicaOptions } from "../cluster/replica/replica.ts";
+import { THIS_PROCESS } from "../core/interface/requester.ts";
 import type { Policies } from "../core/policy/names.ts";
 import type { Log, Random } from "../core/ports.ts";
 import { createClusterKv } from "../core/routing/cluster-kv.ts";
@@ -110,7 +111,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const backups = { plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
   const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, ...backups });
   const mayStop = createMayStop({ node, clock, parts }, options.folder);
-  parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations) }));
+  parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations, { client: THIS_PROCESS }) }));
   parts.add(resources.voters && watchVoters({ primary: node.primary!, replica, log }));
   parts.add(sentinel, members, observer, maintenance, mayStop, broker && { about: () => ({ mqtt: broker.view() }) });
 
@@ -123,6 +124,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const redis = createRedisServer({
     ...admission,
     access: access.connecting(log),
+    clientOf: (socket, state) => server.oldRequests.clientOf(socket, state),
     store: { ...runner.store, ownKeys: options.scan === "slots" ? cluster.ownKeys : undefined },
     about: { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster, sentinel: sentinel?.sentinel },
     sentinelPort: sentinel?.ownPort,

@@ -21,7 +21,7 @@ export async function listen(
   tls: NodeAccess["tls"],
 ): Promise<{ readonly server: Listeners; readonly peerPort: number }> {
   const clients = await listenHttp({ hostname, port, idleMs, headersMs, tls, createStartupApp });
-  const shared = { hostname, idleMs, tls, createStartupApp, meter: clients.meter };
+  const shared = { hostname, idleMs, tls, createStartupApp, meter: clients.meter, oldRequests: clients.oldRequests };
   let peers: HttpServer | undefined;
   try {
     if (peerPort !== undefined || peerHostname !== undefined)
@@ -39,6 +39,7 @@ function combine(clients: HttpServer, peers: HttpServer | undefined, sentinel: H
   const all = [clients, peers, sentinel].filter((server) => server !== undefined);
   return {
     meter: clients.meter,
+    oldRequests: clients.oldRequests,
     get connections() {
       return all.reduce((sum, { connections }) => sum + connections, 0);
     },
@@ -53,7 +54,6 @@ function combine(clients: HttpServer, peers: HttpServer | undefined, sentinel: H
     setGrpcHandler: (handler) => clients.setGrpcHandler?.(handler),
     renew: (tls) => all.forEach((server) => server.renew(tls)),
     abortResponses: (shouldAbort) => all.forEach((server) => server.abortResponses(shouldAbort)),
-    dropConnections: () => all.forEach((server) => server.dropConnections?.()),
     close: async (deadlineMs) => void (await Promise.all(all.map((server) => server.close(deadlineMs)))),
   };
 }

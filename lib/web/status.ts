@@ -9,6 +9,7 @@ export interface NodeReport {
   readonly keys: number;
   /** In a ring, `keys` counts the whole cluster. */
   readonly keysHere?: number;
+  readonly redisClients?: { readonly open: number; readonly max: number };
   /** The number of values. It exceeds `keys` if some keys have siblings. */
   readonly count: number;
   readonly uptimeMs: number;

@@ -11,6 +11,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { KeyOperation } from "../../core/interface/operation.ts";
 import type { KeyRouter, Source, RemoteListing, RemoteRangeOptions } from "../../core/interface/remote.ts";
+import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { andThen, type Keyspace } from "../../core/routing/keyspace.ts";
 import { mergePages } from "../../core/routing/merged-pages.ts";
@@ -96,13 +97,14 @@ function createSource(etcd: EtcdKv, prefixes: Prefixes, stored: OrdinaryKeys, ha
       const keys = operations.map(({ key }) => key);
       const writeAgreed = () => whenActive(keys, () => etcd.write(operations, options));
       if (!operations.every(isUnconditionalDelete)) return writeAgreed();
+      const client = options?.client ?? THIS_PROCESS;
       if (keys.some(isPending)) await prefixes.sync();
       if (keys.every(isPending)) {
-        const { changed, tags, tokens, copies } = await stored.write(operations, options);
+        const { changed, tags, tokens, copies } = await stored.write(operations, { ...options, client });
         return { changed, tags, tokens, copies, values: keys.map(() => undefined) };
       }
       if (!hasHidden()) return writeAgreed();
-      const hidden = await stored.write(operations);
+      const hidden = await stored.write(operations, { client });
       const receipt = await writeAgreed();
       return { ...receipt, changed: receipt.changed.map((isChanged, at) => isChanged || hidden.changed[at]!) };
     },

@@ -4,6 +4,7 @@
  * The formatter works on the encoded reply, so the output is the same for a node in this process and for a remote one.
  */
 import { isUtf8 } from "node:buffer";
+import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { COMMANDS } from "./commands.ts";
 import { splitWords } from "./split-words.ts";
 import { encodeReplies, CommandError, toCommandError } from "./reply.ts";
@@ -22,7 +23,7 @@ export async function runCommandLine(runner: Pick<CommandRunner, "run">, line: s
   const [name, ...args] = wordsOf(line) ?? [];
   if (name === undefined) return formatReply(new CommandError("ERR unbalanced quotes"));
   try {
-    return formatReply(await runner.run(name.toString("utf8"), args));
+    return formatReply(await runner.run(name.toString("utf8"), args, THIS_PROCESS));
   } catch (error) {
     const commandError = toCommandError(error);
     if (commandError === undefined) throw error;

@@ -3,8 +3,9 @@
  */
 import type { Collection } from "../../core/interface/collections.ts";
 import type { Delete, Touch } from "../../core/interface/operation.ts";
-import type { HasLeft, Source } from "../../core/interface/remote.ts";
+import type { Source } from "../../core/interface/remote.ts";
 import type { Replication } from "../../core/interface/replication.ts";
+import type { Requester } from "../../core/interface/requester.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Draft } from "../../core/transactions/draft.ts";
 import type { Transactions } from "../../core/transactions/transactions.ts";
@@ -48,9 +49,7 @@ export interface CommandContext {
   readonly nowMs: () => number;
   /** For scripts, and for commands that name no key. Keys among the arguments already have their database's prefix (databases.ts). */
   readonly database: number;
-  /** Aborted when the client has gone. Without it, a blocking command does not wait. */
-  readonly signal: AbortSignal | undefined;
-  readonly hasLeft?: HasLeft | undefined;
+  readonly client: Requester;
   readonly valueBytesMax: number;
   /** Commands about the node that scripts may call. The Redis server adds them, because it has the figures. */
   readonly nodeCommands: Map<string, Command>;
@@ -78,7 +77,7 @@ export interface Blocking {
   /** The number of clients that have found nothing and wait. */
   readonly clients: number;
   /**
-   * Waits until a key has members, the time is up or `store.signal` aborts. Without a signal it does not wait, and resolves with `otherwise`:
+   * Waits until a key has members, the time is up or the client's signal aborts. Without a signal it does not wait, and resolves with `otherwise`:
    * a transaction cannot wait, and any other caller could leave unnoticed and lose the element.
    */
   pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply>;

@@ -222,11 +222,11 @@ function flushCommand(name: string, what: string, prefixesOf: (store: CommandCon
   };
 }
 
-async function deleteAll({ keyspace, hasLeft }: CommandContext, prefix: string): Promise<void> {
+async function deleteAll({ keyspace, client }: CommandContext, prefix: string): Promise<void> {
   for (const nextPage = keyspace.pager({ prefix, ...PAGE }); ;) {
     const { entries, cursor } = await nextPage();
     const deletes = entries.map(({ key }) => ({ kind: "delete", key }) as const);
-    if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true, hasLeft });
+    if (deletes.length > 0) await keyspace.write(deletes, { isLoose: true, client });
     if (cursor === undefined) return;
   }
 }

@@ -5,8 +5,8 @@
  * distinct result.
  */
 import type { LocalKv } from "../../core/interface/operation.ts";
-import type { HasLeft } from "../../core/interface/remote.ts";
 import type { Replication } from "../../core/interface/replication.ts";
+import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import type { Reserve } from "../../core/interface/reserve.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
@@ -56,7 +56,7 @@ export interface CommandRunner {
   /** The token role that a command needs; undefined for an unknown command. The name is case-insensitive. */
   roleFor(name: string): "ro" | "rw" | undefined;
   /** For example `run("HSET", ["user:7", "name", "Ann"])`. Errors that are meant for the client are CommandErrors. */
-  run(name: string, args: readonly (string | Uint8Array)[], hasLeft?: HasLeft): Promise<Reply>;
+  run(name: string, args: readonly (string | Uint8Array)[], client: Requester): Promise<Reply>;
   /**
    * Answers `Source.runCommands` of another node. Rejects with `elsewhere`, having written nothing, unless this node stores the keys.
    * A blocking command only waits with a `signal`, which must abort when the other node stops waiting for the answer.
@@ -82,7 +82,7 @@ export function createCommandRunner({
   const cursors = createCursors(keyspace.isOneServer ? Math.floor(Math.random() * 2 ** 40) : 0);
   const store: CommandContext = {
     ...{ keyspace, replication, routed: createCommandRouting(keyspace), absences: new Absences(kv) },
-    ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, signal: undefined },
+    ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },
     ...{ valueBytesMax, nodeCommands: new Map() },
@@ -91,18 +91,18 @@ export function createCommandRunner({
     store,
     async runForwarded(request, signal) {
       if (isTurnOver()) await nextTurn();
-      return runForwarded({ ...store, signal }, request);
+      return runForwarded({ ...store, client: { ...THIS_PROCESS, signal } }, request);
     },
     roleFor(name) {
       const effect = COMMANDS.get(name.toUpperCase())?.effect;
       return effect === undefined ? undefined : effect === "read" ? "ro" : "rw";
     },
-    async run(name, args, hasLeft) {
+    async run(name, args, client) {
       const command = COMMANDS.get(name.toUpperCase());
       if (command === undefined) throw new CommandError(unknownCommandMessage(name.toUpperCase()));
       checkArity(command, args);
       try {
-        const reply = await runRouted({ ...store, hasLeft }, command, argumentsIn(0, command, args.map(bytesOf)));
+        const reply = await runRouted({ ...store, client }, command, argumentsIn(0, command, args.map(bytesOf)));
         return reply === NULL_ARRAY ? null : reply;
       } catch (error) {
         throw toCommandError(error) ?? error;

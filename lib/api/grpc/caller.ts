@@ -1,5 +1,6 @@
 /** The per-call context that gRPC methods use for authorisation and for limiting unread responses. */
 import { createContextKey } from "@connectrpc/connect";
+import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 
 export interface Caller {
   /** Read access has already been checked when a method runs. Throws ConnectError. */
@@ -8,7 +9,12 @@ export interface Caller {
   willSend(bytes: number, effect: "read" | "write"): void;
   /** In a stream: the last message has been written. */
   hasSent(): void;
-  readonly hasLeft?: () => boolean;
+  readonly client: Requester;
 }
 
-export const CALLER = createContextKey<Caller>({ authorize: () => undefined, willSend: () => undefined, hasSent: () => undefined });
+export const CALLER = createContextKey<Caller>({
+  authorize: () => undefined,
+  willSend: () => undefined,
+  hasSent: () => undefined,
+  client: THIS_PROCESS,
+});

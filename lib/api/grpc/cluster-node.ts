@@ -64,13 +64,13 @@ export interface CommandResult {
 type Args = readonly (string | Uint8Array)[];
 
 /** This service has two forms that Redis lacks: `HSET key field value seconds`, where 0 means no expiry, and `HDEL key` for the whole hash. */
-function runCommand(commands: CommandRunner, command: string, args: Args, { hasLeft }: Caller): Promise<Reply> {
+function runCommand(commands: CommandRunner, command: string, args: Args, { client }: Caller): Promise<Reply> {
   const name = command.toUpperCase();
   const [key, field, value, seconds] = args;
-  if (name === "HDEL" && args.length === 1) return commands.run("EVAL", [DELETE_HASH, "1", key!], hasLeft);
-  if (name !== "HSET" || args.length !== 4) return commands.run(command, args, hasLeft);
+  if (name === "HDEL" && args.length === 1) return commands.run("EVAL", [DELETE_HASH, "1", key!], client);
+  if (name !== "HSET" || args.length !== 4) return commands.run(command, args, client);
   const expiry = /^0+$/.test(Buffer.from(seconds!).toString("latin1")) ? [] : ["EX", seconds!];
-  return commands.run("HSETEX", [key!, ...expiry, "FIELDS", "1", field!, value!], hasLeft);
+  return commands.run("HSETEX", [key!, ...expiry, "FIELDS", "1", field!, value!], client);
 }
 
 /** Returns the number of fields, as HDEL does. HLEN rejects a key of another type. */

@@ -46,7 +46,7 @@ export function createKvStore({ kv, commands }: Pick<GrpcDeps, "kv" | "commands"
       values.get(CALLER).authorize("write");
       if (data.length > 0 && value !== "") return { errorMessage: "set either value or data, not both" };
       try {
-        await keyspace.write([{ kind: "put", key, ...contentFor(key, value, data) }], { hasLeft: values.get(CALLER).hasLeft });
+        await keyspace.write([{ kind: "put", key, ...contentFor(key, value, data) }], { client: values.get(CALLER).client });
         return { success: true };
       } catch (error) {
         if (error instanceof ConcordError && CLIENT_ERRORS.has(error.code)) return { errorMessage: error.message };

@@ -121,7 +121,7 @@ function callerOf({ access }: GrpcDeps, unread: { bytes: number }, incoming: Htt
       if (why !== undefined) throw new ConnectError(why.problem, why.status === 401 ? Code.Unauthenticated : Code.PermissionDenied);
     },
     hasSent: () => hold(0),
-    hasLeft: () => outgoing.stream.closed,
+    client: outgoing.client,
     willSend(bytes, effect) {
       if (bytes < COUNTED_BYTES_MIN || outgoing.stream.closed) return;
       // A write has already happened, so its reply gets more room, and a status that clients do not retry.

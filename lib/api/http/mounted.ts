@@ -5,15 +5,18 @@
 import { IncomingMessage, type ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { Hono } from "hono";
+import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { nonLocalReason } from "../../net/auth/own-machine.ts";
 import { handleRequest } from "../../net/listener/adapter.ts";
 import { Meter } from "../../net/listener/meter.ts";
 import type { Bindings, FetchApp } from "../../net/listener/app.ts";
 import { RETRY } from "../../net/http/errors.ts";
+import { OldRequests } from "../../net/listener/old-requests.ts";
 import { isBodyConsumed, rebuildRequest } from "./exchange/parsed-body.ts";
 
 export interface Mounted {
   readonly meter: Meter;
+  readonly oldRequests: OldRequests;
   /** Always 0: the connections belong to the program's server. */
   readonly connections: number;
   /** To be mounted in the program's own app: `app.route("/kv", node.app)`. */
@@ -45,6 +48,12 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
   let inFlight = 0;
   let onIdle: () => void = () => undefined;
   const meter = new Meter();
+  const oldRequests = new OldRequests();
+  const bind = (incoming: IncomingMessage, outgoing: ServerResponse): Bindings => ({
+    incoming,
+    outgoing,
+    client: oldRequests.clientOf(incoming.socket),
+  });
   const streaming = new Set<Bindings>();
 
   const fetch = async (request: Request, env: Bindings): Promise<Response> => {
@@ -72,12 +81,13 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
 
   return {
     meter,
+    oldRequests,
     connections: 0,
     app: new Hono<{ Bindings: Partial<Bindings> }>().all("*", ({ req, env: { incoming, outgoing } = {} }) =>
-      incoming === undefined || outgoing === undefined ? jsonError(500, NO_BINDINGS) : fetch(req.raw, { incoming, outgoing }),
+      incoming === undefined || outgoing === undefined ? jsonError(500, NO_BINDINGS) : fetch(req.raw, bind(incoming, outgoing)),
     ),
-    listener: (incoming, outgoing) => handleRequest({ fetch }, { incoming, outgoing }),
-    fetch: (request) => fetch(request, { incoming: incomingOf(request), outgoing: noSocket(), isInProcess: true }),
+    listener: (incoming, outgoing) => handleRequest({ fetch }, bind(incoming, outgoing)),
+    fetch: (request) => fetch(request, { incoming: incomingOf(request), outgoing: noSocket(), client: THIS_PROCESS, isInProcess: true }),
     serve: (given) => void (app = given),
     abortResponses(matches) {
       for (const { incoming, outgoing } of streaming) if (matches(incoming)) outgoing.destroy();

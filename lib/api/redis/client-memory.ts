@@ -9,16 +9,24 @@ export const TRANSACTION_BYTES_MAX = 128 * 1024 * 1024;
 
 const TOTAL_BYTES_MAX = UNREAD_BYTES_MAX + TRANSACTION_BYTES_MAX;
 
+/** Beyond this, a client that sends faster than its commands run is slowed down. */
+const READ_AHEAD_BYTES = 16 * 1024 * 1024;
+
 /** Less is bounded well enough by the number of connections. */
 const COUNTED_BYTES_MIN = 16 * 1024;
 
 export interface Client {
-  disconnect(reason: string): void;
+  /** Must release most of what the client holds. */
+  evict(reason: string): void;
 }
 
 export class ClientMemory {
   readonly #held = new Map<Client, number>();
   #total = 0;
+
+  get mayReadAhead(): boolean {
+    return this.#total < READ_AHEAD_BYTES;
+  }
 
   /** Records what a client holds now. It may disconnect any client. */
   set(client: Client, bytes: number): void {
@@ -29,7 +37,7 @@ export class ClientMemory {
     while (this.#total > TOTAL_BYTES_MAX) {
       const [largest, held] = [...this.#held].reduce((a, b) => (b[1] > a[1] ? b : a));
       this.#forget(largest);
-      largest.disconnect(`all clients hold more than ${TOTAL_BYTES_MAX} bytes of commands and unread replies, and it holds ${held}`);
+      largest.evict(`all clients hold more than ${TOTAL_BYTES_MAX} bytes of commands and unread replies, and it holds ${held}`);
     }
   }
 

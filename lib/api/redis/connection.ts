@@ -7,24 +7,24 @@
  */
 import type { Socket } from "node:net";
 import { ConcordError } from "../../core/errors.ts";
-import { OverBudgetError } from "../../core/interface/reply-budget.ts";
+import type { Requester, RequestState } from "../../core/interface/requester.ts";
 import type { Log } from "../../core/ports.ts";
 import type { Subscriber, Subscriptions } from "../commands/pubsub/channels.ts";
-import { checkArity, effectOf, runRouted, type Command, type Effect, type CommandContext } from "../commands/command.ts";
+import { checkArity, effectOf, type Command, type Effect, type CommandContext } from "../commands/command.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { argumentsIn, parseDatabase } from "../commands/databases.ts";
 import { mayJoin } from "../commands/routing/in-order.ts";
 import { Pipeline } from "../commands/routing/pipeline.ts";
 import { CommandReader, type ReaderLimits } from "./reader.ts";
 import { unknownCommandMessage } from "../commands/unsupported.ts";
-import { CommandError, MultiReply, OK, sizeOfReply, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
+import { CommandError, OK, sizeOfReply, toCommandError, type Protocol, type Reply } from "../commands/reply.ts";
 import type { Activity, NodeInfo, Session, SessionCommand } from "./session-types.ts";
 import { SESSION_COMMANDS } from "./session.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
 import { isTurnOver, nextTurn } from "../commands/turns.ts";
 import { TRANSACTION_BYTES_MAX, type Client, type ClientMemory } from "./client-memory.ts";
 import { Login, type ConnectionAccess } from "./login.ts";
-import { Output } from "./output.ts";
+import { hasNoResult, Output, runOrPage } from "./output.ts";
 import { WriteTracker } from "./wait.ts";
 
 /** Commands since startup. A failed command is counted under its kind and also in `refused`. */
@@ -47,6 +47,7 @@ export interface ConnectionDeps {
   readonly log: Log;
   readonly limits: ReaderLimits;
   readonly memory: ClientMemory;
+  readonly clientOf: (socket: Socket, state: RequestState) => Requester;
   /** Runs a task when all sockets that have input now have been read. */
   readonly afterInput: (task: () => void) => void;
 }
@@ -54,6 +55,8 @@ export interface ConnectionDeps {
 /** A slot in the queue of replies; undefined while its command is running. */
 interface ReplySlot {
   reply: Reply | undefined;
+  /** Where a running command ends in the input. */
+  readonly position?: number;
 }
 
 const SESSION_TABLE: ReadonlyMap<string, SessionCommand> = new Map(SESSION_COMMANDS.map((command) => [command.name, command]));
@@ -76,13 +79,8 @@ const SLOTS_MAX = 1_000;
 /** Pipelined writes are applied in one step. With this many arguments in them, the next one waits. */
 const PIPELINED_ARGUMENTS_MAX = 10_000;
 
-const LINGER_MS = 500;
-
 /** A node without a majority keeps a new subscriber for this long. Clients reconnect at once, and some crash if SUBSCRIBE fails. */
 const CUT_OFF_SUBSCRIBER_MS = 1_000;
-
-/** Finds out whether the machine of a waiting client has gone. */
-const KEEP_ALIVE_MS = 60_000;
 
 const SUBSCRIBED_MODE_HINT =
   "a subscribed client can only send (P)SUBSCRIBE, (P)UNSUBSCRIBE, PING and QUIT, unless it uses RESP3 (HELLO 3)";
@@ -90,8 +88,6 @@ const SUBSCRIBED_MODE_HINT =
 const ONLY_SENTINEL_HINT = "this port is only a Sentinel; use the address from SENTINEL GET-MASTER-ADDR-BY-NAME";
 
 const INTERNAL = new CommandError("ERR internal error; see the node's log");
-
-const ALREADY_SENT = new MultiReply([]);
 
 /** A subscriber with more unread bytes than this is disconnected. */
 const MESSAGES_BYTES_MAX = 8 * 1024 * 1024;
@@ -106,7 +102,7 @@ export class Connection implements Session, Subscriber, Client {
   readonly subscriptions: Subscriptions;
   readonly #socket: Socket;
   readonly #deps: ConnectionDeps;
-  readonly #reader: CommandReader;
+  #reader: CommandReader;
   readonly #output: Output;
   readonly #pipeline = new Pipeline();
   readonly #writeTracker = new WriteTracker();
@@ -136,8 +132,12 @@ export class Connection implements Session, Subscriber, Client {
   #hasNoDatabase = false;
   /** Set if the last command may block. Its keys may move meanwhile. */
   #isPoppingHere: (() => boolean) | undefined;
-  #hasKeepAlive = false;
+  #commands = 0;
+  #onReleased!: () => void;
+  /** Resolves when the socket has closed and the last command has run. */
+  readonly released = new Promise<void>((resolve) => (this.#onReleased = resolve));
   #isEnding = false;
+  #isExpired = false;
   #isInputClosed = false;
   #isWorking = false;
   #isWaitingForTurn = false;
@@ -150,16 +150,12 @@ export class Connection implements Session, Subscriber, Client {
     this.#login = new Login(deps.access);
     this.address = `${socket.remoteAddress}:${socket.remotePort}`;
     this.localAddress = socket.localAddress;
-    this.store = { ...deps.store, signal: this.#gone.signal, hasLeft: this.#hasLeft, groups: deps.store.groups.forClient() };
-    this.transaction = new Transaction(deps.store);
+    const position = (): number => this.#slots[0]?.position ?? this.#reader.position;
+    const client = deps.clientOf(socket, { signal: this.#gone.signal, isGone: () => this.#output.isBroken(), position });
+    this.store = { ...deps.store, client, groups: deps.store.groups.forClient() };
+    this.transaction = new Transaction({ ...deps.store, client });
     this.subscriptions = deps.store.channels.open(this);
     this.#output = new Output(socket, { onGrowth: () => this.#reportMemory(), onError: (error) => this.#errorReply(error) });
-    socket.on("close", () => {
-      this.#reportMemory();
-      this.#gone.abort();
-      this.subscriptions.close();
-      this.transaction.unwatch();
-    });
     this.#reader = new CommandReader(deps.access?.tokens === undefined ? deps.limits : UNAUTHENTICATED_LIMITS);
     if (!deps.gate.isOpen) void deps.gate.opened.then(() => this.#work());
     socket.on("drain", () => this.#work());
@@ -254,46 +250,67 @@ export class Connection implements Session, Subscriber, Client {
 
   disconnect(reason: string): void {
     this.#deps.log.write("warn", `disconnected a ${this.subscriptions.count > 0 ? "subscriber" : "Redis client"}: ${reason}`);
-    this.#isEnding = true;
+    this.destroy();
+  }
+
+  evict(reason: string): void {
+    if (this.#reader.heldBytes <= this.#heldBytes / 2) return this.disconnect(reason);
+    // The client may be blocked in sending. It reads the error when the rest of its pipeline has been discarded.
+    this.#deps.log.write("warn", `disconnected a Redis client: ${reason}`);
+    this.#discardInput();
+    this.#reply(new CommandError(`ERR this command and all later ones were discarded: ${reason}; send smaller pipelines`));
+    this.#gone.abort();
+    this.end();
+  }
+
+  /** Unlike a close by the client, this also drops the commands that have not begun. */
+  destroy(): void {
+    this.#discardInput();
     this.#socket.destroy();
     // Before the socket's event, so that no more messages are encoded for it.
     this.subscriptions.close();
   }
 
-  #reportMemory(): void {
-    const commandBytes =
-      this.#reader.heldBytes + this.#exclusiveBytes + this.#pipeline.bytes + this.#transactionBytes + this.subscriptions.bytes;
-    this.#deps.memory.set(this, this.#socket.destroyed ? 0 : commandBytes + this.#output.unreadBytes);
+  get #heldBytes(): number {
+    const running = this.#exclusiveBytes + this.#pipeline.bytes + this.#transactionBytes;
+    return this.#reader.heldBytes + running + this.subscriptions.bytes + this.#output.unreadBytes;
   }
 
-  end(): void {
+  #reportMemory(): void {
+    this.#deps.memory.set(this, this.#socket.destroyed && this.#isEnding ? 0 : this.#heldBytes);
+  }
+
+  #discardInput(): void {
     this.#isEnding = true;
     this.#next = undefined;
+    this.#reader = new CommandReader(this.#reader.limits);
+  }
+
+  /** Delivers the results of the running commands. One without a result gets no reply, so that its client sends it to another node. */
+  expire(): void {
+    this.#isExpired = true;
+    this.#gone.abort();
+    this.end();
+  }
+
+  /** Closes the connection after the replies of the running commands. */
+  end(): void {
+    this.#discardInput();
     // The node ends a wait for its own keys itself, so that a pop that is being committed still gets its reply.
     if (this.#isPoppingHere?.() !== true) this.#gone.abort();
     this.#work();
   }
 
-  /** The client has closed its side. Commands that it has already sent still run, but do not wait. */
+  /** The client has closed its side, or all of the connection. Commands that it has already sent still run, but do not wait. */
   finish(): void {
     this.#isInputClosed = true;
     this.#gone.abort();
     this.#work();
   }
 
-  /** Also closes the connection if the client has left. */
-  readonly #hasLeft = (isLate: boolean): boolean => {
-    // The commands behind this one are as old.
-    if (isLate && this.#isInputClosed) this.#socket.destroy();
-    // A socket that is no longer read shows a reset only to a write.
-    const isUnread = this.#isInputClosed || this.#socket.isPaused();
-    if (isUnread && this.#socket.writable && this.#socket.writableLength === 0) this.#socket.write("");
-    return this.#socket.destroyed;
-  };
-
   /** Runs the received commands that can start now. */
   #work(): void {
-    if (this.#isWorking || this.#socket.destroyed) return;
+    if (this.#isWorking) return;
     this.#isWorking = true;
     const hasMore = this.#runCommands();
     if (!this.#socket.writableNeedDrain) this.#pipeline.flush(this.store);
@@ -301,21 +318,29 @@ export class Connection implements Session, Subscriber, Client {
     this.#reportMemory();
     if (this.#output.hasBuffered) this.#flushSoon();
     if (this.#slots.length === 0 && (this.#isEnding || (this.#isInputClosed && !hasMore))) this.#closeGracefully();
-    // Backpressure: unread input stays in the kernel's buffers and with the client.
-    // Behind a waiting command the input is read further, because only its end shows that the client has gone.
-    else if (hasMore && this.#hasInput && (this.#bytesBehindWait ?? Infinity) > this.#deps.limits.bytesMax) this.#socket.pause();
+    else this.#regulateInput(hasMore);
+  }
+
+  /** Backpressure leaves input in the kernel's buffers and with the client. `ClientMemory` bounds what is read instead. */
+  #regulateInput(hasMore: boolean): void {
+    const { memory, limits } = this.#deps;
+    const hasInput = hasMore && (this.#next !== undefined || this.#reader.hasPartialCommand);
+    // Many clients read no reply until they have sent their whole pipeline. Behind a wait, only the input's end shows that the client has gone.
+    const mustRead = this.#socket.writableNeedDrain || (this.#bytesBehindWait ?? Infinity) <= limits.bytesMax;
+    if (hasInput && (this.isUnauthenticated || !(mustRead || memory.mayReadAhead))) this.#socket.pause();
     else if (this.#socket.isPaused()) this.#socket.resume();
   }
 
-  /** Most clients send nothing until they have their reply, and pausing their sockets would only cost time. */
-  get #hasInput(): boolean {
-    return this.#next !== undefined || this.#reader.hasPartialCommand;
+  #release(): void {
+    this.destroy();
+    this.transaction.unwatch();
+    this.#reportMemory();
+    this.#onReleased();
   }
 
-  /** Reads and discards input for a moment before closing, so that a TCP reset does not destroy the last reply. */
   #closeGracefully(): void {
-    this.#output.flush();
-    if (!this.#socket.writableEnded) this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
+    if (this.#socket.destroyed) return this.#release();
+    this.#output.end();
     this.#isEnding = true;
     this.#socket.resume();
   }
@@ -323,7 +348,8 @@ export class Connection implements Session, Subscriber, Client {
   /** Returns true if a command could not start yet. */
   #runCommands(): boolean {
     while (!this.#isEnding) {
-      if (this.#mustWait()) return true;
+      // Commands that are queued or rejected ask for no turn themselves.
+      if (this.#mustWait() || (++this.#commands % SLOTS_MAX === 0 && this.#slots.length === 0 && !this.#hasTurn())) return true;
       const args = this.#next ?? this.#read();
       this.#next = undefined;
       if (args === undefined) return false;
@@ -386,6 +412,8 @@ export class Connection implements Session, Subscriber, Client {
     }
     const { routed, database } = this.store;
     const effect = command === undefined ? "read" : effectOf(command, args);
+    // Nobody can get the reply.
+    if (this.#socket.destroyed && command?.effect === "read" && !WITHOUT_DATABASE.has(name)) return true;
     const stored = command === undefined ? args : argumentsIn(database, command, args);
     // A single command needs no batch, and its reply may be ready at once.
     const hasCompany = this.#slots.length > 0 || this.#reader.hasPartialCommand;
@@ -447,51 +475,15 @@ export class Connection implements Session, Subscriber, Client {
   #run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
     this.#admit(command, args);
     const waits = effectOf(command, args) === "blocking";
-    const reply = this.#measure(command.name, waits ? undefined : args, () => this.#runOrPage(command, args));
-    if (waits && reply instanceof Promise) this.#beginWait();
+    const run = () => (this.#running === "piped" ? this.#pipeline.add(command, args) : runOrPage(this.#output, this.store, command, args));
+    const reply = this.#measure(command.name, waits ? undefined : args, run);
+    if (waits && reply instanceof Promise) this.#bytesBehindWait = 0;
     return reply;
   }
 
-  #runOrPage(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
-    if (this.#running === "piped") return this.#pipeline.add(command, args);
-    const inPages = (error: unknown): Promise<Reply> => {
-      if (!(error instanceof OverBudgetError) || command.inPages === undefined) throw error;
-      // A read starts only after all earlier replies, so it can write its own.
-      const pages = command.inPages(this.store, args);
-      const sent = this.#output.sendPages(async (onPage) => this.store.keyspace.gate.confirming("read", () => pages(onPage)));
-      return sent.then(() => ALREADY_SENT);
-    };
-    try {
-      const reply = runRouted(this.store, command, args);
-      return reply instanceof Promise && command.inPages !== undefined ? reply.catch(inPages) : reply;
-    } catch (error) {
-      return inPages(error);
-    }
-  }
-
-  #beginWait(): void {
-    this.#bytesBehindWait = 0;
-    if (!this.#hasKeepAlive) this.#socket.setKeepAlive((this.#hasKeepAlive = true), KEEP_ALIVE_MS);
-  }
-
-  /** Runs a command and records it in the statistics. Without `args` it is kept out of the slow log. */
   #measure(name: string, args: readonly Buffer[] | undefined, run: () => Reply | Promise<Reply>): Reply | Promise<Reply> {
-    const { statistics } = this.#deps.about;
-    const startedMs = this.#begunMs;
     this.#lastCommand = name;
-    try {
-      const reply = run();
-      if (!(reply instanceof Promise)) statistics.record(name, startedMs, this, args);
-      else
-        reply.then(
-          () => statistics.record(name, startedMs, this, args),
-          () => statistics.recordFailure(name, startedMs, this, args),
-        );
-      return reply;
-    } catch (error) {
-      statistics.recordFailure(name, startedMs, this, args);
-      throw error;
-    }
+    return this.about.statistics.measure(name, this.#begunMs, this, args, run);
   }
 
   /** Counts a data command, and throws CommandError unless this connection may run it. */
@@ -516,8 +508,7 @@ export class Connection implements Session, Subscriber, Client {
     this.#deps.counts.other++;
     if (HTTP_WORDS.has(name)) {
       this.#deps.log.write("warn", "closed a Redis connection that sent HTTP; this may be a cross-protocol attack from a web page");
-      this.#socket.destroy();
-      this.#isEnding = true;
+      this.destroy();
     }
     const command = SESSION_TABLE.get(name);
     if (name === "SELECT") this.#hasNoDatabase = true;
@@ -528,7 +519,7 @@ export class Connection implements Session, Subscriber, Client {
     const endsTransaction = name === "UNWATCH" || (this.transaction.isOpen && (name === "EXEC" || name === "DISCARD"));
     if (endsTransaction) this.#transactionBytes = 0;
     const reply = this.#measure(name, undefined, () => command.run(this, argumentsIn(this.store.database, command, args)));
-    if (command.waits === true && reply instanceof Promise) this.#beginWait();
+    if (command.waits === true && reply instanceof Promise) this.#bytesBehindWait = 0;
     if (this.subscriptions.count > 0 && name.endsWith("SUBSCRIBE") && this.#isCutOff)
       setTimeout(() => this.#isCutOff && this.end(), CUT_OFF_SUBSCRIBER_MS).unref();
     return reply;
@@ -553,7 +544,7 @@ export class Connection implements Session, Subscriber, Client {
   #await(work: Promise<Reply>, exclusiveArgs: readonly Buffer[] | undefined): void {
     const isExclusive = exclusiveArgs !== undefined;
     if (isExclusive) this.#exclusiveBytes = sizeOfReply(exclusiveArgs);
-    const slot: ReplySlot = { reply: undefined };
+    const slot: ReplySlot = { reply: undefined, position: this.#reader.position };
     this.#slots.push(slot);
     this.#isExclusive = isExclusive;
     const onReply = (reply: Reply): void => {
@@ -577,6 +568,7 @@ export class Connection implements Session, Subscriber, Client {
     for (; ready < this.#slots.length; ready++) {
       const { reply } = this.#slots[ready]!;
       if (reply === undefined) break;
+      if (this.#isExpired && hasNoResult(reply)) this.#output.end();
       this.#output.send(reply);
     }
     if (ready > 0) {
@@ -585,6 +577,7 @@ export class Connection implements Session, Subscriber, Client {
     }
     this.#isScheduled = false;
     this.#output.flush();
+    if (this.#socket.writableNeedDrain) this.#regulateInput(true);
   };
 
   #errorReply(error: unknown): CommandError {

@@ -1,11 +1,13 @@
 /** The replies of one Redis connection on their way to the socket. Small replies are encoded and written together. */
 import type { Socket } from "node:net";
-import { ReplyBudget } from "../../core/interface/reply-budget.ts";
-import type { Pages } from "../commands/command.ts";
-import { encodeReplies, sizeOfReply, type CommandError, type Protocol, type Reply } from "../commands/reply.ts";
+import { OverBudgetError, ReplyBudget } from "../../core/interface/reply-budget.ts";
+import { runRouted, type Command, type CommandContext, type Pages } from "../commands/command.ts";
+import { CommandError, encodeReplies, MultiReply, NULL_ARRAY, sizeOfReply, type Protocol, type Reply } from "../commands/reply.ts";
 
 /** Buffered replies are flushed at this size, so that backpressure from the socket takes effect. */
 const BUFFERED_BYTES_MAX = 256 * 1024;
+
+const LINGER_MS = 500;
 
 export interface OutputEvents {
   /** `unreadBytes` has grown. */
@@ -94,6 +96,19 @@ export class Output {
     if (this.#socket.writable) this.sendEncoded(this.#encode(replies));
   }
 
+  /** The socket stays open for a moment after the last reply, so that more input causes no TCP reset, which would destroy that reply. */
+  end(): void {
+    this.flush();
+    if (this.#socket.writable) this.#socket.end(() => setTimeout(() => this.#socket.destroy(), LINGER_MS).unref());
+  }
+
+  isBroken(): boolean {
+    const socket = this.#socket;
+    // A socket that is no longer read shows a reset only to a write.
+    if ((socket.readableEnded || socket.isPaused()) && socket.writable && socket.writableLength === 0) socket.write("");
+    return socket.destroyed;
+  }
+
   /** A reply that cannot be encoded fails alone. */
   #encode(replies: readonly Reply[]): Buffer {
     try {
@@ -102,5 +117,28 @@ export class Output {
       if (replies.length === 1) return encodeReplies([this.#events.onError(error)], this.#protocol);
       return Buffer.concat(replies.map((reply) => this.#encode([reply])));
     }
+  }
+}
+
+/** A wait that found nothing, or a command that no primary has answered. */
+export function hasNoResult(reply: Reply): boolean {
+  return reply === NULL_ARRAY || (reply instanceof CommandError && /^(?:CLUSTERDOWN|LOADING|READONLY|UNKNOWN) /.test(reply.message));
+}
+
+const ALREADY_SENT = new MultiReply([]);
+
+/** Runs a command, and sends its reply in pages if it is too large for one piece. */
+export function runOrPage(output: Output, store: CommandContext, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+  const inPages = (error: unknown): Promise<Reply> => {
+    if (!(error instanceof OverBudgetError) || command.inPages === undefined) throw error;
+    // A read starts only after all earlier replies, so it can write its own.
+    const pages = command.inPages(store, args);
+    return output.sendPages(async (onPage) => store.keyspace.gate.confirming("read", () => pages(onPage))).then(() => ALREADY_SENT);
+  };
+  try {
+    const reply = runRouted(store, command, args);
+    return reply instanceof Promise && command.inPages !== undefined ? reply.catch(inPages) : reply;
+  } catch (error) {
+    return inPages(error);
   }
 }

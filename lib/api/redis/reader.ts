@@ -21,6 +21,12 @@ const LINE_BYTES_MAX = 64 * 1024;
 
 const [CR, LF, STAR, DOLLAR] = [0x0d, 0x0a, 0x2a, 0x24];
 
+/** Queued packets are joined in pieces of this size, so that a long pipeline is never in memory twice. */
+const JOINED_BYTES = 64 * 1024;
+
+/** The memory that a queued packet takes besides its bytes. */
+const PACKET_BYTES = 256;
+
 const EMPTY = Buffer.alloc(0);
 
 export class CommandReader {
@@ -32,6 +38,7 @@ export class CommandReader {
   #queued: Buffer[] = [];
   #queuedBytes = 0;
   #neededBytes = 0;
+  #receivedBytes = 0;
   /** The command being parsed. */
   #command: Buffer[] = [];
   #argumentsLeft = 0;
@@ -51,10 +58,16 @@ export class CommandReader {
   /** The input that has not been returned as a command yet. */
   get heldBytes(): number {
     const parsed = this.#argumentsLeft === 0 ? 0 : this.#bytes - Math.max(0, this.#length) + ELEMENT_BYTES * this.#command.length;
-    return parsed + this.#buffer.length - this.#at + this.#queuedBytes;
+    return parsed + this.#buffer.length - this.#at + this.#queuedBytes + PACKET_BYTES * this.#queued.length;
+  }
+
+  /** The number of bytes that have been parsed. */
+  get position(): number {
+    return this.#receivedBytes - (this.#buffer.length - this.#at) - this.#queuedBytes;
   }
 
   push(packet: Buffer): void {
+    this.#receivedBytes += packet.length;
     if (this.#queuedBytes === 0 && this.#at === this.#buffer.length) {
       this.#buffer = packet;
       this.#at = 0;
@@ -75,14 +88,16 @@ export class CommandReader {
     }
   }
 
-  /** Appends the queued packets to the buffer, if they hold enough bytes. */
+  /** Appends queued packets to the buffer, if they hold enough bytes. */
   #join(): boolean {
     const rest = this.#buffer.length - this.#at;
     if (this.#queuedBytes === 0 || rest + this.#queuedBytes < this.#neededBytes) return false;
-    this.#buffer = Buffer.concat([this.#buffer.subarray(this.#at), ...this.#queued]);
+    const wanted = Math.min(this.#queuedBytes, Math.max(JOINED_BYTES, this.#neededBytes - rest));
+    let [count, bytes] = [0, 0];
+    while (bytes < wanted) bytes += this.#queued[count++]!.length;
+    this.#buffer = Buffer.concat([this.#buffer.subarray(this.#at), ...this.#queued.splice(0, count)]);
     this.#at = 0;
-    this.#queued = [];
-    this.#queuedBytes = 0;
+    this.#queuedBytes -= bytes;
     return true;
   }
 

@@ -3,6 +3,7 @@
  * reading or stalls within a command is disconnected. As in Redis, idle clients stay connected.
  */
 import type { Socket } from "node:net";
+import { EXPIRED } from "../../core/interface/requester.ts";
 import { COMMANDS } from "../commands/commands.ts";
 import { Census } from "./census.ts";
 import { ClientMemory } from "./client-memory.ts";
@@ -15,7 +16,7 @@ import type { CommandInfo, NodeInfo } from "./session-types.ts";
 import { SESSION_COMMANDS } from "./session.ts";
 import { Statistics } from "./statistics.ts";
 
-export interface RedisDeps extends Pick<ConnectionDeps, "access" | "gate" | "log" | "store"> {
+export interface RedisDeps extends Pick<ConnectionDeps, "access" | "clientOf" | "gate" | "log" | "store"> {
   readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "cluster" | "sentinel">;
   readonly sentinelPort?: SentinelPort | undefined;
   readonly valueBytesMax: number;
@@ -32,7 +33,7 @@ export interface RedisServer {
   readonly counts: Readonly<CommandCounts>;
 }
 
-const CONNECTIONS_MAX = 900;
+export const REDIS_CLIENTS_MAX = 900;
 
 /** The same as the limit for an HTTP body. It is raised to twice the value limit if that is larger. */
 const COMMAND_BYTES_MAX = 10 * 1024 * 1024;
@@ -45,7 +46,7 @@ const STALLED_MS = 10_000;
 const SHUTDOWN_GRACE_MS = 6_000;
 
 export function createRedisServer(deps: RedisDeps): RedisServer {
-  const { store, access, gate, log, stopping, valueBytesMax, sentinelPort } = deps;
+  const { store, access, clientOf, gate, log, stopping, valueBytesMax, sentinelPort } = deps;
   const { kv } = store.keyspace;
   const startedMs = performance.now();
   const sockets = new Map<Socket, Connection>();
@@ -54,7 +55,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
     ...deps.about,
     mode: deps.about.cluster.mode,
     uptimeMs: () => performance.now() - startedMs,
-    clientsMax: CONNECTIONS_MAX,
+    clientsMax: REDIS_CLIENTS_MAX,
     clients: () => [...sockets].filter(([socket]) => !socket.destroyed).map(([, connection]) => connection),
     statistics: new Statistics(),
     census: new Census(kv, stopping),
@@ -69,7 +70,18 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
   const limits = { argumentsMax: ARGUMENTS_MAX, bytesMax: Math.max(COMMAND_BYTES_MAX, 2 * valueBytesMax) };
   const counts: CommandCounts = { read: 0, write: 0, other: 0, refused: 0 };
   const memory = new ClientMemory();
-  const connectionDeps: ConnectionDeps = { counts, store, access, gate, about, log, limits, memory, afterInput: createAfterInput() };
+  const connectionDeps: ConnectionDeps = {
+    counts,
+    store,
+    access,
+    clientOf,
+    gate,
+    about,
+    log,
+    limits,
+    memory,
+    afterInput: createAfterInput(),
+  };
   const sentinelDeps = sentinelPort && { ...connectionDeps, ...onSentinelPort(connectionDeps, sentinelPort) };
   let lastId = 0;
 
@@ -88,7 +100,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
     counts,
     accept(packet, socket) {
       if (!isRedis(packet)) return false;
-      const problem = access?.denialFor(socket) ?? (sockets.size < CONNECTIONS_MAX ? undefined : "ERR max number of clients reached");
+      const problem = access?.denialFor(socket) ?? (sockets.size < REDIS_CLIENTS_MAX ? undefined : "ERR max number of clients reached");
       if (problem !== undefined || stopping.aborted) {
         about.statistics.rejectedConnections++;
         socket.end(`-${problem ?? "LOADING this node is stopping; try another node"}\r\n`, () => socket.destroy());
@@ -97,13 +109,15 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
       about.statistics.connections++;
       const connection = new Connection(++lastId, socket, (socket.localPort === sentinelPort?.port && sentinelDeps) || connectionDeps);
       sockets.set(socket, connection);
-      socket.on("close", () => sockets.delete(socket));
+      void connection.released.then(() => sockets.delete(socket));
       socket.setTimeout(STALLED_MS);
       socket.on("timeout", () => {
         // An idle client stays, and a command in progress has its own deadline. The next activity restarts the timer.
-        if (socket.writableLength > 0 || connection.isUnauthenticated || connection.isStalled) socket.destroy();
+        if (connection.isUnauthenticated || connection.isStalled) connection.destroy();
+        else if (socket.writableLength > 0) connection.disconnect(`it has read none of its replies for ${STALLED_MS / 1000} s`);
       });
-      socket.on("end", () => connection.finish());
+      socket.on("end", () => connection.finish()).on("close", () => connection.finish());
+      socket.on(EXPIRED, () => connection.expire());
       socket.on("data", (more: Buffer) => connection.receive(more));
       connection.receive(packet);
       return true;

@@ -50,8 +50,24 @@ export class Statistics {
     return one;
   }
 
-  /** Without `args`, the command is kept out of the slow log: it may hold a token, or wait on purpose. */
-  record(name: string, startedMs: number, client: Caller, args?: readonly Buffer[]): void {
+  /** Runs a command and records it. Without `args`, it is kept out of the slow log: it may hold a token, or wait on purpose. */
+  measure<T>(name: string, startedMs: number, client: Caller, args: readonly Buffer[] | undefined, run: () => T): T {
+    try {
+      const reply = run();
+      if (!(reply instanceof Promise)) this.#record(name, startedMs, client, args);
+      else
+        reply.then(
+          () => this.#record(name, startedMs, client, args),
+          () => this.#recordFailure(name, startedMs, client, args),
+        );
+      return reply;
+    } catch (error) {
+      this.#recordFailure(name, startedMs, client, args);
+      throw error;
+    }
+  }
+
+  #record(name: string, startedMs: number, client: Caller, args?: readonly Buffer[]): void {
     const microseconds = Math.ceil((performance.now() - startedMs) * 1000) || 1;
     const one = this.of(name);
     one.calls++;
@@ -64,9 +80,9 @@ export class Statistics {
     this.slowLog.splice(SLOW_COMMANDS_MAX);
   }
 
-  recordFailure(name: string, startedMs: number, client: Caller, args?: readonly Buffer[]): void {
+  #recordFailure(name: string, startedMs: number, client: Caller, args?: readonly Buffer[]): void {
     this.of(name).failed++;
-    this.record(name, startedMs, client, args);
+    this.#record(name, startedMs, client, args);
   }
 
   reset(): void {

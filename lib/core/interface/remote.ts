@@ -22,6 +22,7 @@ import type {
   KvWriteOptions,
 } from "./kv.ts";
 import type { KeyOperation, LocalKv } from "./operation.ts";
+import type { Requester } from "./requester.ts";
 
 export type MaybePromise<T> = T | Promise<T>;
 
@@ -52,14 +53,8 @@ export interface RemoteSnapshot {
   readonly copies: number;
 }
 
-/**
- * Whether the client has closed its connection, so that its request must not be sent on. `isLate`: this node has just held requests up. A
- * client that has closed only its own side is then taken to have left too.
- */
-export type HasLeft = (isLate: boolean) => boolean;
-
 export interface RemoteWriteOptions extends KvWriteOptions {
-  readonly hasLeft?: HasLeft | undefined;
+  readonly client?: Requester | undefined;
   /** Before it rejects with `condition-failed`, a source may report each operation's current value, which saves the next attempt a read. */
   readonly onConflict?: ((values: readonly (KvValue | undefined)[]) => void) | undefined;
 }
@@ -129,7 +124,7 @@ export interface RunOptions {
   readonly isWrite: boolean;
   readonly hasScript?: boolean;
   readonly signal?: AbortSignal | undefined;
-  readonly hasLeft?: HasLeft | undefined;
+  readonly client: Requester;
 }
 
 export function isLinearizable(source: Source): boolean {
@@ -142,8 +137,8 @@ export interface Gate {
   readonly isOpen: boolean;
   /** This node as a source. Its results pass the gate. */
   readonly local: Source;
-  /** Runs a request on this node's keys. Rejects with `elsewhere` or `unknown-outcome` if the node may not reply. */
-  confirming<T>(effect: "read" | "write", run: () => MaybePromise<T>): MaybePromise<T>;
+  /** Runs a read, or a client's write, on this node's keys. Rejects with `elsewhere` or `unknown-outcome` if the node may not reply. */
+  confirming<T>(writer: Requester | "read", run: () => MaybePromise<T>): MaybePromise<T>;
   /** Resolves when all that this node has written may be revealed. Undefined if it may be now. */
   confirmed(): Promise<void> | undefined;
   /** Changes when another node may have decided writes. WATCH compares it. */

@@ -2,6 +2,7 @@
 import type { KvCount, KvCountOptions, KvListing, KvListOptions, KvOperation, KvValue } from "../interface/kv.ts";
 import { toKeyOperation } from "../interface/operation.ts";
 import type { KeyWatcher, RemoteListing, RemoteRangeOptions, Source } from "../interface/remote.ts";
+import { THIS_PROCESS } from "../interface/requester.ts";
 import { keepPage } from "./kept-pages.ts";
 import { andThen, type Keyspace } from "./keyspace.ts";
 
@@ -24,7 +25,7 @@ export function createClusterKv(keyspace: Keyspace, yieldTurn: () => Promise<voi
       const siblings = withSiblings === true ? keys.map((key) => reader.siblings(key)) : undefined;
       return { values: keys.map((key) => reader.get(key)), siblings, copies };
     },
-    write: async (operations, options) => keyspace.write(operations.map(toKeyOperation), options),
+    write: async (operations, options) => keyspace.write(operations.map(toKeyOperation), { ...options, client: THIS_PROCESS }),
     list: async (options) => andThen(keyspace.list(options), keepPage),
     async count(options) {
       const { count } = await keyspace.count(options, () => yieldTurn().then(() => true));

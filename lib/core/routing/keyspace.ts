@@ -15,6 +15,7 @@ import {
   type RemoteListing,
   type RemoteRangeOptions,
 } from "../interface/remote.ts";
+import { THIS_PROCESS } from "../interface/requester.ts";
 import { openGate } from "./local-source.ts";
 import {
   countAll,
@@ -80,12 +81,12 @@ export class Keyspace {
   }
 
   /** Local operations reach the node before this returns. Rejects with `cross-slot` if keys that must change together cannot. */
-  write(operations: readonly KeyOperation[], options: RoutedWriteOptions = {}): Promise<KvReceipt> {
+  write(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<KvReceipt> {
     return this.storesAll ? this.kv.apply(operations, options) : writeRouted(this.sources, operations, options);
   }
 
   /** Like one `write` for each operation. After a source has failed, its remaining operations get the same error and are not sent. */
-  writeEach(operations: readonly KeyOperation[], options: RoutedWriteOptions = {}): Promise<Rejections> {
+  writeEach(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<Rejections> {
     return writeEach(this.sources, operations, options);
   }
 
@@ -130,7 +131,7 @@ export class Keyspace {
 
   #withRoutedWrites(own: LocalKv): LocalKv {
     const apply: LocalKv["apply"] = async (operations, options) => {
-      const receipt = await this.write(operations, options);
+      const receipt = await this.write(operations, { ...options, client: THIS_PROCESS });
       // The caller reads this copy next. The write has succeeded even if it cannot be fetched.
       if (!this.areLocal(operations))
         await Promise.allSettled(operations.map(({ key }, at) => own.refresh(key, { copies: 1, token: receipt.tokens[at] })));

@@ -3,11 +3,13 @@ import { ConcordError, type ErrorCode } from "../errors.ts";
 import type { KvReceipt } from "../interface/kv.ts";
 import type { KeyOperation } from "../interface/operation.ts";
 import type { RemoteWriteOptions, Source } from "../interface/remote.ts";
+import type { Requester } from "../interface/requester.ts";
 import { KeyQueue } from "../key-queue.ts";
 import type { Sources } from "./sources.ts";
 import { followMoves, gather, spread, throwIfFailed } from "./spread.ts";
 
 export interface RoutedWriteOptions extends RemoteWriteOptions {
+  readonly client: Requester;
   /** The operations do not depend on each other: they may mix agreed keys with others, and exceed what a source accepts in one call. */
   readonly isLoose?: boolean | undefined;
 }

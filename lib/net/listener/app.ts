@@ -1,5 +1,6 @@
 /** What a listener needs of the app that it serves, and what it passes to that app with each request. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Requester } from "../../core/interface/requester.ts";
 import type { Envelope } from "../../core/wire/stream.ts";
 import type { HttpError } from "../http/errors.ts";
 import type { Routed } from "./meter.ts";
@@ -9,6 +10,7 @@ import type { Pipelined } from "./pipelining.ts";
 export interface Bindings {
   readonly incoming: IncomingMessage;
   readonly outgoing: ServerResponse & Routed & Pipelined & { omitsContentType?: boolean };
+  readonly client: Requester;
   /** Set when the node is embedded: the path it is mounted at, such as /kv, and the raw URL after that path. */
   readonly mount?: { readonly path: string; readonly url: string };
   /** The request comes from `node.fetch`, not from a socket. */

@@ -1,6 +1,7 @@
 /** The open HTTP/1.1 connections: what each waits for (deadlines.ts), and how it is closed. */
 import type { ServerResponse } from "node:http";
 import type { Server, Socket } from "node:net";
+import { EXPIRED } from "../../core/interface/requester.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "./deadlines.ts";
 import { endWithError } from "./parser-error.ts";
 
@@ -70,6 +71,7 @@ export class Connections {
     server.on("connection", (socket: Socket) => {
       const connection = new Connection(server, socket);
       this.open.set(socket, connection);
+      socket.on(EXPIRED, () => (connection.response === undefined ? socket.destroy() : connection.closeAfterResponse()));
       socket.once("close", deadlines.watch(connection)).once("close", () => this.open.delete(socket));
     });
   }
@@ -90,22 +92,4 @@ export class Connections {
 export function timeOut(server: Server, socket: Socket): void {
   const error = Object.assign(new Error("Request timeout"), { code: "ERR_HTTP_REQUEST_TIMEOUT" });
   if (!server.emit("clientError", error, socket)) socket.destroy(error);
-}
-
-/** Returns a function that destroys the listener's connections of all protocols, and those in its backlog. */
-export function createDropper(listener: Server): () => void {
-  const sockets = new Set<Socket>();
-  /** Node may accept only one connection in each iteration of the event loop. A whole iteration without one shows an empty backlog. */
-  let iterationsLeft = 0;
-  const countDown = (): void => void (--iterationsLeft > 0 && setImmediate(countDown));
-  listener.on("connection", (socket: Socket) => {
-    if (iterationsLeft === 0) return void sockets.add(socket.once("close", () => sockets.delete(socket)));
-    iterationsLeft = 2;
-    socket.destroy();
-  });
-  return () => {
-    if (iterationsLeft === 0) setImmediate(countDown);
-    iterationsLeft = 2;
-    for (const socket of sockets) socket.destroy();
-  };
 }

@@ -8,6 +8,7 @@
 import { createServer, STATUS_CODES, type IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { WebSocket } from "ws";
+import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import { arrivalMsMax } from "../http/limits.ts";
 import type { FetchApp, StreamHandler } from "./app.ts";
 import { decodeEnvelope, encodeEnvelope, ENVELOPE_BYTES_MAX, STREAM_PATH, STREAM_REQUESTS_MAX } from "../../core/wire/stream.ts";
@@ -89,7 +90,12 @@ export class PeerStreams {
     const outgoing = new MeteredResponse(incoming);
     let handler: StreamHandler | undefined;
     const acceptStream = (accepted: StreamHandler): void => void (handler = accepted);
-    const { status } = await app().fetch(new Request(`http://localhost${STREAM_PATH}`), { incoming, outgoing, acceptStream });
+    const { status } = await app().fetch(new Request(`http://localhost${STREAM_PATH}`), {
+      incoming,
+      outgoing,
+      acceptStream,
+      client: THIS_PROCESS,
+    });
     meter.count(outgoing.route, status, 0);
     if (handler === undefined) return refuse(socket, status, "the connection is refused; POST /peer gives the reason");
     const { WebSocketServer } = await import("ws");

@@ -11,6 +11,8 @@ const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 /** This much of a first line is enough to tell an inline Redis command from an HTTP request. */
 const LINE_BYTES_MAX = 1024;
 
+const [CR, LF] = [0x0d, 0x0a];
+
 export function isHttp2(first: Buffer): boolean {
   return HTTP2_PREFACE.equals(first.subarray(0, HTTP2_PREFACE.length));
 }
@@ -53,7 +55,10 @@ export function createDetector({ silentMsMax, firstLineMsMax, onDetected, onTooS
       };
       const onData = (chunk: Buffer): void => {
         const isFirstChunk = first === undefined;
-        first = first === undefined ? chunk : Buffer.concat([first, chunk]);
+        // HTTP and Redis both ignore blank lines, and redis-cli --pipe may begin with one.
+        const start = isFirstChunk ? chunk.findIndex((byte) => byte !== CR && byte !== LF) : 0;
+        if (start < 0) return;
+        first = first === undefined ? chunk.subarray(start) : Buffer.concat([first, chunk]);
         if (isEnoughToDecide(first)) {
           detach();
           onDetected(first, socket);

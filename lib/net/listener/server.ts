@@ -18,12 +18,13 @@ import { arrivalMsMax, BODY_BYTES_MAX, WAITING_MAX } from "../http/limits.ts";
 import { assert, ConcordError } from "../../core/errors.ts";
 import { TLS_VERSION_MIN, type TlsTexts } from "../auth/tls-files.ts";
 import { handleRequest } from "./adapter.ts";
-import { Connections, createDropper, timeOut } from "./connections.ts";
+import { Connections, timeOut } from "./connections.ts";
 import { createDeadlines } from "./deadlines.ts";
 import { GRPC_CODES, isGrpcCall, rejectGrpcCall, type GrpcHandler } from "./http2/calls.ts";
 import type { Http2Request, Http2Response } from "./http2/messages.ts";
 import { createHttp2 } from "./http2/server.ts";
 import { Meter, MeteredResponse } from "./meter.ts";
+import { OldRequests } from "./old-requests.ts";
 import { watchOpenFiles } from "./open-files.ts";
 import { createSlices } from "./overload.ts";
 import { respondToParserError, HEADERS_BYTES_MAX } from "./parser-error.ts";
@@ -42,6 +43,8 @@ export interface HttpServerOptions {
   readonly headersMs?: number | undefined;
   /** To share request metrics with another server. */
   readonly meter?: Meter | undefined;
+  /** Shared by all ports of a node. */
+  readonly oldRequests?: OldRequests;
   /** Creates the app that answers until `serve` is called. Without it, all requests wait. */
   readonly createStartupApp?: (ready: Promise<FetchApp>) => FetchApp;
   /** For tests: how many connections are served, and how many are accepted. */
@@ -51,6 +54,7 @@ export interface HttpServerOptions {
 
 export interface HttpServer {
   readonly meter: Meter;
+  readonly oldRequests: OldRequests;
   /** Open connections. */
   readonly connections: number;
   readonly port: number;
@@ -66,8 +70,6 @@ export interface HttpServer {
   renew(tls: TlsTexts): void;
   /** Aborts the responses in progress for the matching requests. */
   abortResponses(matches: (incoming: IncomingMessage) => boolean): void;
-  /** Closes all connections without reading them, also those that wait to be accepted. Absent when embedded. */
-  dropConnections?(): void;
   /** Stops accepting connections, lets requests finish, and aborts the rest at the deadline. */
   close(deadlineMs: number): Promise<void>;
 }
@@ -119,6 +121,9 @@ const LIMITS = {
 const TOO_MANY_CONNECTIONS = new HttpError(503, "too many connections; try again", { headers: { ...RETRY, ...CLOSE } });
 const TOO_MANY_REQUESTS = new HttpError(503, "too many requests; try again", { headers: RETRY });
 
+/** Keepalive frees the slot of a client whose machine has vanished. After the delay, Node sends ten probes, one each second. */
+const TCP_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 } as const;
+
 const ALPN = ["h2", "http/1.1"];
 
 const TLS_LIMITS = { ALPNProtocols: ALPN, requestCert: true, rejectUnauthorized: false, handshakeTimeout: HANDSHAKE_TIMEOUT_MS } as const;
@@ -163,6 +168,7 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
   const bound = (listener.address() as AddressInfo).port;
   return {
     meter,
+    oldRequests: servers.oldRequests,
     get connections() {
       return connections.open.size + http2.connections + streams.size + detector.pending.size;
     },
@@ -190,7 +196,6 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       for (const [socket, { response }] of connections.open) if (response !== undefined && matches(response.req)) socket.destroy();
       http2.cut(({ headers }) => matches({ headers } as IncomingMessage));
     },
-    dropConnections: createDropper(listener),
     close: (deadlineMs) => drain(listener, servers, deadlineMs).then(stopTimers),
   };
 }
@@ -226,7 +231,7 @@ type Servers = ReturnType<typeof createServers>;
 
 /** The HTTP/1.1 and HTTP/2 servers. Neither listens itself: the detector hands them their connections. */
 function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter, servedMax: number, options: HttpServerOptions) {
-  const { idleMs = IDLE_MS, headersMs = HEADERS_TIMEOUT_MS } = options;
+  const { idleMs = IDLE_MS, headersMs = HEADERS_TIMEOUT_MS, oldRequests = new OldRequests() } = options;
   const slices = createSlices<() => void>((work) => work());
   const enqueue = (work: () => void): void => slices.take(work);
   const served = (): number => connections.open.size + http2.connections;
@@ -240,9 +245,12 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     handleRequest(handlers.app, {
       incoming,
       outgoing,
+      client: oldRequests.clientOf(incoming.socket),
       load: { error: isOverLimit(incoming.socket) ? TOO_MANY_CONNECTIONS : undefined, enqueue },
     });
   });
+  // Otherwise Node answers a half-close by closing, and drops the responses. It has no option for this property.
+  Object.assign(http1, { httpAllowHalfOpen: true });
   const deadlines = createDeadlines(HANDLER_TIMEOUT_MS, () => served() >= servedMax);
   const connections = new Connections(http1, deadlines);
   http1.on("clientError", (error: Error, socket: Socket) => {
@@ -256,11 +264,12 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
     headersBytesMax: HEADERS_BYTES_MAX,
     requestsMax: SERVED_MAX,
     deadlines,
+    oldRequests,
     isOverLimit,
     refuse: rejectHttp2,
     onRequest(incoming, outgoing, isOverloaded) {
       // The HTTP/2 classes match those of HTTP/1.1 in everything that the app uses (http2/messages.ts).
-      const env = { incoming, outgoing } as unknown as Bindings & { outgoing: Http1Response };
+      const env = { incoming, outgoing, client: outgoing.client } as unknown as Bindings & { outgoing: Http1Response };
       meter.watch(env.outgoing);
       if (isGrpcCall(incoming)) handlers.handleGrpc(incoming, outgoing, isOverloaded);
       else handleRequest(handlers.app, { ...env, load: { error: isOverloaded ? TOO_MANY_REQUESTS : undefined, enqueue } });
@@ -284,7 +293,7 @@ function createServers(handlers: ReturnType<typeof createHandlers>, meter: Meter
       socket.resume().read();
     },
   });
-  return { http1, http2, streams, connections, deadlines, detector, slices };
+  return { http1, http2, streams, connections, deadlines, detector, slices, oldRequests };
 }
 
 function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: number, message: string): void {
@@ -294,12 +303,22 @@ function rejectHttp2(incoming: Http2Request, outgoing: Http2Response, status: nu
 }
 
 /** The TCP or TLS server. `onDrop` is called for each connection that is closed because there are too many. */
-function createListener(tls: TlsTexts | undefined, connectionsMax: number, { detector, slices }: Servers, onDrop: () => void): Server {
-  const detect = (socket: Socket): void => detector.add(socket);
+function createListener(
+  tls: TlsTexts | undefined,
+  connectionsMax: number,
+  { detector, slices, oldRequests }: Servers,
+  onDrop: () => void,
+): Server {
+  const detect = (socket: Socket): void => {
+    // Only now, so that a TLS client that closes during its handshake is released at once.
+    socket.allowHalfOpen = true;
+    detector.add(socket);
+    oldRequests.accept(socket);
+  };
   const listener =
     tls === undefined
-      ? createTcpServer({ noDelay: true, allowHalfOpen: true }, detect)
-      : createTlsServer({ noDelay: true, ...TLS_LIMITS, ...secureContextOf(tls) }, detect).on("tlsClientError", (_error, socket) =>
+      ? createTcpServer(TCP_OPTIONS, detect)
+      : createTlsServer({ ...TCP_OPTIONS, ...TLS_LIMITS, ...secureContextOf(tls) }, detect).on("tlsClientError", (_error, socket) =>
           socket.destroy(),
         );
   listener.maxConnections = connectionsMax;

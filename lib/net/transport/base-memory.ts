@@ -15,6 +15,7 @@ import { hash } from "node:crypto";
 import type { Pair } from "../../core/json/json.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import type { Put } from "../../core/interface/operation.ts";
+import { THIS_PROCESS } from "../../core/interface/requester.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { KeyReader } from "../../core/routing/routed-reads.ts";
 
@@ -61,7 +62,7 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
     const reader = reading instanceof Promise ? await reading : reading;
     const operations = pairs.map((pair) => operationOf(reader, pair)).filter((operation) => operation !== undefined);
     if (operations.length === 0) return;
-    const { tokens } = await keyspace.write(operations, { local: true });
+    const { tokens } = await keyspace.write(operations, { local: true, client: THIS_PROCESS });
     operations.forEach(({ key }, i) => remember(receivedTokens, key, tokens[i] as string));
   };
 

@@ -77,7 +77,7 @@ export function createForwarding<Routing extends { readonly servers: Servers; re
     router,
     stored: {
       list: (range) => unguarded.list(range),
-      write: (operations, given) => unguarded.write(operations, { ...given, ...asLeftovers }),
+      write: (operations, given) => unguarded.write(operations, { ...asLeftovers, ...given }),
     },
     nodeId: () => printableId(id()),
     forwards: (key) => router.route(key) !== undefined,

@@ -9,6 +9,7 @@ import type { KvCount, KvCountOptions, KvValue } from "../../core/interface/kv.t
 import { toKeyOperation } from "../../core/interface/operation.ts";
 import type { Primary } from "../../core/interface/primary.ts";
 import type { Source } from "../../core/interface/remote.ts";
+import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { localSource } from "../../core/routing/local-source.ts";
@@ -47,10 +48,9 @@ export class Holder {
     this.#node = { ...node, local: localSource(node.keyspace.kv) };
   }
 
-  /** `signal` ends a blocking command. */
-  async run<C extends KeyCall>(call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
-    const run = () => this.#run(call, signal) as Promise<ResultOf<C>>;
-    return call.method === "hand-over" ? run() : this.#node!.keyspace.gate.confirming(isWrite(call) ? "write" : "read", run);
+  async run<C extends KeyCall>(call: C, client: Requester = THIS_PROCESS): Promise<ResultOf<C>> {
+    const run = () => this.#run(call, client.signal) as Promise<ResultOf<C>>;
+    return call.method === "hand-over" ? run() : this.#node!.keyspace.gate.confirming(isWrite(call) ? client : "read", run);
   }
 
   /** Returns a function that stops watching. Throws `elsewhere`. */

@@ -5,6 +5,7 @@ import { CommandError, NULL_ARRAY } from "../../api/commands/reply.ts";
 import { decodeForwardedReply } from "../../api/commands/routing/forwarded.ts";
 import type { Gate } from "../../api/http/app.ts";
 import { ConcordError } from "../../core/errors.ts";
+import type { Requester } from "../../core/interface/requester.ts";
 import type { Log } from "../../core/ports.ts";
 import { isWrite, sentError, WRONG_NODE } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, CallOutcome, Request, WatchCall } from "./calls.ts";
@@ -42,14 +43,14 @@ export class Inbox {
     this.#deps = deps;
   }
 
-  /** `hangUp` aborts if the sender's connection closes. Rejects with `malformed`, having done nothing. */
-  async answer(body: Uint8Array, hangUp: AbortSignal): Promise<Uint8Array> {
+  /** The sender's signal aborts if its connection closes. Rejects with `malformed`, having done nothing. */
+  async answer(body: Uint8Array, sender: Requester): Promise<Uint8Array> {
     // The schema library is loaded on demand, because it would slow the start of every node.
     const { to, calls } = (this.#schemas ??= await import("./schemas.ts")).checkRequest(decode(body));
     const run = async (call: Call): Promise<unknown> => {
       if (to !== this.#deps.id()) throw refusal(WRONG_NODE);
       if (call.method !== "poll") this.#calledMs = performance.now();
-      return this.#run(call, hangUp);
+      return this.#run(call, sender);
     };
     return encode(await Promise.all(calls.map((call) => this.#outcomeOf(call, run(call)))));
   }
@@ -75,21 +76,23 @@ export class Inbox {
     }
   }
 
-  #run(call: Call, hangUp: AbortSignal): unknown {
+  #run(call: Call, sender: Requester): unknown {
     if (call.method === "address") return this.#deps.clientAddress;
     if (call.method === "cancel") return this.#sessions.get(call.session)?.tasks.get(call.task)?.();
     if (call.method === "poll") {
       const mailbox = this.#mailboxOf(call.session);
       if (this.#isStopping && mailbox.isEmpty) throw refusal(STOPPING);
-      return mailbox.poll(hangUp);
+      return mailbox.poll(sender.signal!);
     }
     if (this.#isStopping) throw refusal(STOPPING);
     if (!this.#deps.gate.isOpen) throw refusal("it is starting");
     if (isWrite(call) && this.#deps.hasFailed()) throw refusal("its storage has failed");
     if (call.method === "open") return this.#open();
-    if (call.method !== "begin") return this.#deps.holder.run(call);
+    if (call.method !== "begin") return this.#deps.holder.run(call, { ...sender, signal: undefined });
     const mailbox = this.#mailboxOf(call.session);
-    return call.call.method === "watch" ? this.#watch(mailbox, call.task, call.call) : void this.#begin(mailbox, call.task, call.call);
+    return call.call.method === "watch"
+      ? this.#watch(mailbox, call.task, call.call)
+      : void this.#begin(mailbox, call.task, call.call, sender);
   }
 
   #open(): string {
@@ -105,10 +108,10 @@ export class Inbox {
     return mailbox;
   }
 
-  async #begin(mailbox: Mailbox, task: number, call: KeyCall): Promise<void> {
+  async #begin(mailbox: Mailbox, task: number, call: KeyCall, sender: Requester): Promise<void> {
     const cancel = new AbortController();
     mailbox.tasks.set(task, () => cancel.abort());
-    const work = this.#deps.holder.run(call, cancel.signal).then((result) => {
+    const work = this.#deps.holder.run(call, { ...sender, signal: cancel.signal }).then((result) => {
       if (this.#isStopping && call.method === "commands" && call.mayBlock && wasUnblocked(result as Uint8Array)) throw refusal(STOPPING);
       return result;
     });

@@ -4,11 +4,12 @@ import { decodeForwarded } from "../../api/commands/routing/forwarded.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import { isBinaryKey } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
+import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { FORWARD_PATH, hasScript, isWrite, mayWait, POLL_MS, unwrap, WRONG_NODE } from "./calls.ts";
 import type { Call, ClientAddress, KeyCall, CallOutcome, ResultOf, WatchCall } from "./calls.ts";
 import { decode, encode } from "./codec.ts";
-import { RequestQueue, type PrimaryLink } from "./request-queue.ts";
+import { RequestQueue } from "./request-queue.ts";
 import { Session, type TaskListener } from "./session.ts";
 
 /** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
@@ -19,6 +20,12 @@ const SCRIPT_MS = 30_000;
 
 /** For this long after a failed request, other holders are preferred. By then the failure detector has decided. */
 const AVOID_MS = 30_000;
+
+/** What a peer that may be the primary needs beyond a ring's holder. */
+interface PrimaryLink {
+  /** The time for which it may hold back any reply. */
+  readonly holdsMs: number;
+}
 
 export class ForwardingPeer {
   readonly member: ClusterMember;
@@ -33,7 +40,7 @@ export class ForwardingPeer {
   #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;
 
   constructor(member: ClusterMember, client: OnceClient, primary?: PrimaryLink) {
-    const queue = (idleMs: number) => new RequestQueue((calls) => this.#send(calls, idleMs + (primary?.holdsMs ?? 0)), primary);
+    const queue = (idleMs: number) => new RequestQueue((calls) => this.#send(calls, idleMs + (primary?.holdsMs ?? 0)));
     this.#queues = { reads: queue(READ_MS), writes: queue(WRITE_MS), scripts: queue(SCRIPT_MS), polls: queue(POLL_MS + READ_MS) };
     this.#primary = primary;
     this.member = member;
@@ -44,21 +51,19 @@ export class ForwardingPeer {
     return performance.now() - this.#failedMs < AVOID_MS;
   }
 
-  /**
-   * Rejects with the holder's ConcordError, or with DeliveryError. `signal` ends a blocking command, which still has a result. `check` is
-   * called just before the call is sent, and may throw.
-   */
-  async run<C extends KeyCall>(call: C, signal?: AbortSignal, check?: () => void): Promise<ResultOf<C>> {
+  /** Rejects with the holder's ConcordError, or with DeliveryError. The client's signal ends a blocking command, which still has a result. */
+  async run<C extends KeyCall>(call: C, client: Requester = THIS_PROCESS): Promise<ResultOf<C>> {
     // It would refuse the whole request as malformed, together with the calls of other clients.
     if (this.member.storesStreams !== true && writesStream(call))
       throw new ConcordError("invalid", `this key cannot hold a stream: ${this.member.address} runs version 0.3.0 or older; upgrade it`);
     // It would take the key for a reserved one, or for one of another partition.
     if (!this.member.storesGroups && namesBinaryKey(call))
       throw new ConcordError("invalid", `${this.member.address} holds this key, and runs a version without binary keys; upgrade it`);
+    const writer = isWrite(call) ? client : undefined;
     // A task costs a second request. On a primary, a slow script holds up the other scripts either way.
-    if (!mayWait(call) && !(hasScript(call) && this.#primary === undefined)) return this.#call(call, check);
-    await this.#primary?.beforeSend();
-    check?.();
+    if (!mayWait(call) && !(hasScript(call) && this.#primary === undefined)) return this.#call(call, writer);
+    await writer?.admitWrite();
+    const signal = call.method === "commands" && call.mayBlock ? client.signal : undefined;
     let end: (outcome: CallOutcome | DeliveryError) => void;
     const ended = new Promise<CallOutcome | DeliveryError>((resolve) => (end = resolve));
     const cancel = await this.begin(call, {
@@ -94,9 +99,9 @@ export class ForwardingPeer {
     for (const reject of this.#inFlight) reject(new DeliveryError(why, true));
   }
 
-  #call<C extends Call>(call: C, check?: () => void): Promise<ResultOf<C>> {
+  #call<C extends Call>(call: C, writer?: Requester): Promise<ResultOf<C>> {
     const kind = hasScript(call) ? "scripts" : call.method === "poll" ? "polls" : isWrite(call) ? "writes" : "reads";
-    return this.#queues[kind].call(call, check);
+    return this.#queues[kind].call(call, writer);
   }
 
   #post(body: Uint8Array, idleMs: number): Promise<Uint8Array> {

@@ -1,22 +1,14 @@
 /** Sends calls to one peer. Calls that are made in one turn of the event loop, or while the queue is busy, share a request. */
+import type { Requester } from "../../core/interface/requester.ts";
 import { DeliveryError } from "../../net/transport/once.ts";
 import { unwrap, type Call, type CallOutcome, type ResultOf } from "./calls.ts";
 
 /** Rejects with DeliveryError. */
 export type SendCalls = (calls: readonly Call[]) => Promise<readonly CallOutcome[]>;
 
-/** What a peer that may be the primary needs beyond a ring's holder. */
-export interface PrimaryLink {
-  /** The time for which it may hold back any reply. */
-  readonly holdsMs: number;
-  /** Resolves when this node knows which clients have left. */
-  beforeSend(): Promise<void> | undefined;
-}
-
 interface Queued {
   readonly call: Call;
-  /** Throws if the call must no longer be sent. */
-  readonly check: (() => void) | undefined;
+  readonly writer: Requester | undefined;
   resolve(outcome: CallOutcome): void;
   reject(error: unknown): void;
 }
@@ -28,20 +20,18 @@ const [CALLS_MAX, REQUEST_BYTES] = [256, 1024 * 1024];
 
 export class RequestQueue {
   readonly #send: SendCalls;
-  readonly #link: PrimaryLink | undefined;
   #queue: Queued[] = [];
   #inFlight = 0;
   #isScheduled = false;
 
-  constructor(send: SendCalls, link?: PrimaryLink) {
-    this.#link = link;
+  constructor(send: SendCalls) {
     this.#send = send;
   }
 
   /** Rejects with the holder's ConcordError, or with DeliveryError. */
-  async call<C extends Call>(call: C, check?: () => void): Promise<ResultOf<C>> {
+  async call<C extends Call>(call: C, writer?: Requester): Promise<ResultOf<C>> {
     const outcome = await new Promise<CallOutcome>((resolve, reject) => {
-      this.#queue.push({ call, check, resolve, reject });
+      this.#queue.push({ call, writer, resolve, reject });
       this.#schedule();
     });
     return unwrap(outcome) as ResultOf<C>;
@@ -54,12 +44,17 @@ export class RequestQueue {
   }
 
   async #sendAll(): Promise<void> {
-    const settling = this.#link?.beforeSend();
-    // The end of a connection may not have been read yet for the calls that arrive during the wait.
-    const settled = this.#queue.splice(0);
-    if (settling !== undefined) await settling;
+    const admitted = new Set(this.#queue.splice(0));
+    const refuse = (queued: Queued, error: unknown): void => {
+      admitted.delete(queued);
+      queued.reject(error);
+    };
+    const undecided = [...admitted].flatMap(
+      (queued) => queued.writer?.admitWrite()?.catch((error: unknown) => refuse(queued, error)) ?? [],
+    );
+    if (undecided.length > 0) await Promise.all(undecided);
     const later = this.#queue;
-    this.#queue = settled.filter(isWanted);
+    this.#queue = [...admitted];
     this.#isScheduled = false;
     while (this.#queue.length > 0 && this.#inFlight < IN_FLIGHT_MAX) void this.#sendNext();
     this.#queue = this.#queue.concat(later);
@@ -83,16 +78,6 @@ export class RequestQueue {
       this.#inFlight--;
       this.#schedule();
     }
-  }
-}
-
-function isWanted(queued: Queued): boolean {
-  try {
-    queued.check?.();
-    return true;
-  } catch (error) {
-    queued.reject(error);
-    return false;
   }
 }
 

@@ -4,6 +4,7 @@ import type { Ring } from "../../cluster/ring/ring.ts";
 import { COPIES_MAX } from "../../cluster/ring/table.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
+import type { Requester } from "../../core/interface/requester.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
@@ -96,9 +97,9 @@ export class RingServers implements Servers {
     return groups;
   }
 
-  async call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal): Promise<ResultOf<C>> {
+  async call<C extends KeyCall>(scope: Scope, call: C, client?: Requester): Promise<ResultOf<C>> {
     const run = async (server: Server): Promise<ResultOf<C>> => {
-      const result = await runOnce(server, call, signal);
+      const result = await runOnce(server, call, client);
       if (isWrite(call)) this.#noteWrite(scope.partitions[0]!, server);
       return result;
     };

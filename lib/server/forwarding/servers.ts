@@ -2,7 +2,7 @@
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
-import type { HasLeft } from "../../core/interface/remote.ts";
+import type { Requester } from "../../core/interface/requester.ts";
 import { DeliveryError } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";
@@ -13,7 +13,7 @@ export type Server = ForwardingPeer | Holder;
 
 export interface Servers {
   /** Makes a call about keys of one partition. */
-  call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal, hasLeft?: HasLeft): Promise<ResultOf<C>>;
+  call<C extends KeyCall>(scope: Scope, call: C, client?: Requester): Promise<ResultOf<C>>;
   /** Runs `work` so that each partition is in exactly one successful run. Rejects with `unavailable`, naming who is missing. */
   cover<T>(scope: Scope, work: (server: Server, partitions: readonly Partition[]) => Promise<T>): Promise<T[]>;
   /** Whether a write of the last `withinMs` went to another server than the one that answers now. */
@@ -24,10 +24,9 @@ export interface Servers {
 }
 
 /** Rejects with `elsewhere` or DeliveryError only if the call may be repeated. */
-export async function runOnce<C extends KeyCall>(server: Server, call: C, signal?: AbortSignal, check?: () => void): Promise<ResultOf<C>> {
+export async function runOnce<C extends KeyCall>(server: Server, call: C, client?: Requester): Promise<ResultOf<C>> {
   try {
-    check?.();
-    return await ("member" in server ? server.run(call, signal, check) : server.run(call, signal));
+    return await server.run(call, client);
   } catch (error) {
     if (error instanceof ConcordError && "member" in server) nameNode(error, server.member);
     if (!(error instanceof DeliveryError && error.mayHaveActed && isWrite(call))) throw error;

@@ -32,16 +32,16 @@ export function sourceOf(servers: Servers, scope: Scope, kind: "ring" | "primary
   return {
     kind,
     read: async (keys, options = {}) => mapSnapshot(await servers.call(scope, { method: "read", keys, options }), receivedValue),
-    async write(operations, { copies = 1, local = false, withValues, isLeftover, hasLeft }: ForwardedWriteOptions = {}) {
+    async write(operations, { copies = 1, local = false, withValues, isLeftover, client }: ForwardedWriteOptions = {}) {
       const call = {
         method: "write",
         operations: operations.map(toKvOperation),
         options: { copies, local, withValues, isLeftover },
       } as const;
-      return mapReceipt(await servers.call(scope, call, undefined, hasLeft), receivedValue);
+      return mapReceipt(await servers.call(scope, call, client), receivedValue);
     },
-    runCommands: (request, { isWrite, signal, hasLeft, hasScript = false }) =>
-      servers.call(scope, { method: "commands", request, isWrite, hasScript, mayBlock: signal !== undefined }, signal, hasLeft),
+    runCommands: (request, { isWrite, signal, client, hasScript = false }) =>
+      servers.call(scope, { method: "commands", request, isWrite, hasScript, mayBlock: signal !== undefined }, client),
     hasLeftWrites: (withinMs) => servers.hasLeftWrites(scope.partitions[0]!, withinMs),
     why: async (key) => mapWhy(await servers.call(scope, { method: "why", key }), receivedValue),
     holders: (key) => servers.call(scope, { method: "holders", key }),

@@ -2,6 +2,7 @@
 import { join } from "node:path";
 import type { CommandRunner } from "../../api/commands/runner.ts";
 import type { RejectedRequest } from "../../api/http/app.ts";
+import { REDIS_CLIENTS_MAX } from "../../api/redis/server.ts";
 import type { NodeKv } from "../../cluster/node/kv.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Log } from "../../core/ports.ts";
@@ -81,6 +82,7 @@ export function createReports(deps: ReportsDeps, options: NodeOptions) {
     merge,
     primaryName,
     keysHere: kv.stores.totals().keyCount,
+    redisClients: { open: deps.redis.connections, max: REDIS_CLIENTS_MAX },
     ...parts.about(),
   });
   // With a primary, pops on several nodes only mean that the role has moved.

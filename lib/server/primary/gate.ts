@@ -6,6 +6,7 @@ import type { LocalKv } from "../../core/interface/operation.ts";
 import type { Primary } from "../../core/interface/primary.ts";
 import type { Gate, KeyWatcher, MaybePromise, RemoteSnapshot, Source } from "../../core/interface/remote.ts";
 import { OverBudgetError } from "../../core/interface/reply-budget.ts";
+import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { localSource } from "../../core/routing/local-source.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
@@ -21,10 +22,14 @@ interface Role {
 }
 
 /** `keep` copies the parts of a result that later writes would change. */
-type Confirming = <T>(effect: "read" | "write", run: () => MaybePromise<T>, keep?: (result: T) => T) => MaybePromise<T>;
+type Confirming = <T>(writer: Requester | "read", run: () => MaybePromise<T>, keep?: (result: T) => T) => MaybePromise<T>;
 
 export function primaryGate(kv: LocalKv, primary: Primary, role: Role): Gate {
-  const confirming: Confirming = (effect, run, keep) => runConfirmed(primary, role, effect === "write", run, keep);
+  const confirming: Confirming = (writer, run, keep) => {
+    const start = () => runConfirmed(primary, role, writer !== "read", run, keep);
+    const admitted = writer === "read" || !role.isServing ? undefined : writer.admitWrite();
+    return admitted === undefined ? start() : admitted.then(start);
+  };
   const confirmed = () => (role.ownTerm === undefined ? undefined : primary.confirmed(role.ownTerm));
   const local = confirmedSource(localSource(kv), confirming);
   return {
@@ -115,7 +120,7 @@ function confirmedSource(local: Source, confirming: Confirming): Source {
   });
   return {
     read: async (keys, options) => read(() => local.read(keys, options), keepSnapshot),
-    write: async (operations, options) => confirming("write", () => local.write(operations, options)),
+    write: async (operations, options) => confirming(options?.client ?? THIS_PROCESS, () => local.write(operations, options)),
     list: (options) => read(() => local.list(options), keepListing(options)),
     count: (options) => read(() => local.count(options)),
     conflicts: (options) => read(() => local.conflicts(options), keepListing(options)),

@@ -6,8 +6,8 @@ import { createForwarding, type Forwarding, type ForwardingDeps } from "../forwa
 import type { HolderDeps } from "../forwarding/holder.ts";
 import type { ServeOptions } from "../options.ts";
 import type { Assembled } from "../parts.ts";
-import { Delays } from "./delays.ts";
 import { refusalOf } from "./gate.ts";
+import { STALL_MS, watchPauses } from "./pauses.ts";
 import { ALL_KEYS, PrimaryRouter } from "./router.ts";
 import { PrimaryServers, type ForwardListener } from "./servers.ts";
 
@@ -17,7 +17,7 @@ export interface PrimaryPart extends Forwarding, PrimaryAdmin {
 
 interface PrimaryDeps extends ForwardingDeps {
   readonly round: Pick<FirstRound, "check">;
-  readonly server: Pick<HttpServer, "port" | "dropConnections">;
+  readonly server: Pick<HttpServer, "port" | "oldRequests">;
 }
 
 const NO_PRIMARY_IN_REACH = "this node reaches no primary that serves; see concord status";
@@ -28,15 +28,21 @@ const ONE_PARTITION: HolderDeps["stores"] = { partitions: 1, partitionOf: () => 
 export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>): PrimaryPart | undefined {
   const { primary, replica } = deps.node;
   if (primary === undefined) return undefined;
-  // A client that has failed over may not have closed its old connection, or the network may have lost the closure.
-  const dropConnections = (why: string): void => {
-    if (replica.membership.members().length === 0) return;
+  const { oldRequests } = deps.server;
+  // The clients of a single node have nowhere else to go.
+  const hasPeers = (): boolean => replica.membership.members().length > 0;
+  const onStall = (): void => void (hasPeers() && oldRequests.noteStall());
+  const expireConnections = (why: string): void => {
+    if (!hasPeers()) return;
     deps.log.write("warn", `This node ${why}. It closes all connections, so that no old request runs`);
-    deps.server.dropConnections?.();
+    oldRequests.expireConnections();
   };
-  const delays = new Delays((ms) => ms >= primary.options.failoverMs && dropConnections(`was paused for ${(ms / 1000).toFixed(1)} s`));
+  const pauses = watchPauses((ms) =>
+    ms < primary.options.failoverMs ? onStall() : expireConnections(`was paused for ${(ms / 1000).toFixed(1)} s`),
+  );
+  oldRequests.watcher = { check: pauses.check, onRefused: (why) => deps.log.write("warn", `refused an old write: ${why}`) };
   const { forwarding, servers, router, inbox } = createForwarding(deps, options, ONE_PARTITION, (holder, client) => {
-    const finder = new PrimaryServers({ primary, replica, holder, client, delays });
+    const finder = new PrimaryServers({ primary, replica, holder, client, onStall });
     return { servers: finder, router: new PrimaryRouter(primary, finder) };
   });
   let assembled: Assembled | undefined;
@@ -44,8 +50,9 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   let ownTerm: number | undefined;
   let hasCounted = false;
   primary.onChange(() => {
-    if (ownTerm !== undefined && primary.current?.isSelf !== true && primary.wasDeposed(ownTerm)) dropConnections("has lost its role");
+    if (ownTerm !== undefined && primary.current?.isSelf !== true && primary.wasDeposed(ownTerm)) expireConnections("has lost its role");
     ownTerm = router.ownTerm;
+    if (performance.now() - (waitingSinceMs ?? Infinity) >= STALL_MS) onStall();
     waitingSinceMs = primary.route === "wait" ? (waitingSinceMs ?? performance.now()) : undefined;
     router.onChange();
     servers.update();
@@ -66,7 +73,7 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
       return forwarding.start?.(node);
     },
     onTick: () => servers.update(),
-    stop: () => delays.stop(),
+    stop: pauses.stop,
     notReady() {
       if (primary.whyCutOff !== undefined) return refusalOf(primary);
       const { waitsFor } = primary.status();

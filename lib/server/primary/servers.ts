@@ -4,15 +4,15 @@ import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Primary, PrimaryNode } from "../../core/interface/primary.ts";
-import type { HasLeft } from "../../core/interface/remote.ts";
+import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "../forwarding/calls.ts";
 import type { Holder } from "../forwarding/holder.ts";
 import { ForwardingPeer } from "../forwarding/peer.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "../forwarding/servers.ts";
-import type { Delays } from "./delays.ts";
 import { refusalOf } from "./gate.ts";
+import { STALL_MS } from "./pauses.ts";
 
 /** How long a call waits for a primary, beyond the failover time. */
 const TAKEOVER_MS = 5_000;
@@ -25,7 +25,8 @@ export interface PrimaryServersDeps {
   readonly replica: Pick<Replica, "membership">;
   readonly holder: Holder;
   readonly client: OnceClient;
-  readonly delays: Delays;
+  /** Requests have waited for a primary until now. */
+  readonly onStall: () => void;
 }
 
 export type ForwardListener = (to: string, answer: Promise<unknown>) => void;
@@ -46,17 +47,18 @@ export class PrimaryServers implements Servers {
     this.#deps = deps;
   }
 
-  async call<C extends KeyCall>(scope: Scope, call: C, signal?: AbortSignal, hasLeft?: HasLeft): Promise<ResultOf<C>> {
+  async call<C extends KeyCall>(scope: Scope, call: C, client: Requester = THIS_PROCESS): Promise<ResultOf<C>> {
+    const mayBlock = call.method === "commands" && call.mayBlock;
     const run = async (server: Server): Promise<ResultOf<C>> => {
       // The primary could pop an element before the cancellation arrives.
-      if (signal?.aborted === true && isWrite(call)) throw new ConcordError("stopping", "the connection is closing; nothing was popped");
+      if (mayBlock && client.signal?.aborted === true && isWrite(call))
+        throw new ConcordError("stopping", "the connection is closing; nothing was popped");
       const { current } = this.#deps.primary;
-      const answer = runOnce(server, call, signal, () => this.#deps.delays.checkClient(hasLeft));
-      if (current?.isSelf === false && isWrite(call) && !(call.method === "commands" && call.mayBlock))
-        this.onForward?.(current.address, answer);
+      const answer = runOnce(server, call, client);
+      if (current?.isSelf === false && isWrite(call) && !mayBlock) this.onForward?.(current.address, answer);
       return answer;
     };
-    return (await this.cover(scope, run, signal !== undefined))[0]!;
+    return (await this.cover(scope, run, mayBlock))[0]!;
   }
 
   async cover<T>(
@@ -64,7 +66,8 @@ export class PrimaryServers implements Servers {
     work: (server: Server, partitions: readonly Partition[]) => Promise<T>,
     mayBlock = false,
   ): Promise<T[]> {
-    const { primary, delays } = this.#deps;
+    const { primary, onStall } = this.#deps;
+    const calledMs = performance.now();
     let failedMs: number | undefined;
     let failure: Error | undefined;
     for (let pauseMs = RETRY_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
@@ -86,7 +89,8 @@ export class PrimaryServers implements Servers {
       const waitedMs = performance.now() - (failedMs ??= performance.now());
       if (waitedMs > primary.options.failoverMs + TAKEOVER_MS) throw unavailable(primary, failure);
       if (current === primary.current) await this.#wakeups.pause(pauseMs);
-      delays.note();
+      // A quick handover is no stall.
+      if (performance.now() - (mayBlock ? failedMs : calledMs) >= STALL_MS) onStall();
     }
   }
 
@@ -101,14 +105,11 @@ export class PrimaryServers implements Servers {
   }
 
   peerOf(member: ClusterMember): ForwardingPeer {
-    const { client, primary, delays } = this.#deps;
+    const { client, primary } = this.#deps;
     const known = this.#peers.get(member);
     if (known !== undefined) return known;
     // The primary holds its replies for this long if its followers are slow.
-    const peer = new ForwardingPeer(member, client, {
-      holdsMs: SLOW_FACTOR * primary.options.failoverMs,
-      beforeSend: () => delays.readClosures(),
-    });
+    const peer = new ForwardingPeer(member, client, { holdsMs: SLOW_FACTOR * primary.options.failoverMs });
     this.#peers.set(member, peer);
     return peer;
   }
@@ -143,6 +144,7 @@ export class PrimaryServers implements Servers {
     this.#former.delete(address);
     const member = replica.membership.find(address);
     if (member === undefined) return;
+    if (this.#peers.has(member)) this.#deps.onStall();
     this.#peers.get(member)?.end("it is no longer the primary");
     this.#peers.delete(member);
   }

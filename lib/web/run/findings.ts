@@ -59,6 +59,7 @@ function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   const findings: Finding[] = status.attention.map((text) => ({ what: `${name} needs a decision`, isBad: true, text: sentence(text) }));
   if (status.stopped !== undefined)
     findings.unshift({ what: `${name} is not accepting writes`, isBad: true, text: sentence(status.stopped) });
+  findings.push(...slotFindings(name, status));
   return [...findings, ...diskFindings(name, status), ...rejectionFindings(name, status, nowMs), ...clockFindings(name, status)];
 }
 
@@ -66,6 +67,13 @@ function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
 function remedyFor(why: string | undefined): string {
   if (why?.includes("--voters") === true) return "";
   return why === "connection refused" ? "Start it again. " : "Check that it is running and reachable. ";
+}
+
+function slotFindings(name: string, { redisClients }: NodeReport): Finding[] {
+  if (redisClients === undefined || redisClients.open < 0.8 * redisClients.max) return [];
+  const { open, max } = redisClients;
+  const text = "At the limit it refuses new ones. CLIENT LIST shows who they are. Use smaller pools, or spread the clients over the nodes.";
+  return [{ what: `${name} has ${open} of at most ${max} Redis clients`, isBad: open >= max, text }];
 }
 
 function diskFindings(name: string, { disk, uptimeMs }: NodeReport): Finding[] {

@@ -4,6 +4,7 @@ import type { ExecutionContext } from "ava";
 import { admit } from "../../../lib/api/http/admission.ts";
 import { registerRoutes } from "../../../lib/api/http/app.ts";
 import { createHono, type Handler } from "../../../lib/api/http/exchange/context.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import type { FetchApp } from "../../../lib/net/listener/app.ts";
 import { handleRequest } from "../../../lib/net/listener/adapter.ts";
 import { serveDuring } from "../../support/ports.ts";
@@ -17,6 +18,6 @@ export function appResponding(handle: Handler): FetchApp {
 
 /** Serves the app on a plain HTTP server and returns its URL. */
 export async function serveApp(t: ExecutionContext, app: FetchApp): Promise<string> {
-  const server = createServer((incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
+  const server = createServer((incoming, outgoing) => handleRequest(app, { incoming, outgoing, client: THIS_PROCESS }));
   return `http://127.0.0.1:${await serveDuring(t, server)}`;
 }

@@ -5,6 +5,7 @@ import test, { type ExecutionContext } from "ava";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { NULL_ARRAY } from "../../../lib/api/commands/reply.ts";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createDrivenNode, createHeldStorage, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
@@ -67,19 +68,19 @@ test("a pop whose client leaves during the commit is put back", async (t) => {
   await flushMicrotasks();
   while (storage.waiting > 0) await storage.release();
   const runner = createCommandRunner({ kv: (await node).kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
-  const pushed = runner.run("RPUSH", ["q", "a", "b", "c"]);
+  const pushed = runner.run("RPUSH", ["q", "a", "b", "c"], THIS_PROCESS);
   await flushMicrotasks();
   await storage.release();
   await pushed;
   const gone = new AbortController();
   const args = "0 1 q LEFT COUNT 2".split(" ").map((word) => Buffer.from(word));
-  const popped = COMMANDS.get("BLMPOP")!.run({ ...runner.store, signal: gone.signal }, args);
+  const popped = COMMANDS.get("BLMPOP")!.run({ ...runner.store, client: { ...THIS_PROCESS, signal: gone.signal } }, args);
   await flushMicrotasks();
   t.is(storage.waiting, 1);
   gone.abort();
   await storage.stopHolding();
   t.is(await popped, NULL_ARRAY);
-  t.is(((await runner.run("LRANGE", ["q", "0", "-1"])) as Buffer[]).join(), "a,b,c");
+  t.is(((await runner.run("LRANGE", ["q", "0", "-1"], THIS_PROCESS)) as Buffer[]).join(), "a,b,c");
 });
 
 test("each element goes to exactly one of many clients, while pushes go on", async (t) => {

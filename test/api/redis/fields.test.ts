@@ -2,6 +2,7 @@
 import test from "ava";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode } from "../../support/driven-nodes.ts";
 
@@ -14,7 +15,7 @@ test("field expiry: HSETEX, HEXPIRE, HTTL, HPERSIST and related commands", async
   const clock = createClock();
   const { kv } = await createDrivenNode("a", { clock });
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
-  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1)).then(asText);
+  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1), THIS_PROCESS).then(asText);
   t.is(await send("HSETEX h EX 10 FIELDS 2 a 1 b 2"), 1);
   await send("HSET h c 3");
   t.deepEqual(await send("HTTL h FIELDS 4 a b c d"), [10, 10, -1, -2]);
@@ -50,11 +51,11 @@ test("a script sees the field expiries that it has set, and commits them in one 
     redis.call('hincrby', KEYS[1], 'a', 1)
     redis.call('hexpire', KEYS[1], 5, 'FIELDS', 1, 'c')
     return redis.call('httl', KEYS[1], 'FIELDS', 3, 'a', 'b', 'c')`;
-  t.deepEqual(await runner.run("EVAL", [script, "1", "h"]), [10, -1, 5]);
-  t.deepEqual(await runner.run("HTTL", ["h", "FIELDS", "3", "a", "b", "c"]), [10, -1, 5]);
+  t.deepEqual(await runner.run("EVAL", [script, "1", "h"], THIS_PROCESS), [10, -1, 5]);
+  t.deepEqual(await runner.run("HTTL", ["h", "FIELDS", "3", "a", "b", "c"], THIS_PROCESS), [10, -1, 5]);
   clock.advance(5_100);
   t.deepEqual(
-    asText(await runner.run("HGETALL", ["h"])),
+    asText(await runner.run("HGETALL", ["h"], THIS_PROCESS)),
     new Map([
       ["b", "3"],
       ["a", "2"],
@@ -66,7 +67,7 @@ test("a large hash reflects field expiry, but not rejected changes or changes to
   const clock = createClock();
   const { kv } = await createDrivenNode("a", { clock });
   const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: () => clock.now().wallMs, toPeers: () => undefined });
-  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1)).then(asText);
+  const send = (line: string): Promise<unknown> => runner.run(line.split(" ")[0]!, line.split(" ").slice(1), THIS_PROCESS).then(asText);
   const fields = Array.from({ length: 300 }, (_, i) => `f${i} v${i}`).join(" ");
   for (const key of ["h", "twin"]) await send(`HSET ${key} ${fields}`);
   t.is(await send("HDEL twin f1"), 1);

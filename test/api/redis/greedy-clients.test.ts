@@ -201,3 +201,25 @@ test.serial("another client is served between the slow commands of a pipeline, a
     t.true(turns > 4, `${turns} turns during ${slow.slice(0, 10)}`);
   }
 });
+
+/** As redis-py does: reads nothing until all is sent. Returns the number of bytes received, and the last of them. */
+async function sendThenRead(node: NodeProcess, text: string, repeats: number): Promise<{ readonly bytes: number; readonly tail: string }> {
+  const socket = await sendUnread(node, "");
+  const part = Buffer.from(text);
+  for (let left = repeats; left > 0; left--) await new Promise((resolve) => socket.write(part, resolve));
+  let [bytes, tail] = [0, ""];
+  for await (const chunk of socket.end() as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    tail = (tail + String(chunk.subarray(-300))).slice(-300);
+  }
+  return { bytes, tail };
+}
+
+test.serial("a pipeline may be sent whole before its replies are read, and ends with an error past the limit", async (t) => {
+  const { node, other } = await startNode(t);
+  const pair = encode(["SET", "string", LARGE]) + encode(["GET", "string"]);
+  t.is((await sendThenRead(node, pair, 100)).bytes, 100 * `+OK\r\n$${LARGE.length}\r\n${LARGE}\r\n`.length);
+  t.regex((await sendThenRead(node, pair, REPEATS)).tail, /\r\n-ERR this command and all later ones were discarded: .*\r\n$/);
+  await waitFor("the log", () => node.lines.some((line) => line.includes("disconnected a Redis client: all clients hold more")));
+  t.is(await other("PING"), "+PONG");
+});

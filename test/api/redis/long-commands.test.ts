@@ -68,12 +68,11 @@ test.serial("a long read or copy of a key that keeps changing shows one instant"
   }
 });
 
-test.serial("the pipeline of a client that has closed its connection ends", async (t) => {
+test.serial("of a closed connection, the reads stop and the writes run", async (t) => {
   const { port, client } = await start(t);
   const socket = connect(port, "127.0.0.1");
   socket.write(`${"SINTERCARD 1 s\r\n".repeat(200)}SET late 1\r\n`, () => socket.destroy());
   const calls = async (): Promise<number> => Number(/cmdstat_sintercard:calls=(\d+)/.exec(await client.info("commandstats"))?.[1] ?? 0);
-  await waitFor("the end of the connection", async () => (await calls()) > 0 && /connected_clients:2\r/.test(await client.info("clients")));
+  await waitFor("the last write", async () => (await client.get("late")) === "1");
   t.true((await calls()) < 10);
-  t.is(await client.get("late"), null);
 });

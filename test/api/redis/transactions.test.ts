@@ -185,7 +185,12 @@ function connectionTo(store: CommandContext, counts = { read: 0, write: 0, other
   const gate = { isOpen: true, opened: Promise.resolve() };
   const limits = { argumentsMax: 100_000, bytesMax: 1_000_000 };
   const deps = { store, counts, gate, limits, access: undefined, about: { statistics: new Statistics() } as NodeInfo, log: logInto([]) };
-  return new Connection(1, new PassThrough() as unknown as Socket, { ...deps, memory: new ClientMemory(), afterInput: queueMicrotask });
+  return new Connection(1, new PassThrough() as unknown as Socket, {
+    ...deps,
+    memory: new ClientMemory(),
+    afterInput: queueMicrotask,
+    clientOf: () => store.client,
+  });
 }
 
 test("neither a pipeline nor a transaction gives the node any number of members to write in one step", async (t) => {

@@ -9,6 +9,7 @@ import { Context } from "../../../lib/core/data/context.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvEvent, KvOperation, KvValue } from "../../../lib/core/interface/kv.ts";
 import type { Node } from "../../../lib/cluster/node/node.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { createClock, START_MS } from "../../support/deterministic.ts";
 import { createDrivenCluster, createDrivenNode, createHeldStorage, flushMicrotasks } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
@@ -43,14 +44,14 @@ test("a value is returned as written, with its writer, time and content type", a
 
 test("writeEach stores or rejects each operation separately", async (t) => {
   const { kv } = await createDrivenNode("a");
-  t.deepEqual(await new Keyspace(kv).writeEach([put("a", "1"), put("a", "2"), put("b", "3")].map(toKeyOperation)), [
-    undefined,
-    undefined,
-    undefined,
-  ]);
+  t.deepEqual(
+    await new Keyspace(kv).writeEach([put("a", "1"), put("a", "2"), put("b", "3")].map(toKeyOperation), { client: THIS_PROCESS }),
+    [undefined, undefined, undefined],
+  );
   const taken = { condition: { kind: "absent" } } as const;
   const refusals = await new Keyspace(kv).writeEach(
     [put("", "0"), put("a", "4", taken), put("c", "5", taken), put("a", "{"), put("b", "6")].map(toKeyOperation),
+    { client: THIS_PROCESS },
   );
   t.deepEqual(
     refusals.map((error) => error?.code),
@@ -66,7 +67,7 @@ test("writeEach accepts more operations than the inbox holds", async (t) => {
   const { kv } = await createDrivenNode("a");
   const operations = Array.from({ length: INBOX_MAX + 2_000 }, (_, n) => put(`k${n}`, "1"));
   // The invalid key makes each operation a request of its own.
-  const errors = await new Keyspace(kv).writeEach([put("", "1"), ...operations].map(toKeyOperation));
+  const errors = await new Keyspace(kv).writeEach([put("", "1"), ...operations].map(toKeyOperation), { client: THIS_PROCESS });
   t.deepEqual(
     errors.flatMap((error) => error?.code ?? []),
     ["invalid"],

@@ -7,6 +7,7 @@ import { dotsOf, type Siblings } from "../../../lib/core/data/entry.ts";
 import { formatDot, includesDot, type Dot } from "../../../lib/core/data/dot.ts";
 import { membersPrefix } from "../../../lib/core/data/reserved-keys.ts";
 import type { KvValue } from "../../../lib/core/interface/kv.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { createClock, type ManualClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, policiesOf, type DrivenNode } from "../../support/driven-nodes.ts";
 
@@ -42,7 +43,7 @@ export class CommandNodes {
     this.#noteMembers();
     this.clock.advance(1);
     const [name = "", ...given] = line.split(" ");
-    return this.#runners[at]!.run(name, given);
+    return this.#runners[at]!.run(name, given, THIS_PROCESS);
   }
 
   /** Runs commands as one transaction, and resolves with their replies. */

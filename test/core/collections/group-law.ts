@@ -5,6 +5,7 @@ import { rebuildDerived } from "../../../lib/core/collections/rebuild.ts";
 import { ORDER, TALLY } from "../../../lib/core/collections/rows.ts";
 import { higherId, parseStreamId } from "../../../lib/core/collections/stream-records.ts";
 import { prefixEnd } from "../../../lib/core/data/layout.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import { createLateRecords } from "../../../lib/server/maintenance/late-records.ts";
 import { CommandNodes } from "./command-nodes.ts";
@@ -114,7 +115,7 @@ class Run {
 
   handOver(at: number): Promise<void> {
     const { kv } = this.nodes.nodes[at]!;
-    return createLateRecords({ kv, write: (operations) => new Keyspace(kv).write(operations) }).handOver();
+    return createLateRecords({ kv, write: (operations) => new Keyspace(kv).write(operations, { client: THIS_PROCESS }) }).handOver();
   }
 
   async converge(): Promise<void> {

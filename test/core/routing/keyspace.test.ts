@@ -6,6 +6,7 @@ import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { ConcordError } from "../../../lib/core/errors.ts";
 import type { Put } from "../../../lib/core/interface/operation.ts";
 import type { KvListing, KvOperation, KvRangeOptions } from "../../../lib/core/interface/kv.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
 import { Policies } from "../../../lib/core/policy/names.ts";
 import { Keyspace } from "../../../lib/core/routing/keyspace.ts";
 import { createClock } from "../../support/deterministic.ts";
@@ -57,7 +58,7 @@ test("merged pages hold the same keys and folders, in the same order, as those o
     const places = new Map(keys.map(({ key, place }) => [key, doubles[place]]));
     const keyspace = new Keyspace(here, [routerOver(doubles, (key) => places.get(key))]);
     const operations = keys.map(({ key, isExpired }) => put(key, isExpired ? { ttlMs: 1 } : {}));
-    if (operations.length > 0) await Promise.all([whole.write(operations), keyspace.write(operations)]);
+    if (operations.length > 0) await Promise.all([whole.write(operations), keyspace.write(operations, { client: THIS_PROCESS })]);
     clock.advance(10);
     for (const range of ranges) {
       const from = (after: string | undefined): KvRangeOptions => ({ ...range, ...(after !== undefined && { after }) });
@@ -108,7 +109,7 @@ test("a request follows a key that has moved, and gives up if nobody takes it", 
   let [holder] = doubles;
   const keyspace = new Keyspace(here, [routerOver(doubles, () => holder)]);
   doubles[0].before = () => ((holder = doubles[1]), Promise.reject(new ConcordError("elsewhere", "moved")));
-  await keyspace.write([put("k")]);
+  await keyspace.write([put("k")], { client: THIS_PROCESS });
   holder = doubles[0];
   t.truthy(await keyspace.get("k"));
   t.deepEqual(
@@ -119,18 +120,18 @@ test("a request follows a key that has moved, and gives up if nobody takes it", 
     ],
   );
   doubles[1].before = doubles[0].before;
-  await t.throwsAsync(keyspace.write([put("k")]), { code: "elsewhere" });
+  await t.throwsAsync(keyspace.write([put("k")], { client: THIS_PROCESS }), { code: "elsewhere" });
 });
 
 test("an increment returns its sum, and is not repeated, when its key moves just after the write", async (t) => {
   const { here, doubles } = await createStores();
   const router = routerOver(doubles, (key) => (here.get(key) === undefined ? undefined : doubles[0]));
   const keyspace = new Keyspace(here, [router]);
-  const { values } = await keyspace.write([{ kind: "increment", key: "a", by: 1 }], { withValues: true });
+  const { values } = await keyspace.write([{ kind: "increment", key: "a", by: 1 }], { withValues: true, client: THIS_PROCESS });
   t.is(String(values![0]!.value), "1");
   const runner = createCommandRunner({ kv: keyspace.kv, keyspace, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
-  t.is(await runner.run("INCR", ["b"]), 1);
-  t.is(await runner.run("INCRBYFLOAT", ["c", "0.5"]), "0.5");
+  t.is(await runner.run("INCR", ["b"], THIS_PROCESS), 1);
+  t.is(await runner.run("INCRBYFLOAT", ["c", "0.5"], THIS_PROCESS), "0.5");
   t.deepEqual(doubles[0].calls, []);
 });
 
@@ -149,13 +150,13 @@ test("local keys are read without a promise, and the local Kv refuses all others
   const { here, doubles } = await createStores();
   const keyspace = new Keyspace(here, [routerOver(doubles, (key) => (key === "x" ? doubles[0] : undefined))]);
   const { kv } = keyspace;
-  await keyspace.write([put("a"), put("x")]);
+  await keyspace.write([put("a"), put("x")], { client: THIS_PROCESS });
   t.like(keyspace.get("a"), { siblings: 1 });
   t.is(keyspace.reader(["a", "b"]), kv);
   t.throws(() => kv.get("x"), { code: "elsewhere" });
   await t.throwsAsync(kv.write([put("b"), put("x")]), { code: "elsewhere" });
   t.is(kv.get("b"), undefined);
-  const errors = await keyspace.writeEach([put("x"), put("b"), put("")]);
+  const errors = await keyspace.writeEach([put("x"), put("b"), put("")], { client: THIS_PROCESS });
   t.deepEqual(
     errors.map((error) => error?.code),
     [undefined, undefined, "invalid"],
@@ -180,7 +181,7 @@ test("of a split write, only the part that has moved is sent again, and the rece
   const keyspace = new Keyspace(here, [routerOver(doubles, (key) => (key.startsWith("x") ? holder : undefined))]);
   doubles[0].before = () => ((holder = doubles[1]), Promise.reject(new ConcordError("elsewhere", "moved")));
   const operations = ["x1", "a", "x2", "b"].map((key, at) => ({ kind: "increment", key, by: at + 1 }) as const);
-  const { values } = await keyspace.write(operations, { withValues: true });
+  const { values } = await keyspace.write(operations, { withValues: true, client: THIS_PROCESS });
   t.is(values!.map((value) => String(value!.value)).join(), "1,2,3,4");
   t.deepEqual([doubles[0].calls, doubles[1].calls], [["write"], ["write"]]);
 });

@@ -1,56 +1,129 @@
-/** A node that wakes from a pause finds requests in its sockets whose clients have gone on through another node. */
+/** A node that wakes from a pause finds requests in its sockets. Some of their clients have gone on through another node. */
 import { once } from "node:events";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
-import { primaryOf, sameHash, startProcessCluster } from "../../support/process-clusters.ts";
+import { primaryOf, startProcessCluster } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
+import { waitFor } from "../../support/wait.ts";
+import { range } from "./support.ts";
 
-const OLD = [
-  "SET cart old\r\n",
-  "PING\r\nSET session old\r\nDEL lock\r\nSET cart old\r\n",
-  'PUT /v1/kv/cart HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\n"old"',
-  "DELETE /v1/kv/lock HTTP/1.1\r\nHost: localhost\r\n\r\n",
-  'POST /v1/import HTTP/1.1\r\nHost: localhost\r\nContent-Length: 28\r\n\r\n{"key":"cart","value":"old"}',
-];
+const http = (target: string, body = "") => `${target} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
 
-/** Returns the keys' values after the node has dealt with the old requests, on connections from before its pause and from during it. */
-async function afterPause(t: ExecutionContext, nodes: readonly NodeProcess[], paused: NodeProcess, clients: "close" | "stay") {
-  const open = async () => {
-    const socket = connect(paused.port, "127.0.0.1").on("error", () => undefined);
-    t.teardown(() => socket.destroy());
-    await once(socket.resume(), "connect");
-    return { socket, handled: new Promise((resolve) => socket.once("close", resolve).once("data", resolve)) };
-  };
-  const early = await Promise.all(OLD.map(open));
-  const grpc = grpcClient(t, paused.port, "kvstore.proto", "kvstore.KvStore");
-  await grpc.call("Put", { key: "session", value: "first" });
-  process.kill(paused.pid, "SIGSTOP");
-  const all = [...early, ...(await Promise.all(OLD.map(open)))];
-  for (const [at, { socket }] of all.entries()) socket[clients === "close" ? "end" : "write"](OLD[at % OLD.length]!);
-  const put = grpc.call("Put", { key: "session", value: "old" }, {}, clients === "close" ? 200 : undefined).catch(() => undefined);
-  if (clients === "close") await put;
-  const other = await connectLines(t, (await primaryOf(nodes.filter((node) => node !== paused))).port);
-  for (const line of ["SET cart new", "DEL session", "SET lock new NX"]) t.regex(await other(line), /^(\+OK|:1)$/);
-  // The length of the pause, which must exceed --failover for the clients that stay.
-  await sleep(clients === "close" ? 500 : 1_000);
-  process.kill(paused.pid, "SIGCONT");
-  await Promise.all([put, ...all.map(({ handled }) => handled)]);
-  await primaryOf(nodes);
-  await sameHash(nodes);
-  return other("MGET cart session lock");
+/** Each creates KEY, or removes it if its name starts with "delete". */
+const WRITES: Readonly<Record<string, (key: string) => string>> = {
+  set: (key) => `SET ${key} 1\r\n`,
+  increment: (key) => `INCR ${key}\r\n`,
+  push: (key) => `RPUSH ${key} 1\r\n`,
+  split: (key) => `MSET ${key} 1 other 1\r\n`,
+  pipeline: (key) => `PING\r\nSET other 1\r\nGET other\r\nSET ${key} 1\r\n`,
+  multi: (key) => `MULTI\r\nSET ${key} 1\r\nEXEC\r\n`,
+  script: (key) => `EVAL "redis.call('SET', KEYS[1], 1)" 1 ${key}\r\n`,
+  delete: (key) => `DEL ${key}\r\n`,
+  put: (key) => http(`PUT /v1/kv/${key}`, "1"),
+  typed: (key) => http(`PUT /v1/kv/${key}?type=counter`, "1"),
+  store: (key) => http("POST /store", `{"key":"${key}","value":"1"}`),
+  import: (key) => http("POST /v1/import", `{"key":"${key}","value":"1"}`),
+  members: (key) => http(`POST /v1/collections/${key}`, '{"type":"set","set":[{"name":"a"}]}'),
+  lock: (key) => http(`PUT /v1/locks/${key}?holder=a&ttl=3600`),
+  deleteKey: (key) => http(`DELETE /v1/kv/${key}`),
+  deleteLock: (key) => http(`DELETE /v1/locks/${key}?holder=a`),
+  deletePrefix: (key) => http(`DELETE /v1/kv?prefix=${key}`),
+};
+
+const ALL = Object.keys(WRITES);
+
+async function open(t: ExecutionContext, { port }: NodeProcess): Promise<{ socket: Socket; closed: Promise<unknown> }> {
+  const socket = connect(port, "127.0.0.1").on("error", () => undefined);
+  t.teardown(() => socket.destroy());
+  const closed = new Promise((resolve) => socket.once("close", resolve));
+  await once(socket.resume(), "connect");
+  return { socket, closed };
 }
 
-test("a paused primary runs no request that was sent before the takeover, also on a connection that is still open", async (t) => {
-  const { nodes } = await startProcessCluster(t, { count: 2, memory: true, timeout: 60, flags: ["--primary"] });
-  t.is(await afterPause(t, nodes, await primaryOf(nodes), "stay"), "[$new nil $ $new]");
-});
+/** One client for each kind of write. */
+async function clientsOf(t: ExecutionContext, node: NodeProcess, group: string) {
+  const keyOf = (kind: string): string => `${group}:${kind}:`;
+  const prepare = await connectLines(t, node.port);
+  for (const kind of ALL) if (kind.startsWith("delete")) await prepare(`SET ${keyOf(kind)} {"holder":"a"}`);
+  let clients: Awaited<ReturnType<typeof open>>[] | undefined;
+  const connectAll = async () => (clients ??= await Promise.all(ALL.map(() => open(t, node))));
+  return {
+    connect: connectAll,
+    async send(how: "write" | "end"): Promise<void> {
+      for (const [at, { socket }] of (await connectAll()).entries()) socket[how](WRITES[ALL[at]!]!(keyOf(ALL[at]!)));
+    },
+    /** The node closes a connection only when it has dealt with its requests. */
+    closed: () => Promise.all(clients!.map(({ closed }) => closed)),
+    async applied(): Promise<string[]> {
+      const send = await connectLines(t, node.port);
+      const found = await Promise.all(ALL.map((kind) => send(`EXISTS ${keyOf(kind)}`)));
+      return ALL.filter((kind, at) => found[at] !== (kind.startsWith("delete") ? ":1" : ":0"));
+    },
+  };
+}
 
-test("after a short pause, a follower forwards nothing for the clients that have left", async (t) => {
-  const { nodes } = await startProcessCluster(t, { count: 3, memory: true, timeout: 60, flags: ["--primary", "--failover=600"] });
+async function start(t: ExecutionContext, role: string, flags: readonly string[]) {
+  const { nodes } = await startProcessCluster(t, { count: 3, timeout: 60, flags: ["--primary", ...flags] });
   const primary = await primaryOf(nodes);
-  const follower = nodes.find((node) => node !== primary)!;
-  t.is(await afterPause(t, nodes, follower, "close"), "[$new nil $ $new]");
-});
+  return { nodes, primary, node: role === "primary" ? primary : nodes.find((one) => one !== primary)! };
+}
+
+async function whilePaused({ pid }: NodeProcess, ms: number, work: () => Promise<unknown>): Promise<void> {
+  process.kill(pid, "SIGSTOP");
+  try {
+    await work();
+    await sleep(ms);
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
+}
+
+for (const role of ["follower", "primary"]) {
+  test(`after a short pause, a ${role} refuses the writes of clients that have left, and runs the others`, async (t) => {
+    const { node } = await start(t, role, ["--failover=600"]);
+    const group = (name: string) => clientsOf(t, node, name);
+    const [early, late, patient] = await Promise.all([group("early"), group("late"), group("patient")]);
+    const grpc = grpcClient(t, node.port, "kvstore.proto", "kvstore.KvStore");
+    await Promise.all([early.connect(), grpc.call("Put", { key: "other", value: "1" })]);
+    let put: Promise<unknown> | undefined;
+    await whilePaused(node, 500, async () => {
+      await Promise.all([early.send("end"), late.send("end"), patient.send("write")]);
+      await t.throwsAsync(grpc.call("Put", { key: "cancelled", value: "1" }, {}, 200));
+      put = grpc.call("Put", { key: "awaited", value: "1" });
+    });
+    await Promise.all([early.closed(), late.closed(), put]);
+    t.deepEqual([await early.applied(), await late.applied()], [[], []]);
+    await waitFor("the writes of the clients that stay", async () => (await patient.applied()).length === ALL.length);
+    t.is(await (await connectLines(t, node.port))("MGET cancelled awaited"), "[nil $ $1]");
+    await waitFor("the log", () => node.lines.filter((line) => line.includes("refused an old write")).length >= 2 * ALL.length);
+  });
+
+  test(`after a long pause, a ${role} runs no earlier write, also on a connection that is still open`, async (t) => {
+    const { nodes, node } = await start(t, role, []);
+    const [early, late] = await Promise.all([clientsOf(t, node, "early"), clientsOf(t, node, "late")]);
+    const grpc = grpcClient(t, node.port, "kvstore.proto", "kvstore.KvStore");
+    await Promise.all([early.connect(), grpc.call("Put", { key: "other", value: "1" })]);
+    await whilePaused(node, 4_000, () => Promise.all([early.send("write"), late.send("write")]));
+    await Promise.all([early.closed(), late.closed()]);
+    await primaryOf(nodes);
+    t.deepEqual([await early.applied(), await late.applied()], [[], []]);
+  });
+}
+
+for (const flags of [[], ["--voters=node1,node2,node3"]]) {
+  test(`a follower delivers the jobs that were popped during its long pause ${flags.join()}`.trim(), async (t) => {
+    const { primary, node } = await start(t, "follower", flags);
+    const producer = await connectLines(t, primary.port);
+    const workers = await Promise.all(range(6).map(() => connectLines(t, node.port)));
+    const popped = workers.map((send) => send("BLPOP jobs 0").catch(() => "closed"));
+    await waitFor("the workers to wait", async () => (await producer("INFO clients")).includes("blocked_clients:6"));
+    await whilePaused(node, 4_000, async () => {
+      for (const job of range(5)) await producer(`RPUSH jobs job${job}`);
+    });
+    const seen = [...(await Promise.all(popped)), await producer("LRANGE jobs 0 -1")].join();
+    t.is(seen.match(/job\d/g)?.sort().join(), "job0,job1,job2,job3,job4", seen);
+  });
+}

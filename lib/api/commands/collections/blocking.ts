@@ -58,7 +58,7 @@ export class WaitingClients implements Blocking {
   }
 
   async pop(store: CommandContext, pop: Pop, timeoutMs: number, otherwise: Reply): Promise<Reply> {
-    const { signal } = store;
+    const { signal } = store.client;
     if (signal === undefined) return popFirst(store, pop, otherwise);
     const waiter: Waiter = { pop, names: pop.keys.map(keyOf), taken: undefined, isBlocked: false, isWoken: false, resume: undefined };
     const onAbort = (): void => wake(waiter);

@@ -100,7 +100,7 @@ export function readInTurns(
       const pause = takeTurns();
       if (pause !== undefined) {
         await pause;
-        if (store.hasLeft?.(false) === true) throw new ConcordError("unavailable", "the client has closed its connection");
+        if (store.client.isGone()) throw new ConcordError("unavailable", "the client has closed its connection");
         if (keys.some((key, at) => store.values.get(key)?.tag !== tags[at])) break;
       }
       const step = steps.next();

@@ -12,7 +12,7 @@ const NETWORK_MS = 1_000;
  * A timeout of 0 is none.
  */
 export function awaitCopies(
-  { replication, signal }: CommandContext,
+  { replication, client: { signal } }: CommandContext,
   sinceMs: number,
   peers: number,
   timeoutMs: number,

@@ -17,7 +17,7 @@ const NO_TEXT = Buffer.alloc(0);
 export async function forward(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
   if (source.kind === "primary" && isScan(command)) return forwardScan(source, store, command, args);
   const isWrite = command.effect !== "read";
-  const signal = effectOf(command, args) === "blocking" || command === WAIT_AT_HOLDER ? store.signal : undefined;
+  const signal = effectOf(command, args) === "blocking" || command === WAIT_AT_HOLDER ? store.client.signal : undefined;
   return unlessError(await send(source, store, [{ command, args }], { watched: undefined }, { isWrite, signal }));
 }
 
@@ -79,7 +79,7 @@ async function send(
       await source.runCommands!(encodeForwarded({ ...about, commands, databases, shas }), {
         ...options,
         hasScript,
-        hasLeft: store.hasLeft,
+        client: store.client,
       }),
     );
   if (store.keyspace.takesPipelines && scripts.some((script) => script !== undefined)) {

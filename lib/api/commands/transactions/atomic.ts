@@ -1,6 +1,7 @@
 /** Runs commands as a transaction ("Transactions" in lib/README.md). They get a `CommandContext` whose keys are those of the draft. */
 import type { KvValue } from "../../../core/interface/kv.ts";
 import type { KeyOperation } from "../../../core/interface/operation.ts";
+import { THIS_PROCESS } from "../../../core/interface/requester.ts";
 import { localBackend } from "../../../core/transactions/backend.ts";
 import type { Draft } from "../../../core/transactions/draft.ts";
 import { Transactions, type Turn } from "../../../core/transactions/transactions.ts";
@@ -42,7 +43,8 @@ export async function attempt(store: CommandContext, draft: Draft, body: Body): 
     counters: new Counters(draft),
     groups: IN_TRANSACTION,
     channels,
-    signal: undefined,
+    // A transaction never waits, and runs to its end without its client.
+    client: THIS_PROCESS,
   });
   return { reply, published };
 }

@@ -117,7 +117,7 @@ export async function readBody(incoming: IncomingMessage, limits: BodyLimits): P
 /** The raw body. A missing body is an empty array. Rejects with HttpError, which is `refusal` if the caller has one. */
 export async function readBodyBytes(incoming: IncomingMessage, limits: BodyLimits, refusal?: HttpError): Promise<Uint8Array> {
   assert(!incoming.readableDidRead || incoming.destroyed, "the body has already been read");
-  if (incoming.destroyed) throw broken();
+  if (incoming.destroyed && !incoming.complete) throw broken();
   const bytes = await readChunks(incoming, limits, checkHeaders(incoming, limits.bytesMax) ?? refusal);
   const digest = expected.get(incoming);
   if (digest !== undefined && digest !== digestOf(bytes)) throw new HttpError(400, "the body is not the one that was signed");
@@ -166,9 +166,16 @@ function readChunks(incoming: IncomingMessage, { bytesMax, timeMs }: BodyLimits,
       // The whole body has been discarded, so the connection can stay open.
       else finish(new HttpError(rejection.status, rejection.message));
     };
-    const onBroken = (): void => finish(rejection ?? broken());
+    // A request that has arrived whole runs, even if its connection is reset before the body is read.
+    const onBroken = (): void => {
+      incoming.off("data", onData);
+      for (let chunk: unknown; (chunk = incoming.read()) instanceof Uint8Array;) onData(chunk);
+      const isWhole = incoming.complete && incoming.headers["transfer-encoding"] === undefined && size === declared;
+      finish(rejection ?? (isWhole ? undefined : broken()));
+    };
 
     if (refusal !== undefined) startDiscarding(refusal);
+    if (incoming.destroyed) return onBroken();
     incoming.on("data", onData).on("end", onEnd).on("close", onBroken).on("error", onBroken);
   });
 }

@@ -7,7 +7,7 @@
 import { streamSSE, type SSEStreamingApi } from "hono/streaming";
 import { ConcordError } from "../../../core/errors.ts";
 import type { HttpContext } from "./context.ts";
-import { respondWithStream } from "./response.ts";
+import { endWithInput, respondWithStream } from "./response.ts";
 import type { EventLog, LoggedEvent } from "./event-log.ts";
 
 /** Shorter than the idle timeout of proxies and the listener's own stall timeout. */
@@ -69,6 +69,7 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
       if (stopping.aborted) throw new ConcordError("stopping", "this node is stopping");
       if (closers.size >= limits.watchersMax)
         throw new ConcordError("overloaded", `the limit of ${limits.watchersMax} watchers is reached`);
+      endWithInput(c.env.incoming, c.env.outgoing);
       // Only the body is used: the helper's headers include some that HTTP/2 forbids.
       return respondWithStream(c, streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
     },

@@ -4,7 +4,7 @@
  *
  * Stored JSON is sent byte for byte and never parsed on its way out.
  */
-import type { ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HttpContext } from "./context.ts";
 import { errorFormatOf, formatError, type HeaderValues, type HttpError } from "../../../net/http/errors.ts";
 
@@ -44,6 +44,16 @@ export function respondWithStream(c: HttpContext, body: ReadableStream<Uint8Arra
   // Without this header @hono/node-server reads ahead before it sends anything.
   const isChunked = incoming.httpVersion === "1.1" && headers["content-length"] === undefined;
   return new Response(inChunks(body, outgoing), { status, headers: isChunked ? { ...headers, "transfer-encoding": "chunked" } : headers });
+}
+
+/** For a response that waits for events. A close looks like a half-close until something is written, so both must end it. */
+export function endWithInput(incoming: IncomingMessage, outgoing: ServerResponse): void {
+  if (incoming.httpVersionMajor !== 1) return;
+  const { socket } = incoming;
+  const end = (): void => void socket.destroy();
+  if (socket.readableEnded) return end();
+  socket.once("end", end);
+  outgoing.once("close", () => socket.off("end", end));
 }
 
 function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {

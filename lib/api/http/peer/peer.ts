@@ -15,7 +15,7 @@ import type { Seal } from "../../../net/auth/verifier.ts";
 import { namedHandlers, type Handler } from "../exchange/context.ts";
 import type { StreamHandler } from "../../../net/listener/app.ts";
 import { HttpError, RETRY } from "../../../net/http/errors.ts";
-import { respond, respondWithStream } from "../exchange/response.ts";
+import { endWithInput, respond, respondWithStream } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { FrameBudget } from "../../../net/http/frame-budget.ts";
 import { pagesOf } from "./pages.ts";
@@ -95,12 +95,12 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
   /** Handles a reverse poll, or the reply that a polling peer delivers. Returns null for any other message. Throws HttpError. */
   const handleReversePoll = (
     message: Message,
-    { headers }: IncomingMessage,
+    incoming: IncomingMessage,
     outgoing: ServerResponse,
   ): Promise<Message | undefined> | null => {
     const { reversePolling } = inbox;
     if (reversePolling === undefined) return null;
-    if (message.kind === "ping" && headers.prefer === POLL_HEADERS.prefer) {
+    if (message.kind === "ping" && incoming.headers.prefer === POLL_HEADERS.prefer) {
       checkCapacity();
       return new Promise((resolve) => {
         const onMessage = (result: Message | undefined): void => {
@@ -108,6 +108,7 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
           Object.assign(outgoing, { startedMs: performance.now() });
           resolve(result);
         };
+        endWithInput(incoming, outgoing);
         outgoing.once("close", reversePolling.wait(message, onMessage));
       });
     }

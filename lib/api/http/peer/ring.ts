@@ -1,9 +1,10 @@
 /** The routes through which the nodes of a partitioned cluster serve each other's clients and operator commands. */
 import type { RingReport, RingRoutes } from "../../../core/interface/ring-status.ts";
 import { ConcordError } from "../../../core/errors.ts";
+import type { Requester } from "../../../core/interface/requester.ts";
 import { keyOf, namedHandlers, type HttpContext, type Middleware } from "../exchange/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
-import { json, respond } from "../exchange/response.ts";
+import { endWithInput, json, respond } from "../exchange/response.ts";
 import type { Bodies } from "../exchange/body.ts";
 
 /** Inspects and changes a partitioned cluster. Methods throw or reject with ConcordError. */
@@ -32,7 +33,7 @@ export interface RingForwarding {
   routes(localAddress: string | undefined): Promise<RingRoutes>;
   readonly bytesMax: number;
   /** `hangUp` aborts if the sender's connection closes. Rejects with `malformed`. */
-  answer(body: Uint8Array, hangUp: AbortSignal): Promise<Uint8Array>;
+  answer(body: Uint8Array, sender: Requester): Promise<Uint8Array>;
 }
 
 /** What the routes about partitions call. Every node has these routes, so that an unpartitioned one can explain its refusal. */
@@ -75,9 +76,10 @@ export function createRingPeerRoutes(ring: RingApi, bodies: Bodies) {
       const forwarding = ring.forPeers.forwarding();
       // A web page cannot send this type to another origin without a preflight.
       if (incoming.headers["content-type"] !== BINARY) throw new HttpError(415, `forwarded requests are sent as ${BINARY}`);
+      endWithInput(incoming, outgoing);
       const hangUp = new AbortController();
       outgoing.once("close", () => void (outgoing.writableEnded || hangUp.abort()));
-      const answer = await forwarding.answer(await bodies.bytes(c, forwarding.bytesMax), hangUp.signal);
+      const answer = await forwarding.answer(await bodies.bytes(c, forwarding.bytesMax), { ...c.env.client, signal: hangUp.signal });
       return respond(c, answer, 200, { "content-type": BINARY });
     },
     copies: (c) => json(c, peers().copies()),

@@ -14,7 +14,7 @@ import { namedHandlers, type HttpContext } from "../exchange/context.ts";
 import { HttpError } from "../../../net/http/errors.ts";
 import { json, JSON_HEADERS } from "../exchange/response.ts";
 import { jsonOfParts, STREAMED_PAGE, streamPages, valueParts, type Page, type Part } from "../exchange/parts.ts";
-import { hasLeft, submitWrite } from "../exchange/submit-write.ts";
+import { submitWrite } from "../exchange/submit-write.ts";
 import type { Bodies } from "../exchange/body.ts";
 import { badJson, ignore, operationsIn, pairsIn } from "./pairs.ts";
 import { checkKey, millisecondsOf } from "../exchange/value.ts";
@@ -100,7 +100,7 @@ async function writePairs(keyspace: Keyspace, all: readonly Put[], options: KvWr
     const isLast = from + BATCH_PAIRS_MAX >= all.length;
     const loose = { ...options, isLoose: true };
     const receipt = await withPosition(
-      isLast ? submitWrite(keyspace, c, some, loose) : keyspace.write(some, { ...loose, hasLeft: hasLeft(c) }),
+      isLast ? submitWrite(keyspace, c, some, loose) : keyspace.write(some, { ...loose, client: c.env.client }),
       some,
       from,
     );

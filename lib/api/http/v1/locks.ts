@@ -7,6 +7,7 @@ import { splitDatabase } from "../../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
+import type { Requester } from "../../../core/interface/requester.ts";
 import { followMoves } from "../../../core/routing/spread.ts";
 import { HttpError } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
@@ -48,7 +49,7 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       example: "curl -X PUT 'localhost:8001/v1/locks/lock:report?holder=ada&ttl=30'",
       async handle(c, { key, query }) {
         const stored = storedKey(query.db, key);
-        return json(c, { key, fence: await retrying(() => acquire(storeOf(deps, stored), stored, query)) });
+        return json(c, { key, fence: await retrying(() => acquire(storeOf(deps, stored), stored, query, c.env.client)) });
       },
     }),
     unlock: createOperation({
@@ -66,7 +67,7 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
       example: "curl -X DELETE 'localhost:8001/v1/locks/lock:report?holder=ada'",
       async handle(c, { key, query }) {
         const stored = storedKey(query.db, key);
-        return json(c, { key, released: await retrying(() => release(storeOf(deps, stored), stored, query.holder)) });
+        return json(c, { key, released: await retrying(() => release(storeOf(deps, stored), stored, query.holder, c.env.client)) });
       },
     }),
   };
@@ -89,7 +90,7 @@ interface Claim {
   readonly fence: number | undefined;
 }
 
-async function acquire(kv: Source, key: string, claim: Claim): Promise<number> {
+async function acquire(kv: Source, key: string, claim: Claim, client: Requester): Promise<number> {
   const [current] = (await kv.read([key])).values;
   const held = current && lockIn(current);
   const isMine = held !== undefined && held.holder === claim.holder;
@@ -98,7 +99,7 @@ async function acquire(kv: Source, key: string, claim: Claim): Promise<number> {
   if (held !== undefined && !isMine) throw new HttpError(412, whyTaken(key, held.holder, current!));
   const condition = current === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [current.tag] } as const);
   const value = Buffer.from(JSON.stringify({ holder: claim.holder, fence: held?.fence }));
-  const [written] = (await kv.write([{ kind: "put", key, value, ttlMs: claim.ttl, condition }], { withValues: true })).values!;
+  const [written] = (await kv.write([{ kind: "put", key, value, ttlMs: claim.ttl, condition }], { withValues: true, client })).values!;
   const now = written && lockIn(written);
   if (now?.holder === claim.holder) return now.fence;
   throw new HttpError(412, `${nameOf(key)} expired while it was written; use a longer ttl`);
@@ -114,10 +115,10 @@ function whyTaken(key: string, by: string | undefined, { expiresInMs }: KvValue)
   return `${taken}, and never expires: if nobody uses the key, remove it with concord del`;
 }
 
-async function release(kv: Source, key: string, by: string): Promise<boolean> {
+async function release(kv: Source, key: string, by: string, client: Requester): Promise<boolean> {
   const [current] = (await kv.read([key])).values;
   if (current === undefined || lockIn(current).holder !== by) return false;
-  await kv.write([{ kind: "delete", key, condition: { kind: "matching", tags: [current.tag] } }]);
+  await kv.write([{ kind: "delete", key, condition: { kind: "matching", tags: [current.tag] } }], { client });
   return true;
 }
 

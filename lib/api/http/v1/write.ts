@@ -9,7 +9,7 @@ import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { HttpContext } from "../exchange/context.ts";
 import { blameOperation, CLOSE, HttpError, httpErrorOf } from "../../../net/http/errors.ts";
 import { json } from "../exchange/response.ts";
-import { hasLeft, submitWrite } from "../exchange/submit-write.ts";
+import { submitWrite } from "../exchange/submit-write.ts";
 import { BODY_BYTES_MAX } from "../../../net/http/limits.ts";
 import { hasBody } from "../exchange/body.ts";
 import { conditionOf, etagOf } from "./conditions.ts";
@@ -83,7 +83,7 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
       const operation: Put = { kind: "put", ...parts, key, value, contentType, token, ttlMs: query.ttl, condition };
       if (type === undefined) return write(keyspace, operation, query, c);
       if (parts !== undefined) throw new HttpError(400, "Concord-Changed implies the type, so type must be omitted", { field: "type" });
-      return respondTo(keyspace, operation, query, c, (inDb) => putTyped(deps, inDb, type, { copies: query.w, hasLeft: hasLeft(c) }));
+      return respondTo(keyspace, operation, query, c, (inDb) => putTyped(deps, inDb, type, { copies: query.w, client: c.env.client }));
     },
   });
 

@@ -11,6 +11,7 @@ import {
   type ServerHttp2Stream,
 } from "node:http2";
 import type { ReadableOptions } from "node:stream";
+import { THIS_PROCESS } from "../../../core/interface/requester.ts";
 import type { Meter, Routed, RouteMeter } from "../meter.ts";
 
 export class Http2Request extends Http2ServerRequest {
@@ -45,6 +46,7 @@ export class Http2Response extends Http2ServerResponse<Http2Request> implements 
   meter: Meter | undefined = undefined;
   route: RouteMeter | undefined = undefined;
   startedMs = 0;
+  client = THIS_PROCESS;
   /** A streaming call, whose client may stay silent indefinitely. */
   isStreamingCall = false;
 

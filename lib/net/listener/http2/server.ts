@@ -4,11 +4,14 @@
 import { constants, createServer, type Http2Session } from "node:http2";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { EXPIRED } from "../../../core/interface/requester.ts";
 import { TOOK_TOO_LONG, type Deadlines, type Wait, type Watched } from "../deadlines.ts";
+import type { OldRequests } from "../old-requests.ts";
 import { Http2Request, Http2Response } from "./messages.ts";
 
 export interface Http2Options {
   readonly deadlines: Deadlines;
+  readonly oldRequests: OldRequests;
   /** Sends an error response instead of the app. */
   readonly refuse: (incoming: Http2Request, outgoing: Http2Response, status: 408 | 431 | 503, message: string) => void;
   readonly headersBytesMax: number;
@@ -70,7 +73,7 @@ class Session implements Watched {
 }
 
 export function createHttp2(options: Http2Options): Http2Server {
-  const { deadlines, headersBytesMax, requestsMax, isOverLimit, onRequest, refuse } = options;
+  const { deadlines, oldRequests, headersBytesMax, requestsMax, isOverLimit, onRequest, refuse } = options;
   const sessions = new Map<Http2Session, Session>();
   const open = new Set<Http2Response>();
   let isShuttingDown = false;
@@ -84,6 +87,7 @@ export function createHttp2(options: Http2Options): Http2Server {
       const watched = new Session(session, socket);
       sessions.set(session, watched);
       session.once("close", deadlines.watch(watched)).once("close", () => sessions.delete(session));
+      socket.on(EXPIRED, () => session.close());
       if (isShuttingDown) closeAfterResponse(session);
     });
     server.emit("connection", socket);
@@ -91,6 +95,7 @@ export function createHttp2(options: Http2Options): Http2Server {
   server.on("request", (incoming, outgoing) => {
     const session = sessions.get(incoming.stream.session!);
     if (session === undefined) return;
+    outgoing.client = oldRequests.clientOf(session.socket, { isGone: () => outgoing.closed });
     open.add(outgoing);
     session.begun++;
     outgoing.stream.once("close", deadlines.watch(watchStream(incoming, outgoing, refuse))).once("close", () => {

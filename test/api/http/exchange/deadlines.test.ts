@@ -5,6 +5,7 @@ import { connect, type AddressInfo } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { respond } from "../../../../lib/api/http/exchange/response.ts";
+import { THIS_PROCESS } from "../../../../lib/core/interface/requester.ts";
 import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import { Connections } from "../../../../lib/net/listener/connections.ts";
 import { createDeadlines } from "../../../../lib/net/listener/deadlines.ts";
@@ -120,7 +121,7 @@ test("a response that makes progress is never aborted", async (t) => {
 test("a slow reader of a large, unstreamed response is not disconnected", async (t) => {
   const bytes = 24 * 1024 * 1024;
   const app = appResponding((c) => respond(c, Buffer.alloc(bytes)));
-  const url = await start(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }));
+  const url = await start(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing, client: THIS_PROCESS }));
   let received = 0;
   let pauses = 0;
   await new Promise<void>((resolve, reject) => {
@@ -178,7 +179,11 @@ test("a client that stops reading is disconnected", async (t) => {
 
 test("a client that stops reading a pipelined response is disconnected", async (t) => {
   const app = appResponding((c) => respond(c, c.req.path === "/small" ? "small" : Buffer.alloc(24 * 1024 * 1024)));
-  const { port, connections } = await startWith(t, (incoming, outgoing) => handleRequest(app, { incoming, outgoing }), 1_000);
+  const { port, connections } = await startWith(
+    t,
+    (incoming, outgoing) => handleRequest(app, { incoming, outgoing, client: THIS_PROCESS }),
+    1_000,
+  );
   const socket = connect(port, "127.0.0.1").on("error", () => undefined);
   t.teardown(() => socket.destroy());
   socket.write(["/small", "/large"].map((path) => `GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`).join(""));

@@ -8,6 +8,7 @@ import test, { type ExecutionContext } from "ava";
 import fc from "fast-check";
 import { Hono } from "hono";
 import { respond } from "../../../../lib/api/http/exchange/response.ts";
+import { THIS_PROCESS } from "../../../../lib/core/interface/requester.ts";
 import { handleRequest } from "../../../../lib/net/listener/adapter.ts";
 import type { Storage } from "../../../../lib/core/ports.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
@@ -221,7 +222,7 @@ test("requests wait behind a slow write, for longer than headers may take to arr
 async function startCounting(t: ExecutionContext, bytes: number) {
   const seen = { arrived: 0, started: [] as string[], sockets: [] as Socket[] };
   const app = appResponding((c) => (seen.started.push(c.req.path), respond(c, Buffer.alloc(bytes, "x"))));
-  const server = createServer((incoming, outgoing) => (seen.arrived++, handleRequest(app, { incoming, outgoing })));
+  const server = createServer((incoming, outgoing) => (seen.arrived++, handleRequest(app, { incoming, outgoing, client: THIS_PROCESS })));
   server.on("connection", (socket) => seen.sockets.push(socket));
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.teardown(() => server.close().closeAllConnections());

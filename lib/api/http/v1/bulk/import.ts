@@ -11,16 +11,15 @@ import { ConcordError, type ErrorCode } from "../../../../core/errors.ts";
 import { canBeWhole } from "../../../../core/interface/collections.ts";
 import { checkCollectionWrite } from "../../../../core/interface/checks.ts";
 import type { KeyOperation } from "../../../../core/interface/operation.ts";
-import type { HasLeft } from "../../../../core/interface/remote.ts";
 import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import { keyToBytes } from "../../../../core/data/layout.ts";
 import { COLLECTION_KEY_BYTES_MAX } from "../../../../core/data/reserved-keys.ts";
+import type { Requester } from "../../../../core/interface/requester.ts";
 import type { Policies, PolicyName } from "../../../../core/policy/names.ts";
 import { policyError } from "../../../../core/policy/policy.ts";
 import { notUtf8, withoutBom } from "../../../../core/json/text.ts";
 import { HttpError } from "../../../../net/http/errors.ts";
 import { json } from "../../exchange/response.ts";
-import { hasLeft } from "../../exchange/submit-write.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
 import { LACKS_EARLIER_LINES, planKey } from "./import-plan.ts";
@@ -72,7 +71,7 @@ interface ImportState {
   readonly tally: Tally;
   readonly dryRun: boolean;
   readonly onlyNew: boolean;
-  readonly hasLeft: HasLeft;
+  readonly client: Requester;
 }
 
 /** Lines that are stored together, each with its number. */
@@ -111,7 +110,7 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
       const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));
-      const state: ImportState = { keyspace, policies, valueBytesMax: bodies.valueBytesMax, tally, hasLeft: hasLeft(c), ...query };
+      const state: ImportState = { keyspace, policies, valueBytesMax: bodies.valueBytesMax, tally, client: c.env.client, ...query };
       const options = { valueBytesMax: bodies.valueBytesMax, onIgnored };
       const read = (text: string): WantedKey => readLine(text, options);
       let batch = new LineBatch();
@@ -235,7 +234,7 @@ function problemWith(wanted: WantedKey, operations: readonly KeyOperation[], pol
 
 /** Writes the first operation of each line, and then the other operations of the lines for which that succeeded. */
 async function writeLines(state: ImportState, writes: readonly LineWrite[]): Promise<Map<LineWrite, ConcordError>> {
-  const writeEach = (operations: readonly KeyOperation[]) => state.keyspace.writeEach(operations, { hasLeft: state.hasLeft });
+  const writeEach = (operations: readonly KeyOperation[]) => state.keyspace.writeEach(operations, { client: state.client });
   const errors = new Map<LineWrite, ConcordError>();
   const record = (owners: readonly LineWrite[], results: readonly (ConcordError | undefined)[]): void => {
     // This error goes first, because the client must not repeat the request after it.

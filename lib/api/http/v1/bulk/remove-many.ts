@@ -8,7 +8,7 @@ import { setImmediate } from "node:timers/promises";
 import * as v from "valibot";
 import { ConcordError } from "../../../../core/errors.ts";
 import { json } from "../../exchange/response.ts";
-import { hasLeft, submitWrite } from "../../exchange/submit-write.ts";
+import { submitWrite } from "../../exchange/submit-write.ts";
 import { errorOfSplitWrite } from "../../../../core/routing/spread.ts";
 import { decodeCursor, encodeCursor, cursor as cursorSchema, PAGE_BYTES } from "../list.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
@@ -70,7 +70,7 @@ export function createRemoveMany({ keyspace, stopping }: OperationDeps): Operati
           const deletes = page.entries.map(({ key }) => ({ kind: "delete", key }) as const);
           const receipt = await (after === undefined
             ? submitWrite(keyspace, c, deletes, options)
-            : keyspace.write(deletes, { ...options, hasLeft: hasLeft(c) }));
+            : keyspace.write(deletes, { ...options, client: c.env.client }));
           deleted += receipt.changed.filter(Boolean).length;
           copies = Math.min(copies, receipt.copies);
         } while (

@@ -16,7 +16,6 @@ import { CommandError } from "../../../commands/reply.ts";
 import { WAIT_AT_HOLDER } from "../../../commands/routing/copies.ts";
 import { HttpError, PROBLEM_KINDS, type ProblemName } from "../../../../net/http/errors.ts";
 import { json } from "../../exchange/response.ts";
-import { hasLeft } from "../../exchange/submit-write.ts";
 import { checkKey, expiresIn } from "../../exchange/value.ts";
 import { etagOf } from "../conditions.ts";
 import { cursor, decodeCursor, encodeCursor } from "../list.ts";
@@ -147,7 +146,7 @@ export function createChangeMembers({ commands, bodies, members }: OperationDeps
       const copies = isLinearizable(commands.keyspace.sources.of(stored)) ? 1 : query.w;
       if (copies > nodes) throw new HttpError(400, `w is ${copies}, but this node knows of only ${nodes}`, { field: "w" });
       const sinceMs = performance.now();
-      const result = await run<ChangeResult>({ ...commands, hasLeft: hasLeft(c) }, CHANGE_MEMBERS, stored, request);
+      const result = await run<ChangeResult>({ ...commands, client: c.env.client }, CHANGE_MEMBERS, stored, request);
       if (copies > 1) await awaitCopies(commands, stored, copies, sinceMs);
       return json(c, { key, type: request.type, ...result });
     },
@@ -188,7 +187,8 @@ function problemOf({ message }: CommandError, { name }: Command): HttpError {
 /** Whatever goes wrong here, the change is stored, so the error must not invite a client to repeat it. */
 async function awaitCopies(commands: CommandContext, key: string, copies: number, sinceMs: number): Promise<void> {
   const args = [key, copies - 1, COPIES_TIMEOUT_MS, Math.ceil(performance.now() - sinceMs)].map((arg) => Buffer.from(String(arg)));
-  const wait = async () => runRouted({ ...commands, signal: AbortSignal.timeout(2 * COPIES_TIMEOUT_MS) }, WAIT_AT_HOLDER, args);
+  const client = { ...commands.client, signal: AbortSignal.timeout(2 * COPIES_TIMEOUT_MS) };
+  const wait = async () => runRouted({ ...commands, client }, WAIT_AT_HOLDER, args);
   const confirmed = 1 + ((await wait().catch(() => 0)) as number);
   if (confirmed >= copies) return;
   const hint = "The change is not rolled back, and reaches the other nodes later. Repeating a push or an append would add it twice.";

@@ -56,7 +56,7 @@ export async function putTyped(
     try {
       if (refusal === undefined) return await write(keyspace, guarded, type, current, options);
       // An earlier request of a pipeline may have deleted the key, which a read shows only once that is durable.
-      await keyspace.write([{ kind: "check", key, condition: unchanged }]);
+      await keyspace.write([{ kind: "check", key, condition: unchanged }], { client: options.client });
       throw refusal;
     } catch (error) {
       if (!isConditionFailed(error)) throw error;
