@@ -1,12 +1,12 @@
 /** Long work as a generator that yields wherever it may pause. Its caller decides what else may run meanwhile. */
 export type Steps<T> = Generator<void, T, void>;
 
-/** Writing this many members takes about 15 ms, and reading them 5 ms. */
-export const STEP_ITEMS = 512;
+/** Writing this many members takes about 15 ms, and reading them 5 ms. Only tests change it, to pause everywhere. */
+export const STEP = { items: 512 };
 
 /** Whether work should yield before the item at this index. */
 export function isNewStep(index: number): boolean {
-  return index > 0 && index % STEP_ITEMS === 0;
+  return index > 0 && index % STEP.items === 0;
 }
 
 /** The first `count` results of `map` that are not undefined. */
@@ -30,6 +30,11 @@ export function atOnce<T>(steps: Steps<T>): T {
 export function withPauses<T>(steps: Steps<T>, pause: () => Promise<void> | undefined): T | Promise<T> {
   const first = steps.next();
   return first.done === true ? first.value : resume(steps, pause);
+}
+
+/** Runs each step after the first as a separate task. `defer`: setImmediate. */
+export async function runDeferred<T>(steps: Steps<T>, defer: (task: () => void) => void): Promise<T> {
+  return withPauses(steps, () => new Promise((resolve) => defer(resolve)));
 }
 
 async function resume<T>(steps: Steps<T>, pause: () => Promise<void> | undefined): Promise<T> {

@@ -43,8 +43,8 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
   {
     name: "leaving: a client writes after the freeze",
     file: "lib/cluster/replica/full-copy.ts",
-    find: "copy.isFrozen ? rejectWhileLeaving(input.ticket) : this.#writes",
-    replace: "this.#writes",
+    find: "this.copy.isFrozen ? rejectWhileLeaving(input.ticket) : yield*",
+    replace: "yield*",
     faults: ["leave"],
   },
   {

@@ -1,5 +1,6 @@
 /** A tap for the proxy that parses the traffic between nodes, and splits its bytes into HTTP headers, protocol overhead and entries. */
-import { decodeEntriesSteps, decodeFrame, encodeFrame, finished } from "../../lib/core/wire/frame.ts";
+import { atOnce } from "../../lib/core/steps.ts";
+import { decodeEntriesSteps, decodeFrame, encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { Message } from "../../lib/core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead } from "../../lib/core/wire/pages.ts";
 import type { Tap } from "./proxy.ts";
@@ -79,7 +80,7 @@ class HttpReader {
 
 /** The whole page counts as entries, including its length and checksum. */
 function pageCrossingOf(headerBytes: number, page: Buffer): WireMessage {
-  const entries = finished(decodeEntriesSteps(page));
+  const entries = atOnce(decodeEntriesSteps(page));
   const entryBytes = PART_HEAD_BYTES + page.length;
   return { kind: "repair-answer", headerBytes, protocolBytes: 0, entryBytes, entries: entries.length };
 }

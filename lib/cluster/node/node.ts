@@ -80,8 +80,6 @@ export class Node {
   /** Inputs that the replica has not seen yet. */
   #inbox: Queued[] = [];
   #urgent: Queued[] = [];
-  /** The large write whose next step is due. */
-  #unfinished: Queued | undefined;
   /** Inputs that are decided but not yet given to the storage. */
   #open = new WriteBatch();
   /** The batch that is being persisted or sent. */
@@ -252,7 +250,7 @@ export class Node {
       while (this.#canCollect) {
         const queued = this.#collect();
         this.#decide(queued, now);
-        if (isSlow(queued.input) || queued === this.#unfinished) break;
+        if (isSlow(queued.input) || queued.input === this.#unfinished) break;
       }
       // A confirmation releases replies at once. They do not wait for the batch that it is in.
       this.#primary?.notify();
@@ -260,6 +258,10 @@ export class Node {
     } while (this.#deps.defer === undefined && this.#canCollect);
     this.#isScheduled = false;
     this.#schedule();
+  }
+
+  get #unfinished(): Input | undefined {
+    return this.#hasFailed ? undefined : this.replica.unfinishedWrite;
   }
 
   get #canCollect(): boolean {
@@ -279,7 +281,7 @@ export class Node {
 
   /** Moves the next input into the open batch. */
   #collect(): Queued {
-    if (this.#urgent.length === 0 && this.#unfinished !== undefined) return this.#unfinished;
+    if (this.#urgent.length === 0 && this.#unfinished !== undefined) return { input: this.#unfinished };
     const queued = this.#urgent.shift() ?? this.#inbox.shift()!;
     this.#open.add(queued);
     return queued;
@@ -289,13 +291,11 @@ export class Node {
   #decide(queued: Queued, now: Now): void {
     try {
       const outputs = (this.#unfinished === undefined ? this.#space.intercept(queued) : undefined) ?? this.replica.step(queued.input, now);
-      if (queued.input.type === "write") this.#unfinished = this.replica.isWriting ? queued : undefined;
       const mayOvertake = this.replica.primary?.mayOvertake(now.monotonicMs) === true;
       for (const output of outputs) {
         if (output.type === "continue") this.#resumeLater({ input: { type: "continue" } });
-        else if (output.type === "again") {
-          if (queued !== this.#unfinished) this.#resumeLater(queued);
-        } else if (mayOvertake && isAboutHeartbeats(output)) this.#dispatch(output, queued.reply);
+        else if (output.type === "again") this.#resumeLater(queued);
+        else if (mayOvertake && isAboutHeartbeats(output)) this.#dispatch(output, queued.reply);
         else this.#open.outputs.push([output, queued.reply]);
       }
       if (!outputs.some(({ type }) => type === "reply" || type === "again")) queued.reply?.(undefined);
@@ -387,7 +387,7 @@ export class Node {
     this.#hasFailed = true;
     this.#stopped = cause;
     const unanswered = [...(this.#inFlight?.inputs ?? []), ...this.#open.inputs, ...this.#urgent, ...this.#inbox];
-    this.#inFlight = this.#unfinished = undefined;
+    this.#inFlight = undefined;
     this.#open = new WriteBatch();
     [this.#inbox, this.#urgent] = [[], []];
     for (const { reply } of unanswered) reply?.(undefined);

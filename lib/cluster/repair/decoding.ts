@@ -11,7 +11,7 @@
  */
 import { Context } from "../../core/data/context.ts";
 import { dotKey, incarnationLow32, type Dot, type DotKey, type Incarnation } from "../../core/data/dot.ts";
-import type { Steps } from "../../core/wire/frame.ts";
+import type { Steps } from "../../core/steps.ts";
 import type { Store } from "../../core/store/store.ts";
 import { readSketch, SKETCH_CELLS_MAX, type Sketch } from "./sketch.ts";
 import type { Sketches } from "./sketches.ts";

@@ -89,6 +89,6 @@ export class RepairAnswers {
       return (stepMax) => builder.step(stepMax);
     }
     const steps = sketchAnswerSteps(this.#store, this.#sketches, request, request.sketch, this.#options);
-    return () => steps.next().value;
+    return () => steps.next().value ?? undefined;
   }
 }

@@ -17,7 +17,7 @@ import {
   type WireEntry,
 } from "../../core/wire/message.ts";
 import { relativeTo, type RelativeContext } from "../../core/data/relative-context.ts";
-import type { Steps } from "../../core/wire/frame.ts";
+import type { Steps } from "../../core/steps.ts";
 import type { Store } from "../../core/store/store.ts";
 import { areFragmented, STEP_BYTES, type AnswerOptions } from "./answer.ts";
 import { dotsOfPairs, namesOf } from "./decoding.ts";

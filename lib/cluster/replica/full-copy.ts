@@ -2,6 +2,7 @@
 import { ConcordError } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import type { Now, StorageReader } from "../../core/ports.ts";
+import type { Steps } from "../../core/steps.ts";
 import type { Store } from "../../core/store/store.ts";
 import { sameSummary, type Ping, type Summary } from "../../core/wire/message.ts";
 import type { ClusterMember } from "../membership/member.ts";
@@ -10,7 +11,7 @@ import type { Input } from "./input.ts";
 import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { rejectClient } from "./operations.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
-import { Stepper, write } from "./write.ts";
+import { write, type WriteInput } from "./write.ts";
 
 export function fullCopyOf(store: Store): PlacementPlan {
   return {
@@ -28,7 +29,6 @@ export class FullCopy implements Placement {
   readonly scrubber: ScrubStatus;
   readonly #node: PlacementDeps;
   readonly #leave: Leave;
-  readonly #writes = new Stepper();
 
   constructor(store: Store, node: PlacementDeps, now: Now) {
     const { membership, members, pings } = node;
@@ -94,11 +94,13 @@ export class FullCopy implements Placement {
     return this.copy.run(sender, now, dispatch);
   }
 
+  *write(input: WriteInput, now: Now): Steps<Output[]> {
+    return this.copy.isFrozen ? rejectWhileLeaving(input.ticket) : yield* write(this.copy, input, now);
+  }
+
   onInput(input: DataInput, now: Now): Output[] {
     const { copy } = this;
     switch (input.type) {
-      case "write":
-        return copy.isFrozen ? rejectWhileLeaving(input.ticket) : this.#writes.step(() => write(copy, input, now));
       case "read":
         return copy.isFrozen ? rejectWhileLeaving(input.ticket) : copy.reads.begin(input, now);
       case "holders":

@@ -10,12 +10,14 @@ import type { ScrubView } from "../../core/interface/status.ts";
 import type { Now, StorageBatch, StorageReader } from "../../core/ports.ts";
 import type { Message, Ping, Summary } from "../../core/wire/message.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
+import type { Steps } from "../../core/steps.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Copy, CopyDeps } from "./copy.ts";
 import type { Identity } from "./identity.ts";
 import type { Input } from "./input.ts";
 import type { MemberExchange } from "./member-exchange.ts";
 import type { DataListener, PeerPings } from "./peer-pings.ts";
+import type { WriteInput } from "./write.ts";
 
 /** The parts of the replica that all copies share. */
 export interface PlacementDeps extends CopyDeps {
@@ -77,7 +79,7 @@ type NodeInputType =
   | "tick"
   | "hand-over";
 
-export type DataInput = Exclude<Input, { readonly type: NodeInputType }>;
+export type DataInput = Exclude<Input, { readonly type: NodeInputType | "write" }>;
 
 export type DataMessage = Exclude<Message, { readonly kind: "ping" | "pong" | "publish" | "publish-ack" | "heartbeat" | "heartbeat-ack" }>;
 
@@ -105,6 +107,8 @@ export interface Placement extends DataListener {
   step(input: Input, sender: string | undefined, now: Now, dispatch: () => Output[]): Output[];
   /** Whether background work needs another `continue`. */
   readonly hasBackgroundWork: boolean;
+  /** Nothing else changes the data between its steps. */
+  write(input: WriteInput, now: Now): Steps<Output[]>;
   onInput(input: DataInput, now: Now): Output[];
   onMessage(message: DataMessage, from: string, now: Now): Output[];
   /** Called after the ping or pong has been handled, if its sender is a member that is up. */

@@ -13,6 +13,7 @@ import type { PrimaryOptions } from "../../core/interface/primary.ts";
 import type { VoterOptions } from "../../core/interface/voters.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import { isNearlyFull } from "../../core/rows/disk-space.ts";
+import type { Steps } from "../../core/steps.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterTime } from "../../core/time/cluster-time.ts";
 import type { Unfit } from "../../core/wire/extras.ts";
@@ -31,6 +32,7 @@ import { OlderPeers } from "./older-peers.ts";
 import { PeerPings } from "./peer-pings.ts";
 import type { Load, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
 import { TimeExchange } from "./time-exchange.ts";
+import type { WriteInput } from "./write.ts";
 
 export interface ReplicaOptions extends IdentityOptions, MemberExchangeOptions, PingerOptions, CopyOptions {
   /** Addresses of the peers; the node's own may be among them. */
@@ -67,8 +69,7 @@ export class Replica {
   #exchange = 0;
   /** A `continue` output is outstanding: it has not come back as an input yet. */
   #isContinuePending = false;
-  /** A write has begun, and its input must be submitted again. Only heartbeats and `wake` may come in between. */
-  isWriting = false;
+  #writing: { readonly input: WriteInput; readonly steps: Steps<Output[]> } | undefined;
 
   /** `data`: a store with all keys, or a ring's copies. `time`: the shared cluster time, if enabled. Every `now` is then based on it. */
   constructor(data: Store | PlacementPlan, options: ReplicaOptions, random: Random, now: Now, time?: ClusterTime) {
@@ -101,7 +102,7 @@ export class Replica {
     const { copy } = this;
     const claims = { voters: options.voters, stored: options.remembered, storeClaim: members.saveClaim.bind(members) };
     const probe = this.#peers.probe.bind(this.#peers);
-    const isWriting = () => this.isWriting;
+    const isWriting = () => this.#writing !== undefined;
     this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, isWriting, ...claims }, now);
   }
 
@@ -109,6 +110,11 @@ export class Replica {
   get copy(): Copy {
     assert(this.placement instanceof FullCopy, "only an unpartitioned node has a single store");
     return this.placement.copy;
+  }
+
+  /** A large write that has begun. Submit it again until it has ended: only heartbeats and `wake` may come in between. */
+  get unfinishedWrite(): WriteInput | undefined {
+    return this.#writing?.input;
   }
 
   get store(): Store {
@@ -155,7 +161,6 @@ export class Replica {
     const outputs = this.placement.step(input, sender, now, () =>
       primary === undefined ? this.#dispatch(input, sender ?? "", now) : this.#dispatchWith(primary, input, sender ?? "", now),
     );
-    if (input.type === "write") this.isWriting = outputs.some(({ type }) => type === "again");
     const withMembers = this.members.withMembers(this.#peers.addressed(this.#withOneContinue(outputs)), now);
     return this.time.withTime(this.placement.withExtras(this.#peers.reports.withReport(withMembers), now, input), now);
   }
@@ -178,7 +183,7 @@ export class Replica {
   #dispatchWith(primary: PrimaryMode, input: Input, sender: string, now: Now): Output[] {
     if (input.type === "write") {
       // A write or a deletion that has begun must not be reported as not done.
-      const isNew = !this.isWriting && input.operations.some(({ collection }) => collection?.continuesClearing !== true);
+      const isNew = this.#writing === undefined && input.operations.some(({ collection }) => collection?.continuesClearing !== true);
       const refusal = isNew ? primary.refusalOf(addedBytes(input.operations), now.monotonicMs) : undefined;
       return refusal === undefined ? this.#dispatch(input, sender, now) : rejectClient(input.ticket, refusal);
     }
@@ -191,6 +196,8 @@ export class Replica {
   /** `sender`: the peer's name, if the input is a message. */
   #dispatch(input: Input, sender: string, now: Now): Output[] {
     switch (input.type) {
+      case "write":
+        return this.#stepWrite(input, now);
       case "message":
         return this.#onMessage(input.message, sender, input.from, now);
       case "discovered":
@@ -224,6 +231,16 @@ export class Replica {
       default:
         return this.placement.onInput(input, now);
     }
+  }
+
+  #stepWrite(input: WriteInput, now: Now): Output[] {
+    const steps = this.#writing?.steps ?? this.placement.write(input, now);
+    // A step that throws ends the write.
+    this.#writing = undefined;
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    this.#writing = { input, steps };
+    return [];
   }
 
   /** `sender`: the peer's name. `address`: where the message came from. */

@@ -13,20 +13,6 @@ export type WriteInput = Extract<Input, { readonly type: "write" }>;
 /** The current values of the write's keys. Undefined for a single operation, which is validated when it is applied. */
 export type Validated = readonly HeldBefore[] | undefined;
 
-/** Runs a write one step at a time. The node submits it again until it has ended, and lets nothing else change the data meanwhile. */
-export class Stepper {
-  #unfinished: Steps<Output[]> | undefined;
-
-  step(start: () => Steps<Output[]>): Output[] {
-    const steps = this.#unfinished ?? start();
-    this.#unfinished = undefined;
-    const step = steps.next();
-    if (step.done === true) return step.value;
-    this.#unfinished = steps;
-    return [{ type: "again" }];
-  }
-}
-
 export function* write(copy: Copy, input: WriteInput, now: Now): Steps<Output[]> {
   const { ticket, operations } = input;
   const validated =

@@ -8,10 +8,10 @@ import type { EntryKey } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Output, WriteResult } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
-import { STEP_ITEMS, type Steps } from "../../core/steps.ts";
+import { STEP, type Steps } from "../../core/steps.ts";
 import type { Input, Operation } from "../replica/input.ts";
 import { checkOperations, rejectClient } from "../replica/operations.ts";
-import { applyWrite, checkQuorum, Stepper, write, type Validated, type WriteInput } from "../replica/write.ts";
+import { applyWrite, checkQuorum, write, type Validated, type WriteInput } from "../replica/write.ts";
 import type { Copies, RingCopy } from "./copies.ts";
 
 type Answer = Extract<Output, { readonly type: "answer-client" }>;
@@ -34,7 +34,6 @@ export class Requests {
   readonly #copies: Copies;
   /** By ticket. */
   readonly #split = new Map<number, SplitWrite>();
-  readonly #writes = new Stepper();
 
   constructor(copies: Copies) {
     this.#copies = copies;
@@ -45,14 +44,14 @@ export class Requests {
     return copy === undefined ? this.#elsewhere(input.ticket, input.key) : this.#copies.run(copy, now, () => copy.reads.begin(input, now));
   }
 
-  write(input: WriteInput, now: Now): Output[] {
+  *write(input: WriteInput, now: Now): Steps<Output[]> {
     const { ticket, operations } = input;
     if (operations.length === 0) return [{ type: "answer-client", ticket, result: { ok: true, dots: [], copies: 1 } }];
-    if (operations.length > 1) return this.#writes.step(() => this.#writeSeveral(input, now));
+    if (operations.length > 1) return yield* this.#writeSeveral(input, now);
     const { key } = operations[0]!;
     const copy = this.#servingCopyOf(key);
     if (copy === undefined) return this.#elsewhere(ticket, key);
-    return this.#copies.run(copy, now, () => this.#writes.step(() => write(copy, input, now)));
+    return yield* this.#within(copy, now, write(copy, input, now));
   }
 
   /** Returns the reply to the client; undefined while other parts of its write still wait for their quorums. */
@@ -84,7 +83,7 @@ export class Requests {
       part.operations.push(operation);
       part.positions.push(at);
     }
-    const isLarge = operations.length > STEP_ITEMS;
+    const isLarge = operations.length > STEP.items;
     const validated = new Map<RingCopy, Validated>();
     for (const [copy, part] of parts) {
       if (isLarge) yield;
@@ -98,16 +97,19 @@ export class Requests {
     this.#split.set(ticket, { left: new Map(parts), dots: operations.map(() => undefined), copies: Infinity, error: undefined });
     const outputs: Output[][] = [];
     for (const [copy, part] of parts) {
-      const stepper = new Stepper();
-      const start = () => applyWrite(copy, { ...input, operations: part.operations }, validated.get(copy), now);
-      for (let isDone = false; !isDone;) {
-        const stepped = this.#copies.run(copy, now, () => stepper.step(start));
-        isDone = !stepped.some(({ type }) => type === "again");
-        outputs.push(stepped.filter(({ type }) => type !== "again"));
-        if (isLarge || !isDone) yield;
-      }
+      outputs.push(yield* this.#within(copy, now, applyWrite(copy, { ...input, operations: part.operations }, validated.get(copy), now)));
+      if (isLarge) yield;
     }
     return outputs.flat();
+  }
+
+  /** Runs each step as work of the copy. A damaged record ends the steps. */
+  *#within(copy: RingCopy, now: Now, steps: Steps<Output[]>): Steps<Output[]> {
+    for (let outputs: Output[] = []; ; yield) {
+      let step: IteratorResult<void, Output[]> | undefined;
+      outputs = outputs.concat(this.#copies.run(copy, now, () => (step = steps.next()).value ?? []));
+      if (step?.done !== false) return outputs;
+    }
   }
 
   #servingCopyOf(key: EntryKey): RingCopy | undefined {

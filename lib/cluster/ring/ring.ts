@@ -8,10 +8,12 @@ import type { Partition } from "../../core/data/placement.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Now, StorageReader } from "../../core/ports.ts";
+import type { Steps } from "../../core/steps.ts";
 import type { Ping, Summary } from "../../core/wire/message.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Input } from "../replica/input.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan } from "../replica/placement.ts";
+import type { WriteInput } from "../replica/write.ts";
 import { refusalOf } from "./bundles.ts";
 import type { OnOutput, RingCopy } from "./copies.ts";
 import { routeOutput } from "./jobs/copy-outputs.ts";
@@ -68,12 +70,14 @@ export class Ring implements Placement {
     return [...outputs, ...this.#reconciler.run(now), ...repairs.startNext(now), ...comparisons.proceed(now), ...announcer.announce(now)];
   }
 
+  write(input: WriteInput, now: Now): Steps<Output[]> {
+    this.stores.clientRequests += input.operations.length;
+    return this.#parts.requests.write(input, now);
+  }
+
   onInput(input: DataInput, now: Now): Output[] {
     const { layout, copies, requests, background, scrubs, alarm } = this.#parts;
     switch (input.type) {
-      case "write":
-        this.stores.clientRequests += input.operations.length;
-        return requests.write(input, now);
       case "read":
       case "holders":
         return requests.read(input, now);

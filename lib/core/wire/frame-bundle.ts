@@ -1,5 +1,6 @@
 /** Encodes a bundle. Each part is its partition, its flags, and a message as in a frame, without the frame's header and checksum. */
 import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
+import { atOnce } from "../steps.ts";
 import { readExtras, writeExtras } from "./extras.ts";
 import { encodedEntries, readEntries } from "./frame-parts.ts";
 import type { Bundle, BundlePart, CopyMessage, WireEntry } from "./message-types.ts";
@@ -71,6 +72,6 @@ function readMessage(reader: ByteReader, hasExtras: boolean, kinds: readonly Kin
   const entries: WireEntry[] = [];
   const message = rowOf(kind).read(reader, exchange, entries);
   // With an infinite step, the first call reads all entries.
-  if ("entries" in message) readEntries(reader, entries, Infinity).next();
+  if ("entries" in message) atOnce(readEntries(reader, entries));
   return extras === undefined ? message : { ...message, extras };
 }

@@ -3,6 +3,7 @@ import { ByteWriter, INCARNATIONS_MAX, KEY_BYTES_MAX, malformed, readDot, writeD
 import { Context } from "../data/context.ts";
 import type { Dot } from "../data/dot.ts";
 import type { EntryKey } from "../data/layout.ts";
+import { isNewStep, type Steps } from "../steps.ts";
 import type { Summary, WireEntry } from "./message-types.ts";
 
 /**
@@ -71,14 +72,14 @@ function varintBytes(value: number): number {
   return value < 0x80 ? 1 : Math.ceil((32 - Math.clz32(value)) / 7);
 }
 
-/** Reads entries into `into`, yielding after every `stepEntries`. */
-export function* readEntries(reader: ByteReader, into: WireEntry[], stepEntries: number): Generator<undefined, void, undefined> {
+/** Reads entries into `into`. */
+export function* readEntries(reader: ByteReader, into: WireEntry[]): Steps<void> {
   const count = reader.varint(Math.min(ENTRIES_MAX, reader.left));
   let goneLeft = GONE_TOGETHER_MAX;
   while (into.length < count) {
     const entry = readEntry(reader, Math.min(GONE_MAX, goneLeft));
     goneLeft -= entry.gone.length;
-    if (into.push(entry) % stepEntries === 0) yield;
+    if (isNewStep(into.push(entry))) yield;
   }
 }
 

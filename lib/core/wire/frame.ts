@@ -7,6 +7,7 @@
 import { crc32 } from "node:zlib";
 import { ByteReader, ByteWriter, malformed } from "../data/codec.ts";
 import { ConcordError } from "../errors.ts";
+import { atOnce, isNewStep, type Steps } from "../steps.ts";
 import { encodedEntries, readEntries, writeEntry } from "./frame-parts.ts";
 import { readExtras, writeExtras } from "./extras.ts";
 import { EXTRAS_VERSION, MESSAGES, PROTOCOL_VERSION, rowOf, type Message, type MessageName, type WireEntry } from "./message.ts";
@@ -22,17 +23,11 @@ const NAMES = new Map(Object.entries(MESSAGES).map(([name, { number }]) => [numb
 
 export type Decoded = { readonly ok: true; readonly message: Message } | { readonly ok: false; readonly problem: string };
 
-/** Entries per step: 1 to 2 ms of work before the JIT has compiled this code. */
-const STEP_ENTRIES = 512;
-
 /** A context of this size takes milliseconds by itself. */
 const LONG_BYTES = 64 * 1024;
 
-/** A computation that yields between steps, so that other tasks can run. */
-export type Steps<T> = Generator<undefined, T, undefined>;
-
 export function encodeFrame(message: Message): Buffer {
-  return finished(encodeSteps(message));
+  return atOnce(encodeSteps(message));
 }
 
 export function* encodeSteps(message: Message): Steps<Buffer> {
@@ -63,7 +58,7 @@ export function* encodeEntriesSteps(entries: readonly WireEntry[]): Steps<Buffer
 export function* decodeEntriesSteps(bytes: Uint8Array): Steps<readonly WireEntry[]> {
   const reader = new ByteReader(checked(bytes));
   const entries: WireEntry[] = [];
-  yield* readEntries(reader, entries, STEP_ENTRIES);
+  yield* readEntries(reader, entries);
   reader.end();
   return entries;
 }
@@ -71,7 +66,7 @@ export function* decodeEntriesSteps(bytes: Uint8Array): Steps<readonly WireEntry
 function* writeEntries(writer: ByteWriter, entries: readonly WireEntry[]): Steps<void> {
   writer.varint(entries.length);
   for (const [i, entry] of entries.entries()) {
-    if (i % STEP_ENTRIES === STEP_ENTRIES - 1) yield;
+    if (isNewStep(i)) yield;
     writeEntry(writer, entry);
   }
 }
@@ -83,7 +78,7 @@ export function claimedKind(frame: Uint8Array): MessageName | undefined {
 
 /** Entries of the message are views of `frame`. */
 export function decodeFrame(frame: Uint8Array): Decoded {
-  return finished(decodeSteps(frame));
+  return atOnce(decodeSteps(frame));
 }
 
 export function* decodeSteps(frame: Uint8Array): Steps<Decoded> {
@@ -92,23 +87,6 @@ export function* decodeSteps(frame: Uint8Array): Steps<Decoded> {
   } catch (error) {
     if (error instanceof ConcordError) return { ok: false, problem: error.message };
     throw error;
-  }
-}
-
-/** Runs the first step now, and each later step as a separate task. `defer`: setImmediate. */
-export async function runDeferred<T>(steps: Steps<T>, defer: (task: () => void) => void): Promise<T> {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
-    await new Promise<void>((resolve) => defer(resolve));
-  }
-}
-
-/** Runs all steps synchronously. */
-export function finished<T>(steps: Steps<T>): T {
-  for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
   }
 }
 
@@ -136,7 +114,7 @@ function* readFrame(frame: Uint8Array): Steps<Message> {
   const plain = rowOf(kind).read(reader, exchange, entries);
   const message = extras === undefined ? plain : { ...plain, extras };
   if (body.length - reader.left > LONG_BYTES) yield;
-  if ("entries" in message) yield* readEntries(reader, entries, STEP_ENTRIES);
+  if ("entries" in message) yield* readEntries(reader, entries);
   reader.end();
   return message;
 }

@@ -21,8 +21,9 @@ import { compareDots, type Dot } from "../data/dot.ts";
 import { dotsOf } from "../data/entry.ts";
 import type { RepairAnswer, RepairRequest, WireEntry, Message } from "./message.ts";
 import { absoluteOf, RELATIVE_EXCEPTIONS_MAX, wholeContext, type RelativeContext } from "../data/relative-context.ts";
-import { encodeEntriesSteps, encodeSteps, FRAME_BYTES_MAX, type Steps } from "./frame.ts";
+import { encodeEntriesSteps, encodeSteps, FRAME_BYTES_MAX } from "./frame.ts";
 import { malformed } from "../data/bytes.ts";
+import type { Steps } from "../steps.ts";
 
 /** Larger contexts disable streaming, because each page would take milliseconds to prepare. */
 const RANGES_MAX = 131_072;

@@ -8,7 +8,8 @@
  */
 import { FrameBudget } from "../http/frame-budget.ts";
 import { incarnationIn } from "../../core/data/dot.ts";
-import { decodeSteps, encodeSteps, runDeferred } from "../../core/wire/frame.ts";
+import { runDeferred } from "../../core/steps.ts";
+import { decodeSteps, encodeSteps } from "../../core/wire/frame.ts";
 import { rowOf, type Message } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import type { Connection } from "./connection.ts";

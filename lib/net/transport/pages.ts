@@ -5,7 +5,8 @@
  */
 import type { Readable } from "node:stream";
 import { ConcordError } from "../../core/errors.ts";
-import { decodeEntriesSteps, decodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../core/wire/frame.ts";
+import { runDeferred } from "../../core/steps.ts";
+import { decodeEntriesSteps, decodeSteps, FRAME_BYTES_MAX } from "../../core/wire/frame.ts";
 import type { RepairAnswer, RepairRequest } from "../../core/wire/message.ts";
 import { PART_HEAD_BYTES, readPartHead, PageReader, type PartHead } from "../../core/wire/pages.ts";
 import { IdleTimeout } from "./idle-timeout.ts";

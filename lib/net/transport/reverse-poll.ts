@@ -2,7 +2,8 @@
  * Reverse polls (lib/cluster/node/reverse-poll.ts) over HTTP. A request is either a long-polling ping or the reply to a message that a poll
  * returned.
  */
-import { decodeSteps, encodeSteps, runDeferred } from "../../core/wire/frame.ts";
+import { runDeferred } from "../../core/steps.ts";
+import { decodeSteps, encodeSteps } from "../../core/wire/frame.ts";
 import type { Message } from "../../core/wire/message.ts";
 import { POLL_HEADERS, WAIT_MS } from "../../core/wire/transport.ts";
 import type { HttpTransport } from "./http.ts";

@@ -2,7 +2,7 @@
 import test from "ava";
 import type { PrimaryStatus } from "../../../lib/core/interface/primary.ts";
 import type { StorageBatch } from "../../../lib/core/ports.ts";
-import { STEP_ITEMS } from "../../../lib/core/steps.ts";
+import { STEP } from "../../../lib/core/steps.ts";
 import { decodeRemembered, encodeRemembered } from "../../../lib/core/wire/member-gossip.ts";
 import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
@@ -348,7 +348,7 @@ test("a primary that is restarted during a split records the split, and one that
   }
 });
 
-const LARGE = Array.from({ length: 40 * STEP_ITEMS }, (_, at) => ({ key: `k${at}`, value: Buffer.from("1") }));
+const LARGE = Array.from({ length: 40 * STEP.items }, (_, at) => ({ key: `k${at}`, value: Buffer.from("1") }));
 
 /** A cluster whose nodes run one step of their loops at each call of `step`, after `slowDown`. */
 async function startStepped() {
@@ -370,7 +370,7 @@ test("a write that takes longer than the failover time keeps the role, and is ne
   await step();
   const later = first.kv.write([{ key: "k0", value: Buffer.from("2") }]);
   let passedMs = 0;
-  for (; first.node.replica.isWriting; passedMs += 500) {
+  for (; first.node.replica.unfinishedWrite !== undefined; passedMs += 500) {
     t.is(first.kv.get("k0"), undefined);
     t.deepEqual(cluster.serving.map(nameOf), [nameOf(first)]);
     await cluster.pass(500);

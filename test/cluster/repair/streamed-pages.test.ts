@@ -6,13 +6,14 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { Context } from "../../../lib/core/data/context.ts";
-import { decodeEntriesSteps, encodeEntriesSteps, encodeFrame, finished } from "../../../lib/core/wire/frame.ts";
+import { decodeEntriesSteps, encodeEntriesSteps, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import { PageReader, canStream, PageSender } from "../../../lib/core/wire/pages.ts";
 import { absoluteOf } from "../../../lib/core/data/relative-context.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
+import { atOnce } from "../../../lib/core/steps.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
@@ -60,7 +61,7 @@ class Stream {
     const sentPart = this.#sender!.partFor(answer);
     if ("page" in sentPart) {
       this.unasked++;
-      return this.#receiver!.answerOf(finished(decodeEntriesSteps(finished(encodeEntriesSteps(sentPart.page)))), asked.exchange);
+      return this.#receiver!.answerOf(atOnce(decodeEntriesSteps(atOnce(encodeEntriesSteps(sentPart.page)))), asked.exchange);
     }
     if ("frame" in sentPart) {
       this.frames++;

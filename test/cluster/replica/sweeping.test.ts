@@ -63,7 +63,7 @@ test("each step removes a small slice, or as many values as were written since t
       write: json("1", { expiresAtMs: at(ttlMs).wallMs }),
     }));
     do replica.step({ type: "write", ticket: 1, operations, copies: 1 }, at(0));
-    while (replica.isWriting);
+    while (replica.unfinishedWrite !== undefined);
   };
   put(COUNT, "x", 10);
   const quietly = steps(replica, 1_000);
@@ -82,7 +82,7 @@ test("while a peer accepts no pushes, sweeping is limited to one slice per tick 
   // Nothing is queued while no peer is up.
   const operations = Array.from({ length: COUNT }, (_, i) => ({ key: `x${i}`, write: json("1", { expiresAtMs: at(10).wallMs }) }));
   do replica.step({ type: "write", ticket: 1, operations, copies: 1, local: true }, at(0));
-  while (replica.isWriting);
+  while (replica.unfinishedWrite !== undefined);
   t.is(sum(steps(replica, 1_000)), 5 * SLICE, "until the queue is half full");
   t.deepEqual(steps(replica, 2_000), [SLICE]);
   const more = { key: "y", write: json("1") };

@@ -6,11 +6,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { pagesOf } from "../../../lib/api/http/peer/pages.ts";
 import { Context } from "../../../lib/core/data/context.ts";
-import { encodeFrame, finished, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
+import { encodeFrame, FRAME_BYTES_MAX } from "../../../lib/core/wire/frame.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import { framePartSteps, PAGES_FOLLOW, pagePartSteps, canStream } from "../../../lib/core/wire/pages.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
+import { atOnce } from "../../../lib/core/steps.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { until } from "../../support/nodes.ts";
@@ -139,25 +140,25 @@ test("if the connection breaks within a page, that page is requested again and n
   const bench: Bench = await createBench(t, (outgoing, request, first) => {
     if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
     outgoing.writeHead(200, PAGES_FOLLOW);
-    outgoing.write(finished(framePartSteps(first)));
+    outgoing.write(atOnce(framePartSteps(first)));
     const next = answerRequest(bench.store, { ...request, seen: first.covered });
-    outgoing.write(finished(pagePartSteps(next.entries)).subarray(0, 50), () => setTimeout(() => outgoing.destroy(), 20));
+    outgoing.write(atOnce(pagePartSteps(next.entries)).subarray(0, 50), () => setTimeout(() => outgoing.destroy(), 20));
   });
   t.deepEqual((await pullAll(bench)).keys, ALL);
   t.is(bench.counts.requests, 2);
 });
 
 test("a damaged, oversized or unexpected part is discarded, and the page is requested again", async (t) => {
-  const flipped = finished(pagePartSteps([{ key: "no", record: Buffer.from("x"), gone: [] }]));
+  const flipped = atOnce(pagePartSteps([{ key: "no", record: Buffer.from("x"), gone: [] }]));
   flipped[6]! ^= 1;
   const long = Buffer.alloc(100);
   long.writeUInt32LE(2 * (FRAME_BYTES_MAX + 1) + 1);
-  const ack = finished(framePartSteps({ kind: "push-ack", exchange: 1, accepted: true }));
+  const ack = atOnce(framePartSteps({ kind: "push-ack", exchange: 1, accepted: true }));
   for (const bad of [flipped, long, ack, Buffer.alloc(100)]) {
     const bench: Bench = await createBench(t, (outgoing, request, first) => {
       if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
       outgoing.writeHead(200, PAGES_FOLLOW);
-      outgoing.write(finished(framePartSteps(first)));
+      outgoing.write(atOnce(framePartSteps(first)));
       outgoing.write(bad);
     });
     t.deepEqual((await pullAll(bench)).keys, ALL);
@@ -175,7 +176,7 @@ test("a new repair request gets a new response and closes the old stream", async
   const bench: Bench = await createBench(t, (outgoing, request, first) => {
     outgoing.on("close", () => void closed++);
     outgoing.writeHead(200, PAGES_FOLLOW);
-    outgoing.write(finished(framePartSteps(first)));
+    outgoing.write(atOnce(framePartSteps(first)));
     t.true(request.seen.isEmpty);
   });
   for (let i = 1; i <= 3; i++) {
@@ -194,7 +195,7 @@ test("a stream is closed when its pages are not requested or do not arrive", asy
       if (bench.counts.requests === 3) return inPages(outgoing, request, first, bench.store);
       outgoing.on("close", () => void closed++);
       outgoing.writeHead(200, PAGES_FOLLOW);
-      outgoing.write(finished(framePartSteps(first)));
+      outgoing.write(atOnce(framePartSteps(first)));
     },
     5_000,
   );

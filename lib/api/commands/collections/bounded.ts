@@ -6,7 +6,7 @@ import { CollectionView, sourceIn, takeInSteps } from "../../../core/collections
 import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { atOnce, STEP_ITEMS, type Steps } from "../../../core/steps.ts";
+import { atOnce, STEP, type Steps } from "../../../core/steps.ts";
 import type { CommandContext } from "../command.ts";
 import type { Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
@@ -93,7 +93,7 @@ export function readInTurns(
   if (first.done === true) return first.value;
   if (store.drafts !== undefined) return inTurns(steps);
   // Comparing so many keys after each turn would cost more than the read.
-  if (keys.length > STEP_ITEMS) return atOnce(steps);
+  if (keys.length > STEP.items) return atOnce(steps);
   const tags = keys.map((key) => store.values.get(key)?.tag);
   const goOn = async (): Promise<Reply> => {
     for (;;) {

@@ -4,7 +4,7 @@
  * The next page is built while the previous one is in transit, but only after the socket has accepted it (backpressure). If the node is
  * busy or stopping, the response just ends. The peer then requests the rest and gets the error.
  */
-import { runDeferred } from "../../../core/wire/frame.ts";
+import { runDeferred } from "../../../core/steps.ts";
 import type { Message, RepairAnswer, RepairRequest } from "../../../core/wire/message.ts";
 import { framePartSteps, pagePartSteps, PageSender } from "../../../core/wire/pages.ts";
 import { HttpError } from "../../../net/http/errors.ts";

@@ -5,7 +5,8 @@
  * Unlike client routes it does not wait for the first round of pings, because that round consists of these messages.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
-import { decodeFrame, encodeFrame, encodeSteps, FRAME_BYTES_MAX, runDeferred } from "../../../core/wire/frame.ts";
+import { runDeferred } from "../../../core/steps.ts";
+import { decodeFrame, encodeFrame, encodeSteps, FRAME_BYTES_MAX } from "../../../core/wire/frame.ts";
 import { EXTRAS_HEADER } from "../../../core/wire/extras.ts";
 import { isStreamed, rowOf, withoutExtras, type Message, type Ping, type RepairRequest } from "../../../core/wire/message.ts";
 import { PAGES_FOLLOW, PAGES_WANTED, canStream } from "../../../core/wire/pages.ts";
