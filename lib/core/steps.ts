@@ -9,6 +9,22 @@ export function isNewStep(index: number): boolean {
   return index > 0 && index % STEP.items === 0;
 }
 
+/** Reading this many bytes takes about as long as finding an item. */
+const ITEM_BYTES = 8_192;
+
+/** For work whose items differ in size, or are spread over nested loops. */
+export class Effort {
+  #items = 0;
+
+  /** Counts one item. Returns whether the work should yield now. */
+  spend(bytes = 0): boolean {
+    this.#items += 1 + bytes / ITEM_BYTES;
+    if (this.#items < STEP.items) return false;
+    this.#items = 0;
+    return true;
+  }
+}
+
 /** The first `count` results of `map` that are not undefined. */
 export function* collect<T, R>(items: Iterable<T>, map: (item: T, index: number) => R | undefined, count = Infinity): Steps<R[]> {
   const results: R[] = [];
@@ -20,6 +36,17 @@ export function* collect<T, R>(items: Iterable<T>, map: (item: T, index: number)
     if (result !== undefined && results.push(result) >= count) break;
   }
   return results;
+}
+
+/** A stable merge sort. */
+export function* sortInSteps<T>(items: readonly T[], compare: (a: T, b: T) => number): Steps<T[]> {
+  if (items.length <= STEP.items) return items.toSorted(compare);
+  const left = yield* sortInSteps(items.slice(0, items.length >> 1), compare);
+  const right = yield* sortInSteps(items.slice(items.length >> 1), compare);
+  let [l, r] = [0, 0];
+  return yield* collect(items, () =>
+    r === right.length || (l < left.length && compare(left[l]!, right[r]!) <= 0) ? left[l++] : right[r++],
+  );
 }
 
 export function atOnce<T>(steps: Steps<T>): T {

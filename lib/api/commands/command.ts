@@ -9,7 +9,7 @@ import type { Requester } from "../../core/interface/requester.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Draft } from "../../core/transactions/draft.ts";
 import type { Transactions } from "../../core/transactions/transactions.ts";
-import type { Absences } from "./transactions/absences.ts";
+import type { WatchNotes } from "./transactions/watch-notes.ts";
 import type { Channels } from "./pubsub/channels.ts";
 import type { Counters } from "./counters.ts";
 import type { Cursors } from "./cursors.ts";
@@ -33,7 +33,7 @@ export interface CommandContext {
   /** The keys of the whole cluster, for commands that name no key. `values` has only those that a routed command may use. */
   readonly keyspace: Keyspace;
   readonly routed: CommandRouting;
-  readonly absences: Absences;
+  readonly watchNotes: WatchNotes;
   readonly replication: Replication | undefined;
   /** On the keys of `values`. */
   readonly transactions: Transactions;
@@ -131,11 +131,11 @@ export interface Queued {
 /** The commands of one transaction. */
 export interface Together {
   readonly queue: readonly Queued[];
-  /** Each watched key's tag at the time of WATCH; undefined for an absent key. A tag changes with every write, even of an equal value. */
+  /** Each watched key's tag at the time of WATCH; undefined for an absent key. */
   readonly watched: ReadonlyMap<string, string | undefined>;
-  /** Whether a watched key that was absent has existed since. */
-  readonly wasCreated?: () => boolean;
-  /** The holder's notes for the absent keys that another node stored at the time of WATCH. */
+  /** Whether a watched key has been written since, although its tag may be the same again. */
+  readonly wasWritten?: () => boolean;
+  /** The holder's notes for the absent keys and the collections (transactions/watch-notes.ts). */
   readonly notes?: ReadonlyMap<string, string>;
   /** The primary's claim at the time of WATCH. The transaction aborts under any other. */
   readonly claim?: string | undefined;

@@ -5,6 +5,7 @@ import { databasePrefix, OTHER_DATABASES, splitDatabase } from "../../core/data/
 import type { KvValue } from "../../core/interface/kv.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
+import { Effort } from "../../core/steps.ts";
 import {
   ALL_KEYS,
   expiring,
@@ -23,7 +24,8 @@ import { keyReply } from "./databases.ts";
 import { parseKeyPattern, type KeyPattern } from "./key-patterns.ts";
 import { OK, CommandError, sizeOfReply, Status, type Reply } from "./reply.ts";
 import { changeKey } from "./transactions/atomic.ts";
-import { createPacer, nextTurn } from "./turns.ts";
+import { readInTurns } from "./transactions/long-read.ts";
+import { nextTurn } from "./turns.ts";
 import { ALL_DATABASES, keyOf } from "./values.ts";
 
 export const KEY_COMMANDS: readonly Command[] = [
@@ -150,9 +152,6 @@ const PAGE = { limit: 1_000, bytesMax: 8 * 1024 * 1024, omitsMembers: true } as 
 /** Larger results need SCAN. */
 const KEYS_MAX = 100_000;
 
-/** EXISTS with up to this many keys is always atomic. */
-const EXISTS_AT_ONCE = 100;
-
 const ENCODINGS = { string: "raw", hash: "hashtable", set: "hashtable", zset: "skiplist", list: "quicklist", stream: "stream" } as const;
 
 /** The members from which the size of a collection is estimated. */
@@ -173,20 +172,18 @@ function existsCommand(name: string): Command {
     effect: "read",
     keys: ALL_KEYS,
     about: "Counts how many of the keys exist",
-    run({ values }, keys) {
-      // Finding a key reads its value, however large.
-      const pace = createPacer();
-      let [at, count] = [0, 0];
-      const countRest = (): number | Promise<number> => {
-        while (at < keys.length) {
-          if (values.get(keys[at++]!) !== undefined) count++;
-          const pause = at % EXISTS_AT_ONCE === 0 ? pace() : undefined;
-          if (pause !== undefined) return pause.then(countRest);
+    run: (store, keys) =>
+      readInTurns(store, keys, function* ({ values }) {
+        const effort = new Effort();
+        let count = 0;
+        for (const key of keys) {
+          const found = values.get(key);
+          if (found !== undefined) count++;
+          // Finding a string reads its value, however large.
+          if (effort.spend(found?.collection === undefined ? found?.value.length : 0)) yield;
         }
         return count;
-      };
-      return countRest();
-    },
+      }),
   };
 }
 

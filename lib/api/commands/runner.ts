@@ -10,7 +10,7 @@ import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts"
 import type { Reserve } from "../../core/interface/reserve.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import type { Policies } from "../../core/policy/names.ts";
-import { localBackend } from "../../core/transactions/backend.ts";
+import { nodeBackend } from "../../core/transactions/backend.ts";
 import type { KeyAccess } from "../../core/transactions/draft.ts";
 import { Transactions } from "../../core/transactions/transactions.ts";
 import { WaitingClients } from "./collections/blocking.ts";
@@ -28,7 +28,7 @@ import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts
 import { runForwarded } from "./routing/receive.ts";
 import { createCommandRouting } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
-import { Absences } from "./transactions/absences.ts";
+import { WatchNotes } from "./transactions/watch-notes.ts";
 import { isTurnOver, nextTurn, takeTurns } from "./turns.ts";
 import { createValues } from "./values.ts";
 
@@ -77,11 +77,11 @@ export function createCommandRunner({
 }: RunnerDeps): CommandRunner {
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
   const values = createValues(keys, policies);
-  const backend = localBackend(keys, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key), pause: takeTurns }, reserve);
+  const backend = nodeBackend(kv, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key), pause: takeTurns }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
   const cursors = createCursors(keyspace.isOneServer ? Math.floor(Math.random() * 2 ** 40) : 0);
   const store: CommandContext = {
-    ...{ keyspace, replication, routed: createCommandRouting(keyspace), absences: new Absences(kv) },
+    ...{ keyspace, replication, routed: createCommandRouting(keyspace), watchNotes: new WatchNotes(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },

@@ -4,6 +4,7 @@ import { canBeWhole } from "../../core/interface/collections.ts";
 import type { KvValue } from "../../core/interface/kv.ts";
 import { keepTtl, type Delete, type Put } from "../../core/interface/operation.ts";
 import { ReplyBudget } from "../../core/interface/reply-budget.ts";
+import { Effort } from "../../core/steps.ts";
 import { wasWritten } from "../../core/transactions/backend.ts";
 import {
   ALL_KEYS,
@@ -20,6 +21,7 @@ import {
 } from "./command.ts";
 import { OK, CommandError, wrongType, type Reply } from "./reply.ts";
 import { changeKey } from "./transactions/atomic.ts";
+import { readInTurns } from "./transactions/long-read.ts";
 import { bytesOf, keyOf } from "./values.ts";
 
 const EMPTY = new Uint8Array(0);
@@ -100,13 +102,18 @@ export const STRING_COMMANDS: readonly Command[] = [
     effect: "read",
     keys: ALL_KEYS,
     about: "Returns the values of several keys",
-    run({ values }, keys) {
-      const budget = new ReplyBudget();
-      return keys.map((key) => {
-        const value = values.kv.get(keyOf(key));
-        return isOrdered(value) ? null : read(value, budget);
-      });
-    },
+    run: (store, keys) =>
+      readInTurns(store, keys, function* ({ values }) {
+        const [budget, effort] = [new ReplyBudget(), new Effort()];
+        const replies: Reply[] = [];
+        for (const key of keys) {
+          const value = values.kv.get(keyOf(key));
+          const bytes = isOrdered(value) ? null : read(value, budget);
+          replies.push(bytes);
+          if (effort.spend(bytes?.length) || value?.collection !== undefined) yield;
+        }
+        return replies;
+      }),
   },
   {
     name: "MSET",

@@ -6,8 +6,8 @@ import { withPauses, type Steps } from "../../core/steps.ts";
 
 const TURN_MS = 10;
 
-/** Longer, because every pause lets other writers invalidate what a transaction has read. */
-const TRANSACTION_TURN_MS = 50;
+/** Only tests change it, to pause everywhere. */
+export const TURN = { endsAfterEachStep: false };
 
 /** The event loop belongs to the process, so all nodes in it share this state. */
 const waiting: (() => void)[] = [];
@@ -30,20 +30,11 @@ export function nextTurn(): Promise<void> {
 
 /** Await this between the steps of long work. */
 export function takeTurns(): Promise<void> | undefined {
-  return isTurnOver() ? nextTurn() : undefined;
+  return TURN.endsAfterEachStep || isTurnOver() ? nextTurn() : undefined;
 }
 
 export function inTurns<T>(steps: Steps<T>): T | Promise<T> {
   return withPauses(steps, takeTurns);
-}
-
-/** Returns a function that a transaction awaits after each of its commands. It pauses only if the transaction has run for long. */
-export function createPacer(): () => Promise<void> | undefined {
-  let startedMs = performance.now();
-  return () => {
-    if (performance.now() - startedMs <= TRANSACTION_TURN_MS) return undefined;
-    return nextTurn().then(() => void (startedMs = performance.now()));
-  };
 }
 
 function schedule(): void {

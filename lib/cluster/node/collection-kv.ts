@@ -65,12 +65,12 @@ export class KvCollections {
   }
 
   /** What a key shows, given what its own values show. A string value wins. Throws `damaged`. */
-  readonly show = (key: EntryKey, own: Siblings, shown: KvValue | undefined): KvValue | undefined => {
+  readonly show = (key: EntryKey, own: Siblings, shown: KvValue | undefined, atMs?: number): KvValue | undefined => {
     if (this.#isString(key, shown)) return this.#withHidden(key, own, [shown!])[0];
     const store = this.#stores.storeOf(key);
     if (this.hasLostMembers(key)) throw lostMembersError(key);
     if (!store.collections.isUsed) return shown;
-    const nowMs = this.#clock.now().wallMs;
+    const nowMs = atMs ?? this.#clock.now().wallMs;
     const state = this.stateOf(key, own, nowMs);
     return state === undefined ? shown : state.source && new CollectionValue(state, store, nowMs);
   };

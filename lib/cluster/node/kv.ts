@@ -95,10 +95,10 @@ export function createKv(deps: KvDeps): NodeKv {
 
   const collections = new KvCollections(node, stores, clock);
   const translator = new Translator({ digestKey, policies, collections, valueBytesMax, keepsValuesWhole });
-  const withMembers: ShowOptions["withMembers"] = (key, own, shown) =>
+  const withMembers: KvCollections["show"] = (key, own, shown, nowMs) =>
     shown !== undefined && shown.rule === "latest" && policies.rules.length === 0 && !collections.mayHide(key)
       ? shown
-      : rejectIfDamaged(node, () => collections.show(key, own, shown));
+      : rejectIfDamaged(node, () => collections.show(key, own, shown, nowMs));
   const showing = (): ShowOptions => ({ digestKey, policies, nowMs: clock.now().wallMs, withMembers });
   const showWithoutClock: ShowOptions = { digestKey, policies, nowMs: 0, withMembers };
   const rowsOf = (partitions: readonly Partition[] | undefined, { prefix }: { readonly prefix?: string }) =>
@@ -139,6 +139,14 @@ export function createKv(deps: KvDeps): NodeKv {
       // Skip the clock if nothing expires: reading it takes as long as decoding a value.
       return show(siblings.some(expires) ? showing() : showWithoutClock, bytes, siblings);
     },
+
+    getAt(key, nowMs) {
+      const bytes = checkKey(key);
+      const own = read(bytes);
+      return withMembers(bytes, own, show({ digestKey, policies, nowMs }, bytes, own), nowMs);
+    },
+
+    track: () => node.changes.track(),
 
     siblings(key) {
       const bytes = checkKey(key);

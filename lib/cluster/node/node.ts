@@ -21,10 +21,11 @@ import type { VoterRecord } from "../../core/interface/voters.ts";
 import type { Clock, Now, Storage, StorageBatch } from "../../core/ports.ts";
 import { rebuildNeeded } from "../../core/rows/damaged.ts";
 import type { Changed } from "../../core/store/change.ts";
-import { pushedEntries, type Message, type Publish, type PublishAck } from "../../core/wire/message.ts";
+import { carriedEntries, type Message, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
 import type { OnApplied } from "../replica/input.ts";
 import type { Input, Operation, Replica } from "../replica/replica.ts";
+import { ChangeTrackers } from "./change-trackers.ts";
 import { PendingRequests } from "./pending-requests.ts";
 import { NodePrimary } from "./primary.ts";
 import { SpaceCheck } from "./space-check.ts";
@@ -71,6 +72,7 @@ export interface MessageListener {
 export class Node {
   readonly replica: Replica;
   readonly reservations: Reservations;
+  readonly changes = new ChangeTrackers();
   readonly replication: NodeReplication;
   readonly #primary: NodePrimary | undefined;
   readonly #deps: NodeDeps;
@@ -95,7 +97,7 @@ export class Node {
     this.replica = deps.replica;
     this.#deps = deps;
     this.#listeners = listeners;
-    this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later });
+    this.reservations = new Reservations({ flush: () => this.write([], 1), later: deps.later, unswept: deps.replica.unswept });
     this.replication = new NodeReplication(deps.replica, deps.clock, () => this.tick("wake"));
     this.#space = new SpaceCheck(deps.replica, deps.storage, (queued) => this.#enqueue(queued));
     const mode = deps.replica.primary;
@@ -142,8 +144,7 @@ export class Node {
   /** A message from a peer. */
   receive(from: string, message: Message, reply?: Reply): void {
     const submit = (): void => this.#receive(from, message, reply);
-    const entries = pushedEntries(message);
-    if (entries === undefined || this.reservations.delay(entries, submit) === undefined) submit();
+    if (this.reservations.delay(carriedEntries(message), submit) === undefined) submit();
   }
 
   #receive(from: string, message: Message, reply: Reply | undefined): void {
@@ -338,6 +339,7 @@ export class Node {
       return this.#fail(error);
     }
     if (changes.length === 0) return onDurable(batch);
+    this.changes.onWriting(batch);
     this.#deps.storage.write(changes).then(
       () => {
         this.replica.placement.data.markDurable();
@@ -349,6 +351,7 @@ export class Node {
 
   /** Releases the outputs of a durable batch. It stays in flight meanwhile, so a listener that writes cannot make the next batch overtake it. */
   #send(batch: WriteBatch): void {
+    this.changes.onDurable(batch);
     this.replica.primary?.onDurable();
     for (const [output, reply] of batch.outputs) this.#dispatch(output, reply);
     this.replication.notify();

@@ -14,6 +14,8 @@ export interface ReservationsDeps {
   /** Resolves when all inputs accepted so far are durable. */
   readonly flush: () => Promise<unknown>;
   readonly later: ((afterMs: number, task: () => void) => void) | undefined;
+  /** The keys that sweeps pass over. */
+  readonly unswept: Set<EntryKey>;
 }
 
 export class Reservations {
@@ -25,18 +27,19 @@ export class Reservations {
     this.#deps = deps;
   }
 
-  readonly reserve: Reserve = async (keys, task, extraMs = 0) => {
-    let release!: () => void;
-    const released = new Promise<void>((resolve) => (release = resolve));
-    await new Promise<void>((granted) => {
-      void this.#queue.run(keys.map(keyToBytes), () => {
-        granted();
-        return released;
+  readonly reserve: Reserve = async (names, task, { extraMs = 0, delaysSweeps = false } = {}) => {
+    const { flush, later, unswept } = this.#deps;
+    const keys = names.map(keyToBytes);
+    const release = await new Promise<() => void>((grant) => {
+      void this.#queue.run(keys, async () => {
+        if (delaysSweeps) for (const key of keys) unswept.add(key);
+        await new Promise<void>(grant);
+        if (delaysSweeps) for (const key of keys) unswept.delete(key);
       });
     });
-    this.#deps.later?.(RESERVATION_MS_MAX + extraMs, release);
     try {
-      await this.#deps.flush();
+      await flush();
+      if (extraMs !== Infinity) later?.(RESERVATION_MS_MAX + extraMs, release);
       return await task(this.#exempt);
     } finally {
       release();

@@ -1,4 +1,6 @@
 /** A write batch: the inputs that share one storage write (group commit), and the limits on its size. */
+import type { EntryKey } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { Output } from "../../core/interface/output.ts";
 import { rowOf, type Message } from "../../core/wire/message.ts";
 import type { Input } from "../replica/replica.ts";
@@ -27,9 +29,15 @@ export class WriteBatch {
   readonly inputs: Queued[] = [];
   readonly outputs: [DurableOutput, Reply | undefined][] = [];
   #operations = 0;
+  #changedKeys: Set<EntryKey> | undefined;
 
   get isEmpty(): boolean {
     return this.inputs.length === 0;
+  }
+
+  /** Only for a closed batch. A member counts as its key. */
+  get changedKeys(): ReadonlySet<EntryKey> {
+    return (this.#changedKeys ??= new Set(this.outputs.flatMap(([output]) => keysChangedBy(output)).map(ownerOf)));
   }
 
   add(queued: Queued): void {
@@ -41,6 +49,11 @@ export class WriteBatch {
   isFull(pendingRows: number): boolean {
     return this.inputs.length >= BATCH_INPUTS_MAX || this.#operations >= BATCH_OPERATIONS_MAX || pendingRows >= BATCH_ROWS_MAX;
   }
+}
+
+function keysChangedBy(output: DurableOutput): readonly EntryKey[] {
+  if (output.type === "arrived") return output.keys;
+  return output.type === "changed" ? output.changes.map(({ key }) => key) : [];
 }
 
 /** Whether the replica may need milliseconds for this input. The driver yields to the event loop after each such input. */

@@ -2,6 +2,8 @@
  * Background work that runs in short slices, so that clients wait at most a few milliseconds: removing expired values, and building the
  * sketch that repairs use.
  */
+import type { EntryKey } from "../../core/data/layout.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
 import { isDueAtTick } from "../../core/data/ticks.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Output } from "../../core/interface/output.ts";
@@ -29,6 +31,7 @@ export class Sweeper {
   readonly #pusher: Pusher;
   readonly #options: SweepOptions;
   readonly #collections: CollectionSweep;
+  readonly #isKept: (key: EntryKey) => boolean;
   #sweptMs = -Infinity;
   /** The last slice was full, so more values have probably expired. */
   #isBehind = false;
@@ -37,7 +40,8 @@ export class Sweeper {
   /** This node's write counter after the last slice. */
   #counter = 0;
 
-  constructor(store: Store, pusher: Pusher, options: SweepOptions, collections: CollectionSweep) {
+  constructor(store: Store, pusher: Pusher, options: SweepOptions, collections: CollectionSweep, unswept: ReadonlySet<EntryKey>) {
+    this.#isKept = (key) => unswept.has(ownerOf(key));
     this.#collections = collections;
     this.#store = store;
     this.#pusher = pusher;
@@ -77,7 +81,7 @@ export class Sweeper {
     // If a damaged record aborts this slice, sweeping resumes with the next tick.
     this.#isBehind = false;
     if (!hasIncarnationCapacity(this.#store)) return [];
-    const changes = this.#store.sweep(now.wallMs, limit, now.wallMs);
+    const changes = this.#store.sweep(now.wallMs, limit, now.wallMs, this.#isKept);
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     const outputs: Output[] = [];
     for (const { key, entry } of changes) this.#pusher.add(key, entry.gone, outputs);

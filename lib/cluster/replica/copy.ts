@@ -1,5 +1,6 @@
 /** This node's copy of one partition: its store, and the pushes, reads, repairs, expiry and scrubs that work on that store. */
 import type { Context } from "../../core/data/context.ts";
+import type { EntryKey } from "../../core/data/layout.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -35,6 +36,7 @@ export interface CopyDeps {
   readonly options: CopyOptions & { readonly pingEveryMs: number };
   readonly random: Random;
   readonly nextExchange: () => number;
+  readonly unswept: ReadonlySet<EntryKey>;
 }
 
 /** The other nodes that hold the partition. */
@@ -66,7 +68,7 @@ export class Copy {
   readonly #reports = new MergeReports();
   readonly #hides: PushDeps["hides"];
 
-  constructor(store: Store, peers: CopyPeers, { self, membership, time, options, random, nextExchange }: CopyDeps, now: Now) {
+  constructor(store: Store, peers: CopyPeers, { self, membership, time, options, random, nextExchange, unswept }: CopyDeps, now: Now) {
     this.store = store;
     this.peers = peers;
     this.#instance = self.instance;
@@ -90,7 +92,7 @@ export class Copy {
         }),
       () => this.puller.activePeer !== undefined,
     );
-    this.#sweeper = new Sweeper(store, this.pusher, options, collections);
+    this.#sweeper = new Sweeper(store, this.pusher, options, collections, unswept);
     this.reads = new Reads(store, peers, this.pusher, options, nextExchange);
     this.freeze = new Freeze(random);
     const { sketches, puller, postponement, comparer, freeze } = this;

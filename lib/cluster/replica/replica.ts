@@ -7,6 +7,7 @@
  *
  * This lets the simulator run thousands of replicas through any order of events, and reproduce each run exactly.
  */
+import type { EntryKey } from "../../core/data/layout.ts";
 import { assert } from "../../core/errors.ts";
 import type { Output, RepairProgress, StalledRepair } from "../../core/interface/output.ts";
 import type { PrimaryOptions } from "../../core/interface/primary.ts";
@@ -64,6 +65,8 @@ export class Replica {
   readonly isInMemory: boolean;
   /** The node is about to stop, and says so in its pongs. */
   isStopping = false;
+  /** Sweeps pass over these keys, while a long read needs their expired members. */
+  readonly unswept = new Set<EntryKey>();
   readonly #older: OlderPeers;
   readonly #peers: PeerPings;
   #exchange = 0;
@@ -97,7 +100,7 @@ export class Replica {
     );
     const hasVoters = primary !== undefined && options.voters !== undefined;
     this.#peers = new PeerPings({ ...shared, hasVoters, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
-    this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, random }, now);
+    this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, unswept: this.unswept, random }, now);
     if (primary === undefined) return;
     const { copy } = this;
     const claims = { voters: options.voters, stored: options.remembered, storeClaim: members.saveClaim.bind(members) };

@@ -63,6 +63,8 @@ export class JoinedSource implements MemberSource {
   readonly #base: MemberSource;
   readonly #stored: StoredMembers;
   readonly #tag: () => string;
+  /** Counted once: a later count could include later writes, and would be cached under the old tag. */
+  #count: number | undefined;
 
   constructor(base: MemberSource, stored: StoredMembers, tag: () => string) {
     this.type = base.type;
@@ -72,7 +74,7 @@ export class JoinedSource implements MemberSource {
   }
 
   get count(): number {
-    return counts.get(this.#tag(), () => {
+    return (this.#count ??= counts.get(this.#tag(), () => {
       let count = this.#base.count + this.#stored.count;
       const entries = this.#stored.count < this.#base.count ? this.#stored.entries(ALL_BY_NAME) : this.#entriesOfBase();
       for (const [id, siblings] of entries) {
@@ -81,7 +83,7 @@ export class JoinedSource implements MemberSource {
         if (old !== undefined && (isReplaced(old, siblings) || this.#stored.memberOf(id, siblings) !== undefined)) count--;
       }
       return count;
-    });
+    }));
   }
 
   get(id: string): Held | undefined {

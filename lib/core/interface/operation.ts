@@ -69,6 +69,19 @@ export type KeyOperation = Put | Delete | Touch | Increment | Members | Check;
 export interface LocalKv extends Kv {
   /** What `write` calls, once it has converted its operations. */
   readonly apply: (operations: readonly KeyOperation[], options?: KvWriteOptions) => Promise<KvReceipt>;
+  /** Like `get`, but judges expiry by this cluster time. */
+  readonly getAt: (key: string, nowMs: number) => KvValue | undefined;
+  readonly track: () => ChangeTracker;
+}
+
+/** Notices every change of some keys, also one that is undone later. */
+export interface ChangeTracker {
+  add(key: string): void;
+  /** Whether a change of a key has become durable since the key was added. */
+  hasChanged(): boolean;
+  /** Whether the storage is writing a change of the key. Reads may already show it. */
+  isChanging(key: string): boolean;
+  stop(): void;
 }
 
 /** The fields of a put that keep the key's current TTL. */

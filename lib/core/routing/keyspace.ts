@@ -154,6 +154,7 @@ export class Keyspace {
     return {
       ...kv,
       get: (key) => kv.get(local(key)),
+      getAt: (key, nowMs) => kv.getAt(local(key), nowMs),
       siblings: (key) => kv.siblings(local(key)),
       why: (key) => kv.why(local(key)),
       refresh: async (key, options) => kv.refresh(local(key), options),

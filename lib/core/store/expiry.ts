@@ -78,19 +78,16 @@ export class DueSiblings {
   }
 
   /**
-   * Calls `remove` for the next expired values and deletes each from the index, even if the value was already gone. If `remove` throws, the
-   * remaining rows stay in the index and are read again later.
+   * Calls `remove` for the next expired values and deletes each from the index, even if the value was already gone. A row for which it
+   * returns false stays in the index and is read again later, as are the remaining rows if it throws.
    */
-  take(beforeMs: number, limit: number, remove: (due: Due) => void): void {
+  take(beforeMs: number, limit: number, remove: (due: Due) => boolean): void {
     const end = expiryAfter(beforeMs);
     // The clock may have been set back since the rows were read.
     if (this.#next.length < limit || this.#next[this.#next.length - 1]!.at >= end) {
       const { rows } = this.#overlay.range(EXPIRY, end, Math.max(limit, PAGE_ROWS));
       this.#next = rows.map(({ key, value }) => ({ at: key, key: keyOfRow(value), dot: dotOfKey(dotAtEnd(key)) }));
     }
-    for (const due of this.#next.splice(0, limit)) {
-      remove(due);
-      this.#overlay.set(due.at, undefined);
-    }
+    for (const due of this.#next.splice(0, limit)) if (remove(due)) this.#overlay.set(due.at, undefined);
   }
 }

@@ -262,18 +262,21 @@ export class Store {
     return { key, before, after: siblings, theirs: NO_SIBLINGS, farAhead: 0, arrived: undefined };
   }
 
-  /** Deletes up to `limit` expired values. These are ordinary deletions and replicate like any other. */
-  sweep(expiredBeforeMs: number, limit: number, nowMs: number): Change[] {
+  /** Deletes up to `limit` expired values. These are ordinary deletions and replicate like any other. A later sweep finds those that are kept. */
+  sweep(expiredBeforeMs: number, limit: number, nowMs: number, isKept?: (key: EntryKey) => boolean): Change[] {
     const changes: Change[] = [];
     try {
       this.#live.due.take(expiredBeforeMs, limit, ({ key, dot }) => {
+        if (isKept?.(key) === true) return false;
         const change = this.remove(key, [dot], nowMs);
         if (change !== undefined) changes.push(change);
         this.#touch();
+        return true;
       });
       this.foreignRows.take(EXPIRY, expiryAfter(expiredBeforeMs + SWEEP_FOREIGN_AFTER_MS), limit - changes.length, (row) => {
         const [key, dot] = [keyOfRow(row.value), dotOfKey(dotAtEnd(row.key))];
         const isExpired = this.read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
+        if (isExpired && isKept?.(key) === true) return false;
         if (isExpired) changes.push(this.remove(key, [dot], nowMs)!);
         return true;
       });

@@ -1,11 +1,12 @@
 /** What transactions need from a store: a read, and a write on condition that the keys are unchanged. */
 import { ConcordError } from "../errors.ts";
 import type { KvValue } from "../interface/kv.ts";
-import type { KeyOperation } from "../interface/operation.ts";
+import type { KeyOperation, LocalKv } from "../interface/operation.ts";
 import type { MaybePromise, RemoteWriteOptions } from "../interface/remote.ts";
 import type { Reserve } from "../interface/reserve.ts";
 import type { Draft, KeyAccess, Snapshot } from "./draft.ts";
 import type { DraftOptions } from "./drafted-key.ts";
+import { ReadSet } from "./read-set.ts";
 
 export interface Conflict {
   /** The values that the commit found. The loser then needs no read, and so gets ahead of the winner's next transaction. */
@@ -16,13 +17,15 @@ export interface Backend extends DraftOptions {
   read(keys: readonly string[]): MaybePromise<Snapshot>;
   /** Stores the draft's writes atomically, unless a key that it read has changed. */
   commit(draft: Draft): Promise<Conflict | undefined>;
+  /** For a store whose keys can change between two calls of `get`. */
+  readonly openReadSet?: (pinned: ReadonlySet<string>) => ReadSet;
   /** Without it, a retry holds back no other writer. */
   readonly reserve?: Reserve | undefined;
   /** Called when a transaction starts. The result says whether it gets another attempt after this many conflicts. */
   retryLimit(): (conflicts: number) => boolean;
 }
 
-/** On this node a third attempt is rare: the second has read other keys, or outlasted its reservation. */
+/** On this node a third attempt is rare: the second has read other keys, met a sweep, or outlasted its reservation. */
 const LOCAL_ATTEMPTS_MAX = 16;
 
 /** Writers on other nodes cannot be held back, so a transaction may lose to them many times. */
@@ -32,11 +35,7 @@ const REMOTE_MS_MAX = 5_000;
 const REMOTE_ATTEMPTS_MIN = 3;
 
 /** For keys that can be read at once: those of this node, or those in the draft of an enclosing transaction. */
-export function localBackend(
-  keys: KeyAccess,
-  { nowMs, random, policyOf, pause, storesWholeValues }: DraftOptions,
-  reserve?: Reserve,
-): Backend {
+export function localBackend(keys: KeyAccess, { nowMs, random, policyOf, pause, storesWholeValues }: DraftOptions): Backend {
   const get = (key: string): KvValue | undefined => keys.get(key);
   return {
     nowMs,
@@ -44,12 +43,16 @@ export function localBackend(
     policyOf,
     pause,
     storesWholeValues,
-    reserve,
     get,
     read: (names) => snapshotOf(names, names.map(get)),
     commit: (draft) => commitTo(keys, draft),
     retryLimit: () => (conflicts) => conflicts < LOCAL_ATTEMPTS_MAX,
   };
+}
+
+export function nodeBackend(kv: LocalKv, options: DraftOptions, reserve: Reserve | undefined): Backend {
+  const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
+  return { ...localBackend(keys, options), reserve, openReadSet: (pinned) => new ReadSet(kv, options.nowMs, pinned) };
 }
 
 export function remoteRetryLimit(monotonicMs: () => number): Backend["retryLimit"] {

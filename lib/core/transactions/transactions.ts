@@ -1,23 +1,25 @@
 /**
  * Optimistic concurrency control for everything that reads and then writes, on any backend (lib/README.md).
  *
- * An attempt runs a body against a draft, and commits the draft on condition that every key it read is unchanged. After a conflict the body
- * runs again.
+ * An attempt runs a body against a draft, checks that it has seen one state (read-set.ts), and commits the draft on condition that every key
+ * it read is unchanged. After a conflict the body runs again.
  */
 import { ConcordError } from "../errors.ts";
-import type { Source } from "../interface/remote.ts";
-import type { Exempt } from "../interface/reserve.ts";
-import type { Backend, Conflict } from "./backend.ts";
+import type { Source, MaybePromise } from "../interface/remote.ts";
+import type { Exempt, ReserveOptions } from "../interface/reserve.ts";
+import { STEP, withPauses } from "../steps.ts";
+import { snapshotOf, type Backend, type Conflict } from "./backend.ts";
 import { Batcher } from "./batcher.ts";
 import { Draft, type Snapshot } from "./draft.ts";
+import type { ReadSet } from "./read-set.ts";
 
-/** May be called several times, each time with a new draft. If it rejects, nothing is written and it is not repeated. */
+/** May be called several times, each time with a new draft. If it rejects, nothing is written. */
 export type Body<T> = (draft: Draft) => Promise<T>;
 
 /**
  * - `alone`: waits behind the transactions that have declared one of its keys.
  * - `shared`: waits too, and shares a draft and a commit with the others that wait for the same keys.
- * - `none`: never waits, and never makes others wait. For bodies that do not write.
+ * - `none`: takes no turn. For bodies that do not write.
  */
 export type Turn = "alone" | "shared" | "none";
 
@@ -39,7 +41,25 @@ export class Withdrawal extends Error {
   }
 }
 
-type CommitOutcome<T> = { readonly result: T } | { readonly draft: Draft; readonly conflict: Conflict };
+interface Job<T> {
+  readonly body: (draft: Draft, reads: ReadSet | undefined) => Promise<T>;
+  /** `long-read` runs only the node's own steps, which always end, so its reservation has no time limit. */
+  readonly kind: "write" | "read" | "long-read";
+}
+
+/** What an attempt starts with. */
+interface Start {
+  /** The keys to read in advance, unless all are `known`. */
+  readonly fetched: readonly string[];
+  readonly known: Snapshot;
+  readonly pinned: readonly string[];
+}
+
+interface Lost extends Conflict {
+  readonly keys: readonly string[];
+  readonly fitsSnapshot: boolean;
+  readonly tookMs: number;
+}
 
 const NO_SNAPSHOT: Snapshot = new Map();
 
@@ -65,7 +85,14 @@ export class Transactions {
   }
 
   run<T>(keys: readonly string[], body: Body<T>, turn: Turn): Promise<T> {
-    return turn === "none" ? this.#repeat(keys, body, false) : (this.#batcher.add(keys, [body], turn === "shared")[0] as Promise<T>);
+    return turn === "none"
+      ? this.#repeat(keys, { body, kind: "read" })
+      : (this.#batcher.add(keys, [body], turn === "shared")[0] as Promise<T>);
+  }
+
+  /** A read of this node's keys that needs no draft, and so has none of its limits. It may throw as soon as `reads.hasChanged`. */
+  read<T>(keys: readonly string[], body: (reads: ReadSet) => Promise<T>): Promise<T> {
+    return this.#repeat(keys, { body: (_, reads) => body(reads!), kind: "long-read" });
   }
 
   /** Runs the bodies in order, in one shared turn. */
@@ -76,53 +103,71 @@ export class Transactions {
   async #runBatch(keys: readonly string[], bodies: Body<unknown>[]): Promise<unknown[]> {
     for (;;) {
       try {
-        return await this.#repeat(keys, (draft) => runInOrder(draft, bodies), true);
+        return await this.#repeat(keys, { body: (draft) => runInOrder(draft, bodies), kind: "write" });
       } catch (error) {
         if (!(error instanceof Withdrawal)) throw error;
       }
     }
   }
 
-  /** A reader retries on a snapshot, and a writer with its keys reserved. Neither can lose again through a key that it has read before. */
-  async #repeat<T>(declared: readonly string[], body: Body<T>, mayReserve: boolean): Promise<T> {
-    const backend = this.#backend;
-    const mayRetry = backend.retryLimit();
+  /** A reader of a few values retries on a snapshot, and any other job with its keys reserved. */
+  async #repeat<T>(declared: readonly string[], job: Job<T>): Promise<T> {
+    const mayRetry = this.#backend.retryLimit();
     const reserved = new Set<string>();
-    let fetched = backend.get === undefined ? declared : [];
-    let known = NO_SNAPSHOT;
-    let tookMs = 0;
+    let start: Start = {
+      fetched: this.#backend.get === undefined ? declared : [],
+      known: NO_SNAPSHOT,
+      pinned: job.kind === "write" ? [] : declared,
+    };
+    let extraMs = 0;
     for (let conflicts = 0; mayRetry(conflicts); conflicts++) {
-      const outcome = await this.#reserving(reserved, 2 * tookMs, async (exempt): Promise<CommitOutcome<T>> => {
-        const snapshot = fetched.every((key) => known.has(key)) ? known : await backend.read(fetched);
-        const draft = new Draft(backend, snapshot);
-        const startedMs = backend.nowMs();
-        const result = await body(draft);
-        tookMs = Math.max(0, backend.nowMs() - startedMs);
-        const conflict = draft.hasWrites ? await exempt(() => backend.commit(draft)) : this.#validate(draft, snapshot);
-        return conflict === undefined ? { result } : { draft, conflict };
-      });
+      // Sweeps do not queue. If the first reservation kept them out, a key that is read all the time would never be swept.
+      const options = { extraMs, delaysSweeps: conflicts > 1 };
+      const outcome = await this.#reserving(reserved, options, (exempt) => this.#attempt(job, start, exempt));
       if ("result" in outcome) return outcome.result;
-      const { draft, conflict } = outcome;
-      known = conflict.current ?? NO_SNAPSHOT;
-      if (readsOnlyValues(draft)) fetched = [...draft.reads().keys()];
-      else if (mayReserve) for (const key of draft.reads().keys()) reserved.add(key);
+      const { keys, fitsSnapshot, tookMs, current = NO_SNAPSHOT } = outcome;
+      if (!fitsSnapshot) for (const key of keys) reserved.add(key);
+      start = { fetched: fitsSnapshot ? keys : start.fetched, known: current, pinned: keys };
+      extraMs = job.kind === "long-read" ? Infinity : 2 * tookMs;
     }
-    throw new ConcordError("overloaded", "other clients keep changing these keys; try again");
+    throw new ConcordError("overloaded", "these keys keep changing, through other clients or because their fields expire; try again");
   }
 
-  /** A reader takes effect at the instant of its snapshot, or else now. It never waits for the disk. */
-  #validate(draft: Draft, snapshot: Snapshot): Conflict | undefined {
-    const { get } = this.#backend;
-    const reads = [...draft.reads()];
-    if (get === undefined || (readsOnlyValues(draft) && reads.every(([key]) => snapshot.has(key)))) return undefined;
-    return reads.every(([key, read]) => get(key)?.tag === read?.tag) ? undefined : {};
+  async #attempt<T>({ body, kind }: Job<T>, start: Start, exempt: Exempt): Promise<{ readonly result: T } | Lost> {
+    const backend = this.#backend;
+    const reads = backend.openReadSet?.(new Set(start.pinned));
+    try {
+      const snapshot = reads === undefined ? await this.#fetch(start) : snapshotOf(start.fetched, start.fetched.map(reads.get));
+      const draft = new Draft(reads === undefined ? backend : { ...backend, get: reads.get }, snapshot);
+      const startedMs = backend.nowMs();
+      const [ended] = await Promise.allSettled([body(draft, reads)]);
+      const tookMs = Math.max(0, backend.nowMs() - startedMs);
+      const willCommit = ended.status === "fulfilled" && draft.hasWrites;
+      const hasOnlyValues = kind !== "long-read" && readsOnlyValues(draft);
+      const isSnapshot = hasOnlyValues && [...draft.reads().keys()].every((key) => snapshot.has(key));
+      let conflict: Conflict | undefined = {};
+      // An error counts only if it comes from a state that existed.
+      if (reads === undefined || isSnapshot || (await withPauses(reads.validate(willCommit), () => backend.pause?.()))) {
+        if (ended.status === "rejected") throw ended.reason;
+        conflict = willCommit ? await exempt(() => backend.commit(draft)) : undefined;
+        if (conflict === undefined) return { result: ended.value };
+      }
+      const keys = reads?.keys ?? [];
+      return { ...conflict, keys, tookMs, fitsSnapshot: hasOnlyValues && keys.length <= STEP.items };
+    } finally {
+      reads?.close();
+    }
   }
 
-  #reserving<T>(keys: ReadonlySet<string>, extraMs: number, task: (exempt: Exempt) => Promise<T>): Promise<T> {
+  #fetch({ fetched, known }: Start): MaybePromise<Snapshot> {
+    return fetched.every((key) => known.has(key)) ? known : this.#backend.read(fetched);
+  }
+
+  #reserving<T>(keys: ReadonlySet<string>, options: ReserveOptions, task: (exempt: Exempt) => Promise<T>): Promise<T> {
     const { reserve } = this.#backend;
     if (reserve === undefined || keys.size === 0) return task((write) => write());
     this.#reservations++;
-    return reserve([...keys], task, extraMs).finally(() => this.#reservations--);
+    return reserve([...keys], task, options).finally(() => this.#reservations--);
   }
 }
 

@@ -188,11 +188,10 @@ export function isStreamed(message: Message): boolean {
   return kind !== undefined && rowOf(kind).isStreamed === true;
 }
 
-/** The entries of a push, or of a bundle of pushes. Undefined for any other message. */
-export function pushedEntries(message: Message): readonly WireEntry[] | undefined {
-  if (message.kind === "push") return message.entries;
-  if (message.kind !== "bundle" || message.parts[0]?.message?.kind !== "push") return undefined;
-  return message.parts.flatMap((part) => (part.message?.kind === "push" ? part.message.entries : []));
+/** The entries that the receiver of this message will merge. */
+export function carriedEntries(message: Message): readonly WireEntry[] {
+  if ("parts" in message) return message.parts.flatMap((part) => (part.message === undefined ? [] : carriedEntries(part.message)));
+  return "entries" in message ? message.entries : [];
 }
 
 /** Strips the extras, for a 0.1.0 node. */

@@ -62,7 +62,7 @@ test.serial("a long read or copy of a key that keeps changing shows one instant"
   const addPair = () => other.sadd("s", `a${++round}`, `z${round}`);
   for (const read of [() => client.smembers("s"), () => client.copy("s", "c").then(() => client.smembers("c"))]) {
     const reading = read();
-    await during(reading, addPair);
+    t.true((await during(reading, addPair)).length > 1, "a write landed during the read");
     const [first, last] = await Promise.all(["a", "z"].map(async (letter) => (await reading).filter((name) => name[0] === letter).length));
     t.is(first, last);
   }

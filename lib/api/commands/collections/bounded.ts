@@ -1,16 +1,11 @@
 /**
- * Two ways to read members without stalling the node: an atomic read in steps that a ReplyBudget bounds, or a walk of any length.
+ * Two ways to read members without stalling the node: a read in steps that a ReplyBudget bounds, or a walk of any length.
  */
 import { ALL_BY_NAME, byTimeOfWriting, type Held, type MemberSource, type Span } from "../../../core/collections/source.ts";
 import { CollectionView, sourceIn, takeInSteps } from "../../../core/collections/view.ts";
-import { ConcordError } from "../../../core/errors.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
 import { REPLY_ITEMS_MAX, type ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { atOnce, STEP, type Steps } from "../../../core/steps.ts";
-import type { CommandContext } from "../command.ts";
-import type { Reply } from "../reply.ts";
-import { runAtomically } from "../transactions/atomic.ts";
-import { createPacer, inTurns, takeTurns } from "../turns.ts";
+import { Effort, type Steps } from "../../../core/steps.ts";
 
 /** Spends every member that it reads, also those that it only passes. */
 export class BoundedCollection extends CollectionView {
@@ -82,38 +77,18 @@ class BoundedSource implements MemberSource {
   }
 }
 
-/** Runs a read of these keys in turns with other clients, and yet atomically. If they change meanwhile, it runs again as a transaction. */
-export function readInTurns(
-  store: CommandContext,
-  keys: readonly Buffer[],
-  read: (store: CommandContext) => Steps<Reply>,
-): Reply | Promise<Reply> {
-  const steps = read(store);
-  const first = steps.next();
-  if (first.done === true) return first.value;
-  if (store.drafts !== undefined) return inTurns(steps);
-  // Comparing so many keys after each turn would cost more than the read.
-  if (keys.length > STEP.items) return atOnce(steps);
-  const tags = keys.map((key) => store.values.get(key)?.tag);
-  const goOn = async (): Promise<Reply> => {
-    for (;;) {
-      const pause = takeTurns();
-      if (pause !== undefined) {
-        await pause;
-        if (store.client.isGone()) throw new ConcordError("unavailable", "the client has closed its connection");
-        if (keys.some((key, at) => store.values.get(key)?.tag !== tags[at])) break;
-      }
-      const step = steps.next();
-      if (step.done === true) return step.value;
-    }
-    return runAtomically(store, async (draft) => inTurns(read(draft)), keys);
-  };
-  return goOn();
-}
-
 /** Refuses to read all members of collections that share a budget, before any is read. */
 export function expectAll(collections: readonly BoundedCollection[]): void {
   collections[0]!.budget.expect(collections.reduce((sum, { count }) => sum + count, 0));
+}
+
+/** Like `every`, within a sequence of results. It adds an undefined for each lookup, so that lookups count towards a step. */
+export function* holdsForAll<T>(items: readonly T[], lookUp: (item: T) => boolean): Generator<undefined, boolean> {
+  for (const item of items) {
+    yield;
+    if (!lookUp(item)) return false;
+  }
+  return true;
 }
 
 export function bytesOfMember({ name, value }: CollectionMember): number {
@@ -127,21 +102,15 @@ export interface Walk {
   readonly count: number;
 }
 
-/**
- * Calls `onMember` until it returns false. A long walk pauses, and so is no snapshot: only a transaction notices a change in between.
- */
-export async function visit(
-  { members, offset, count }: Walk,
-  onMember: (member: CollectionMember, index: number) => unknown,
-): Promise<void> {
+/** Calls `onMember` until it returns false. */
+export function* visit({ members, offset, count }: Walk, onMember: (member: CollectionMember, index: number) => unknown): Steps<void> {
   if (count <= 0) return;
-  const pace = createPacer();
+  const effort = new Effort();
   let index = 0;
   for (const member of members) {
     if (index >= offset && onMember(member, index) === false) return;
     if (++index >= offset + count) return;
-    const pause = pace();
-    if (pause !== undefined) await pause;
+    if (effort.spend(bytesOfMember(member))) yield;
   }
 }
 

@@ -2,11 +2,13 @@
 import { takeInSteps } from "../../../core/collections/view.ts";
 import type { CollectionMember } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { collect, sortInSteps, type Steps } from "../../../core/steps.ts";
 import { MANY, NO_KEYS, ONE_KEY, countedKeys, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError } from "../reply.ts";
+import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../turns.ts";
 import { keyOf } from "../values.ts";
-import { expectAll, readInTurns, type BoundedCollection } from "./bounded.ts";
+import { expectAll, holdsForAll, type BoundedCollection } from "./bounded.ts";
 import { parseLimit, readCollection, replaceMembers, splitKeys, type Args } from "./members.ts";
 import { additionsOf, parseScore, replyWith, type Scored } from "./sorted-sets.ts";
 
@@ -16,7 +18,7 @@ interface Input {
 }
 
 type Aggregate = (a: number, b: number) => number;
-/** Has undefined for each member that is read without a result, so that the reader can pause there too. */
+/** Has undefined for each read without a result, so that the reader can pause there too. */
 type Combined = Iterable<Scored | undefined>;
 type Combine = (inputs: readonly Input[], aggregate: Aggregate) => Combined;
 
@@ -46,7 +48,7 @@ export const COMBINATION_COMMANDS: readonly Command[] = [
     run(store, args) {
       const [keys, options] = splitInputs("ZINTERCARD", args);
       return readInTurns(store, keys, function* (from) {
-        const [inputs, limit] = [inputsAt(from, keys, []), parseLimit(options)];
+        const [inputs, limit] = [yield* inputsAt(from, keys, []), parseLimit(options)];
         return (yield* takeInSteps(intersection(inputs, sum, limit), limit)).length;
       });
     },
@@ -67,8 +69,8 @@ function combinationCommands(name: string, options: string, result: string, comb
       run(store, args) {
         const { keys, weights, aggregate, withScores } = parseOptions(name, args, isWeighted);
         return readInTurns(store, keys, function* (from) {
-          const members = yield* takeInSteps(combine(inputsAt(from, keys, weights), aggregate));
-          return replyWith(members.sort(byScore), withScores);
+          const members = yield* takeInSteps(combine(yield* inputsAt(from, keys, weights), aggregate));
+          return replyWith(yield* sortInSteps(members, byScore), withScores);
         });
       },
     },
@@ -83,14 +85,10 @@ function combinationCommands(name: string, options: string, result: string, comb
       run(store, [destination, ...args]) {
         const { keys, weights, aggregate, withScores } = parseOptions(`${name}STORE`, args, isWeighted);
         if (withScores) throw syntaxError(`${name}STORE always stores the scores`);
-        return store.groups.run(store, [destination!, ...keys], async (draft) =>
-          replaceMembers(
-            draft,
-            "zset",
-            destination!,
-            additionsOf(await inTurns(takeInSteps(combine(inputsAt(draft, keys, weights), aggregate)))),
-          ),
-        );
+        return store.groups.run(store, [destination!, ...keys], async (draft) => {
+          const inputs = await inTurns(inputsAt(draft, keys, weights));
+          return replaceMembers(draft, "zset", destination!, additionsOf(await inTurns(takeInSteps(combine(inputs, aggregate)))));
+        });
       },
     },
   ];
@@ -118,9 +116,9 @@ function parseOptions(name: string, args: Args, isWeighted: boolean) {
   return { keys, weights, aggregate, withScores };
 }
 
-function inputsAt(store: CommandContext, keys: Args, weights: readonly number[]): Input[] {
+function inputsAt(store: CommandContext, keys: Args, weights: readonly number[]): Steps<Input[]> {
   const budget = new ReplyBudget();
-  return keys.map((key, i) => {
+  return collect(keys, (key, i) => {
     const value = store.values.get(key);
     const isSet = value !== undefined && store.values.kindOf(keyOf(key), value) === "set";
     return { collection: readCollection(store, isSet ? "set" : "zset", key, budget), weight: weights[i] ?? 1 };
@@ -159,7 +157,7 @@ function* intersection(inputs: readonly Input[], aggregate: Aggregate, limit = I
   smallest!.collection.budget.expect(Math.min(limit, smallest!.collection.count));
   for (const member of smallest!.collection.members()) {
     let score = weighted(smallest!, member);
-    const isShared = others.every((input) => {
+    const isShared = yield* holdsForAll(others, (input) => {
       const same = input.collection.get(member.name);
       if (same !== undefined) score = aggregate(score, weighted(input, same));
       return same !== undefined;
@@ -170,7 +168,7 @@ function* intersection(inputs: readonly Input[], aggregate: Aggregate, limit = I
 
 function* difference([first, ...others]: readonly Input[]): Combined {
   for (const member of first!.collection.all()) {
-    const isOwn = others.every(({ collection }) => collection.get(member.name) === undefined);
+    const isOwn = yield* holdsForAll(others, ({ collection }) => collection.get(member.name) === undefined);
     yield isOwn ? { name: member.name, score: weighted(first!, member) } : undefined;
   }
 }

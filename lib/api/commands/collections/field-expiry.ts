@@ -3,6 +3,7 @@
  * of two writes decides both the value and the expiry.
  */
 import type { Collection, MemberChange } from "../../../core/interface/collections.ts";
+import { collect } from "../../../core/steps.ts";
 import {
   MANY,
   mayExpire,
@@ -15,7 +16,7 @@ import {
   type CommandContext,
 } from "../command.ts";
 import { CommandError } from "../reply.ts";
-import { changeCommand, readCommand, type Args, type Head, type ChangeOutcome } from "./members.ts";
+import { changeCommand, longReadCommand, type Args, type Head, type ChangeOutcome } from "./members.ts";
 
 const FIELDS = "FIELDS count field [field ...]";
 
@@ -92,10 +93,11 @@ function expireCommand(command: string, time: string, unit: string): Command {
 
 function ttlCommand(name: string, about: string, convert: (atMs: number, nowMs: number) => number): Command {
   const head: Head = [name, `key ${FIELDS}`, [4, MANY], `${about}; -1 if a field has no expiry, -2 if it does not exist`];
-  return readCommand("hash", head, (hash, args, { nowMs }) =>
-    parseFieldNames(args).map((field) => {
+  return longReadCommand("hash", head, (hash, args, { nowMs }) =>
+    collect(parseFieldNames(args), (field) => {
       const atMs = hash.get(field)?.expiresAtMs;
-      return atMs === undefined ? -2 : atMs === 0 ? -1 : convert(atMs, nowMs());
+      // A long read shows the fields that were live at its start.
+      return atMs === undefined ? -2 : atMs === 0 ? -1 : convert(atMs, Math.min(nowMs(), atMs - 1));
     }),
   );
 }

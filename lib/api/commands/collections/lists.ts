@@ -1,9 +1,10 @@
 /** List commands, apart from the pops (pops.ts). Elements that are pushed on different nodes all stay, in the order of their times. */
 import { checkChangeCount } from "../../../core/collections/changes.ts";
 import type { CollectionMember, MemberChange } from "../../../core/interface/collections.ts";
-import { andThen } from "../../../core/routing/keyspace.ts";
+import type { Steps } from "../../../core/steps.ts";
 import { MANY, optionName, syntaxError, type Command } from "../command.ts";
 import { CommandError, OK, type Reply } from "../reply.ts";
+import { inTurns } from "../turns.ts";
 import { byRank, visit, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,
@@ -12,6 +13,7 @@ import {
   readCommand,
   removalsOf,
   writeCommand,
+  longReadCommand,
   type Args,
   type ChangeOutcome,
 } from "./members.ts";
@@ -26,17 +28,17 @@ export const LIST_COMMANDS: readonly Command[] = [
     selection: byRank(parseIndex(start!), parseIndex(stop!)),
     replyOf: (elements) => elements.map(({ value }) => value),
   })),
-  readCommand("list", ["LINDEX", "key index", [2, 2], "Returns the element at an index"], (list, [index]) =>
-    list.count === 0 ? null : andThen(elementAt(list, index!), (element) => element?.value ?? null),
-  ),
-  readCommand(
+  longReadCommand("list", ["LINDEX", "key index", [2, 2], "Returns the element at an index"], function* (list, [index]) {
+    return list.count === 0 ? null : ((yield* elementAt(list, index!))?.value ?? null);
+  }),
+  longReadCommand(
     "list",
     ["LPOS", "key element [RANK rank] [COUNT count] [MAXLEN length]", [2, MANY], "Finds an element's index"],
     findIndexes,
   ),
   changeCommand("list", ["LSET", "key index element", [3, 3], "Replaces the element at an index"], async (list, [index, value]) => {
     if (list.count === 0) throw new CommandError("ERR no such key");
-    const element = await elementAt(list, index!);
+    const element = await inTurns(elementAt(list, index!));
     if (element === undefined) throw new CommandError("ERR index out of range");
     return { changes: [{ kind: "set", name: element.name, value }], reply: OK };
   }),
@@ -64,17 +66,14 @@ function pushCommands(name: string, end: End): Command[] {
   ];
 }
 
-/** An element this near to an end is read without a promise. */
-const NEAR_END = 4;
-
-function elementAt(list: BoundedCollection, arg: Buffer): CollectionMember | undefined | Promise<CollectionMember | undefined> {
+function* elementAt(list: BoundedCollection, arg: Buffer): Steps<CollectionMember | undefined> {
   const given = parseIndex(arg);
   const index = given < 0 ? list.count + given : given;
   if (index < 0 || index >= list.count) return undefined;
   const distance = Math.min(index, list.count - 1 - index);
-  if (distance < NEAR_END) return list.slice(index, index)[0];
   let found: CollectionMember | undefined;
-  return visit(byRank(distance, distance, distance < index).walk(list.unbounded), (element) => (found = element)).then(() => found);
+  yield* visit(byRank(distance, distance, distance < index).walk(list.unbounded), (element) => (found = element));
+  return found;
 }
 
 interface Search {
@@ -89,11 +88,11 @@ interface Search {
 }
 
 /** Only the matches are spent, so a list of any length can be searched. */
-async function search(list: BoundedCollection, wanted: Search): Promise<{ readonly name: Buffer; readonly index: number }[]> {
+function* search(list: BoundedCollection, wanted: Search): Steps<{ readonly name: Buffer; readonly index: number }[]> {
   const { value, reverse, count, skipped = 0, length = Infinity } = wanted;
   const matches: { name: Buffer; index: number }[] = [];
   let seen = 0;
-  await visit(byRank(0, length - 1, reverse).walk(list.unbounded), (element, passed) => {
+  yield* visit(byRank(0, length - 1, reverse).walk(list.unbounded), (element, passed) => {
     if (value?.equals(element.value) === false || seen++ < skipped) return true;
     list.budget.spend(1, 0);
     return matches.push({ name: element.name, index: reverse ? list.count - 1 - passed : passed }) < count;
@@ -101,7 +100,7 @@ async function search(list: BoundedCollection, wanted: Search): Promise<{ readon
   return matches;
 }
 
-async function findIndexes(list: BoundedCollection, [value, ...options]: Args): Promise<Reply> {
+function* findIndexes(list: BoundedCollection, [value, ...options]: Args): Steps<Reply> {
   const given = new Map<string, number>();
   for (let at = 0; at < options.length; at += 2) {
     const word = optionName(options[at]);
@@ -117,14 +116,14 @@ async function findIndexes(list: BoundedCollection, [value, ...options]: Args): 
   }
   const [rank, count] = [given.get("RANK") ?? 1, given.get("COUNT")];
   const limits = { count: count === 0 ? Infinity : (count ?? 1), skipped: Math.abs(rank) - 1, length: given.get("MAXLEN") || Infinity };
-  const indexes = (await search(list, { value, reverse: rank < 0, ...limits })).map(({ index }) => index);
+  const indexes = (yield* search(list, { value, reverse: rank < 0, ...limits })).map(({ index }) => index);
   return count === undefined ? (indexes[0] ?? null) : indexes;
 }
 
 async function insert(list: BoundedCollection, [where, pivot, value]: Args): Promise<ChangeOutcome> {
   const isBefore = optionName(where) === "BEFORE";
   if (!isBefore && optionName(where) !== "AFTER") throw syntaxError("LINSERT takes BEFORE or AFTER");
-  const [found] = await search(list, { value: pivot, reverse: false, count: 1 });
+  const [found] = await inTurns(search(list, { value: pivot, reverse: false, count: 1 }));
   if (found === undefined) return { reply: list.count === 0 ? 0 : -1 };
   const bound = { at: found.name, isExclusive: true };
   const [neighbour] = list.members(isBefore ? { by: "name", max: bound, reverse: true } : { by: "name", min: bound });
@@ -136,7 +135,7 @@ async function insert(list: BoundedCollection, [where, pivot, value]: Args): Pro
 
 async function remove(list: BoundedCollection, [count, value]: Args): Promise<ChangeOutcome> {
   const wanted = parseIndex(count!);
-  const changes = removalsOf(await search(list, { value, reverse: wanted < 0, count: Math.abs(wanted) || Infinity }));
+  const changes = removalsOf(await inTurns(search(list, { value, reverse: wanted < 0, count: Math.abs(wanted) || Infinity })));
   return { changes, reply: changes.length };
 }
 
@@ -146,7 +145,7 @@ async function trim(list: BoundedCollection, args: Args): Promise<ChangeOutcome>
   const leftCount = isEmptied ? list.count : Math.min(list.count, Math.max(0, start));
   const rightCount = isEmptied ? 0 : Math.max(0, list.count - 1 - stop);
   checkChangeCount(leftCount + rightCount);
-  const left = leftCount === 0 ? [] : await search(list, { reverse: false, count: leftCount });
-  const right = rightCount === 0 ? [] : await search(list, { reverse: true, count: rightCount });
+  const left = leftCount === 0 ? [] : await inTurns(search(list, { reverse: false, count: leftCount }));
+  const right = rightCount === 0 ? [] : await inTurns(search(list, { reverse: true, count: rightCount }));
   return { changes: removalsOf(left.concat(right)), reply: OK };
 }

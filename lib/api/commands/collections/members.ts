@@ -13,9 +13,12 @@ import { collect, type Steps } from "../../../core/steps.ts";
 import { ONE_KEY, optionName, parseInteger, syntaxError, type Command, type Pages, type CommandContext } from "../command.ts";
 import { parseKeyPattern, type KeyPattern } from "../key-patterns.ts";
 import { nameOfBytes } from "../../../core/data/reserved-keys.ts";
+import type { MaybePromise } from "../../../core/interface/remote.ts";
 import { CommandError, Pairs, sizeOfReply, wrongType, type Reply } from "../reply.ts";
+import { readInTurns } from "../transactions/long-read.ts";
+import { inTurns } from "../turns.ts";
 import { keyOf } from "../values.ts";
-import { BoundedCollection, bytesOfMember, readInTurns, visit, type Selection } from "./bounded.ts";
+import { BoundedCollection, bytesOfMember, visit, type Selection } from "./bounded.ts";
 
 export type Args = readonly Buffer[];
 
@@ -68,17 +71,18 @@ export function removalsOf(members: Iterable<Pick<CollectionMember, "name">>): M
   return Array.from(members, ({ name }) => ({ kind: "remove", name }));
 }
 
-type Read<T> = (collection: BoundedCollection, args: Args, store: CommandContext) => T | Promise<T>;
+type Read<T> = (collection: BoundedCollection, args: Args, store: CommandContext) => T;
 
-/** `read` gets the arguments after the key. */
+/** `read` gets the arguments after the key. It runs in one piece. */
 export function readCommand(type: CollectionType, head: Head, read: Read<Reply>): Command {
   const run: Command["run"] = (store, args) => read(readCollection(store, type, args[0]!), args.slice(1), store);
   return { ...describe(head), effect: "read", keys: ONE_KEY, run };
 }
 
 /** Like `readCommand`, for a read that may be long. */
-function longReadCommand(type: CollectionType, head: Head, read: (collection: BoundedCollection, args: Args) => Steps<Reply>): Command {
-  const run: Command["run"] = (store, [key, ...args]) => readInTurns(store, [key!], (from) => read(readCollection(from, type, key!), args));
+export function longReadCommand(type: CollectionType, head: Head, read: Read<Steps<Reply>>): Command {
+  const run: Command["run"] = (store, [key, ...args]) =>
+    readInTurns(store, [key!], (from) => read(readCollection(from, type, key!), args, from));
   return { ...describe(head), effect: "read", keys: ONE_KEY, run };
 }
 
@@ -109,12 +113,13 @@ function pagesOf(store: CommandContext, type: CollectionType, key: Buffer, { sel
   return async (onPage) => {
     const page: CollectionMember[] = [];
     let bytes = 0;
-    await visit(selection.walk(readCollection(store, type, key).unbounded), (member) => {
+    const walk = visit(selection.walk(readCollection(store, type, key).unbounded), (member) => {
       bytes += bytesOfMember(member);
       if (page.push(member) < PAGE_MEMBERS_MAX && bytes < PAGE_BYTES_MAX) return true;
       bytes = 0;
       return onPage(replyOf(page.splice(0)));
     });
+    await inTurns(walk);
     // Throws if the key has moved to another node, or lost members, during the walk.
     store.values.get(key);
     onPage(replyOf(page));
@@ -138,7 +143,7 @@ export interface ChangeOutcome {
 }
 
 /** `decide` may be called several times. */
-export function changeCommand(type: CollectionType, head: Head, decide: Read<ChangeOutcome>): Command {
+export function changeCommand(type: CollectionType, head: Head, decide: Read<MaybePromise<ChangeOutcome>>): Command {
   const run = (store: CommandContext, args: Args): Promise<Reply> => changeMembers(store, type, args, decide);
   return { ...describe(head), effect: "grouped", keys: ONE_KEY, run };
 }
@@ -147,7 +152,7 @@ export function changeMembers(
   store: CommandContext,
   type: CollectionType,
   [key, ...args]: Args,
-  decide: Read<ChangeOutcome>,
+  decide: Read<MaybePromise<ChangeOutcome>>,
 ): Promise<Reply> {
   return store.groups.run(store, [key!], async (draft) => {
     const { changes = [], reply } = await decide(readCollection(draft, type, key!), args, draft);

@@ -2,9 +2,11 @@
 import { takeInSteps } from "../../../core/collections/view.ts";
 import type { MemberChange } from "../../../core/interface/collections.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { collect, type Steps } from "../../../core/steps.ts";
 import { ALL_KEYS, MANY, NO_KEYS, TWO_KEYS, countedKeys, type Command, type CommandContext } from "../command.ts";
+import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../turns.ts";
-import { ALL_MEMBERS, expectAll, readInTurns, type BoundedCollection } from "./bounded.ts";
+import { ALL_MEMBERS, expectAll, holdsForAll, type BoundedCollection } from "./bounded.ts";
 import {
   changeCommand,
   countAdded,
@@ -55,7 +57,7 @@ export const SET_COMMANDS: readonly Command[] = [
       const [keys, options] = splitKeys(args);
       const limit = parseLimit(options);
       return readInTurns(store, keys, function* (from) {
-        return (yield* takeInSteps(intersection(setsAt(from, keys), limit), limit)).length;
+        return (yield* takeInSteps(intersection(yield* setsAt(from, keys), limit), limit)).length;
       });
     },
   },
@@ -77,9 +79,9 @@ function additionsOf(names: Iterable<Buffer>): MemberChange[] {
   return Array.from(distinct.values(), (name) => ({ kind: "set", name }));
 }
 
-function setsAt(store: CommandContext, keys: Args): BoundedCollection[] {
+function setsAt(store: CommandContext, keys: Args): Steps<BoundedCollection[]> {
   const budget = new ReplyBudget();
-  return keys.map((key) => readCollection(store, "set", key, budget));
+  return collect(keys, (key) => readCollection(store, "set", key, budget));
 }
 
 async function move(draft: CommandContext, [source, destination, name]: Args): Promise<number> {
@@ -93,10 +95,13 @@ async function move(draft: CommandContext, [source, destination, name]: Args): P
   return 1;
 }
 
-/** Has undefined for each element that is read and left out, so that the reader can pause there too. */
+/** Has undefined for each read without a result, so that the reader can pause there too. */
 type Elements = Iterable<Buffer | undefined>;
 
 function operationCommands(name: string, result: string, combine: (sets: readonly BoundedCollection[]) => Elements): Command[] {
+  function* elementsOf(store: CommandContext, keys: Args): Steps<Buffer[]> {
+    return yield* takeInSteps(combine(yield* setsAt(store, keys)));
+  }
   return [
     {
       name,
@@ -107,7 +112,7 @@ function operationCommands(name: string, result: string, combine: (sets: readonl
       about: `Returns ${result}`,
       run: (store, keys) =>
         readInTurns(store, keys, function* (from) {
-          return new Set(yield* takeInSteps(combine(setsAt(from, keys))));
+          return new Set(yield* elementsOf(from, keys));
         }),
     },
     {
@@ -119,7 +124,7 @@ function operationCommands(name: string, result: string, combine: (sets: readonl
       about: `Stores ${result}, and returns their number`,
       run: (store, keys) =>
         store.groups.run(store, keys, async (draft) =>
-          replaceMembers(draft, "set", keys[0]!, additionsOf(await inTurns(takeInSteps(combine(setsAt(draft, keys.slice(1))))))),
+          replaceMembers(draft, "set", keys[0]!, additionsOf(await inTurns(elementsOf(draft, keys.slice(1))))),
         ),
     },
   ];
@@ -139,9 +144,9 @@ function* union(sets: readonly BoundedCollection[]): Elements {
 function* intersection(sets: readonly BoundedCollection[], limit = Infinity): Elements {
   const [smallest, ...others] = sets.toSorted((a, b) => a.count - b.count);
   smallest!.budget.expect(Math.min(limit, smallest!.count));
-  for (const { name } of smallest!.members()) yield others.every((set) => set.get(name) !== undefined) ? name : undefined;
+  for (const { name } of smallest!.members()) yield (yield* holdsForAll(others, (set) => set.get(name) !== undefined)) ? name : undefined;
 }
 
 function* difference([first, ...others]: readonly BoundedCollection[]): Elements {
-  for (const { name } of first!.all()) yield others.every((set) => set.get(name) === undefined) ? name : undefined;
+  for (const { name } of first!.all()) yield (yield* holdsForAll(others, (set) => set.get(name) === undefined)) ? name : undefined;
 }

@@ -1,12 +1,12 @@
 /** SORT and SORT_RO: the elements of a list, set or sorted set, ordered by themselves or by the values of other keys. */
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
-import { collect, type Steps } from "../../../core/steps.ts";
+import { collect, sortInSteps, type Steps } from "../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { databaseOf, storedKey } from "../databases.ts";
 import { wrongType } from "../reply.ts";
+import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../turns.ts";
 import { bytesOf, keyOf } from "../values.ts";
-import { readInTurns } from "./bounded.ts";
 import { pushesOf } from "./lists.ts";
 import { parseIndex, readCollection, replaceMembers, type Args } from "./members.ts";
 import { parseScore } from "./sorted-sets.ts";
@@ -85,22 +85,26 @@ function* sort(store: CommandContext, args: Args): Steps<(Buffer | null)[]> {
   const place = { store, database: databaseOf(key), budget };
   let elements = yield* collect(readCollection(store, type, key, budget).all(), (member) => (type === "list" ? member.value : member.name));
   const isSorted = by?.includes("*") !== false;
-  if (isSorted) elements = ordered(elements, names.includes("ALPHA"), (one) => (by === undefined ? one : lookUp(place, by, one)));
+  if (isSorted) elements = yield* ordered(elements, names.includes("ALPHA"), (one) => (by === undefined ? one : lookUp(place, by, one)));
   if (names.lastIndexOf("DESC") > names.lastIndexOf("ASC")) elements.reverse();
   const page = elements.slice(offset, count < 0 ? undefined : offset + count);
   const gets = valuesOf(args, "GET");
   budget.expect(page.length * gets.length);
-  return gets.length === 0 ? page : page.flatMap((element) => gets.map((pattern) => lookUp(place, pattern, element)));
+  if (gets.length === 0) return page;
+  const lookups = page.flatMap((element) => gets.map((pattern) => ({ element, pattern })));
+  return yield* collect(lookups, ({ element, pattern }) => lookUp(place, pattern, element));
 }
 
-function ordered(elements: readonly Buffer[], isAlpha: boolean, weightOf: (element: Buffer) => Buffer | null): Buffer[] {
-  const weighted = elements.map((element) => {
+function* ordered(elements: readonly Buffer[], isAlpha: boolean, weightOf: (element: Buffer) => Buffer | null): Steps<Buffer[]> {
+  const weighted = yield* collect(elements, (element) => {
     const weight = weightOf(element) ?? EMPTY;
     const score = isAlpha || weight.length === 0 ? 0 : parseScore(weight, "One or more scores can't be converted into double");
     return { element, score, text: isAlpha ? weight : EMPTY };
   });
-  weighted.sort((a, b) => (a.score === b.score ? a.text.compare(b.text) || a.element.compare(b.element) : a.score - b.score));
-  return weighted.map(({ element }) => element);
+  const sorted = yield* sortInSteps(weighted, (a, b) =>
+    a.score === b.score ? a.text.compare(b.text) || a.element.compare(b.element) : a.score - b.score,
+  );
+  return sorted.map(({ element }) => element);
 }
 
 /** Where patterns are looked up. */

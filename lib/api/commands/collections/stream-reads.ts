@@ -8,8 +8,9 @@ import { collect, type Steps } from "../../../core/steps.ts";
 import { MANY, NO_KEYS, optionName, syntaxError, type Command, type CommandContext, type Effect, type Pop } from "../command.ts";
 import { clientKey } from "../databases.ts";
 import { CommandError, NestedMap, NULL_ARRAY, type Reply } from "../reply.ts";
+import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../turns.ts";
-import { readInTurns, type Selection } from "./bounded.ts";
+import type { Selection } from "./bounded.ts";
 import { describe, listingCommand, parseIndex, readCollection, readCommand, type Args, type Listing } from "./members.ts";
 import { parseId } from "./streams.ts";
 
@@ -159,10 +160,15 @@ export function recordsAfter(collection: Collection, id: StreamId, count: number
 
 function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
   const { keys, ids, count, timeoutMs } = parseReading("XREAD", args);
-  const positions = keys.map((key, index) => positionIn(new Stream(readCollection(store, "stream", key)), ids[index]!));
+  let positions: readonly StreamId[] = [];
+  function* readFirst(context: CommandContext): Steps<Reply> {
+    positions = yield* collect(keys, (key, index) => positionIn(new Stream(readCollection(context, "stream", key)), ids[index]!));
+    return yield* readAll(context);
+  }
   function* readAll(context: CommandContext): Steps<Reply> {
     const [reply, budget] = [new NestedMap(), new ReplyBudget()];
     for (const [index, key] of keys.entries()) {
+      if (index > 0) yield;
       // A key may have got another type while the client waited.
       if (context.values.get(key)?.collection?.type !== "stream") continue;
       const records = yield* collect(recordsAfter(readCollection(context, "stream", key, budget), positions[index]!, count), replyOfRecord);
@@ -179,6 +185,6 @@ function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
     reply !== NULL_ARRAY || timeoutMs === undefined
       ? reply
       : store.blocking.pop(store, { type: "stream", keys, hasNews, take }, timeoutMs, NULL_ARRAY);
-  const reply = readInTurns(store, keys, readAll);
+  const reply = readInTurns(store, keys, readFirst);
   return reply instanceof Promise ? reply.then(orWait) : orWait(reply);
 }

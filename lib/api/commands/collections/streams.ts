@@ -13,6 +13,7 @@ import { additionOfRecord, changeOfHead, idOfRecord, recordRange, Stream } from 
 import type { CollectionMember } from "../../../core/interface/collections.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../command.ts";
 import { CommandError, OK } from "../reply.ts";
+import { inTurns } from "../turns.ts";
 import { visit, type BoundedCollection } from "./bounded.ts";
 import { changeCommand, changeMembers, describe, parseIndex, type Args, type Head, type ChangeOutcome } from "./members.ts";
 
@@ -109,7 +110,7 @@ async function trimmed(stream: Stream, { lengthMax, idMin, limit, excessMin }: T
     checkChangeCount(records.push({ name }) + 1);
     return true;
   };
-  await visit({ members: stream.oldestFirst, offset: 0, count }, take);
+  await inTurns(visit({ members: stream.oldestFirst, offset: 0, count }, take));
   if (added !== undefined && records.length === stream.length) take(added);
   return records;
 }

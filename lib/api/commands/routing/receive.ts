@@ -52,8 +52,8 @@ async function run(store: CommandContext, forwarded: Forwarded, queue: readonly 
   const { watched, notes, claim, isPipeline, scan } = forwarded;
   if (watched !== undefined) {
     if (claim !== undefined && claim !== store.keyspace.gate.claim()) return NULL_ARRAY;
-    const wasCreated = () => [...watched].some(([key, tag]) => tag === undefined && !store.absences.isUnchanged(key, notes?.get(key)));
-    return runTogether(store, { queue, watched, wasCreated });
+    const wasWritten = () => [...watched].some(([key, tag]) => !store.watchNotes.isUnchanged(key, tag, notes?.get(key)));
+    return runTogether(store, { queue, watched, wasWritten });
   }
   const [first] = queue;
   if (first === undefined || (queue.length > 1 && isPipeline !== true))

@@ -12,6 +12,7 @@ import { effectOf, isScript, keysOf, type Command, type CommandRouting, type Com
 import { COMMANDS } from "../commands.ts";
 import { NULL_ARRAY, OK, sizeOfReply, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
+import { WATCHED_HERE } from "../transactions/watched-keys.ts";
 import { keyOf } from "../values.ts";
 import { RemoteTransactions } from "./remote-transactions.ts";
 import { forward, forwardTogether, isScan } from "./send.ts";
@@ -88,8 +89,9 @@ class RoutedCommands implements CommandRouting {
 
   #runTogetherHere(store: CommandContext, together: Together, isWrite: boolean): Reply | Promise<Reply> {
     const { notes, claim } = together;
-    // The notes are those of a holder that the keys have left, and only it knew what happened to the absent keys.
-    if ((notes?.size ?? 0) > 0 || (claim !== undefined && claim !== this.#gate.claim())) return NULL_ARRAY;
+    // The notes are those of a holder that the keys have left, and only it knew what happened to them.
+    if ([...(notes?.values() ?? [])].some((note) => note !== WATCHED_HERE) || (claim !== undefined && claim !== this.#gate.claim()))
+      return NULL_ARRAY;
     return this.#gate.confirming(isWrite ? store.client : "read", () => runTogether(store, together));
   }
 

@@ -49,8 +49,8 @@ export async function forwardPipeline(source: Source, store: CommandContext, pip
 
 /** Commands about the connection, such as PING, are answered here. */
 export async function forwardTogether(source: Source, store: CommandContext, together: Together): Promise<Reply> {
-  const { queue, watched, wasCreated, notes, claim } = together;
-  if (wasCreated?.() === true) return NULL_ARRAY;
+  const { queue, watched, wasWritten, notes, claim } = together;
+  if (wasWritten?.() === true) return NULL_ARRAY;
   const sent = queue.filter(({ command }) => COMMANDS.has(command.name));
   const isWrite = sent.some(({ command }) => COMMANDS.get(command.name)!.effect !== "read");
   const reply = unlessError(await send(source, store, sent, { watched, notes, claim }, { isWrite }));

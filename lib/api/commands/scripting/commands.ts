@@ -112,17 +112,17 @@ async function evaluate(
     charge(budget, value);
     return toReply(value);
   };
-  // Inside MULTI a script has a draft of its own, because the other commands go on if it is aborted.
-  if (role === "ro" || store.drafts !== undefined) return unlessError(await runAtomically(store, runOnce, args.slice(0, keyCount), "none"));
   let failure: CommandError | undefined;
   const body = async (shared: CommandContext): Promise<Reply> => {
-    // All scripts of a commit may be repeated. One that was killed must not start again, but one that found the draft full may fit alone.
+    // A script may be repeated. One that was killed must not start again, but one that found the draft full may fit alone.
     if (failure !== undefined) throw failure;
     return runOnce(shared).catch((error: unknown) => {
       if (error instanceof CommandError && !shared.drafts![0]!.isFull) failure = error;
       throw error;
     });
   };
+  // Inside MULTI a script has a draft of its own, because the other commands go on if it is aborted.
+  if (role === "ro" || store.drafts !== undefined) return unlessError(await runAtomically(store, body, args.slice(0, keyCount), "none"));
   return store.groups.run(store, args.slice(0, keyCount), body);
 }
 

@@ -8,7 +8,7 @@ import type { Draft } from "../../../core/transactions/draft.ts";
 import { Withdrawal } from "../../../core/transactions/transactions.ts";
 import type { Body, Groups, CommandContext } from "../command.ts";
 import { CommandError, sizeOfReply, unlessError, type Reply } from "../reply.ts";
-import { createPacer } from "../turns.ts";
+import { takeTurns } from "../turns.ts";
 import { attempt, publish, type AttemptOutcome } from "./atomic.ts";
 
 interface Group {
@@ -48,13 +48,12 @@ export class ClientGroups implements Groups {
   }
 }
 
-/** The commands on one draft hold their replies and the event loop together, so they share these limits. */
-const limits = new WeakMap<Draft, { readonly budget: ReplyBudget; readonly pace: ReturnType<typeof createPacer> }>();
+/** The commands on one draft hold their replies together, so they share a budget. */
+const budgets = new WeakMap<Draft, ReplyBudget>();
 
 /** Runs a command on a draft that others share. A CommandError becomes its reply and discards its writes, and the others go on. */
 export async function attemptShared(store: CommandContext, draft: Draft, body: Body): Promise<AttemptOutcome> {
-  if (!limits.has(draft)) limits.set(draft, { budget: new ReplyBudget(), pace: createPacer() });
-  const { budget, pace } = limits.get(draft)!;
+  if (!budgets.has(draft)) budgets.set(draft, new ReplyBudget());
   const { changes } = draft;
   const outcome = await attempt(store, draft, body).catch((error: unknown): AttemptOutcome => {
     if (!(error instanceof CommandError)) throw error;
@@ -62,7 +61,7 @@ export async function attemptShared(store: CommandContext, draft: Draft, body: B
     if (draft.changes !== changes) throw new Withdrawal(failed);
     return failed;
   });
-  budget.spend(0, sizeOfReply(outcome.reply));
-  await pace();
+  budgets.get(draft)!.spend(0, sizeOfReply(outcome.reply));
+  await takeTurns();
   return outcome;
 }

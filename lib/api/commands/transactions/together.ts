@@ -3,7 +3,7 @@ import { OverBudgetError, ReplyBudget } from "../../../core/interface/reply-budg
 import { isElsewhere } from "../../../core/routing/spread.ts";
 import type { Body, CommandContext, Together } from "../command.ts";
 import { NULL_ARRAY, sizeOfReply, toCommandError, type Reply } from "../reply.ts";
-import { createPacer } from "../turns.ts";
+import { takeTurns } from "../turns.ts";
 import { runAtomically } from "./atomic.ts";
 
 export function runTogether(store: CommandContext, together: Together): Promise<Reply> {
@@ -13,15 +13,15 @@ export function runTogether(store: CommandContext, together: Together): Promise<
   const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
   const body: Body = (draft) => runQueue(draft, together);
   if (hasReadOnlyScript) return runAtomically(store, body, keys, "none");
-  // On a shared draft, others could create and delete a watched key unnoticed.
+  // On a shared draft, others could change and restore a watched key unnoticed.
   return watched.size > 0 ? runAtomically(store, body, keys) : store.groups.run(store, keys, body);
 }
 
 /** Reads the watched keys through the draft, so that its commit validates them too. As in Redis, a failed command does not stop the others. */
-export async function runQueue(draft: CommandContext, { queue, watched, wasCreated }: Together): Promise<Reply> {
-  if (wasCreated?.() === true || [...watched].some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag)) return NULL_ARRAY;
+export async function runQueue(draft: CommandContext, { queue, watched, wasWritten }: Together): Promise<Reply> {
+  if (wasWritten?.() === true || [...watched].some(([key, tag]) => draft.values.kv.get(key)?.tag !== tag)) return NULL_ARRAY;
   const replies: Reply[] = [];
-  const [budget, pace] = [new ReplyBudget(), createPacer()];
+  const budget = new ReplyBudget();
   for (const { command, args, database = draft.database } of queue) {
     try {
       replies.push(await command.run(database === draft.database ? draft : { ...draft, database }, args));
@@ -32,7 +32,7 @@ export async function runQueue(draft: CommandContext, { queue, watched, wasCreat
       replies.push(commandError);
     }
     budget.spend(0, sizeOfReply(replies.at(-1)!));
-    await pace();
+    await takeTurns();
   }
   return replies;
 }

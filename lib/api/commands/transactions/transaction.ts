@@ -2,6 +2,7 @@
  * MULTI, EXEC and WATCH for one connection. The queued commands run as one serializable transaction where their keys are stored; other nodes may briefly
  * show a part of it.
  */
+import { isLinearizable } from "../../../core/interface/remote.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { spread, throwIfFailed } from "../../../core/routing/spread.ts";
 import { keysOf, ONE_KEY, type Command, type Queued, type CommandContext } from "../command.ts";
@@ -21,7 +22,7 @@ export const WATCH_AT_HOLDER: Command = {
   effect: "read",
   keys: ONE_KEY,
   about: "Returns a note that stays valid until the key changes",
-  run: ({ absences }, [key]) => absences.note(keyOf(key!)),
+  run: ({ watchNotes }, [key]) => watchNotes.note(keyOf(key!)),
 };
 
 export class Transaction {
@@ -76,17 +77,24 @@ export class Transaction {
       // The connection may have closed meanwhile.
       if (watched !== this.#watched) return OK;
       watched.claim ??= this.#store.keyspace.gate.claim();
-      const { keyspace } = this.#store;
-      const isNew = (name: string): boolean => !watched.tags.has(name);
-      const remote = names.filter((name) => isNew(name) && !keyspace.isLocal(name) && reader.get(name) === undefined);
-      // A primary's read has waited for its second copy. A key created meanwhile would have no event, so local keys are read again.
-      for (const name of names) watched.add(name, (keyspace.isLocal(name) ? keyspace.kv : reader).get(name)?.tag);
-      return remote.length === 0 ? OK : this.#noteAbsence(remote, watched).then(() => OK);
+      const { keyspace, values } = this.#store;
+      const remote: string[] = [];
+      for (const name of names.filter((one) => !watched.tags.has(one))) {
+        const isLocal = keyspace.isLocal(name);
+        // A primary's read has waited for its second copy. A key created meanwhile would have no event, so local keys are read again.
+        const value = (isLocal ? keyspace.kv : reader).get(name);
+        watched.add(name, value?.tag);
+        // Neither a string's tag nor a revision of etcd ever returns.
+        if (value !== undefined && (values.kindOf(name, value) === "string" || isLinearizable(keyspace.sources.of(name)))) continue;
+        if (isLocal) watched.listenTo(name);
+        else remote.push(name);
+      }
+      return remote.length === 0 ? OK : this.#fetchNotes(remote, watched).then(() => OK);
     });
   }
 
-  /** Has the sources of the keys that are stored elsewhere look out for their creation. */
-  async #noteAbsence(keys: readonly string[], watched: WatchedKeys): Promise<void> {
+  /** Has the sources of the keys that are stored elsewhere look out for their writes. */
+  async #fetchNotes(keys: readonly string[], watched: WatchedKeys): Promise<void> {
     const { keyspace, routed } = this.#store;
     const fetchNote = async (key: string) => (await routed.run(this.#store, WATCH_AT_HOLDER, [Buffer.from(key)])) as string;
     const items = keys.map((key) => ({ key }));
@@ -112,8 +120,8 @@ export class Transaction {
     this.#end();
     try {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
-      for (const wasCreated of watched.remoteChecks) if (await wasCreated()) return NULL_ARRAY;
-      const together = { queue, watched: watched.tags, notes: watched.notes, claim: watched.claim, wasCreated: () => watched.wasCreated };
+      for (const wasWritten of watched.remoteChecks) if (await wasWritten()) return NULL_ARRAY;
+      const together = { queue, watched: watched.tags, notes: watched.notes, claim: watched.claim, wasWritten: () => watched.wasWritten };
       return await this.#store.routed.runTogether(this.#store, together);
     } finally {
       watched.clear();

@@ -8,7 +8,7 @@ import type { Collection } from "../../../../core/interface/collections.ts";
 import { collect, type Steps } from "../../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../../reply.ts";
-import { readInTurns } from "../bounded.ts";
+import { readInTurns } from "../../transactions/long-read.ts";
 import { describe, parseIndex, readCollection, type Args } from "../members.ts";
 import { parseEnd, parseStart, recordsAfter, replyOfRecord } from "../stream-reads.ts";
 import { requireGroup, requireGroupOfKey } from "./lookup.ts";
