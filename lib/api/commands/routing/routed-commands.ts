@@ -7,7 +7,7 @@ import type { Gate, Source } from "../../../core/interface/remote.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import type { Keyspace } from "../../../core/routing/keyspace.ts";
 import type { Sources } from "../../../core/routing/sources.ts";
-import { ElsewhereError, followMoves, gather, spread, throwIfFailed, type Parts } from "../../../core/routing/spread.ts";
+import { ElsewhereError, followMoves, gather, spread, throwIfFailed, isElsewhere, type Parts } from "../../../core/routing/spread.ts";
 import { effectOf, isScript, keysOf, type Command, type CommandRouting, type CommandContext, type Together } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { NULL_ARRAY, OK, sizeOfReply, type Reply } from "../reply.ts";
@@ -111,7 +111,15 @@ class RoutedCommands implements CommandRouting {
     const step = command.keys[2];
     // The command itself reports a missing value.
     const isLive = command.effect === "read" && this.#gate.isOpen && this.isLocal(command, args);
-    if (args.length % step !== 0 || isLive) return command.run(store, args);
+    if (args.length % step === 0 && !isLive) return this.#spread(store, command, args, keys);
+    const reply = command.run(store, args);
+    if (!(reply instanceof Promise)) return reply;
+    // Keys may move away while a long read pauses.
+    return reply.catch((error: Error) => (isElsewhere(error) ? this.#spread(store, command, args, keys) : Promise.reject(error)));
+  }
+
+  #spread(store: CommandContext, command: Command, args: Args, keys: readonly string[]): Promise<Reply> {
+    const step = command.keys[2];
     const items = keys.map((key, at) => ({ key, args: args.slice(at * step, (at + 1) * step) }));
     const budget = new ReplyBudget();
     const sent = spread(this.#sources, items, { isLoose: command.name !== "MSET" }, async (source, some) => {
