@@ -15,6 +15,7 @@ import { createClock } from "../../support/deterministic.ts";
 import { createDrivenCluster, createDrivenNode, createHeldStorage, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { startRing } from "../../support/rings.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 import {
   fitsOneOrder,
   NAMES,
@@ -64,7 +65,7 @@ function clientOf(runner: CommandRunner): Call {
     if (name === "WATCH") return transaction.watch(args);
     if (name === "MULTI") return transaction.begin();
     if (name === "EXEC") return transaction.execute();
-    return transaction.isOpen ? transaction.queue(COMMANDS.get(name)!, args) : runner.run(name, args);
+    return transaction.isOpen ? transaction.queue(COMMANDS.get(name)!, args) : runner.run(name, args, runner.store.client);
   };
   return async (name, ...words) => {
     const args = words.map((word) => Buffer.from(word));
@@ -139,7 +140,10 @@ test.serial("all replies and the final data fit one serial order, while fields e
 
 const MODES = {
   "a primary": (t: ExecutionContext) => startWithPrimary(t, 2),
-  voters: (t: ExecutionContext) => startWithPrimary(t, 3, () => ({ voters: ["node1", "node2", "node3"] })),
+  async voters(t: ExecutionContext) {
+    const folder = await temporaryFolder(t);
+    return startWithPrimary(t, 3, (at) => ({ voters: ["node1", "node2", "node3"], folder: `${folder}/${at}` }));
+  },
   "a ring": (t: ExecutionContext) => startRing(t, 2, () => ({ copies: 1, timeoutMs: 60_000 })),
 };
 
@@ -174,7 +178,7 @@ for (const read of ["HKEYS h", "EVAL_RO return(redis.call('HKEYS','h')) 0"]) {
     const { call, runner, passSecond, node } = await startDriven();
     await sendLine(call, read);
     await sendLine(call, `HSET h ${FIELDS.join(" 0 ")} 0`);
-    for (const [at, name] of FIELDS.entries()) await sendLine(call, `HEXPIRE h ${FIELDS.length - at} FIELDS 1 ${name}`);
+    for (const [at, name] of FIELDS.entries()) await sendLine(call, `HPEXPIRE h ${1000 * (FIELDS.length - at) - 500} FIELDS 1 ${name}`);
     const [reading, writer] = [sendLine(call, read), clientOf(runner)];
     let seconds = 0;
     const [[names]] = await Promise.all([
@@ -184,7 +188,7 @@ for (const read of ["HKEYS h", "EVAL_RO return(redis.call('HKEYS','h')) 0"]) {
     t.deepEqual(names, ["a", ...FIELDS.slice(0, Math.max(130, names.length - 1))]);
     passSecond();
     await writer("HDEL", "h", "a");
-    t.deepEqual(await call("HLEN", "h"), [String(node.replica.store.count)]);
+    t.deepEqual(await call("HLEN", "h"), [String(node.replica.store.collections.summaryOf("h")!.counts.hash)]);
   });
 }
 

@@ -9,7 +9,7 @@ import { runAtomically } from "./atomic.ts";
 export function runTogether(store: CommandContext, together: Together): Promise<Reply> {
   const { queue, watched } = together;
   const keys = [...[...watched.keys()].map((key) => Buffer.from(key)), ...queue.flatMap((queued) => queued.keys)];
-  // A read-only token can send a slow script. Writers must not queue behind it.
+  // A read-only token can send a slow script. Other transactions must not queue behind it.
   const hasReadOnlyScript = queue.some(({ command }) => command.name.endsWith("_RO"));
   const body: Body = (draft) => runQueue(draft, together);
   if (hasReadOnlyScript) return runAtomically(store, body, keys, "none");
