@@ -35,7 +35,7 @@ export interface ElectionDeps {
   readonly voters: VoterOptions | undefined;
   readonly copy: { readonly store: Store; readonly puller: Puller; readonly pusher: Pusher; readonly isFrozen: boolean };
   /** The highest claim of this node's earlier runs. */
-  readonly stored: Pick<Remembered, "term" | "primary"> | undefined;
+  readonly stored: Pick<Remembered, "term" | "primary" | "members"> | undefined;
   readonly storeClaim: (term: number, primary: string) => Output[];
 }
 
@@ -93,7 +93,7 @@ export class Election {
     this.#vote = new Vote(stored.sort(compareClaims)[1]!, this.quorum === undefined ? -Infinity : nowMs + this.#leaseMs);
     this.splits = new Splits(self.name);
     if (this.claim.id === self.id && this.quorum === undefined) this.splits.servedUntilMs = deps.copy.store.latestMs;
-    this.lastPrimary = new LastPrimary(options.failoverMs, nowMs);
+    this.lastPrimary = new LastPrimary(self.id, deps.stored?.members ?? [], options.failoverMs, nowMs);
   }
 
   get claim(): Claim {
@@ -248,13 +248,14 @@ export class Election {
     // The others may still wait for the last primary.
     const contenders = this.lastPrimary.isOverruled ? [] : reached.map(contenderOf);
     if (bestOf([own, ...contenders], successors) !== own) return;
-    this.#report(...this.lastPrimary.onClaim());
     if (successors.includes(instance)) this.#becomeCandidate("handover", view);
     else this.#becomeCandidate(this.#announced === undefined ? "election" : "takeover", view);
   }
 
   #followStrongest(view: View): void {
     const leader = this.#rival(view)?.peer;
+    if (leader !== undefined && this.quorum === undefined)
+      this.#report(...this.lastPrimary.onClaimant(this.claim, leader.state, view.peers, view.reached));
     if (leader === undefined || !this.#vote.mayAccept(leader.state.claim, view.nowMs)) return;
     const { claim } = leader.state;
     this.#accept(claim);
@@ -373,8 +374,9 @@ export class Election {
     this.current = undefined;
   }
 
-  #becomeCandidate(cause: PrimaryCause, { reached, nowMs }: View): void {
+  #becomeCandidate(cause: PrimaryCause, { peers, reached, nowMs }: View): void {
     const { self, copy } = this.#deps;
+    if (this.quorum === undefined) this.#report(...this.lastPrimary.onClaim(this.claim, peers, reached));
     const term = 1 + Math.max(this.claim.term, this.voters?.list?.term ?? 0, ...reached.map(({ state }) => state.claim.term));
     this.#accept({ term, id: self.id, instance: self.instance });
     this.#cause = cause;

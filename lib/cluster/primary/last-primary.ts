@@ -1,19 +1,25 @@
 /** After a restart of the cluster, the nodes wait for the last primary: it may have accepted writes after they had stopped. */
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
-import { compareClaims, NOBODY, type Claim } from "../../core/wire/heartbeat.ts";
+import { compareClaims, NOBODY, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
+import type { Remembered } from "../../core/wire/member-gossip.ts";
 import type { ElectionPeer, Reached } from "./peer.ts";
 
 /** The longest wait, in failover times from the start of this node. */
 const WAIT_FACTOR = 20;
 
 export class LastPrimary {
-  /** The name of the last primary, if this node has made a claim without it. */
+  /** The name of the last primary, if this node has gone on without it. */
   missed: string | undefined;
   readonly #untilMs: number;
+  readonly #ownId: string;
+  /** The members of its last run. */
+  readonly #saved: Remembered["members"];
   #missing: string | undefined;
   #wait: "running" | "over" | "overruled" = "running";
 
-  constructor(failoverMs: number, startedMs: number) {
+  constructor(ownId: string, saved: Remembered["members"], failoverMs: number, startedMs: number) {
+    this.#ownId = ownId;
+    this.#saved = saved;
     this.#untilMs = startedMs + WAIT_FACTOR * failoverMs;
   }
 
@@ -26,18 +32,16 @@ export class LastPrimary {
     return this.#wait === "overruled" && this.#missing !== undefined;
   }
 
-  /** The operator wants this node to go on. */
+  /** The operator wants this node to go on. Its own wait may be over, while a peer still waits. */
   overrule(): void {
-    if (this.awaited !== undefined) this.#wait = "overruled";
+    if (this.#missing !== undefined) this.#wait = "overruled";
   }
 
   /** Call this while no node in reach has a claim. `own`: this node's last one. */
   review(own: Claim, peers: readonly ElectionPeer[], reached: readonly Reached[], nowMs: number): PrimaryEvent[] {
     const before = this.awaited;
-    const claims = [own, ...reached.map(({ state }) => state.claim)].sort((a, b) => compareClaims(b, a));
-    // A claim that was read from a disk names no process. A node that knows the process has seen it end, and takes over as usual.
-    const wasSeen = claims.some((claim) => compareClaims(claim, claims[0]!) === 0 && claim.instance !== NOBODY);
-    const holder = wasSeen ? undefined : peers.find(({ member }) => member.id === claims[0]!.id);
+    const id = holderOf(own, reached);
+    const holder = peers.find(({ member }) => member.id === id);
     const isMissing = holder !== undefined && !holder.isOutside && holder.isAbsent(nowMs);
     this.#missing = isMissing ? holder.member.name || holder.member.address : undefined;
     if (this.#wait === "running" && nowMs >= this.#untilMs) this.#wait = "over";
@@ -45,15 +49,34 @@ export class LastPrimary {
     return awaited === undefined || awaited === before ? [] : [{ kind: "primary-awaited", name: awaited, leftMs: this.#untilMs - nowMs }];
   }
 
-  /** This node is about to make a claim. */
-  onClaim(): PrimaryEvent[] {
-    if (this.#missing === undefined) return [];
-    this.missed = this.#missing;
-    return [{ kind: "primary-missed", name: this.missed }];
+  /** This node is about to make a claim. Nobody waits for a last primary that was forgotten or has lost its folder, but it is missed too. */
+  onClaim(own: Claim, peers: readonly ElectionPeer[], reached: readonly Reached[]): PrimaryEvent[] {
+    return this.#record(holderOf(own, reached), peers, reached);
+  }
+
+  /** This node has met a claimant. One that began without knowing this node's saved claim has no higher term, or has just renewed it. */
+  onClaimant(own: Claim, { claim, cause }: ElectionState, peers: readonly ElectionPeer[], reached: readonly Reached[]): PrimaryEvent[] {
+    return claim.term <= own.term + (cause === "merge" ? 1 : 0) ? this.#record(holderOf(own, []), peers, reached) : [];
+  }
+
+  #record(id: string | undefined, peers: readonly ElectionPeer[], reached: readonly Reached[]): PrimaryEvent[] {
+    const holder = peers.find(({ member }) => member.id === id);
+    if (id === undefined || id === this.#ownId || holder?.isOutside === true || reached.some((peer) => peer === holder)) return [];
+    const name = (holder?.member ?? this.#saved.find((member) => member.id === id))?.name || "a former member";
+    if (name === this.missed) return [];
+    this.missed = name;
+    return [{ kind: "primary-missed", name }];
   }
 
   /** This node has made or accepted a claim. */
   forget(): void {
     this.#missing = undefined;
   }
+}
+
+/** The id in the highest claim, if that is known only from disks. A node that knows its process has seen it end, and takes over as usual. */
+function holderOf(own: Claim, reached: readonly Reached[]): string | undefined {
+  const claims = [own, ...reached.map(({ state }) => state.claim)].sort((a, b) => compareClaims(b, a));
+  const wasSeen = claims.some((claim) => compareClaims(claim, claims[0]!) === 0 && claim.instance !== NOBODY);
+  return wasSeen || claims[0]!.id === NOBODY ? undefined : claims[0]!.id;
 }

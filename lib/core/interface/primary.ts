@@ -113,7 +113,7 @@ export type PrimaryEvent =
     }
   /** After a restart, this node waits for the last primary. */
   | { readonly kind: "primary-awaited"; readonly name: string; readonly leftMs: number }
-  /** It takes the role without that node. */
+  /** It goes on without that node. */
   | { readonly kind: "primary-missed"; readonly name: string }
   /** This node no longer reaches the primary. */
   | { readonly kind: "primary-lost"; readonly primary: NamedNode; readonly why: string }

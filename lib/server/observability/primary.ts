@@ -83,7 +83,7 @@ export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; 
     case "primary-missed":
       return {
         level: "warn",
-        text: `This node takes the role without ${event.name}, the last primary. Its data may be old until that node returns`,
+        text: `This node goes on without ${event.name}, the last primary. Its data may be old until that node returns with its folder`,
       };
     case "primary-lost":
       return { level: "warn", text: `The primary ${event.primary.name} is out of reach: ${event.why}` };

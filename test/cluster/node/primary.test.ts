@@ -447,3 +447,36 @@ test("the wait for the last primary ends after a minute, or at the operator's wo
   await cluster.pass(2_000);
   t.like(statusOf(chosen), { role: "primary", startedWithout: order[2], hasSecondCopy: true });
 });
+
+test("the operator's word also counts at a node whose own wait is over", async (t) => {
+  const { cluster, order, restart } = await stopInTurn();
+  const early = await restart(order[1]);
+  await cluster.pass(18_000);
+  await restart(order[0]);
+  await cluster.pass(25_000);
+  t.deepEqual(cluster.serving.map(nameOf), []);
+  early.node.primary!.stopWaiting();
+  await cluster.pass(2_000);
+  t.like(statusOf(early), { role: "primary", startedWithout: order[2] });
+});
+
+test("a node records that it follows an emptied node, which could not know of the last primary", async (t) => {
+  const { cluster, order, restart } = await stopInTurn();
+  await cluster.start(order[0], { id: "emptied!" });
+  await cluster.pass(10_000);
+  t.like(statusOf(await restart(order[1])), { role: "follower", startedWithout: order[2] });
+});
+
+test("a last primary that returns empty is recorded as missed", async (t) => {
+  const { cluster, order, restart } = await stopInTurn();
+  const waiting = await restart(order[1]);
+  await cluster.start(order[2], { id: "emptied!" });
+  await cluster.pass(70_000);
+  t.is(statusOf(waiting).startedWithout, order[2]);
+});
+
+test("a node that has only slept through a takeover records nothing", async (t) => {
+  const { order, restart } = await stopInTurn();
+  await restart(order[2]);
+  for (const name of [order[0], order[1]]) t.like(statusOf(await restart(name)), { role: "follower", startedWithout: undefined });
+});
