@@ -76,7 +76,10 @@ export const doctor = createCommand({
       return [node.address, await probeAccess(url, ca)] as const;
     });
     const access = new Map(await Promise.all(probed));
-    const nodes = reported.nodes.map((node) => ({ ...node, isCutOff: isCutOff(node, access.get(node.address)!, connection.node) }));
+    const nodes = reported.nodes.map((node) => {
+      const probe = access.get(node.address)!;
+      return { ...node, isCutOff: isCutOff(node, probe, connection.node), isPrimary: probe.isPrimary };
+    });
     const cluster = { ...reported, nodes };
     const examination = { cluster, access };
     const findings = findingsOf(examination);
@@ -128,7 +131,7 @@ function findingsOf({ cluster, access }: Examination): Finding[] {
   const cutOff = nodes.filter((node) => node.isCutOff === true);
   if (cutOff.length === 0) return sorted;
   // The queried node cannot know the roles on the other side.
-  const primaries = nodes.filter(({ address }) => access.get(address)?.isPrimary === true).map(nameOf);
+  const primaries = nodes.filter(({ isPrimary }) => isPrimary === true).map(nameOf);
   const first = primariesIn(cluster).length > 1 ? [] : twoPrimaries(primaries);
   return [...first, networkPartition(nodes[0]!, cutOff), ...sorted.map(withoutRemediesForLoss)];
 }

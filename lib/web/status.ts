@@ -145,6 +145,8 @@ export interface ClusterNode {
   readonly status?: NodeReport;
   /** Set by doctor: the node is down for the queried node, but answers the operator. */
   readonly isCutOff?: boolean;
+  /** Set by doctor: the node tells the operator that it is the primary. */
+  readonly isPrimary?: boolean;
   readonly why?: string;
 }
 

@@ -33,7 +33,10 @@ export function memberState(member: EtcdGroup["members"][number]): string {
 
 function describePrimary(cluster: Cluster): string {
   const [primaries, report] = [primariesIn(cluster), primaryReportOf(cluster)];
-  if (primaries.length > 1) return `${listed(primaries.map(nameOf))} are primaries at the same time.`;
+  // The queried node cannot know the roles on the other side of a split.
+  const answering = cluster.nodes.filter(({ isPrimary }) => isPrimary === true);
+  const rivals = answering.length > 1 && answering.some(({ isCutOff }) => isCutOff === true) ? answering : primaries;
+  if (rivals.length > 1) return `${listed(rivals.map(nameOf))} are primaries at the same time.`;
   if (report === undefined) return "";
   const voters = votersInEffect(report);
   const refusing = cluster.nodes.filter(({ status }) => status?.primary?.whyCutOff !== undefined).map(nameOf);

@@ -267,8 +267,7 @@ test.serial("while there are two primaries, that is doctor's first finding", asy
     const { stdout } = await runCommand(doctor, [`--node=${nodes[0]!.url}`]);
     return !stdout.includes("not reached") && stdout.includes("cut off") && stdout;
   };
-  t.regex(
-    /^! .*/m.exec(await waitFor("doctor to reach both sides", examine, { nodes }))![0],
-    /^! \S+ and \S+ are primaries at the same time/,
-  );
+  const report = await waitFor("doctor to reach both sides", examine, { nodes });
+  t.regex(/^! .*/m.exec(report)![0], /^! \S+ and \S+ are primaries at the same time/);
+  t.regex(report.split("\n\n")[0]!, /are\sprimaries/);
 });
