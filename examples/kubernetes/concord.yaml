@@ -97,6 +97,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            # preStop also runs after a failed probe, and a hung node never answers it.
+            terminationGracePeriodSeconds: 10
           lifecycle:
             preStop:
               exec:

@@ -59,6 +59,7 @@ test("the pods fit beside a tainted machine and in a restricted namespace, and n
     topologySpreadConstraints: [{ nodeTaintsPolicy: "Honor" }],
     securityContext: { seccompProfile: { type: "RuntimeDefault" } },
   });
+  t.true(CONTAINER.livenessProbe!.terminationGracePeriodSeconds! < SET.template.spec!.terminationGracePeriodSeconds!);
   t.is(SET.updateStrategy?.type, "OnDelete");
   t.regex(CONTAINER.env!.find(({ name }) => name === "CONCORD_ADDRESS")!.value!, /\.\$\(NAMESPACE\)\.svc:/);
 });
