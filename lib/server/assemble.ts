@@ -109,7 +109,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const follow = agreement && ((onPoll: () => void) => followAgreed({ agreement, router: agreed.router }, onPoll));
   const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
   const backups = { plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
-  const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, ...backups });
+  const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, fail: core.fail, ...backups });
   const mayStop = createMayStop({ node, clock, parts }, options.folder);
   parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations, { client: THIS_PROCESS }) }));
   parts.add(resources.voters && watchVoters({ primary: node.primary!, replica, log }));

@@ -1,6 +1,7 @@
 /** The storage of a data folder: LMDB with a write-ahead log in front. */
 import { randomFillSync } from "node:crypto";
-import { join } from "node:path";
+import { existsSync, statSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { ConcordError } from "../core/errors.ts";
 import { META } from "../core/data/layout.ts";
 import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
@@ -17,7 +18,10 @@ import { DATA_FILE } from "./lmdb/probe.ts";
 import { ballastBytes, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
 import { suspendVoter } from "./voter-record.ts";
 
-export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage" | "searches"> {}
+export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage" | "searches"> {
+  /** An error if the files are no longer in the folder. Writes to a deleted file succeed, so nothing else would notice. */
+  readonly whyGone: () => ConcordError | undefined;
+}
 
 /** Rejects with ConcordError `foreign`, `newer-format`, `locked`, `damaged`, `disk-full` or `storage-failed`. */
 export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<DiskStorage> {
@@ -42,11 +46,13 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
       limits: { ...WAL_LIMITS, segmentBytes: walSegmentBytes(folder) },
       prepare: (batches) =>
         !hasNewKinds && (hasNewKinds = batches.some(hasNewKindRow)) ? setFeatures(folder, { hasNewKinds }) : undefined,
+      whyGone: () => whyGone(),
       keystone: META,
       salt: [a, b],
       damaged: (detail) => damagedWal(folder, path, detail),
-      failed: (cause) => storageError(folder, cause),
+      failed: (cause) => whyGone() ?? storageError(folder, cause),
     });
+    const whyGone = watchFiles(resolve(folder));
     const compact = async (stopping: AbortSignal): Promise<Compaction> => {
       // Otherwise, rows whose deletion is only in the WAL would be copied.
       await storage.flush();
@@ -55,7 +61,7 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
       await storage.flush();
       return compaction;
     };
-    return Object.assign(storage, { compact, usage: below.usage, searches: below.searches });
+    return Object.assign(storage, { compact, whyGone, usage: below.usage, searches: below.searches });
   } catch (error) {
     // The operator will empty the WAL, and the next start cannot tell that writes are gone.
     if (error instanceof ConcordError && error.code === "damaged") await suspendVoter(folder).catch(() => undefined);
@@ -63,6 +69,17 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     await below.close();
     throw storageError(folder, error);
   }
+}
+
+/** The data file is only known by its name, because a compaction replaces it. */
+function watchFiles(folder: string): DiskStorage["whyGone"] {
+  const [data, wal] = [join(folder, DATA_FILE), join(folder, WAL_FILE)];
+  const { ino } = statSync(wal);
+  const message =
+    `the data in ${folder} was deleted, moved or replaced while the node ran: put it back or restore a backup, and start this node again. ` +
+    "With an empty folder, it has only what its peers send";
+  const isThere = () => existsSync(data) && statSync(wal, { throwIfNoEntry: false })?.ino === ino;
+  return () => (isThere() ? undefined : new ConcordError("storage-failed", message));
 }
 
 function damagedWal(folder: string, path: string, detail: string): ConcordError {

@@ -19,6 +19,7 @@ export interface MaintenanceDeps {
   readonly log: Log;
   readonly stopping: AbortSignal;
   readonly node: Node;
+  readonly fail: (error: Error) => void;
   readonly clusterRows?: BackupOptions["clusterRows"];
   readonly agreedRows?: BackupOptions["agreedRows"];
 }
@@ -35,12 +36,14 @@ export async function healDamage(node: Node): Promise<void> {
   while (node.replica.scrubber.isRunning && performance.now() < endMs);
 }
 
-export function createMaintenance({ node, plan, disk, ...deps }: MaintenanceDeps): Maintenance & NodePart {
+export function createMaintenance({ node, plan, disk, fail, ...deps }: MaintenanceDeps): Maintenance & NodePart {
   if (disk !== undefined) disk.searches.areChecked = () => node.replica.scrubber.isRunning;
   const heal = (): Promise<void> => healDamage(node);
   const backups = createBackups({ ...deps, plan, heal });
   const compactions = createCompactions({ ...deps, disk, scrub: () => void node.scrub("damage") });
+  let gone: Error | undefined;
   return {
+    notReady: () => disk?.whyGone()?.message,
     backup: () => backups.stream(),
     compact: () => compactions.begin(),
     about() {
@@ -68,6 +71,10 @@ export function createMaintenance({ node, plan, disk, ...deps }: MaintenanceDeps
       }),
     ],
     onTick() {
+      if (gone !== undefined) return;
+      // A node without writes must notice it too.
+      gone = disk?.whyGone();
+      if (gone !== undefined) return fail(gone);
       backups.onTick();
       compactions.onTick();
     },

@@ -55,6 +55,8 @@ export interface WalOptions extends CheckpointTarget {
   readonly limits?: WalLimits;
   /** Awaited before these batches are written. */
   readonly prepare?: (batches: readonly StorageBatch[]) => Promise<void> | undefined;
+  /** Asked after each write: an error if the next start would not find the files. */
+  readonly whyGone?: () => ConcordError | undefined;
 }
 
 export interface WalStorage extends Storage {
@@ -242,6 +244,8 @@ class LoggedStorage implements WalStorage {
         if (prepared !== undefined) await prepared;
         await this.#writeGroup(group);
         if (mustReclaim) await this.#reclaimSpace();
+        const gone = this.#target.whyGone?.();
+        if (gone !== undefined) throw gone;
         for (const { resolve } of group) resolve();
       } catch (error) {
         this.#failure ??= this.#toFailure(error);
