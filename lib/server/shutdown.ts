@@ -39,8 +39,8 @@ export async function shutDown({ shutdown, parts, node, server, links, storage, 
   shutdown.abort(new ConcordError("stopping", "the node is stopping"));
   parts.notify("drain");
   const closed = server.close(STOP_DEADLINE_MS + LAST_RESPONSE_MS);
-  // Wait for writes that need more copies, and for writes that have not been pushed to the peers.
-  const isBusy = () => node.backlog.writes > 0 || node.replica.load.pushKeys > 0 || links.isBusy;
+  // Wait for writes that need more copies, and for writes that the peers have not confirmed.
+  const isBusy = () => node.backlog.writes > 0 || node.replica.load.pushKeys > 0 || links.isBusy || mayStop.isPending();
   while (node.stopped === undefined && isBusy() && performance.now() < deadlineMs) await pause(POLL_EVERY_MS);
   parts.notify("stop");
   await within(deadlineMs, node.stop());

@@ -111,7 +111,9 @@ for (const [name, mode] of Object.entries(MODES))
     for (const drill of ["systemctl stop && systemctl start", `sh examples/drills/replace-disk.sh "${folderOf}"`]) {
       const before = expected.size;
       const words = ["examples/drills/rolling.sh", `export NODE=$1; ${drill}`, ...nodes.map(({ url }) => url)];
-      const { stdout } = await promisify(execFile)("sh", words, { cwd: ROOT, env, timeout: 4 * PATIENCE_MS });
+      const { stdout } = await promisify(execFile)("sh", words, { cwd: ROOT, env, timeout: 4 * PATIENCE_MS }).catch((error: Error) => {
+        throw new Error([error.message, ...nodes.flatMap(({ lines }) => lines.slice(-30))].join("\n"));
+      });
       t.is(stdout, nodes.map(({ url }) => `${url} is ready\n`).join(""));
       await waitFor("acknowledged writes", () => expected.size > before, { nodes });
     }

@@ -38,6 +38,8 @@ export interface StopQuestion {
   poll(): StopVerdict;
   /** Also about the writes that the node has accepted since. For a node that has stopped. */
   readonly conclude: () => readonly string[];
+  /** Whether answers are outstanding that may change the conclusion. */
+  readonly isPending: () => boolean;
 }
 
 export class StopCheck {
@@ -78,15 +80,18 @@ export class StopCheck {
     this.#requestProof(askedMs - this.#askedMs > resumeMs);
     [this.#askedMs, this.#isFinished] = [askedMs, false];
     const positions = new Map(this.#copies.map((copy) => [copy, copy.pusher.position]));
+    const judgeAll = () => this.#judge(askedMs, ({ pusher }) => pusher.position);
     return {
       poll: () => this.#judge(askedMs, (copy) => positions.get(copy) ?? 0),
-      conclude: () => this.#judge(askedMs, ({ pusher }) => pusher.position).reasons,
+      conclude: () => judgeAll().reasons,
+      isPending: () => judgeAll().isPending,
     };
   }
 
   #requestProof(startsOver: boolean): void {
     if (startsOver) this.#witnesses = new Map(this.#copies.flatMap(holdersOf).map((peer) => [peer, peer.instance]));
-    for (const { pusher } of this.#copies) {
+    for (const { pusher, senders } of this.#copies) {
+      if (startsOver) senders.clear();
       // A primary opened the gaps when it took over, and has pushed everything since. New ones would hold up its replies.
       if (startsOver && this.#node.primary?.route !== "here") pusher.requireRepair();
       pusher.hurry(Infinity, this.#clock.now());
@@ -94,10 +99,17 @@ export class StopCheck {
     this.#node.tick();
   }
 
+  /** What a node has sent since the proof began is safe only as long as that node has it. */
+  #hasLostSource(present: ReadonlySet<ClusterMember>): boolean {
+    if ([...this.#witnesses].some(([peer, instance]) => !present.has(peer) || peer.instance !== instance)) return true;
+    const members = this.#node.replica.membership.members();
+    const senders = this.#copies.flatMap((copy) => [...copy.senders]);
+    return senders.some(([peer, instance]) => peer?.isUp !== true || peer.instance !== instance || !members.includes(peer));
+  }
+
   #judge(askedMs: number, positionOf: (copy: Copy) => number): StopVerdict {
     const present = new Set(this.#copies.flatMap(holdersOf));
-    // What a peer has sent since the proof began is safe only as long as that peer has it.
-    if ([...this.#witnesses].some(([peer, instance]) => !present.has(peer) || peer.instance !== instance)) this.#requestProof(true);
+    if (this.#hasLostSource(present)) this.#requestProof(true);
     const { primary } = this.#node;
     const followers = primary?.route === "here" ? primary.status().reached : undefined;
     const reasons = new Set<string>();

@@ -180,7 +180,7 @@ export class Pusher {
     return () => this.#peers.members().filter(holds).length;
   }
 
-  /** Opens a gap for one peer, or for all. For a node that must know that they also hold what it has received from others. */
+  /** Opens a gap for one peer, or for all. For a node that must know that they also hold what it has not pushed. */
   requireRepair(only?: string): void {
     for (const [peer, stream] of this.#streams) if (peer === (only ?? peer)) stream.gap = this.#nextExchange();
   }

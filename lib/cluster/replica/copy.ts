@@ -58,6 +58,8 @@ export class Copy {
   readonly pusher: Pusher;
   readonly comparer: Comparer;
   readonly reads: Reads;
+  /** The members that have changed this copy since the map was cleared, each with its process at that time. Undefined for a stranger. */
+  readonly senders = new Map<ClusterMember | undefined, string | undefined>();
   readonly #instance: string;
   readonly #membership: Membership;
   readonly #time: TimeExchange;
@@ -65,7 +67,10 @@ export class Copy {
   readonly #sweeper: Sweeper;
   readonly #ownDots: OwnDotsCheck;
   readonly #repairs: RepairMessages;
-  readonly #reports = new MergeReports();
+  readonly #reports = new MergeReports((from) => {
+    const member = this.#membership.find(from);
+    if (!this.senders.has(member)) this.senders.set(member, member?.instance);
+  });
   readonly #hides: PushDeps["hides"];
 
   constructor(store: Store, peers: CopyPeers, { self, membership, time, options, random, nextExchange, unswept }: CopyDeps, now: Now) {

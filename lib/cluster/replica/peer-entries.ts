@@ -80,6 +80,11 @@ const REPORTED_PEERS_MAX = 1024;
 /** Turns merge outcomes into outputs: changed keys, new conflicts, and peers whose clock is far ahead. */
 export class MergeReports {
   readonly #reportedFarAhead = new Set<string>();
+  readonly #onMerged: (from: string) => void;
+
+  constructor(onMerged: (from: string) => void) {
+    this.#onMerged = onMerged;
+  }
 
   /** If `isRepair` is true, there may be thousands of outcomes, so keys that are new to this node are reported by name only. */
   describe(from: string, merged: readonly MergeOutcome[], isRepair = false): Output[] {
@@ -100,6 +105,7 @@ export class MergeReports {
       if (!isArrival && outcome.after.length > Math.max(1, outcome.before.length))
         outputs.push({ type: "event", event: { kind: "sibling-created", key: outcome.key } });
     }
+    if (outputs.length > 0) this.#onMerged(from);
     if (farAhead === 0) return outputs;
     const isFirst = !this.#reportedFarAhead.has(from) && this.#reportedFarAhead.size < REPORTED_PEERS_MAX;
     if (isFirst) this.#reportedFarAhead.add(from);

@@ -42,7 +42,8 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
       if (applied instanceof ConcordError) return [...outputs, ...rejectClient(ticket, applied, dots.length)];
       dots.push(applied?.dots);
       if (applied === undefined) continue;
-      if (!local) for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, outputs);
+      if (local) pusher.requireRepair();
+      else for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, outputs);
       if (applied.isSilent !== true && changes.push(applied) === 1) outputs.push({ type: "changed", changes });
     }
     input.onApplied?.(store, operations, now.wallMs);

@@ -10,7 +10,7 @@ const whole = v.pipe(v.number(), v.integer(), v.minValue(0));
 const amount = v.union([v.number(), v.string()]);
 
 const condition: v.GenericSchema = v.variant("kind", [
-  v.object({ kind: v.picklist(["absent", "present"]) }),
+  v.object({ kind: v.picklist(["absent", "present", "lost"]) }),
   v.object({ kind: v.picklist(["matching", "unmatched"]), tags: v.array(v.string()) }),
   v.object({ kind: v.literal("all"), conditions: v.array(v.lazy(() => condition)) }),
 ]);

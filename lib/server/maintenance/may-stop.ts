@@ -23,6 +23,8 @@ export interface MayStop extends NodePart {
   readonly ask: () => Promise<readonly string[]>;
   /** Call before the port closes, because the peers fetch what they lack through it. Undefined if there is nothing to wait for. */
   prepare(): Promise<void> | undefined;
+  /** A push or a ping can still wait for the disk when the transport is idle, and a stopped node would ignore its answer. */
+  isPending(): boolean;
   /** Call after the last write, while the folder is still locked. */
   conclude(): void;
   readonly whyKept: () => readonly string[];
@@ -43,6 +45,7 @@ export function createMayStop({ node, clock, parts }: MayStopDeps, folder: strin
   const check = new StopCheck(node, clock);
   /** Set once the node has left or has begun to stop. */
   let judge: StopQuestion["conclude"] | undefined;
+  let isPending = (): boolean => false;
   let whyKept: readonly string[] = folder === undefined ? [] : ["the node has not stopped"];
   return {
     async ask() {
@@ -61,9 +64,15 @@ export function createMayStop({ node, clock, parts }: MayStopDeps, folder: strin
     prepare() {
       if (folder === undefined || judge !== undefined || node.stopped !== undefined) return undefined;
       const question = check.askBeforeStop();
-      judge = question.conclude;
-      return question.poll().isPending ? untilAnswered(question) : undefined;
+      isPending = question.isPending;
+      // The modes cannot answer once they have stopped.
+      const askModes = (): void => {
+        const needs = parts.whyNeeded();
+        judge = () => [...needs, ...question.conclude()];
+      };
+      return question.poll().isPending ? untilAnswered(question).then(askModes) : void askModes();
     },
+    isPending: () => isPending(),
     conclude() {
       if (folder === undefined) return;
       const hasFailed = !(node.stopped instanceof ConcordError && node.stopped.code === "stopping");

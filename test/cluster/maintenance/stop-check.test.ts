@@ -105,3 +105,30 @@ test("a stop proves anew what a peer has sent since the yes, if that peer is gon
   await flushMicrotasks();
   t.deepEqual(question.conclude(), [unconfirmed("c")]);
 });
+
+test("a stop proves anew a write that is never pushed", async (t) => {
+  const { a, b, answerTo } = await createCluster({ a: {}, b: {} });
+  const question = a.check.askBeforeStop();
+  await answerTo(question);
+  await a.kv.write([{ key: "local", value: Buffer.from("1") }], { local: true });
+  t.deepEqual(question.conclude(), [unconfirmed("b")]);
+  t.deepEqual(await answerTo(a.check.askBeforeStop()), []);
+  t.truthy(b.kv.get("local"));
+});
+
+test("a stop proves anew what has come from a node that was down at the yes", async (t) => {
+  const { a, b, network, answerTo, silence } = await createCluster({ a: {}, b: {}, c: {} });
+  silence("b");
+  a.node.unreachable("b", "connection refused");
+  await flushMicrotasks();
+  const question = a.check.askBeforeStop();
+  t.deepEqual(await answerTo(question), []);
+  silence("c");
+  await b.kv.write([{ key: "of b", value: Buffer.from("1") }]);
+  await flushMicrotasks();
+  network.detach("b");
+  a.node.unreachable("b", "connection refused");
+  await flushMicrotasks();
+  t.truthy(a.kv.get("of b"));
+  t.deepEqual(question.conclude(), [unconfirmed("c")]);
+});
