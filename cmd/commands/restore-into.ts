@@ -18,6 +18,7 @@ import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNode } from "../../lib/server/embedded.ts";
 import { restoreBackup } from "../../lib/storage/backup/restore.ts";
 import { filesFailure } from "../cli/exit.ts";
+import { WAITING } from "./files/load-parts.ts";
 import { createLoader, type Tally } from "./files/load.ts";
 
 export interface RestoreInto {
@@ -29,9 +30,6 @@ export interface RestoreInto {
   /** Called with the reason when the restore has to wait for the node. */
   readonly onWait: (why: string) => void;
 }
-
-/** An exported key whose value was lost. */
-const WAITING = /^\{"key":"(?:[^"\\]|\\.)*","waiting":true\}$/;
 
 export async function restoreInto(client: Client, { file, prefix, overwrites, stopping, onWait }: RestoreInto): Promise<Tally> {
   const { merge = [] } = await client.store.status();

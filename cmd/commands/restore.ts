@@ -17,7 +17,7 @@ export const restore = createCommand({
       "run alongside the original node. It then catches up with its peers, including the deletions made since the backup.",
     "A backup of a partitioned cluster holds all partitions. Restore it into one folder and let new nodes join, or, if it does not " +
       "fit on one machine, restore one --share on each and start the nodes together.",
-    "With --node, missing keys are written to a running node, which replicates them. Existing keys are unchanged unless you pass " +
+    "With --node, keys that are missing or were lost to disk damage are written to a running node. Existing keys are unchanged unless you pass " +
       "--overwrite. Keys that have expired since the backup are not restored.",
     "Given the damaged data folder of a stopped node instead of a backup, it rescues the intact keys into --data, and lists the lost " +
       "ones. The damaged folder is only read. The new one replaces it, with the same identity. Exit code 1: something was lost.",

@@ -3,7 +3,9 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { cp, rename } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
+import { backup } from "../../cmd/commands/backup.ts";
 import { restore } from "../../cmd/commands/restore.ts";
+import { memberKey } from "../../lib/core/collections/entries.ts";
 import { SCRUB_AT_OPEN_MAX } from "../../lib/core/store/store-open.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { rescueFolder } from "../../lib/storage/backup/rescue.ts";
@@ -50,6 +52,13 @@ async function reasonOfStop({ kv }: TestNode): Promise<string> {
   return kv.status().stopped!;
 }
 
+/** Destroys every record that holds this text. */
+function destroy(folder: string, text: string, isWholePage = false): void {
+  const file = readFileSync(join(folder, "data.mdb"));
+  for (const at of [...placesOf(file, text)]) file.fill(0, isWholePage ? at & ~4_095 : at, (isWholePage ? at | 4_095 : at) + 1);
+  writeFileSync(join(folder, "data.mdb"), file);
+}
+
 function filesIn(folder: string): unknown {
   return readdirSync(folder).map((name) => [name, hexOf(readFileSync(join(folder, name)))]);
 }
@@ -67,7 +76,7 @@ async function startDamaged(t: ExecutionContext, bit: number) {
   return { folder, keys, node, lost };
 }
 
-test("a name that is damaged and still in order is refused at once, and then quarantined", async (t) => {
+test.serial("a name that is damaged and still in order is refused at once, and then quarantined", async (t) => {
   const { keys, node, lost } = await startDamaged(t, 1);
   t.deepEqual(readAll(node, keys), { absent: [], refused: [lost] });
   await until("the scrub", () => node.kv.status().scrub.last);
@@ -77,7 +86,7 @@ test("a name that is damaged and still in order is refused at once, and then qua
   t.deepEqual(node.kv.status().scrub.waitingKeys, [lost]);
 });
 
-test("a name that is out of order hides no key, stops the node, and the advised command rescues all other keys", async (t) => {
+test.serial("a name that is out of order hides no key, stops the node, and the advised command rescues all other keys", async (t) => {
   const { folder, keys, node, lost } = await startDamaged(t, 0x40);
   t.deepEqual(readAll(node, keys).absent, []);
   const advice = /keys (are )?out of order.* concord restore MOVED_FOLDER --data=/;
@@ -94,7 +103,7 @@ test("a name that is out of order hides no key, stops the node, and the advised 
   t.deepEqual(readAll(await startTestNode(t, { folder }), keys), { absent: [], refused: [lost] });
 });
 
-test("the scrub after a start finds a damaged name without a read, a tick or a schedule", async (t) => {
+test.serial("the scrub after a start finds a damaged name without a read, a tick or a schedule", async (t) => {
   const { node } = await startDamaged(t, 0x40);
   t.regex(await reasonOfStop(node), /keys are out of order/);
 });
@@ -102,7 +111,7 @@ test("the scrub after a start finds a damaged name without a read, a tick or a s
 const MODES: Record<string, Partial<ServeOptions>> = { "the default mode": {}, "a primary": { primary: true }, "a ring": RING };
 
 for (const [mode, options] of Object.entries(MODES)) {
-  test(`with ${mode}, a rescued node gets its lost key from a peer, and keeps the writes and deletions in its log`, async (t) => {
+  test.serial(`with ${mode}, a rescued node gets its lost key from a peer, and keeps the writes and deletions in its log`, async (t) => {
     const home = await temporaryFolder(t);
     const ports = await freePorts(2);
     const peers = ports.map((port) => `http://localhost:${port}`);
@@ -146,7 +155,7 @@ for (const [mode, options] of Object.entries(MODES)) {
   });
 }
 
-test("a rescue finds the leaves below a lost root, and not the deleted keys in free pages", async (t) => {
+test.serial("a rescue finds the leaves below a lost root, and not the deleted keys in free pages", async (t) => {
   const home = await temporaryFolder(t);
   const [from, folder, keys] = [join(home, "damaged"), join(home, "new"), namesOf(2_000)];
   const deleted = keys.slice(500, 1_500);
@@ -164,3 +173,84 @@ test("a rescue finds the leaves below a lost root, and not the deleted keys in f
   t.deepEqual(readAll(await startTestNode(t, { folder }), keys), { absent: deleted, refused: [] });
   await t.throwsAsync(rescue(from, join(from, "inside")), { code: "invalid" });
 });
+
+for (const [mode, options] of Object.entries(MODES)) {
+  test.serial(
+    `with ${mode}, a peer that had only the overwritten values refuses the lost keys, and a backup brings them back`,
+    async (t) => {
+      const [home, ports] = [await temporaryFolder(t), await freePorts(2)];
+      const peers = ports.map((port) => `http://localhost:${port}`);
+      const path = (name: string) => join(home, name);
+      let nodes: TestNode[] = [];
+      const stop = () => Promise.all(nodes.map((node) => node.stop()));
+      const run = async (folders: readonly string[], ...lines: string[]): Promise<void> => {
+        nodes = await Promise.all(folders.map((name, at) => startTestNode(t, { ...options, port: ports[at]!, peers, folder: path(name) })));
+        if (options === RING) await settled(nodes);
+        for (const line of lines) await until(line, async () => !/error/.test(await nodes[0]!.command(line)), nodes);
+        await until("equal data", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash(), nodes);
+      };
+      // A sorted set is refused until the peer is known, and until then a hash would be stored as one value.
+      await run(["node", "peer"], "ZADD known 1 peer", "MSET lost saved newer saved", "HSET hash lost saved newer saved removed saved");
+      await runCommand(backup, [path("backup"), `--node=${peers[0]}`]);
+      await stop();
+      await cp(path("peer"), path("old-peer"), { recursive: true });
+      await run(["node", "peer"], "MSET lost DOOMED newer 2", "HSET hash lost DOOMED newer 2", "HDEL hash removed");
+      await stop();
+      destroy(path("node"), "DOOMED");
+      t.deepEqual((await rescue(path("node"), path("new"))).lost, new Set(["lost", "hash"]));
+
+      await run(["new", "old-peer"], "SET serves 1");
+      t.deepEqual(readAll(nodes[1]!, ["lost", "hash", "newer"]), { absent: [], refused: ["lost", "hash"] });
+      const { exitCode, stdout } = await runCommand(restore, [path("backup"), `--node=${peers[1]}`]);
+      t.deepEqual([exitCode, stdout], [0, "2 keys restored, 1 unchanged, 1 skipped (changed since the backup)\n"]);
+      await until("the end of the quarantine", () => nodes.every(({ kv }) => kv.status().scrub.waiting === 0), nodes);
+      t.is(await nodes[1]!.command("MGET lost newer"), '1) "saved"\n2) "2"');
+      t.is(await nodes[1]!.command("HMGET hash lost newer removed"), '1) "saved"\n2) "2"\n3) (nil)');
+    },
+  );
+}
+
+test.serial(
+  "a backup supplies the lost members of large and small collections, and the restore names a key that stays damaged",
+  async (t) => {
+    const home = await temporaryFolder(t);
+    const [from, folder, file] = [join(home, "damaged"), join(home, "new"), join(home, "backup")];
+    let node = await startTestNode(t, { folder: from });
+    const lines = ["ZADD ranks 1 first 2 second", "RPUSH list 1 DOOMED", "HSET sole f DOOMED", "INCRBY counter 7"];
+    for (const line of [...lines, `HSET large a DOOMED ${namesOf(10_500).join(" 1 ")} 1 z DOOMED`]) await node.command(line);
+    await runCommand(backup, [file, `--node=${node.url}`]);
+    for (const line of [`HSET large ${nameOf(10_400)} 2`, "SET counter DOOMED"]) await node.command(line);
+    const reads = ["ZRANGE ranks 0 -1 WITHSCORES", "HGETALL sole", `HMGET large a z ${nameOf(10_400)}`];
+    const before = await Promise.all(reads.map((line) => node.command(line)));
+    await node.stop();
+    destroy(from, "DOOMED");
+    flipName(from, memberKey("ranks", "zset", "second"), 1);
+    t.is((await rescue(from, folder)).lost.size, 5);
+    node = await startTestNode(t, { folder });
+    const { exitCode, stdout, failure } = await runCommand(restore, [file, `--node=${node.url}`]);
+    t.deepEqual(node.kv.status().scrub.waitingKeys, ["list"]);
+    t.deepEqual([exitCode, stdout], [3, "4 keys restored, 0 unchanged\n"]);
+    t.regex(failure, /"list": the key is still damaged/);
+    t.deepEqual(await Promise.all([...reads, "GET counter"].map((line) => node.command(line))), [...before, '"7"']);
+  },
+);
+
+for (const isBypassed of [false, true]) {
+  test.serial(`without the checkpoint marks, the log is ${isBypassed ? "not replayed over newer data" : "replayed"}`, async (t) => {
+    const home = await temporaryFolder(t);
+    const [from, folder, keys] = [join(home, "damaged"), join(home, "new"), namesOf(2_200)];
+    const node = await startTestNode(t, { folder: join(home, "node") });
+    await fill(node, keys.slice(0, 2_000));
+    // A large batch follows a checkpoint, and goes straight to the data file.
+    const writeLarge = (key: string) => node.kv.write([{ key, value: Buffer.alloc(500_000), contentType: "image/png" }]);
+    await writeLarge("large");
+    await fill(node, keys.slice(2_000));
+    await node.kv.write(keys.slice(0, 100).map((key) => ({ key, value: undefined })));
+    if (isBypassed) await writeLarge(keys[0]!);
+    await cp(join(home, "node"), from, { recursive: true });
+    destroy(from, "journal 1", true);
+    await rescue(from, folder);
+    const changed = [...keys.slice(0, 100), ...keys.slice(2_000)];
+    t.deepEqual(readAll(await startTestNode(t, { folder }), changed), { absent: keys.slice(isBypassed ? 1 : 0, 100), refused: [] });
+  });
+}

@@ -4,6 +4,9 @@ import type { ImportMode, ImportRequests } from "./requests.ts";
 
 export type LoadOutcome = "new" | "changed" | "equal" | "kept" | { readonly why: string };
 
+/** An exported key whose value was lost. */
+export const WAITING = /^\{"key":"(?:[^"\\]|\\.)*","waiting":true\}$/;
+
 const INTERRUPTED =
   "the key holds only the first parts of this collection, as an interrupted import leaves it; delete the key and try again";
 
@@ -19,6 +22,7 @@ export async function refusalOf(requests: ImportRequests, { lines }: Parts): Pro
 
 export async function loadParts(requests: ImportRequests, key: string, parts: Parts, mode: ImportMode): Promise<LoadOutcome> {
   const exported = await requests.exported(key);
+  if (mode.onlyNew && WAITING.test(exported ?? "")) return refill(requests, parts, mode);
   const held = exported === undefined ? "nothing" : parts.compare(exported);
   if (held === "equal") return "equal";
   // A client may also have removed the last members, so the import cannot simply go on.
@@ -31,4 +35,15 @@ export async function loadParts(requests: ImportRequests, key: string, parts: Pa
     return at === 0 ? refused[0] : { why: `only a part of the collection was imported: ${refused[0].why}` };
   }
   return held === "nothing" ? "new" : "changed";
+}
+
+/** The node takes the lost members from each part, and refuses the part while the key is still damaged. */
+async function refill(requests: ImportRequests, { lines }: Parts, mode: ImportMode): Promise<LoadOutcome> {
+  let outcome: LoadOutcome = "kept";
+  for (const line of lines) {
+    const { refused, kept } = await requests.post(line, { ...mode, onlyLost: true });
+    outcome = refused[0] ?? (kept > 0 ? "kept" : "changed");
+    if (typeof outcome === "string") break;
+  }
+  return outcome;
 }

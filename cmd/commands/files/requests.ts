@@ -20,6 +20,7 @@ export interface RequestOptions {
 export interface ImportMode {
   readonly dryRun: boolean;
   readonly onlyNew: boolean;
+  readonly onlyLost?: boolean;
 }
 
 export interface ImportResponse {
@@ -77,8 +78,8 @@ export function createRequests({ client, hasFailover, onWait }: RequestOptions, 
     }
   }
 
-  async function post(body: string, { dryRun, onlyNew }: ImportMode): Promise<ImportResponse> {
-    const path = `/v1/import?dryRun=${dryRun}&onlyNew=${onlyNew}`;
+  async function post(body: string, { dryRun, onlyNew, onlyLost }: ImportMode): Promise<ImportResponse> {
+    const path = `/v1/import?dryRun=${dryRun}&onlyNew=${onlyNew}${onlyLost === true ? "&onlyLost=true" : ""}`;
     const { status, text } = await client.request("POST", path, body, { "content-type": "application/x-ndjson" });
     if (status !== 200) throw new Failure(EXIT.refused, `${client.node} does not support imports; upgrade it`);
     return JSON.parse(text) as ImportResponse;

@@ -9,6 +9,7 @@ import type { MergeOutcome } from "../../core/store/change.ts";
 import { partsOf, type Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { Store } from "../../core/store/store.ts";
+import { LOST_BYTES_MAX, type Extras } from "../../core/wire/extras.ts";
 import type { PullCounts } from "./pull-counts.ts";
 import { summaryOf, type RepairAnswer } from "../../core/wire/message.ts";
 
@@ -21,6 +22,7 @@ export interface VerifiedRepair {
   readonly theirs: Context;
   /** The peer explicitly listed every deletion that was new to this node. */
   readonly namesDeletions: boolean;
+  readonly lost: Extras["lost"];
 }
 
 export class Finish {
@@ -45,7 +47,9 @@ export class Finish {
       const outcome = this.#store.drop(dot);
       if (outcome === undefined) continue;
       counts.dropped++;
-      merged.push(outcome);
+      // The peer has lost the value that replaced this one, so the key is not deleted.
+      const mark = outcome.after.length === 0 ? this.#verified.lost?.get(outcome.key) : undefined;
+      if (mark === undefined || !this.#store.quarantine.adopt(outcome.key, mark)) merged.push(outcome);
     }
     return this.#drops.length === 0 && this.#join(counts.dropped === 0);
   }
@@ -60,6 +64,13 @@ export class Finish {
     if (part !== undefined) this.#store.joinContext(part, this.#verified.namesDeletions && nothingDropped);
     return this.#parts.length === 0;
   }
+}
+
+/** What the last page says about values that this node no longer holds. Losses that are too many to name stay unaccounted, so the peer drops nothing. */
+export function accountOf({ tally: { gone }, quarantine }: Store): Pick<Extras, "gone" | "lost"> {
+  if (quarantine.size === 0) return { gone };
+  const lost = quarantine.marks(LOST_BYTES_MAX);
+  return lost === undefined ? { gone: Math.max(0, gone - quarantine.size) } : { gone, lost };
 }
 
 /** The last page, already merged, and the peer's complete context. */

@@ -205,7 +205,8 @@ export class Pull {
   }
 
   #beginFinish(drops: readonly Dot[]): void {
-    const verified = { drops, theirs: this.#last!.theirs, namesDeletions: this.#requests.namesDeletions };
+    const { theirs, answer } = this.#last!;
+    const verified = { drops, theirs, namesDeletions: this.#requests.namesDeletions, lost: answer.extras?.lost };
     this.#finish = new Finish(this.#store, verified, this.#options.stepRangesMax);
   }
 

@@ -3,8 +3,10 @@
  *
  * Planning validates the operation and changes nothing. Each case has a function that returns how to apply it.
  */
-import { additionOf, checkChangeCount } from "../../core/collections/changes.ts";
+import { additionOf, checkChangeCount, planChanges } from "../../core/collections/changes.ts";
 import { differenceTo, listDifference, withNamesRead, type Wanted } from "../../core/collections/difference.ts";
+import { memberKey } from "../../core/collections/entries.ts";
+import { suffixOf } from "../../core/collections/ids.ts";
 import { bytesOfText, collectionJson, membersInJson } from "../../core/collections/member-json.ts";
 import { SinceRead } from "../../core/collections/seen.ts";
 import { emptySource, type Held, type MemberSource } from "../../core/collections/source.ts";
@@ -21,7 +23,7 @@ import {
 } from "../../core/interface/collections.ts";
 import { mergesValues, type Increments } from "../../core/policy/policy.ts";
 import { NOT_AN_OBJECT, notANumber, textOf } from "../../core/policy/stored.ts";
-import type { Steps } from "../../core/steps.ts";
+import { collect, type Steps } from "../../core/steps.ts";
 import { checkIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { LocalWrite } from "../../core/store/change.ts";
 import { checkWrite } from "../../core/store/local-write.ts";
@@ -136,11 +138,27 @@ function planDropLost(target: CollectionTarget): Apply {
 /** Only an operation that does not depend on the present members can run while some are lost. It removes the lost ones too. */
 function* planOverDamage(target: CollectionTarget, request: Request): Steps<Planned> {
   const { condition, collection } = target.operation;
+  if (condition?.kind === "lost" && request.kind === "change-members") return yield* planLostMembers(target, request.write);
   const replacesAll = request.kind === "change-members" ? request.write.replaces === true : ["put", "delete"].includes(request.kind);
   const isBlind = condition === undefined && collection?.changed === undefined && target.seen === undefined;
   if (!replacesAll || !isBlind) throw lostMembersError(target.key);
   const { members, finish } = yield* planRequest(target, request);
   return { before: () => target.writer.removeLost(), members, finish: () => finish() ?? target.applied() };
+}
+
+/** The caller cannot know the positions of a list's elements, so none of them is written. */
+function* planLostMembers(target: CollectionTarget, write: CollectionWrite): Steps<Planned> {
+  const { store, key, nowMs, writer } = target;
+  const { type } = write;
+  if (type === "list") throw lostMembersError(key);
+  const lost = new Set(store.quarantine.lostMembers(key));
+  const plan = yield* planChanges(emptySource(type), write, { nowMs, suffix: () => suffixOf(store.options.random.uint32()) });
+  const steps = plan.steps.filter(({ id }) => lost.has(memberKey(key, type, id)));
+  if (steps.length === 0) throw lostMembersError(key);
+  const members = function* (): Steps<void> {
+    yield* collect(steps, (step) => writer.apply(type, step, undefined));
+  };
+  return { members, finish: () => target.applied() };
 }
 
 function* planChangeMembers(target: CollectionTarget, write: CollectionWrite, expiresAtMs: number | undefined): Steps<Planned> {

@@ -92,6 +92,8 @@ function isRepeated(store: Store, { key, write, observed = write?.observed }: Op
 export function* applySingleOperation(store: Store, operation: Operation, nowMs: number): Steps<Applied | ConcordError | undefined> {
   let planned: PlannedWrite | undefined;
   try {
+    if (operation.condition?.kind === "lost" && isWhollyLost(store, operation.key))
+      return yield* applySingleOperation(store, { ...operation, condition: undefined }, nowMs);
     const onCollection = concernsCollection(store, operation) ? yield* planCollection(store, operation, 0, nowMs) : undefined;
     if (onCollection !== undefined) return yield* applyPlanned(onCollection);
     planned = checkOperation(store, operation, 0, nowMs);
@@ -106,6 +108,10 @@ export function* applySingleOperation(store: Store, operation: Operation, nowMs:
     if (error instanceof DamagedRecordError) return error;
     throw error;
   }
+}
+
+function isWhollyLost({ quarantine, collections }: Store, key: EntryKey): boolean {
+  return quarantine.isQuarantined(key) && !collections.has(key) && !quarantine.hasLostMembers(key);
 }
 
 /** Returns undefined for an operation on an ordinary key. Throws ConcordError. */

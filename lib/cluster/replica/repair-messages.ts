@@ -9,6 +9,7 @@ import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Membership } from "../membership/membership.ts";
 import type { Comparer } from "../repair/comparer.ts";
+import { accountOf } from "../repair/finish.ts";
 import type { Freeze } from "../repair/handoff.ts";
 import type { Postponement } from "../repair/postponement.ts";
 import { refusedOf, type Puller, type PullerStep } from "../repair/puller.ts";
@@ -62,8 +63,8 @@ export class RepairMessages {
     const answer = this.#answers.step(request);
     if (answer === undefined) return [{ type: "again" }];
     if (answer instanceof ConcordError) return [refusedOf(from, answer)];
-    const extras = { gone: store.tally.gone, mark: this.#deps.freeze.mark };
-    const outputs: Output[] = [{ type: "reply", message: answer.more ? answer : { ...answer, extras } }];
+    const message = answer.more ? answer : { ...answer, extras: { ...accountOf(store), mark: this.#deps.freeze.mark } };
+    const outputs: Output[] = [{ type: "reply", message }];
     if (answer.entries.length > 0) {
       const bytes = answer.entries.reduce((sum, entry) => sum + entry.key.length + entry.record.length, 0);
       outputs.push({ type: "event", event: { kind: "repair-answered", peer: from, entries: answer.entries.length, bytes } });

@@ -16,6 +16,8 @@ export type Condition =
   | { readonly kind: "absent" }
   /** The key has an unexpired value. */
   | { readonly kind: "present" }
+  /** The disk has lost the value. Of a collection, only the lost members are written. For a write with one operation. */
+  | { readonly kind: "lost" }
   /** `matching`: the key's tag is one of `tags`. `unmatched`: it is none of them, or the key is absent. */
   | { readonly kind: "matching" | "unmatched"; readonly tags: readonly string[] }
   /** All conditions must hold. */
@@ -55,6 +57,8 @@ export function isMetBy(condition: Condition, tag: (() => string) | undefined): 
       return !isThere;
     case "present":
       return isThere;
+    case "lost":
+      return false;
     case "matching":
       return isThere && condition.tags.includes(tag());
     case "unmatched":
@@ -69,6 +73,8 @@ export function unmetText(condition: Condition): string {
       return "the key already holds a value";
     case "present":
       return "the key holds no value";
+    case "lost":
+      return "the key has lost nothing";
     case "matching":
       return "the key does not have the expected tag: it was overwritten or deleted, or it has expired";
     case "unmatched":

@@ -10,6 +10,8 @@
  * A client may write such a key. The new value becomes a sibling of the lost one, which the client cannot have seen. A delete, in contrast,
  * applies to the lost value.
  *
+ * A peer that holds only the value before the lost one must drop it, because it was replaced. It takes over the mark instead (repair/finish.ts).
+ *
  * A collection that has lost a member counts as damaged as a whole, because its size, its order and its ends are unknown.
  *
  * The node also rotates its incarnation, so that it never reuses a lost dot.
@@ -115,6 +117,28 @@ export class Quarantine {
     for (const { dot } of lost) if (this.#context.remove(dot)) changed.add(dot.incarnation);
     for (const [key, mark] of marks) this.#add(key, mark);
     return changed;
+  }
+
+  /** All marks; undefined if they take more than this. */
+  marks(bytesMax: number): Map<EntryKey, Mark> | undefined {
+    const marks = new Map<EntryKey, Mark>();
+    let bytes = 0;
+    for (let from: StorageKey | undefined = MARK; from !== undefined;) {
+      const { rows, next } = readPastDamage(this.#overlay, from, prefixEnd(MARK), REVIEW_BATCH);
+      for (const { key, value } of rows) {
+        if ((bytes += key.length + value.length) > bytesMax) return undefined;
+        marks.set(key.slice(MARK.length), decodeMark(value));
+      }
+      from = next;
+    }
+    return marks;
+  }
+
+  /** Waits for a value that a peer has lost. Returns false if this node knows that it was deleted. */
+  adopt(key: EntryKey, mark: Mark): boolean {
+    if (this.#areSeen(mark)) return false;
+    this.#add(key, mark);
+    return true;
   }
 
   #add(key: EntryKey, mark: Mark): void {

@@ -7,9 +7,11 @@
  *
  * 0.1.0 rejects version 3, so the transport omits extras until a peer has shown that it can read them.
  */
-import { ByteReader, ByteWriter, malformed } from "../data/bytes.ts";
+import { ByteReader, bytesOfChars, ByteWriter, malformed } from "../data/bytes.ts";
 import { readContext, writeContext } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
+import { keyOfRow, type EntryKey } from "../data/layout.ts";
+import { decodeMark, encodeMark, type Mark } from "../rows/mark.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
@@ -48,6 +50,8 @@ export interface Extras {
   readonly members?: MemberGossip | undefined;
   /** In the last page of a repair: the number of dots that the sender has seen and that are no longer live (lib/core/data/tally.ts). */
   readonly gone?: number | undefined;
+  /** In the same page: the keys whose value the sender's disk has lost (lib/core/store/quarantine.ts). */
+  readonly lost?: ReadonlyMap<EntryKey, Mark> | undefined;
   /** In a ping and in the last page of a repair: the sender has frozen its data under this mark (lib/cluster/repair/handoff.ts). */
   readonly mark?: string | undefined;
   /** In a ping: the marks of other nodes whose frozen data the sender holds durably. */
@@ -94,6 +98,9 @@ export const REPORT_BYTES_MAX = 32 * 1024;
 /** A context with more incarnations and gaps would add over 3 KB to a ping. */
 export const SEEN_RANGES_MAX = 256;
 
+/** The keys and marks in `lost`: a few thousand. */
+export const LOST_BYTES_MAX = 128 * 1024;
+
 export const RECEIPTS_MAX = 256;
 const CHANNELS_MAX = 100_000;
 
@@ -125,6 +132,21 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },
   mark: { number: 48, write: (writer, mark) => writer.fixedChars(mark), read: (reader) => reader.fixedChars(8) },
   unfit: { number: 50, write: (writer, why) => writer.uint8(UNFIT.indexOf(why)), read: (reader) => UNFIT[reader.uint8()] ?? UNFIT[0] },
+  lost: {
+    number: 51,
+    write(writer, marks) {
+      writer.varint(marks.size);
+      for (const [key, mark] of marks) {
+        writer.bytes(bytesOfChars(key));
+        writer.bytes(encodeMark(mark));
+      }
+    },
+    read(reader) {
+      const readPair = () => [keyOfRow(reader.bytes(reader.left)), decodeMark(reader.bytes(reader.left))] as const;
+      if (reader.left > 2 * LOST_BYTES_MAX) throw malformed("too many lost keys");
+      return new Map(Array.from({ length: reader.varint(reader.left) }, readPair));
+    },
+  },
   channels: {
     number: 112,
     write(writer, channels) {

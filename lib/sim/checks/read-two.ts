@@ -33,7 +33,7 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
       const code = error instanceof ConcordError ? error.code : "unknown";
       // A member was forgotten or left, or the table changed, while the request was queued.
       const areTooFew = code === "invalid" && (requested > here.quorumMax || world.plan.ring !== undefined);
-      if (EXPECTED.has(code) || areTooFew || (code === "damaged" && here.disk.damage.happened)) world.coverage.count("read-two-refused");
+      if (EXPECTED.has(code) || areTooFew || (code === "damaged" && world.hasDamage)) world.coverage.count("read-two-refused");
       else world.fail("needless-refusal", `${here.name} rejected a read of ${key}: ${String(error)}`);
     },
   );

@@ -167,7 +167,7 @@ export class Clients {
     if (code === "storage-failed" || code === "disk-full" || code === "stopping") return this.#world.coverage.count("refused-storage");
     if (code === "condition-failed" && submitted.some(({ demand }) => demand !== undefined))
       return this.#world.coverage.count("demand-refused");
-    if (code === "damaged" && (machine.disk.damage.happened || wasMarked)) return this.#world.coverage.count("refused-damaged");
+    if (code === "damaged" && (this.#world.hasDamage || wasMarked)) return this.#world.coverage.count("refused-damaged");
     const isRing = this.#world.plan.ring !== undefined;
     // The route was outdated, or the table has changed while the request was queued.
     if (isRing && (code === "elsewhere" || (code === "invalid" && operation.copies > 1))) return this.#world.coverage.count("elsewhere");

@@ -70,6 +70,11 @@ export class World {
     this.transcript = withTranscript ? [] : undefined;
   }
 
+  /** Some disk has been damaged. Any node may then refuse a key, because peers take over the marks of lost values. */
+  get hasDamage(): boolean {
+    return [...this.disks.values()].some(({ damage }) => damage.happened);
+  }
+
   log(line: () => string): void {
     this.transcript?.push(`${(this.events.nowMs / 1000).toFixed(3).padStart(8)} ${line()}`);
   }

@@ -27,13 +27,15 @@ import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbFile, openLmdbStorage } from "../lmdb/lmdb.ts";
 import { readMeta, type Meta } from "../lmdb/page-check.ts";
 import { DATA_FILE } from "../lmdb/probe.ts";
+import { walSegmentBytes } from "../lmdb/reserve.ts";
 import { Salvage } from "../lmdb/salvage.ts";
 import { nextRound } from "../next-round.ts";
 import { readVoterRecord, VOTERS_FILE, writeVoterRecord } from "../voter-record.ts";
 import { MARKS, readMark } from "../wal/checkpoint-mark.ts";
+import { unappliedRecords } from "../wal/unmarked.ts";
 import { WAL_FILE, walFile } from "../wal/wal-file.ts";
 import { findWalRecords } from "../wal/wal-record.ts";
-import { createFolder, writeRows } from "./restore.ts";
+import { createFolder, DAMAGED, writeRows } from "./restore.ts";
 
 export interface RescueOptions {
   /** The damaged folder. */
@@ -57,7 +59,7 @@ const UNNAMED = "more keys may be lost: their names are damaged too, so they rea
 const UNLOGGED = "the write-ahead log is incomplete or unusable: the last writes and deletions may be undone until a peer sends them";
 
 /** All other files are copied: they hold the node's identity, its members and etcd's data. */
-const NOT_COPIED = new RegExp(`^(\\..*|.*\\.mdb|lost\\+found|concord-pid|${WAL_FILE}|${MARKER_FILE}|${VOTERS_FILE})$`);
+const NOT_COPIED = new RegExp(`^(\\..*|.*\\.mdb|lost\\+found|concord-pid|${DAMAGED}|${WAL_FILE}|${MARKER_FILE}|${VOTERS_FILE})$`);
 
 const PAGE_ROWS = 128;
 
@@ -148,11 +150,15 @@ async function replayWal(from: string, storage: Storage): Promise<boolean> {
   const mark = readMark(storage, (detail) => new ConcordError("damaged", detail));
   // The new folder has no WAL yet.
   await storage.write(MARKS.map((key) => ({ key, value: undefined })));
-  if (mark === undefined || wal === undefined) return mark === undefined && wal === undefined;
-  const records = findWalRecords(wal, mark.salt).filter(({ number }) => number > mark.number);
+  if (wal === undefined) return mark === undefined;
+  const records =
+    mark === undefined
+      ? unappliedRecords(wal, walSegmentBytes(from), storage)
+      : findWalRecords(wal, mark.salt).filter(({ number }) => number > mark.number);
   const pieces = records.map(({ changes }) => ({ rows: changes }));
   await writeRows(pieces, storage);
-  return records.every(({ number }, i) => number === mark.number + 1 + i);
+  const first = mark === undefined ? records[0]?.number : mark.number + 1;
+  return first !== undefined && records.every(({ number }, i) => number === first + i);
 }
 
 /** The single store, or the copies of a ring's partitions. */

@@ -44,6 +44,9 @@ export interface Restored extends About {
 /** Hidden, so that a folder with nothing else in it counts as empty. */
 const UNFINISHED = ".concord-restore";
 
+/** A folder that cannot be moved keeps its damaged files here. No node takes it for empty then, but a restore does. */
+export const DAMAGED = "damaged";
+
 /** A backup with only the agreed keys. The node loads them when it starts, and then removes the file. */
 export const RESTORED_AGREED_FILE = "concord-agreed.backup";
 
@@ -117,7 +120,7 @@ async function checkEmpty(folder: string): Promise<boolean> {
   const names = await readdir(folder).catch(() => {
     throw new ConcordError("invalid", `${folder} is not a readable folder: name another one`);
   });
-  const existing = names.find((name) => name !== UNFINISHED && name !== "lost+found");
+  const existing = names.find((name) => ![UNFINISHED, DAMAGED, "lost+found"].includes(name));
   // A restore that was killed near its end may have moved the data file already. That file can be discarded.
   if (
     existing !== undefined &&

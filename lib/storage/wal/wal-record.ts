@@ -23,6 +23,8 @@ export type Salt = readonly [number, number];
 
 export interface WalRecord {
   readonly number: number;
+  /** Its offset in the file. */
+  readonly at: number;
   readonly changes: RowPack;
 }
 
@@ -54,9 +56,14 @@ export function findWalRecords(wal: Buffer, salt: Salt): WalRecord[] {
   const records: WalRecord[] = [];
   for (let at = 0; at + WAL_HEADER_BYTES <= wal.length; at += BLOCK_BYTES) {
     const record = wholeRecordAt(wal, at, salt);
-    if (record !== undefined) records.push({ number: record.readDoubleLE(16), changes: RowPack.in(record.subarray(WAL_HEADER_BYTES)) });
+    if (record !== undefined) records.push({ number: record.readDoubleLE(16), at, changes: RowPack.in(record.subarray(WAL_HEADER_BYTES)) });
   }
   return records.sort((a, b) => a.number - b.number);
+}
+
+/** The salt of the last opening that wrote a record. Each begins at the start of the file, where no client value can lie. */
+export function firstSalt(wal: Buffer): Salt {
+  return wal.length < WAL_HEADER_BYTES ? [0, 0] : [wal.readUInt32LE(8), wal.readUInt32LE(12)];
 }
 
 function wholeRecordAt(wal: Buffer, at: number, salt: Salt): Buffer | undefined {

@@ -9,10 +9,12 @@ import { decodeSiblings } from "../../../lib/core/data/codec.ts";
 import { entryAt, indexAt } from "../../../lib/core/data/layout.ts";
 import type { RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
+import { Scrub } from "../../../lib/core/store/scrub.ts";
+import { accountOf } from "../../../lib/cluster/repair/finish.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { START_MS as NOW } from "../../support/deterministic.ts";
 import { holdsAsync } from "../../support/property.ts";
-import { json, openTestStore, stateOf, type TestStore } from "../../support/stores.ts";
+import { damage, json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS } from "../../support/world.ts";
 
 /** As after a restart: no deletion is remembered by its key. */
@@ -24,7 +26,7 @@ function repair(by: Store, from: Store, { hasAccounting = true, acceptsRemovals 
   pull.acceptsRemovals = acceptsRemovals;
   const asked = (): RepairAnswer => {
     const answer = exchanged(pull.request(1), from);
-    return answer.more || !hasAccounting ? answer : { ...answer, extras: { gone: from.tally.gone } };
+    return answer.more || !hasAccounting ? answer : { ...answer, extras: accountOf(from) };
   };
   for (;;) {
     const result = pull.isBusy ? pull.advance([]) : pull.onAnswer(asked(), NOW, []);
@@ -132,4 +134,38 @@ test("a store that cannot account for a write when it opens trusts its entries",
   t.regex(again.rebuilt ?? "", /1 of the writes that it has seen are unaccounted for/);
   t.is(again.store.context.dotCount(), again.store.count, "its context covers its entries");
   t.is(again.store.tally.unaccounted(again.store.context), 0);
+});
+
+/** Overwrites the keys, and loses the new values to disk damage. */
+async function overwriteAndLose({ store, storage, persist }: TestStore, keys: readonly string[]): Promise<void> {
+  for (const name of keys) store.put(name, json("0"), NOW);
+  await persist();
+  for (const name of keys) damage(storage, entryAt(name), 99);
+  const finding = new Scrub(store).runToEnd();
+  if (finding.kind === "damaged") store.applyFix(finding.fix);
+}
+
+test("a key whose last value a peer has lost never becomes absent, until that peer deletes it", async (t) => {
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 40 }), fc.uniqueArray(key), async (steps, lost) => {
+    const [a, b] = await openPair();
+    play([a.store, b.store], steps);
+    repair(a.store, b.store);
+    const held = lost.filter((name) => b.store.read(name).length > 0);
+    await overwriteAndLose(a, lost);
+    assert.equal(repair(b.store, a.store), "joined");
+    assert.deepEqual(b.store.quarantine.someKeys(), held.sort());
+    for (const name of lost) a.store.remove(name, undefined, NOW);
+    repair(b.store, a.store);
+    b.store.quarantine.reviewSome();
+    assert.equal(b.store.quarantine.size, 0);
+  });
+  await holdsAsync(t, property);
+});
+
+test("nothing is dropped for a peer that has lost more keys than it can name", async (t) => {
+  const [[a, b], keys] = [await openPair(), Array.from({ length: 200 }, (_, at) => String(at).padEnd(1_000, "k"))];
+  for (const name of keys) a.store.put(name, json("1"), NOW);
+  repair(b.store, a.store);
+  await overwriteAndLose(a, keys);
+  t.deepEqual([repair(b.store, a.store), textsOf(b.store, keys[0]!)], ["too-many-drops", ["1"]]);
 });

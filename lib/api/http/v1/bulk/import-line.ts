@@ -157,7 +157,7 @@ const SHAPES = {
   stream: 'an array of records such as {"id":"1-0","fields":["name","value"]}',
 };
 
-const TYPES_BY_MERGE = new Map<string | undefined, CollectionType>([
+export const TYPES_BY_MERGE = new Map<string | undefined, CollectionType>([
   ["fields", "hash"],
   ["union", "set"],
 ]);

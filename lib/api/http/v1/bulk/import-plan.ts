@@ -12,6 +12,7 @@ import type { Condition } from "../../../../core/data/condition.ts";
 import { MEMBER_CHANGES_MAX, type Collection, type CollectionType, type MemberChange } from "../../../../core/interface/collections.ts";
 import type { KvValue } from "../../../../core/interface/kv.ts";
 import type { KeyOperation, Put } from "../../../../core/interface/operation.ts";
+import type { Keyspace } from "../../../../core/routing/keyspace.ts";
 import type { KeyReader } from "../../../../core/routing/routed-reads.ts";
 import { ConcordError } from "../../../../core/errors.ts";
 import { elementsOf, membersOf } from "../../../../core/json/json-parts.ts";
@@ -19,7 +20,7 @@ import { canonicalJson, validateJson } from "../../../../core/json/json.ts";
 import { decimalOf, isCountable, textOfDecimal } from "../../../../core/policy/decimal.ts";
 import type { PolicyName } from "../../../../core/policy/names.ts";
 import { isMerge } from "./export.ts";
-import type { WantedKey, WantedValue } from "./import-line.ts";
+import { TYPES_BY_MERGE, type WantedKey, type WantedValue } from "./import-line.ts";
 
 export interface KeyPlan {
   /** `changed`: the key currently holds something else. */
@@ -29,6 +30,8 @@ export interface KeyPlan {
   /** Why the line cannot be applied. */
   readonly refusal?: string;
 }
+
+type Reader = Pick<KeyReader, "get" | "siblings">;
 
 interface Target {
   readonly key: string;
@@ -42,12 +45,47 @@ export const LACKS_EARLIER_LINES = "the key lacks the members of the earlier lin
 const EQUAL: KeyPlan = { found: "equal", operations: [] };
 
 /** `condition` applies to the first operation. */
-export function planKey(kv: KeyReader, { key, values }: WantedKey, policy: PolicyName, condition: Condition | undefined): KeyPlan {
+export function planKey(kv: Reader, { key, values }: WantedKey, policy: PolicyName, condition: Condition | undefined): KeyPlan {
   const read = readCurrent(kv, key);
   const current = read === "damaged" ? undefined : read;
   if (values[0]!.continues !== undefined) return planContinuation(key, values[0]!, collectionOf(current, policy));
   if (current !== undefined && isUpToDate(kv, key, current, values)) return EQUAL;
   return { found: read === undefined ? "new" : "changed", operations: operationsFor({ key, policy, current, condition }, values) };
+}
+
+/** Another node refuses a whole read if one of its keys is damaged. The returned reader throws only for that key. */
+export async function readKeys(keyspace: Keyspace, keys: readonly string[]): Promise<Reader> {
+  try {
+    return await keyspace.reader(keys, { withSiblings: true });
+  } catch (error) {
+    if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
+    const refuse = (): never => {
+      throw error;
+    };
+    if (keys.length <= 1) return { get: refuse, siblings: refuse };
+    const readers = new Map<string, Reader>();
+    for (const half of [keys.slice(0, keys.length >> 1), keys.slice(keys.length >> 1)]) {
+      const reader = await readKeys(keyspace, half);
+      for (const key of half) readers.set(key, reader);
+    }
+    return { get: (key) => readers.get(key)!.get(key), siblings: (key) => readers.get(key)!.siblings(key) };
+  }
+}
+
+export function isDamaged(kv: Reader, key: string): boolean {
+  return readCurrent(kv, key) === "damaged";
+}
+
+/** The ways to supply what a damaged key has lost: its whole value, or some members. Each goes on only if its first operation succeeds. */
+export function planLost({ key, values }: WantedKey, policy: PolicyName): (readonly KeyOperation[])[] {
+  const [wanted, condition] = [values[0]!, { kind: "lost" } as const];
+  const type = wanted.collection ?? TYPES_BY_MERGE.get(wanted.merge);
+  const whole = wanted.collection === undefined ? [operationsFor({ key, policy, current: undefined, condition }, values)] : [];
+  if (type === undefined || membersInJson(type, textOf(wanted.value)) === undefined) return whole;
+  const writeOf = (changes: readonly MemberChange[]): KeyOperation[] => [
+    { kind: "members", key, collection: { type, changes }, condition },
+  ];
+  return [...whole, ...inSlices(additionsIn(type, wanted)).map(writeOf)];
 }
 
 function planContinuation(key: string, wanted: WantedValue, current: Collection | undefined): KeyPlan {
@@ -65,7 +103,7 @@ function planContinuation(key: string, wanted: WantedValue, current: Collection 
 }
 
 /** A damaged key that is waiting for repair may be overwritten. */
-function readCurrent(kv: KeyReader, key: string): KvValue | "damaged" | undefined {
+function readCurrent(kv: Reader, key: string): KvValue | "damaged" | undefined {
   try {
     return kv.get(key);
   } catch (error) {
@@ -74,7 +112,7 @@ function readCurrent(kv: KeyReader, key: string): KvValue | "damaged" | undefine
   }
 }
 
-function isUpToDate(kv: KeyReader, key: string, current: KvValue, wanted: readonly WantedValue[]): boolean {
+function isUpToDate(kv: Reader, key: string, current: KvValue, wanted: readonly WantedValue[]): boolean {
   const values = current.siblings === 1 || isMerge(current.rule) ? [current] : kv.siblings(key);
   return values.length === wanted.length && wanted.every((one) => values.some((value) => isSame(value, one)));
 }

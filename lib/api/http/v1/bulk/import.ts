@@ -22,7 +22,7 @@ import { HttpError } from "../../../../net/http/errors.ts";
 import { json } from "../../exchange/response.ts";
 import { exportedLine, LINES_TYPE } from "./export.ts";
 import { readLine, type WantedKey } from "./import-line.ts";
-import { LACKS_EARLIER_LINES, planKey } from "./import-plan.ts";
+import { isDamaged, LACKS_EARLIER_LINES, planKey, planLost, readKeys } from "./import-plan.ts";
 import { createOperation, type Operation, type OperationDeps } from "../operation.ts";
 import * as schemas from "../schemas.ts";
 
@@ -43,6 +43,9 @@ const IGNORED_MAX = 20;
 
 /** Errors caused by the line itself. Any other error fails the request, which may succeed on a retry. */
 const LINE_ERRORS: ReadonlySet<ErrorCode> = new Set(["invalid", "malformed", "too-large"]);
+
+const STILL_DAMAGED =
+  "the key is still damaged: drop its lost members with DELETE /v1/kv/<key>?lost, or delete the key and repeat this to get the older copy";
 
 const responseSchema = v.object({
   new: v.pipe(v.number(), v.description("Keys that did not exist.")),
@@ -72,6 +75,7 @@ interface ImportState {
   readonly dryRun: boolean;
   readonly onlyNew: boolean;
   readonly client: Requester;
+  readonly onlyLost: boolean;
 }
 
 /** Lines that are stored together, each with its number. */
@@ -98,7 +102,8 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       "response writes only what is missing.",
     query: {
       dryRun: v.optional(schemas.flag("Reports what would change, without writing."), "false"),
-      onlyNew: v.optional(schemas.flag("Leaves existing keys unchanged."), "false"),
+      onlyNew: v.optional(schemas.flag("Leaves existing keys unchanged. Of a damaged key, writes only what the disk has lost."), "false"),
+      onlyLost: v.optional(schemas.flag("With onlyNew: writes nothing else, also in a line that continues a collection."), "false"),
     },
     headers: {},
     body: { [LINES_TYPE]: exportedLine },
@@ -190,13 +195,15 @@ async function planBatch(state: ImportState, { keys, lines }: LineBatch): Promis
   const { keyspace, policies, valueBytesMax, tally, dryRun, onlyNew } = state;
   const condition = onlyNew ? ({ kind: "absent" } as const) : undefined;
   const names = keys.map(({ key }) => key);
-  const reader = await keyspace.reader(names, { withSiblings: true });
+  const reader = await readKeys(keyspace, names);
   const writes: LineWrite[] = [];
+  const refills: (() => Promise<void>)[] = [];
   for (const [at, wanted] of keys.entries()) {
     const [line, policy] = [lines[at]!, policies.of(keyToBytes(wanted.key))];
     const { found, operations, refusal } = planKey(reader, wanted, policy, condition);
     if (found === "equal") tally.equal++;
-    else if (found === "changed" && onlyNew && !isContinuation(wanted)) tally.kept++;
+    else if (found === "changed" && onlyNew && isDamaged(reader, wanted.key)) refills.push(() => refill(state, line, wanted, policy));
+    else if (state.onlyLost || (found === "changed" && onlyNew && !isContinuation(wanted))) tally.kept++;
     else {
       // A single write checks itself. Of several, none may be refused after the first is stored.
       const problem = dryRun || operations.length > 1 ? problemWith(wanted, operations, policy, valueBytesMax) : undefined;
@@ -206,7 +213,25 @@ async function planBatch(state: ImportState, { keys, lines }: LineBatch): Promis
       else writes.push({ line, wanted, found, operations });
     }
   }
+  if (dryRun) tally.changed += refills.length;
+  else await Promise.all(refills.map((run) => run()));
   return writes;
+}
+
+/** Writes what the disk has lost of a key. A peer or a client may be faster, and then its value stays. */
+async function refill(state: ImportState, line: number, wanted: WantedKey, policy: PolicyName): Promise<void> {
+  const [{ keyspace, tally }, { key }] = [state, wanted];
+  let outcome: "kept" | "changed" = "kept";
+  for (const operations of planLost(wanted, policy)) {
+    try {
+      for (const operation of operations) await keyspace.write([operation], { client: state.client });
+      outcome = "changed";
+    } catch (error) {
+      if (!(error instanceof ConcordError) || ![...LINE_ERRORS, "damaged", "condition-failed"].includes(error.code)) throw error;
+    }
+  }
+  if (isDamaged(await readKeys(keyspace, [key]), key)) tally.refused.push({ line, key, why: STILL_DAMAGED });
+  else tally[outcome]++;
 }
 
 function isContinuation({ values }: WantedKey): boolean {
