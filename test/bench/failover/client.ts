@@ -1,8 +1,9 @@
 /**
- * The application on one machine: ioredis in its Sentinel mode, with the same settings for both systems. It sends one write at a time, and
+ * The application on one machine: ioredis in its Sentinel mode, with the manual's settings for both systems. It sends one write at a time, and
  * never repeats one. The arguments are its name and the Sentinels as HOST:PORT.
  */
 import { Redis } from "ioredis";
+import { IOREDIS, keepOpen } from "../../interop/failover/settings.ts";
 
 /** What the client was told. It sends this to its parent when asked. */
 export interface Told {
@@ -15,27 +16,18 @@ export interface Told {
 }
 
 const EVERY_MS = 10;
-const RETRY_MS = 50;
-const SILENCE_MS = 500;
 
 const [name = "", ...addresses] = process.argv.slice(2);
 const redis = new Redis({
   name: "mymaster",
   sentinels: addresses.map((address) => ({ host: address.split(":")[0]!, port: Number(address.split(":")[1]) })),
-  failoverDetector: true,
+  ...IOREDIS,
+  // A repeated write would hide a lost one.
   enableOfflineQueue: false,
   autoResendUnfulfilledCommands: false,
-  connectTimeout: SILENCE_MS,
-  disconnectTimeout: RETRY_MS,
-  sentinelCommandTimeout: SILENCE_MS,
-  commandTimeout: 10_000,
-  retryStrategy: () => RETRY_MS,
-  sentinelRetryStrategy: () => RETRY_MS,
   reconnectOnError: ({ message }) => message.startsWith("READONLY"),
 });
-redis.on("error", () => undefined);
-// ioredis gives up for good if the master is switched while it asks a Sentinel.
-redis.on("end", () => void redis.connect().catch(() => undefined));
+keepOpen(redis);
 
 const told: Told = { members: [], numbers: [], sent: 0, pauseMs: 0 };
 let lastMs: number | undefined;

@@ -2,12 +2,13 @@
 import { waitFor } from "../../support/wait.ts";
 import type { PrimaryCluster } from "../failover/cluster.ts";
 import { keepSending, type Queue } from "../failover/scenario.ts";
+import { BULLMQ } from "../failover/settings.ts";
 import type { BullMq, Closable } from "./features.ts";
 
 /** Resolves with the options for ioredis. */
 export type Route = (cluster: PrimaryCluster) => Promise<object>;
 
-export const withSentinels: Route = async ({ name, sentinels }) => ({ name, sentinels });
+export const withSentinels: Route = async ({ name, sentinels }) => ({ name, sentinels, ...BULLMQ });
 
 /** Jobs of four kinds. One counts as done when the listener has received its event. */
 export function mixedJobs({ Queue, Worker, QueueEvents, FlowProducer }: BullMq, route: Route): Queue {

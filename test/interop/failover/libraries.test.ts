@@ -4,6 +4,7 @@ import { Redis } from "ioredis";
 import { createSentinel } from "redis";
 import type { Teardown } from "../../support/teardown.ts";
 import { keepDoing, keepSending, throughFailover, type Ledger, type Queue } from "./scenario.ts";
+import { IOREDIS, keepOpen, NODE_REDIS } from "./settings.ts";
 
 type Send = (...words: [command: string, ...args: string[]]) => Promise<unknown>;
 
@@ -20,7 +21,7 @@ function runListQueue(t: Teardown, ledger: Ledger, producer: Send, worker: Send)
 
 const onIoredis: Queue = async (t, { name, sentinels }, ledger) => {
   const open = (): Send => {
-    const client = new Redis({ name, sentinels }).on("error", ledger.note);
+    const client = keepOpen(new Redis({ name, sentinels, ...IOREDIS })).on("error", ledger.note);
     t.teardown(() => client.disconnect());
     return (command, ...args) => client.call(command, ...args);
   };
@@ -29,7 +30,7 @@ const onIoredis: Queue = async (t, { name, sentinels }, ledger) => {
 
 const onNodeRedis: Queue = async (t, { name, sentinels }, ledger) => {
   const open = async (RESP: 2 | 3): Promise<Send> => {
-    const client = createSentinel({ name, sentinelRootNodes: [...sentinels], RESP }).on("error", ledger.note);
+    const client = createSentinel({ name, sentinelRootNodes: [...sentinels], RESP, ...NODE_REDIS }).on("error", ledger.note);
     await client.connect();
     t.teardown(() => client.destroy());
     return (...words) => client.sendCommand(false, words);

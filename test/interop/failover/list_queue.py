@@ -8,8 +8,8 @@ from redis import RedisError
 from redis.sentinel import Sentinel
 
 addresses = [address.split(":") for address in os.environ["SENTINELS"].split(",")]
-sentinel = Sentinel([(host, int(port)) for host, port in addresses], min_other_sentinels=1)
-master = sentinel.master_for(os.environ["MASTER"], decode_responses=True)
+sentinel = Sentinel([(host, int(port)) for host, port in addresses], min_other_sentinels=1, socket_timeout=2)
+master = sentinel.master_for(os.environ["MASTER"], decode_responses=True, socket_timeout=10)
 
 
 def produce(job):

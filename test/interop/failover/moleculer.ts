@@ -14,7 +14,7 @@ export const onMoleculer: Queue = async (t, { name, sentinels }, ledger) => {
   const { ServiceBroker } = (await load<{ default: { ServiceBroker: new (options: object) => Broker } }>("moleculer")).default;
   const { Middleware } = (await load<{ default: { Middleware: (options: object) => object } }>("@moleculer/channels")).default;
   // A message whose reply was lost is claimed after minIdleTime, by default an hour.
-  const redis = { name, sentinels, failoverDetector: true, consumerOptions: { minIdleTime: 1_000 } };
+  const redis = { name, sentinels, consumerOptions: { minIdleTime: 1_000 } };
   const adapter = { type: "Redis", options: { redis, maxRetries: 1_000, maxInFlight: 10 } };
   const broker = new ServiceBroker({ logger: false, skipProcessEventRegistration: true, middlewares: [Middleware({ adapter })] });
   let isAfterFault = false;

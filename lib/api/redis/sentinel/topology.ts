@@ -9,8 +9,6 @@ export interface Instance {
   readonly port: number;
   readonly sentinelPort?: number | undefined;
   readonly isUp: boolean;
-  /** It refuses connections, so its clients have lost theirs. */
-  readonly hasExited?: boolean;
 }
 
 export interface Topology {
