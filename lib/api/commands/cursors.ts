@@ -17,10 +17,13 @@ const CURSORS_MAX = 10_000;
 /** The name of a member can be as large as a value. */
 const CHARS_MAX = 32 * 1024 * 1024;
 
-/** Nodes that adopt each other's cursors each number their own from a random start. */
-export function createCursors(start = 0): Cursors {
+/** Keeps cursors within 14 digits. Some clients hold them as doubles, and Lua and PHP print no more digits of those. */
+const START_MAX = 2 ** 46;
+
+/** Numbers start at random, so that a cursor from another node or an earlier start is not mistaken for one of these. */
+export function createCursors(): Cursors {
   const known = new Map<string, string>();
-  let [last, chars] = [start, 0];
+  let [last, chars] = [Math.floor(Math.random() * START_MAX), 0];
   const adopt = (cursor: string, after: string): void => {
     chars += after.length - (known.get(cursor)?.length ?? 0);
     known.delete(cursor);
@@ -42,7 +45,8 @@ export function createCursors(start = 0): Cursors {
     resolve(cursor) {
       if (cursor === "0") return undefined;
       const after = known.get(cursor);
-      if (after === undefined) throw new CommandError("ERR invalid cursor: it has expired or came from another node; start again with 0");
+      if (after === undefined)
+        throw new CommandError("ERR invalid cursor: it has expired, or came from another node or before a restart; start again with 0");
       return after;
     },
   };

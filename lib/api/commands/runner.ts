@@ -79,7 +79,7 @@ export function createCommandRunner({
   const values = createValues(keys, policies);
   const backend = nodeBackend(kv, { nowMs, random: Math.random, policyOf: (key) => values.policyOf(key), pause: takeTurns }, reserve);
   const channels = createChannels(toPeers, countAtPeers);
-  const cursors = createCursors(keyspace.isOneServer ? Math.floor(Math.random() * 2 ** 40) : 0);
+  const cursors = createCursors();
   const store: CommandContext = {
     ...{ keyspace, replication, routed: createCommandRouting(keyspace), watchNotes: new WatchNotes(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
