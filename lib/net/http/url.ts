@@ -10,6 +10,9 @@ import { HttpError } from "./errors.ts";
 /** The longest key (1,024 bytes) takes 3,072 when fully escaped, which leaves 5 KiB for the rest. */
 export const targetBytesMax = 8 * 1024;
 
+export const ENCODING_ADVICE =
+  "percent-encode keys and parameters as UTF-8 (é is %C3%A9, a space %20, % itself %25), with encodeURIComponent or curl -G --data-urlencode";
+
 export interface Target {
   /** Decoded, so a segment may contain a `/` that was sent as `%2F`. The target `/` has no segments; `/a/` has two, the second empty. */
   readonly segments: readonly string[];
@@ -20,7 +23,7 @@ export interface Target {
 export function parseTarget(target: string): Target {
   if (target.length > targetBytesMax) throw badUrl(`the URL is longer than ${targetBytesMax} bytes`, 414);
   const unescaped = /[\u0000-\u0020\u007f-\uffff#]/.exec(target);
-  if (unescaped !== null) throw badUrl(`the URL contains ${JSON.stringify(unescaped[0])}, which must be a percent escape`);
+  if (unescaped !== null) throw badEncoding(`the URL contains ${JSON.stringify(unescaped[0])}, which must be a percent escape`);
   const [path, queryText] = splitOnce(withoutHost(target), "?");
   if (!path.startsWith("/")) throw badUrl('the URL must start with "/"');
   const segments = path === "/" ? [] : path.slice(1).split("/");
@@ -29,7 +32,7 @@ export function parseTarget(target: string): Target {
 
 /** Like parseTarget, but also rejects a backslash in the path: some proxies turn it into a slash, which names another key. */
 export function checkUrl(url: string): Target {
-  if (pathOf(url).includes("\\")) throw badUrl('the URL contains "\\", which must be a percent escape');
+  if (pathOf(url).includes("\\")) throw badEncoding('the URL contains "\\", which must be a percent escape');
   return parseTarget(url);
 }
 
@@ -62,12 +65,12 @@ function parseQuery(text: string): Map<string, string> {
 function decode(raw: string, where: string): string {
   if (!raw.includes("%")) return raw;
   const broken = /%(?![0-9a-fA-F]{2}).{0,2}/.exec(raw);
-  if (broken !== null) throw badUrl(`bad percent escape ${JSON.stringify(broken[0])} in ${where}`);
+  if (broken !== null) throw badEncoding(`bad percent escape ${JSON.stringify(broken[0])} in ${where}`);
   let text: string;
   try {
     text = decodeURIComponent(raw);
   } catch {
-    throw badUrl(`${where} is not valid UTF-8`);
+    throw badEncoding(`${where} is not valid UTF-8`);
   }
   // Control characters are almost always a mistake, and can forge output in a log or a terminal.
   const control = /[\u0000-\u001f\u007f]/.exec(text);
@@ -79,6 +82,10 @@ function decode(raw: string, where: string): string {
 function splitOnce(text: string, separator: string): readonly [string, string] {
   const at = text.indexOf(separator);
   return at < 0 ? [text, ""] : [text.slice(0, at), text.slice(at + 1)];
+}
+
+function badEncoding(problem: string): HttpError {
+  return badUrl(`${problem}; ${ENCODING_ADVICE}`);
 }
 
 function badUrl(problem: string, status = 400): HttpError {

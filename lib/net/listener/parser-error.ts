@@ -1,7 +1,7 @@
 /** Responds to requests that Node's parser rejects or that arrive too slowly. Node alone would send a status without an explanation. */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { targetBytesMax } from "../http/url.ts";
+import { ENCODING_ADVICE, targetBytesMax } from "../http/url.ts";
 
 /** The size limit for the request line and the headers together. This is Node's default. */
 export const HEADERS_BYTES_MAX = 16 * 1024;
@@ -36,16 +36,28 @@ export function respondToParserError(error: ParserError, socket: Socket, current
 
 export function endWithError(socket: Socket, status: number, phrase: string, message: string): void {
   const body = `{"error":${JSON.stringify(message)}}`;
-  const head = [`HTTP/1.1 ${status} ${phrase}`, "content-type: application/json", `content-length: ${body.length}`, "connection: close"];
+  const head = [
+    `HTTP/1.1 ${status} ${phrase}`,
+    "content-type: application/json",
+    `content-length: ${Buffer.byteLength(body)}`,
+    "connection: close",
+  ];
   socket.end(`${head.join("\r\n")}\r\n\r\n${body}`, () => socket.destroy());
 }
 
 function describeError({ code, rawPacket }: ParserError, socket: Socket): readonly [status: number, phrase: string, message: string] {
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") return [408, "Request Timeout", "the request took too long to arrive"];
   if (code === "HPE_CHUNK_EXTENSIONS_OVERFLOW") return [413, "Content Too Large", "the body's chunk extensions are too large"];
+  // The parser takes what follows a space in the URL for the protocol's name.
+  if (code === "HPE_INVALID_URL" || (code === "HPE_INVALID_CONSTANT" && hasSpaceInTarget(rawPacket)))
+    return [400, "Bad Request", `the URL is not valid; ${ENCODING_ADVICE}`];
   if (code !== "HPE_HEADER_OVERFLOW") return [400, "Bad Request", "this is not a valid HTTP/1.1 request"];
   if (isLongTarget(rawPacket, socket)) return [414, "URI Too Long", `the URL is longer than ${targetBytesMax} bytes`];
   return [431, "Request Header Fields Too Large", `the URL and the headers are larger than ${HEADERS_BYTES_MAX} bytes`];
+}
+
+function hasSpaceInTarget(packet: Uint8Array | undefined): boolean {
+  return /^[A-Z]+ \S+ .+ HTTP\//.test(Buffer.from(packet ?? []).toString("latin1"));
 }
 
 /**

@@ -211,6 +211,15 @@ test("oversized headers get 431, an oversized URL 414, and invalid HTTP 400, eac
   t.deepEqual(json.refused.requests, { "headers-too-large": 2, "url-too-long": 1, malformed: 2 });
 });
 
+test("a URL that is not encoded gets advice", async (t) => {
+  const { url } = await startTestNode(t);
+  for (const target of ["/store/key?key=café", "/v1/kv/日本", "/v1/kv/a b", "/store/key?key=a Hat", "/store/key?key=5%", "/v1/kv/caf%E9"]) {
+    const { text } = await sendRaw(url, `GET ${target} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n`);
+    t.regex(text, /^HTTP\/1\.1 400 .*encodeURIComponent/s, target);
+  }
+  t.notRegex((await sendRaw(url, "GET /ping HTTP/1.1\r\nbad header\r\n\r\n")).text, /encode/);
+});
+
 test("a GET with an unread body, oversized or chunked, gets its response and the connection is closed", async (t) => {
   const { url } = await startTestNode(t);
   t.is((await send(url, "GET", "/ping", { body: "x".repeat(100_000) })).text, '{"message":"pong"}');

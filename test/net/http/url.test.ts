@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import { connect, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { HttpError } from "../../../lib/net/http/errors.ts";
-import { parseTarget, targetBytesMax } from "../../../lib/net/http/url.ts";
+import { ENCODING_ADVICE, parseTarget, targetBytesMax } from "../../../lib/net/http/url.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
 
 function tryParse(target: string): ReturnType<typeof parseTarget> | HttpError {
@@ -92,7 +92,8 @@ const refused = [
 ] as const;
 
 for (const [index, [target, problem]] of refused.entries()) {
-  test(`rejects target ${index}: ${target}`, (t) => t.is(read(target), problem));
+  const advice = /escape|UTF-8/.test(problem) ? `; ${ENCODING_ADVICE}` : "";
+  test(`rejects target ${index}: ${target}`, (t) => t.is(read(target), problem + advice));
 }
 
 test("the length is limited, also when an escape would make the text shorter", (t) => {
