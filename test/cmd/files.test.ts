@@ -207,6 +207,22 @@ test("--only-new, --under, --prefix and --replace", async (t) => {
   );
 });
 
+test("--quotes overrides what a TSV looks like", async (t) => {
+  const { run, held } = await start(t);
+  await run(["import", "-", "--quotes=keep"], { stdin: 'key\tvalue\na\t"x"\n' });
+  t.deepEqual(held(), { a: JSON.stringify('"x"') });
+});
+
+test("--from says how to encode a password, without showing it", async (t) => {
+  const { run } = await start(t);
+  const { port } = await startTestNode(t);
+  for (const password of ["a/secret", `${port}/secret`, `${port}#secret`, "%secret"]) {
+    const { failure } = await run(["import", `--from=redis://localhost:${password}@localhost:${port}`]);
+    t.regex(failure, /in a password write %2F/);
+    t.notRegex(failure, /secret/);
+  }
+});
+
 test("--from copies strings, hashes, sets and expiry times over the Redis protocol", async (t) => {
   const [one, other] = await Promise.all([start(t), start(t)]);
   for (const line of ["SET s text", "SET n 42", "SET gone x EX 500", 'HSET h name "Ann Lee" age 30', "SADD tags a b"])

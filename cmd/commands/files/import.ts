@@ -28,6 +28,11 @@ const args = {
   database: { type: "string", valueHint: "3", description: "Imports into this Redis database. The input must hold only one." },
   key: { type: "string", valueHint: "COLUMN", description: "The column that holds a table's keys, or its number if there is no header." },
   text: { type: "boolean", description: "Keeps every cell of a CSV file as a string, exactly as it is." },
+  quotes: {
+    type: "string",
+    valueHint: "keep",
+    description: "Whether a table's quotes are text (keep) or enclose cells (strip). Default: strip, but detected between tabs.",
+  },
   prefix: { type: "string", valueHint: "user/", default: "", description: "Imports and replaces only keys that start with this." },
   under: { type: "string", valueHint: "app/", default: "", description: "Puts this in front of every key." },
   "only-new": { type: "boolean", description: "Leaves existing keys unchanged." },
@@ -87,11 +92,15 @@ async function run(flags: Flags, terminal: Terminal): Promise<number> {
   }
 }
 
-function openInput({ file, from, database, format, encoding, key, text }: Flags, terminal: Terminal, progress: Progress): Promise<Input> {
+function openInput(
+  { file, from, database, format, encoding, key, text, quotes }: Flags,
+  terminal: Terminal,
+  progress: Progress,
+): Promise<Input> {
   if (file === undefined && from !== undefined) return openRedis(from, database !== undefined);
   // A typed file wins over CONCORD_FROM.
   if (from !== undefined && from !== terminal.env[environmentName("from")]) throw usageFailure("give either a FILE or --from, not both");
-  const options = { format, encoding, keyColumn: key, asText: text };
+  const options = { format, encoding, keyColumn: key, asText: text, quotes };
   return openFileInput(file, terminal, options, (records) => progress.show("checking the file", records));
 }
 

@@ -33,11 +33,23 @@ const FIELDS_PER_COMMAND = 1_000;
 const NO_TTL = -1;
 const GONE = -2;
 
+/** A raw /, ? or # in a password ends the host early, and leaves the @ behind it. */
+function hasEncodedLogin({ username, password, pathname, search, hash }: URL): boolean {
+  try {
+    decodeURIComponent(`${username}:${password}`);
+  } catch {
+    return false;
+  }
+  return !(pathname + search + hash).includes("@");
+}
+
 /** With `isSingle` it reads only one database, 0 by default, and leaves its keys without a prefix. Throws Failure. */
 export async function openRedis(from: string, isSingle: boolean): Promise<Input> {
   const url = URL.canParse(from) ? new URL(from) : undefined;
-  if (url === undefined || !/^rediss?:$/.test(url.protocol))
-    throw usageFailure("--from must be the URL of a Redis server, such as redis://localhost:6379/0");
+  if (url === undefined || !/^rediss?:$/.test(url.protocol) || !hasEncodedLogin(url))
+    throw usageFailure(
+      "--from must be the URL of a Redis server, such as redis://localhost:6379/0; in a password write %2F for /, %23 for #, %3F for ? and %25 for %",
+    );
   const named = url.pathname.length > 1 ? Number(url.pathname.slice(1)) : isSingle ? 0 : undefined;
   if (!isSingle && named !== undefined && !(named < DATABASES))
     throw usageFailure(`a node has the databases 0 to ${DATABASES - 1}; choose one with --database`);

@@ -3,6 +3,8 @@
  * format, write its reader and add a row. The first row that matches wins.
  */
 import { findLayout } from "./csv/layout.ts";
+import { guessQuotes } from "./csv/quotes.ts";
+import { newlineOf } from "./csv/rows.ts";
 import { decode, detectEncoding, encodingNamed, type Bytes } from "./encoding.ts";
 import { looksLikeEnv, readEnv } from "./env.ts";
 import { hasOnly, hasString, isListOf, shapeOf, someRecordHas, type JsonShape } from "./json-shape.ts";
@@ -12,6 +14,7 @@ import { couchReader, isConsul, isEtcd, readConsul, readEtcd } from "./other-sto
 import { isTuple, PAGE_MEMBERS, readMembers, readPage, readPairLines, readPairs } from "./pairs.ts";
 import { FormatError, quoteNames, type Parsed, type Reader, type Report, type Text } from "./records.ts";
 import { describeTable, readObjects, readTable } from "./table.ts";
+import { keyOfJson } from "./values.ts";
 
 export interface FileOptions {
   readonly format?: string | undefined;
@@ -20,6 +23,8 @@ export interface FileOptions {
   readonly keyColumn?: string | undefined;
   /** Keep the cells of a CSV file as strings. */
   readonly asText?: boolean | undefined;
+  /** "keep" or "strip": whether the quotes in a table are text, or enclose cells. */
+  readonly quotes?: string | undefined;
 }
 
 /** What detection can look at. */
@@ -92,7 +97,9 @@ export const FORMATS: readonly Format[] = [
     title: "a JSON object whose members are the keys",
     samples: ['{"a":1,"b":{"c":2}}'],
     match: ({ json }, { format }) =>
-      json?.kind === "object" || (json?.kind === "sequence" && format === "object") ? { read: readMembers } : undefined,
+      json !== undefined && (format === "object" ? json.kind !== "array" : json.kind === "object" && !hasTypedId(json))
+        ? { read: readMembers }
+        : undefined,
   },
   {
     name: "env",
@@ -103,15 +110,9 @@ export const FORMATS: readonly Format[] = [
   {
     name: "table",
     title: "a table",
-    samples: ["key;value", '[{"id":1,"name":"Ada"}] with --key=id'],
+    samples: ["key;value", '[{"id":1,"name":"Ada"}] with --key=id', "mongoexport"],
     keyMember: /^/,
-    match({ sample, json, isWholeFile }, { keyColumn, asText = false }) {
-      if (json !== undefined) return matchObjects(json, keyColumn);
-      const layout = findLayout(sample, isWholeFile, keyColumn);
-      if (layout === undefined) return undefined;
-      const table = { ...layout, asText, typeAt: asText ? undefined : layout.typeAt };
-      return { detail: describeTable(table), read: (text, report) => readTable(text, table, report) };
-    },
+    match: (probe, options) => (probe.json === undefined ? matchRows(probe, options) : matchObjects(probe.json, options.keyColumn)),
   },
 ];
 
@@ -133,15 +134,45 @@ async function matchPairs({ json, text }: Probe, { format }: FileOptions): Promi
   return isOneLine ? { detail: "one per line", read: readPairLines } : { read: readPairs };
 }
 
+async function matchRows(
+  { sample, isWholeFile, text }: Probe,
+  { keyColumn, asText = false, quotes }: FileOptions,
+): Promise<Match | undefined> {
+  if (quotes !== undefined && quotes !== "keep" && quotes !== "strip")
+    throw new FormatError(`--quotes must be keep or strip, not ${JSON.stringify(quotes)}`);
+  const guess = quotes === undefined && sample.includes("\t") ? await guessQuotes(text(), newlineOf(sample)) : undefined;
+  const guessFor = (separator: string) => (separator === "\t" ? guess : undefined);
+  const layout = findLayout(sample, isWholeFile, keyColumn, (separator) => quotes ?? guessFor(separator) ?? "strip");
+  if (layout === undefined) return undefined;
+  const table = {
+    ...layout,
+    asText,
+    typeAt: asText ? undefined : layout.typeAt,
+    areQuotesGuessed: guessFor(layout.separator) !== undefined,
+  };
+  return { detail: describeTable(table), read: (rows, report) => readTable(rows, table, report) };
+}
+
+/** Only MongoDB writes an id such as {"$oid":"…"}. */
+function hasTypedId({ members }: JsonShape): boolean {
+  return /^\{\s*"\$/.test(members.get("_id") ?? "");
+}
+
 function matchObjects({ members }: JsonShape, keyColumn: string | undefined): Match | undefined {
   if (members.size === 0) return undefined;
   const names = [...members.keys()];
   const wanted = keyColumn ?? "key";
-  const name = members.has(wanted) ? wanted : names.find((one) => one.toLowerCase() === wanted.toLowerCase());
+  const usable = names.filter((one) => keyOfJson(members.get(one)) !== undefined);
+  const named = members.has(wanted) ? wanted : names.find((one) => one.toLowerCase() === wanted.toLowerCase());
+  const name = named ?? (keyColumn === undefined && usable.includes("_id") ? "_id" : undefined);
   if (name !== undefined) return { detail: `JSON objects with keys in ${JSON.stringify(name)}`, read: (text) => readObjects(text, name) };
   const found = `the first object has ${quoteNames(names)}`;
   if (keyColumn !== undefined) throw new FormatError(`--key=${keyColumn} is not a member of these objects; ${found}`);
-  throw new FormatError(`no member is named "key"; ${found}. Name the member that holds the keys, such as --key=${names[0]}`);
+  const advice =
+    usable.length > 0
+      ? `Name the member that holds the keys, such as --key=${usable[0]}`
+      : "None of them is a string or a number, so add a key";
+  throw new FormatError(`no member is named "key"; ${found}. ${advice}`);
 }
 
 /** File extensions that `--format` accepts, with the formats that they may hold. */

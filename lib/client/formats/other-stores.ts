@@ -4,7 +4,7 @@ import { membersOf } from "../../core/json/json-parts.ts";
 import { has, hasOnly, hasString, isListOf, type JsonShape } from "./json-shape.ts";
 import { checkMetadata, readObject, readParts, splitRecords, splitWrapper, type Members } from "./json-splitter.ts";
 import { FormatError, recordOf, type Parsed, type Reader, type Report, type Text } from "./records.ts";
-import { bytesOfBase64, fieldsOfBytes, jsonObject, tryParse } from "./values.ts";
+import { bytesOfBase64, fieldsOfBytes, jsonObject, keyOfJson, tryParse } from "./values.ts";
 
 /** `consul kv export` uses lower-case names, and Consul's HTTP API capitalised ones. */
 export function isConsul({ kind, members }: JsonShape): boolean {
@@ -107,8 +107,8 @@ const DELETED = "deleted documents were skipped";
 const RESERVED = /^_(?:id|rev|revisions|revs_info|conflicts|deleted_conflicts|local_seq|attachments|deleted)$/;
 
 function parseDocument(members: Members, line: number, { warn }: Report): Parsed | undefined {
-  const id = tryParse(members.get("_id"));
-  if (typeof id !== "string") return { line, why: "the document has no _id string (query a view with include_docs=true)" };
+  const id = keyOfJson(members.get("_id"));
+  if (id === undefined) return { line, why: "the document has no _id string (query a view with include_docs=true)" };
   if (members.get("_deleted") === "true") return void warn(DELETED);
   if (/^_(?:design|local)\//.test(id)) return void warn("design and local documents were skipped");
   if (members.has("_attachments")) warn("attachments were not imported");

@@ -1,15 +1,17 @@
 /** Reads tables in which one column holds the keys: CSV files and lists of JSON objects. */
 import { validateJson } from "../../core/json/json.ts";
 import type { Layout } from "./csv/layout.ts";
+import { QUOTE_WARNINGS } from "./csv/quotes.ts";
 import { rowsOf, unescapeFormula, type Row } from "./csv/rows.ts";
 import { readObject, readParts, splitRecords } from "./json-splitter.ts";
 import { isBlank } from "./lines.ts";
 import { quoteNames, recordOf, type Parsed, type Report, type Text } from "./records.ts";
-import { jsonObject, jsonOfCell } from "./values.ts";
+import { jsonObject, jsonOfCell, keyOfJson } from "./values.ts";
 
 export interface Table extends Layout {
   /** Keep every cell as the exact string that it is. */
   readonly asText: boolean;
+  readonly areQuotesGuessed: boolean;
 }
 
 export function describeTable({ separator, names, keyAt, valueAt, typeAt }: Table): string {
@@ -21,6 +23,7 @@ export function describeTable({ separator, names, keyAt, valueAt, typeAt }: Tabl
 
 export async function* readTable(text: Text, table: Table, report: Report): AsyncGenerator<readonly Parsed[]> {
   if (table.skippedRows > 0) report.warn(`rows above the header on line ${table.headerLine} were skipped`, table.skippedRows);
+  if (table.areQuotesGuessed) report.warn(QUOTE_WARNINGS[table.quotes]);
   const unused = unusedColumns(table);
   for await (const rows of rowsOf(text, table)) {
     const data = rows.filter(({ line, cells }) => line > table.headerLine && !cells.every(isBlank));
@@ -65,12 +68,12 @@ function parseRow({ line, cells }: Row, table: Table, report: Report): Parsed | 
 }
 
 /** `report` is undefined for a row of our own export, whose spaces and apostrophes are deliberate. */
-function cleanCell(cell: string, { isPadded }: Table, report: Report | undefined): string {
+function cleanCell(cell: string, { isPadded, quotes }: Table, report: Report | undefined): string {
   const trimmed = cell.trim();
   if (trimmed !== cell)
     report?.warn(isPadded ? "spaces around cells were removed, as in the header; --text keeps them" : "spaces around cells were kept");
   // After padding, the CSV parser no longer takes a quote for the start of a quoted cell.
-  const isQuoted = isPadded && /^\s+".*"\s*$/s.test(cell);
+  const isQuoted = isPadded && quotes === "strip" && /^\s+".*"\s*$/s.test(cell);
   const content = isQuoted ? trimmed.slice(1, -1).replaceAll('""', '"') : isPadded ? trimmed : cell;
   const unescaped = unescapeFormula(content);
   if (unescaped !== content) report?.warn("apostrophes that escape a spreadsheet formula were removed; --text keeps them");
@@ -96,11 +99,11 @@ export function readObjects(text: Text, keyMember: string): AsyncIterable<readon
   return readParts(text, splitRecords, (part) =>
     readObject(part, (members) => {
       const { line } = part;
-      const key = members.get(keyMember);
-      if (key === undefined) return { line, why: `the object has no ${JSON.stringify(keyMember)}` };
-      if (!/^["\d-]/.test(key)) return { line, why: `${JSON.stringify(keyMember)} is neither a string nor a number` };
+      if (!members.has(keyMember)) return { line, why: `the object has no ${JSON.stringify(keyMember)}` };
+      const key = keyOfJson(members.get(keyMember));
+      if (key === undefined) return { line, why: `${JSON.stringify(keyMember)} is neither a string nor a number` };
       const value = jsonObject([...members].filter(([name]) => name !== keyMember));
-      return recordOf(line, key.startsWith('"') ? (JSON.parse(key) as string) : key, value);
+      return recordOf(line, key, value);
     }),
   );
 }

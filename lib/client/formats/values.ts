@@ -34,6 +34,25 @@ export function bytesOfBase64(value: unknown): Buffer | undefined {
   return bytes.toString("base64") === value ? bytes : undefined;
 }
 
+/** The types of MongoDB's Extended JSON that hold an id as a string. */
+const ID_TYPES = ["$oid", "$uuid", "$date", "$numberInt", "$numberLong", "$numberDouble", "$numberDecimal"];
+
+/** The key that a string, a number or a MongoDB id stands for; undefined for other JSON. */
+export function keyOfJson(json = ""): string | undefined {
+  if (/^[\d-]/.test(json)) return json;
+  const value = tryParse(json);
+  if (typeof value === "string") return value;
+  const [[type, inner] = [""], another] = Object.entries<unknown>({ ...(value as object) });
+  if (another !== undefined) return undefined;
+  if (type === "$binary") return uuidOf(inner ?? {});
+  return ID_TYPES.includes(type) && typeof inner === "string" ? inner : undefined;
+}
+
+function uuidOf({ base64, subType }: { readonly base64?: unknown; readonly subType?: unknown }): string | undefined {
+  const bytes = bytesOfBase64(base64);
+  return subType === "04" && bytes?.length === 16 ? bytes.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-") : undefined;
+}
+
 /** `members`: names with their values as JSON text. */
 export function jsonObject(members: readonly (readonly [name: string, json: string])[]): string {
   return `{${members.map(([name, json]) => `${JSON.stringify(name)}:${json}`).join(",")}}`;

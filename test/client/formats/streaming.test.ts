@@ -136,3 +136,20 @@ test("a key set remembers its keys as it grows", (t) => {
   for (let i = 0; i < 20_000; i++) t.assert(keys.add(`key${i}`));
   t.deepEqual([keys.size, keys.add("key7"), keys.has("key19999"), keys.has("key20000")], [20_000, false, true, false]);
 });
+
+test("an unquoted TSV keeps its rows, wherever its quotes are", async (t) => {
+  const cell = fc.string({ unit: fc.constantFrom('"', "a", ",", " "), maxLength: 4 });
+  const property = fc.asyncProperty(fc.array(fc.tuple(cell, cell)), chunkSizes, async (rows, sizes) => {
+    const { lines, warnings } = await read(
+      `key\ta\tb\n${rows.map(([a, b], at) => `${at}\t${a}\t${b}\n`).join("")}`,
+      { asText: true },
+      sizes,
+    );
+    assert.equal(lines.length, rows.length);
+    const exact = rows.map(([a, b], at) => pair(String(at), JSON.stringify({ a, b })));
+    if (!String(warnings).includes("were removed")) assert.deepEqual(lines, exact);
+  });
+  await holdsAsync(t, property, { numRuns: 200 });
+  const { lines } = await read(`key\tvalue\n${`k\t${"v".repeat(1_000)}\n`.repeat(300)}a\t"x\nb\ty"\n`);
+  t.is(lines.length, 302, "also beyond the sample");
+});

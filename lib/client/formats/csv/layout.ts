@@ -1,6 +1,6 @@
 /** Works out a CSV file's separator, header row and columns. The key column is never guessed: it is called "key", or the user names it. */
 import { FormatError, quoteNames } from "../records.ts";
-import { newlineOf, sampleRows, SEPARATORS, type Dialect, type Row } from "./rows.ts";
+import { newlineOf, sampleRows, SEPARATORS, type Dialect, type Quotes, type Row } from "./rows.ts";
 
 export interface Layout extends Dialect {
   /** Data starts after this line; 0 without a header. */
@@ -27,13 +27,18 @@ interface Candidate {
 }
 
 /** Undefined if no separator splits the sample into columns. Throws FormatError if the key column is unknown. */
-export function findLayout(sample: string, isWholeFile: boolean, keyColumn: string | undefined): Layout | undefined {
+export function findLayout(
+  sample: string,
+  isWholeFile: boolean,
+  keyColumn: string | undefined,
+  quotesFor: (separator: string) => Quotes,
+): Layout | undefined {
   const declared = /^sep=(.)[\r\n]/.exec(sample)?.[1];
   const firstLine = declared === undefined ? 1 : 2;
   const newline = newlineOf(sample);
   const candidates = (declared === undefined ? SEPARATORS : [declared])
     .map((separator): Candidate => {
-      const dialect = { separator, newline };
+      const dialect = { separator, newline, quotes: quotesFor(separator) };
       const rows = sampleRows(sample, dialect, isWholeFile).filter(({ line, cells }) => line >= firstLine && filled(cells) > 0);
       return { dialect, rows: rows.slice(0, SAMPLE_ROWS) };
     })

@@ -8,7 +8,11 @@ export interface Row {
   readonly cells: readonly string[];
 }
 
+/** Whether quotes are ordinary text, or enclose cells. */
+export type Quotes = "keep" | "strip";
+
 export interface Dialect {
+  readonly quotes: Quotes;
   readonly separator: string;
   /** "\n" covers CRLF too, so that a file may mix the two. */
   readonly newline: "\n" | "\r";
@@ -44,6 +48,8 @@ export function sampleRows(sample: string, dialect: Dialect, isWholeFile: boolea
   return parser.rows;
 }
 
+const KEEP_ADVICE = ". If quotes are ordinary text in this file, pass --quotes=keep";
+
 class RowParser {
   readonly rows: Row[] = [];
   readonly #dialect: Dialect;
@@ -77,16 +83,21 @@ class RowParser {
       this.#addRow(data[0]!, text.slice(start, meta.cursor), errors[0]);
       start = meta.cursor;
     };
-    new Papa.Parser({ delimiter: this.#dialect.separator, newline: this.#dialect.newline, step }).parse(text, 0, !isLast);
+    const { separator, newline, quotes } = this.#dialect;
+    // The fast mode only splits at separators and line ends.
+    new Papa.Parser({ delimiter: separator, newline, step, ...(quotes === "keep" && { fastMode: true }) }).parse(text, 0, !isLast);
     this.#pending = this.#pending.slice(start);
   }
 
   #addRow(cells: string[], source: string, error: Papa.ParseError | undefined): void {
     const line = this.#line;
     if (source.length > RECORD_CHARS_MAX) throw recordTooLong(line);
-    if (error?.code === "MissingQuotes") throw new FormatError(`a quote in the row that starts on line ${line} is not closed`);
+    if (error?.code === "MissingQuotes")
+      throw new FormatError(`a quote in the row that starts on line ${line} is not closed${KEEP_ADVICE}`);
     if (error !== undefined)
-      throw new FormatError(`text follows a closing quote in the row that starts on line ${line}; double inner quotes: "say ""hi"""`);
+      throw new FormatError(
+        `text follows a closing quote in the row that starts on line ${line}; double inner quotes: "say ""hi"""${KEEP_ADVICE}`,
+      );
     const { newline } = this.#dialect;
     for (let at = source.indexOf(newline); at >= 0; at = source.indexOf(newline, at + 1)) this.#line++;
     // The CR of a CRLF ends up in an unquoted last cell. Inside quotes, a CR is data.
