@@ -181,6 +181,12 @@ export const SERVE_ARGS = {
     valueHint: "ca.crt",
     description: "CA certificate for an mqtts:// broker. Default: --tls-ca, or the system's trusted CAs.",
   },
+  "notify-keyspace-events": {
+    type: "string",
+    valueHint: "Ex",
+    description:
+      "The keyspace notifications that Redis clients can subscribe to, in Redis's letters. Ex reports expired keys. Default: none.",
+  },
   clusterpb: {
     type: "string",
     valueHint: "gokv",
@@ -220,7 +226,7 @@ export const SERVE_GROUPS: HelpGroups<keyof typeof SERVE_ARGS> = {
   security: ["cluster-key-file", "token-file", "tls-cert", "tls-key", "tls-ca", "allow-origin", "insecure"],
   backups: ["every", "keep", "backups"],
   maintenance: ["scrub", "log"],
-  "other protocols": ["mqtt", "mqtt-bridge", "mqtt-ca", "clusterpb"],
+  "other protocols": ["mqtt", "mqtt-bridge", "mqtt-ca", "clusterpb", "notify-keyspace-events"],
 };
 
 /** How the flags of `concord serve` depend on each other and on variables. */
@@ -375,6 +381,7 @@ export function readOptions(values: Omit<Values<typeof SERVE_ARGS>, "log">): Ser
     mqttBridge: values["mqtt-bridge"],
     mqttCaFile: values["mqtt-ca"],
     clusterpb: readClusterpb(values.clusterpb),
+    notifyKeyspaceEvents: values["notify-keyspace-events"],
     merge: readMerge("merge", values.merge),
     agree: readAgree(values),
     allowOrigins: values["allow-origin"].split(",").filter((origin) => origin !== ""),

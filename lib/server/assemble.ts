@@ -96,12 +96,11 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   const { name, address, log, access, server, storage, disk, time, random, policies, parts } = resources;
   const core = createCore(resources, options);
   const { node, kv, links, round, clock, publish, shutdown, valueBytesMax } = core;
-  const [replica, gate, stopping] = [node.replica, round.gate, shutdown.signal];
+  const [replica, transport, gate, stopping] = [node.replica, links.transport, round.gate, shutdown.signal];
   const { primary, forwarding, ring, agreement, agreed } = addModes(resources, core, options);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
   const broker = brokerOf(resources, core, keyspace, options);
-  const { transport } = links;
   const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later });
   const sentinel = primary && (await createSentinel({ node, part: primary, channels: runner.store.channels, publish, server }));
   const members = createMembers({ name, node, replica, links, clock, group: agreement });
@@ -150,6 +149,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
   server.setOtherProtocolHandler?.(redis.accept);
   server.setGrpcHandler?.(grpc.handle);
   access.follow(log, server, redis);
+  runner.store.keyEvents.flags = options.notifyKeyspaceEvents ?? "";
   startTicking(node, resources, options);
 
   let stopped: Promise<void> | undefined;
@@ -165,7 +165,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
     failed: core.failed,
     left: members.left,
     leave: () => members.leave(undefined),
-    tick: () => node.tick(),
+    tick: () => tickCore(core),
     stop: () => (stopped ??= shutDown({ shutdown, parts, node, server, links, storage, mayStop })),
     whyKeepFolder: mayStop.whyKept,
   };
@@ -209,6 +209,11 @@ function passOnEvents({ node, kv, fail }: Core, parts: NodeParts, observer: Obse
     onFailure: fail,
     messages: observer,
   });
+}
+
+function tickCore({ node, kv }: Core): void {
+  node.tick();
+  kv.onTick();
 }
 
 function startTicking(node: Node, { time, parts }: Resources, options: NodeOptions): void {

@@ -9,6 +9,7 @@ import { isLoopback } from "../net/auth/loopback.ts";
 import type { TlsPaths } from "../net/auth/tls-files.ts";
 import { ConcordError } from "../core/errors.ts";
 import { isPartitionCount, isZoneName, PARTITIONS_MAX, ZONE_NAME } from "../core/partitions/slots.ts";
+import { problemOfEventFlags } from "../api/commands/pubsub/key-events.ts";
 import { CLUSTERPB_SCHEMAS } from "./clusterpb.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";
 import type { KvOperation } from "../core/interface/kv.ts";
@@ -110,6 +111,8 @@ export interface NodeOptions {
   readonly mqttBridge?: boolean | undefined;
   /** The schema of the gRPC service `clusterpb.ClusterNode`: "concord" by default, or "gokv" for clients of that store. */
   readonly clusterpb?: "concord" | "gokv" | undefined;
+  /** The Redis keyspace notifications to send from the start, such as "Ex" for expired keys. None by default. */
+  readonly notifyKeyspaceEvents?: string | undefined;
   /** Merge policies for concurrent values. By default the latest value wins. Use the same rules on all nodes. */
   readonly merge?: readonly PolicyRule[] | undefined;
   /** Keeps the keys with the policy `agreed` in etcd: `{}` runs a member beside the node, `{ endpoints }` uses an existing cluster. */
@@ -154,6 +157,8 @@ export function checkNodeOptions(options: NodeOptions): void {
   checkPrimary(options);
   if (options.clusterpb !== undefined && !CLUSTERPB_SCHEMAS.includes(options.clusterpb))
     throw invalid(`clusterpb must be ${CLUSTERPB_SCHEMAS.join(" or ")}, not ${JSON.stringify(options.clusterpb)}`);
+  const eventsProblem = problemOfEventFlags(options.notifyKeyspaceEvents ?? "");
+  if (eventsProblem !== undefined) throw invalid(eventsProblem);
   if (options.agree !== undefined) checkAgreeOptions(options.agree, options.insecure);
   for (const origin of allowOrigins) checkOrigin(origin);
   if (valueBytesMax !== undefined && !(Number.isInteger(valueBytesMax) && valueBytesMax >= 1 && valueBytesMax <= ENTRY_BYTES_MAX))

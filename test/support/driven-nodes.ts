@@ -158,6 +158,7 @@ export async function createDrivenCluster(
   const tick = async (ms = 1000): Promise<void> => {
     clock.advance(ms);
     for (const { node } of nodes) node.tick();
+    for (const { kv } of nodes) kv.onTick();
     await flushMicrotasks();
   };
   await tick(0);

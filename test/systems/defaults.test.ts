@@ -30,6 +30,12 @@ test("NODE_ID alone means port 8080, and --mqtt alone 50051", async (t) => {
   t.like(await settingsOf("", "--mqtt", "mqtt://127.0.0.1:1883"), { port: 50051, mqtt: "mqtt://127.0.0.1:1883" });
 });
 
+test("keyspace notifications come from a flag or a variable", async (t) => {
+  const variables = "NODE_ID=a CONCORD_NOTIFY_KEYSPACE_EVENTS=Ex";
+  t.like(await settingsOf(variables), { notifyKeyspaceEvents: "Ex" });
+  t.like(await settingsOf(variables, "--notify-keyspace-events=KA"), { notifyKeyspaceEvents: "KA" });
+});
+
 test("node1 to node3 on 8081 to 8083 look for each other, and no other console looks for anyone", (t) => {
   const peersOf = (name: string, port: number, ...flags: string[]) =>
     findNeighbours({ name, port }, FIRST_PORT, new Map(flags.map((flag) => [flag, `--${flag}`])))?.peers;

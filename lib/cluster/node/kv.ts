@@ -4,6 +4,7 @@
  * Keys, tokens and values are validated here. Reads go directly to the storage and see only durable data. Writes go to the node's inbox.
  */
 import { bytesOfChange } from "../../core/collections/changes.ts";
+import type { KeyState } from "../../core/collections/state.ts";
 import { isMemberKey, ownerOf } from "../../core/data/reserved-keys.ts";
 import { decodeSiblings, siblingsIn } from "../../core/data/codec.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
@@ -28,6 +29,7 @@ import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
 import { clientKeys, isCoveredBy } from "./collection-keys.ts";
 import { KvCollections, rejectIfDamaged } from "./collection-kv.ts";
+import { ExpiryEvents } from "./expiry-events.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { Translator } from "./kv-operations.ts";
 import { singleStore, type KvStores } from "./kv-stores.ts";
@@ -67,6 +69,7 @@ export interface NodeKv extends LocalKv {
   onChanges(changes: readonly Changed[]): void;
   onArrivals(keys: readonly EntryKey[]): void;
   onEvent(event: ReplicaEvent): void;
+  onTick(): void;
 }
 
 /** Backpressure: the limit on value bytes waiting to be stored, about 1 to 2 s of disk work. A single request is always accepted. */
@@ -94,6 +97,16 @@ export function createKv(deps: KvDeps): NodeKv {
   };
 
   const collections = new KvCollections(node, stores, clock);
+  const expiries = new ExpiryEvents({
+    node,
+    stores,
+    clock,
+    later: deps.later,
+    expiredStateOf,
+    isWatched: () => watchers.size > 0,
+    report: ({ key, own }) => notifyWatchers(key, { kind: "expire", value: undefined, token: tokenOf(digestKey, key, own) }),
+  });
+  const needsEvents = (): boolean => watchers.size > 0 || expiries.hasReported;
   const translator = new Translator({ digestKey, policies, collections, valueBytesMax, keepsValuesWhole });
   const withMembers: KvCollections["show"] = (key, own, shown, nowMs) =>
     shown !== undefined && shown.rule === "latest" && policies.rules.length === 0 && !collections.mayHide(key)
@@ -216,12 +229,14 @@ export function createKv(deps: KvDeps): NodeKv {
 
     hash: () => hashOf(stores.totals()),
 
+    onTick: () => expiries.onTick(),
+
     onChanges(changes) {
-      if (watchers.size > 0) notifyChanges(changes);
+      if (needsEvents()) notifyChanges(changes);
     },
 
     onArrivals(keys) {
-      if (watchers.size === 0) return;
+      if (!needsEvents()) return;
       notifyChanges(
         keys.flatMap((key) =>
           stores.isHere(key) ? { key, before: NO_SIBLINGS, after: isMemberKey(key) ? NO_SIBLINGS : intact(key) } : [],
@@ -238,8 +253,7 @@ export function createKv(deps: KvDeps): NodeKv {
       if (event.kind === "lost-deleted" && !isMemberKey(event.key))
         notifyWatchers(event.key, { kind: "delete", value: undefined, token: tokenOf(digestKey, event.key, []) });
       // Watchers got no events while the collection was incomplete.
-      else if (event.kind === "lost-deleted" && watchers.size > 0)
-        notifyChanges([{ key: event.key, before: NO_SIBLINGS, after: NO_SIBLINGS }]);
+      else if (event.kind === "lost-deleted" && needsEvents()) notifyChanges([{ key: event.key, before: NO_SIBLINGS, after: NO_SIBLINGS }]);
       if (event.kind === "repair-answered") lastAnswered = addSent(event, lastAnswered, clock.now());
     },
   };
@@ -279,14 +293,29 @@ export function createKv(deps: KvDeps): NodeKv {
       else if (byKey?.get(key)?.push(change) === undefined) (byKey ??= new Map()).set(key, [change]);
     }
     for (const [key, together] of byKey ?? []) {
-      try {
+      unlessDamaged(() => {
         const own = intact(key);
         const event = collections.eventOf(key, own, show({ digestKey, policies, nowMs: clock.now().wallMs }, key, own), together);
+        if (event?.kind !== "put") expiries.examine(key);
         if (event !== undefined) notifyWatchers(key, event);
-      } catch (error) {
-        if (error instanceof DamagedRecordError) node.scrub("damage");
-        else if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
-      }
+      });
+    }
+  }
+
+  function expiredStateOf(key: EntryKey): KeyState | undefined {
+    return unlessDamaged(() => {
+      const state = stores.isHere(key) ? collections.stateOf(key, intact(key)) : undefined;
+      return state !== undefined && (state.hasExpired || state.hasPartlyExpired) && !state.exists ? state : undefined;
+    });
+  }
+
+  function unlessDamaged<T>(work: () => T): T | undefined {
+    try {
+      return work();
+    } catch (error) {
+      if (error instanceof DamagedRecordError) node.scrub("damage");
+      else if (!(error instanceof ConcordError) || error.code !== "damaged") throw error;
+      return undefined;
     }
   }
 
@@ -301,6 +330,7 @@ export function createKv(deps: KvDeps): NodeKv {
   }
 
   function notifyWatchers(key: EntryKey, about: Omit<KvEvent, "key">): void {
+    if (!expiries.admits(key, about.kind)) return;
     const event: KvEvent = { ...about, key: keyFromBytes(key) };
     for (const watcher of watchers) if (isCoveredBy(watcher.prefix, key)) call(watcher.listener, event, deps.onWatcherError);
   }

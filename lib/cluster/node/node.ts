@@ -384,6 +384,15 @@ export class Node {
     }
   }
 
+  /** For background work outside the loop, which has no client to give an error to. */
+  runOrFail(work: () => void): void {
+    try {
+      if (this.#stopped === undefined) work();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
   #fail(error: unknown): void {
     if (this.#hasFailed) return;
     const cause = error instanceof Error ? error : new Error(String(error));

@@ -16,7 +16,7 @@ import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../membership/member.ts";
 
 /** While clients keep writing, summaries never match. A peer that has been alive for this long has then delivered its older writes. */
-const DELIVERY_MS = 15_000;
+export const DELIVERY_MS = 15_000;
 
 /** How long a peer that is down can keep expired collections on the disk. */
 const ABSENCE_MS_MAX = 3_600_000;

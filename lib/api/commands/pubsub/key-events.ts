@@ -73,13 +73,17 @@ export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Ch
       return normalizeFlags(flags);
     },
     set flags(value) {
-      const unknown = [...value].find((flag) => !`${CLASSES}${OTHERS}A`.includes(flag));
-      if (unknown !== undefined)
-        throw new CommandError(`ERR notify-keyspace-events accepts the letters ${OTHERS}${CLASSES}A, not ${unknown}`);
+      const problem = problemOfEventFlags(value);
+      if (problem !== undefined) throw new CommandError(`ERR ${problem}`);
       flags = value.replaceAll("A", CLASSES);
       updateWatch();
     },
   };
+}
+
+export function problemOfEventFlags(flags: string): string | undefined {
+  const unknown = [...flags].find((flag) => !`${CLASSES}${OTHERS}A`.includes(flag));
+  return unknown && `notify-keyspace-events accepts the letters ${OTHERS}${CLASSES}A, not ${unknown}`;
 }
 
 /** Lists each letter once, and uses `A` where possible. */
