@@ -9,8 +9,10 @@ import type { KvValue } from "../interface/kv.ts";
 import type { ChangeTracker, LocalKv } from "../interface/operation.ts";
 import { isNewStep, type Steps } from "../steps.ts";
 
+const KEPT_BYTES_MAX = 256;
+
 interface Read {
-  readonly tag: string | undefined;
+  readonly version: Pick<KvValue, "tag"> | undefined;
   /** It can change without a report. */
   readonly isVolatile: boolean;
 }
@@ -49,7 +51,7 @@ export class ReadSet {
     if (this.#reads.has(key)) return value;
     this.#areAllPinned &&= isPinned;
     this.#tracker.add(key);
-    this.#reads.set(key, { tag: value?.tag, isVolatile: value !== undefined && isVolatile(value) });
+    this.#reads.set(key, { version: value && versionOf(value), isVolatile: value !== undefined && isVolatile(value) });
     return value;
   };
 
@@ -61,7 +63,7 @@ export class ReadSet {
       if (isNewStep(index++)) yield;
       if (this.hasChanged) break;
       const mayDiffer = (read.isVolatile && !willCommit) || this.#tracker.isChanging(key);
-      if (mayDiffer && this.#kv.getAt(key, atMs)?.tag !== read.tag) return false;
+      if (mayDiffer && this.#kv.getAt(key, atMs)?.tag !== read.version?.tag) return false;
     }
     return !this.hasChanged;
   }
@@ -69,6 +71,11 @@ export class ReadSet {
   close(): void {
     this.#tracker.stop();
   }
+}
+
+/** A tag costs a hash and is rarely needed, so a small string is kept instead. */
+function versionOf(value: KvValue): Pick<KvValue, "tag"> {
+  return value.collection === undefined && value.value.length <= KEPT_BYTES_MAX ? value : { tag: value.tag };
 }
 
 function isVolatile({ collection, expiresAtMs, rule }: KvValue): boolean {
