@@ -38,7 +38,7 @@ test("waiting clients are served in order, before one that arrives with the push
 });
 
 test("a push on another node wakes a client, in its own database only", async (t) => {
-  const nodes = await startCluster(t, 2);
+  const nodes = await startCluster(t, 2, { timeoutMs: 60_000 });
   const [popper, watcher, pusher] = await Promise.all([0, 0, 1].map((at) => connectLines(t, nodes[at]!.port)));
   await until("the other node stores lists", async () => (await pusher!("RPUSH q zero")) === ":1", nodes);
   await until("the list has arrived", async () => (await popper!("LLEN q")) === ":1", nodes);
@@ -131,9 +131,10 @@ test("a forwarded pop waits at the holder, and ends there when its client leaves
 });
 
 test("a record from another node wakes every reader whose id it follows, and no other", async (t) => {
-  const [first, second] = (await startCluster(t, 2)) as [TestNode, TestNode];
+  const [first, second] = (await startCluster(t, 2, { timeoutMs: 60_000 })) as [TestNode, TestNode];
   const [send, watcher] = [await connectLines(t, second.port), await connectLines(t, first.port)];
-  await watcher("XADD events 1 f old");
+  await until("the nodes have met", () => [first, second].every(({ kv }) => kv.status().peers[0]?.status === "alive"), [first, second]);
+  t.is(await watcher("XADD events 1 f old"), "$1-0");
   const lines = ["XREAD BLOCK 0 STREAMS events 5", "XREAD BLOCK 0 STREAMS events $", "XREAD COUNT 1 BLOCK 0 STREAMS other events 0 1"];
   const { replies } = await block(t, first, lines);
   await send("XADD events 2 f new");

@@ -53,7 +53,8 @@ const budgets = new WeakMap<Draft, ReplyBudget>();
 
 /** Runs a command on a draft that others share. A CommandError becomes its reply and discards its writes, and the others go on. */
 export async function attemptShared(store: CommandContext, draft: Draft, body: Body): Promise<AttemptOutcome> {
-  if (!budgets.has(draft)) budgets.set(draft, new ReplyBudget());
+  if (budgets.has(draft)) await takeTurns();
+  else budgets.set(draft, new ReplyBudget());
   const { changes } = draft;
   const outcome = await attempt(store, draft, body).catch((error: unknown): AttemptOutcome => {
     if (!(error instanceof CommandError)) throw error;
@@ -62,6 +63,5 @@ export async function attemptShared(store: CommandContext, draft: Draft, body: B
     return failed;
   });
   budgets.get(draft)!.spend(0, sizeOfReply(outcome.reply));
-  await takeTurns();
   return outcome;
 }

@@ -23,6 +23,7 @@ export async function runQueue(draft: CommandContext, { queue, watched, wasWritt
   const replies: Reply[] = [];
   const budget = new ReplyBudget();
   for (const { command, args, database = draft.database } of queue) {
+    if (replies.length > 0) await takeTurns();
     try {
       replies.push(await command.run(database === draft.database ? draft : { ...draft, database }, args));
     } catch (error) {
@@ -32,7 +33,6 @@ export async function runQueue(draft: CommandContext, { queue, watched, wasWritt
       replies.push(commandError);
     }
     budget.spend(0, sizeOfReply(replies.at(-1)!));
-    await takeTurns();
   }
   return replies;
 }
