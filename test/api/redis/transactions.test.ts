@@ -167,6 +167,23 @@ test("a reader sees one instant, and does not delay writers", async (t) => {
   t.deepEqual([reply, runs], [["1", "1"], 2]);
 });
 
+test("a reader notices a write that is readable before the storage has confirmed it", async (t) => {
+  const memory = createHeldStorage();
+  await memory.stopHolding();
+  let confirmed = Promise.resolve();
+  const store = storeOf(
+    await createDrivenNode("a", { storage: { ...memory, write: (batch) => memory.write(batch).then(() => confirmed) } }),
+  );
+  confirmed = new Promise(() => undefined);
+  const reply = await runAtomically(store, async (draft) => {
+    const a = await run(draft, "GET a");
+    void run(store, "MSET a 1 b 1");
+    await flushMicrotasks();
+    return [a, await run(draft, "GET b")];
+  });
+  t.deepEqual(reply, ["1", "1"]);
+});
+
 test("a reservation ends at its time limit, and delayed writes keep their order", async (t) => {
   const timers = new Map<number, () => void>();
   const { node, kv } = await createDrivenNode("a", { timing: { later: (ms, task) => void timers.set(ms, task) } });
