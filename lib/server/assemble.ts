@@ -54,7 +54,7 @@ import type { NodeTime } from "./node-time.ts";
 import { lineOf } from "./observability/log-lines.ts";
 import { createObserver, type Observer } from "./observability/observer.ts";
 import { createReports } from "./observability/reports.ts";
-import { definedOf, primarySettingsOf, type NodeOptions } from "./options.ts";
+import { definedOf, primarySettingsOf, type NodeOptions, type ServeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
 import { primaryPartOf } from "./primary/part.ts";
 import { createSentinel } from "./primary/sentinel.ts";
@@ -92,7 +92,7 @@ export interface Resources {
   readonly voters: StoredVoters | undefined;
 }
 
-export async function assemble(resources: Resources, options: NodeOptions): Promise<RunningNode> {
+export async function assemble(resources: Resources, options: NodeOptions & Pick<ServeOptions, "idleMs">): Promise<RunningNode> {
   const { name, address, log, access, server, storage, disk, time, random, policies, parts } = resources;
   const core = createCore(resources, options);
   const { node, kv, links, round, clock, publish, shutdown, valueBytesMax } = core;
@@ -127,6 +127,7 @@ export async function assemble(resources: Resources, options: NodeOptions): Prom
     store: { ...runner.store, ownKeys: options.scan === "slots" ? cluster.ownKeys : undefined },
     about: { version: VERSION, port: server.port, isDurable: options.folder !== undefined, cluster, sentinel: sentinel?.sentinel },
     sentinelPort: sentinel?.ownPort,
+    stalledMs: options.idleMs,
   });
   const { clusterpb } = options;
   const grpc = createGrpcEndpoint({ ...admission, access: incoming, meter, kv: keyspace.kv, commands: runner, clusterpb, notReady });

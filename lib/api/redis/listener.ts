@@ -19,9 +19,10 @@ export function isRedis(first: Buffer): boolean {
 /** A command as typed into telnet or nc. GET is also an HTTP method, so the rest of the line decides. */
 function isInlineCommand(first: Buffer): boolean {
   const end = first.indexOf("\n");
-  const line = first.toString("latin1", 0, end < 0 ? first.length : end).trimEnd();
-  const [name = "", argument = ""] = line.split(/ +/, 2);
-  const isHttp = argument.startsWith("/") || (name === "GET" && /^https?:\/\//i.test(argument)) || / HTTP\/\d/.test(line);
+  const line = first.toString("latin1", 0, end < 0 ? first.length : end).trim();
+  const [name = "", argument = ""] = line.split(/\s+/, 2);
+  // Without its end, a line does not show an HTTP version.
+  const isHttp = ((name === "GET" || end < 0) && /^(?:\/|https?:\/\/)/i.test(argument)) || / HTTP\/\d/.test(line);
   return !isHttp && NAMES.has(name.toUpperCase());
 }
 

@@ -20,6 +20,7 @@ export interface RedisDeps extends Pick<ConnectionDeps, "access" | "clientOf" | 
   readonly about: Pick<NodeInfo, "version" | "port" | "isDurable" | "cluster" | "sentinel">;
   readonly sentinelPort?: SentinelPort | undefined;
   readonly valueBytesMax: number;
+  readonly stalledMs?: number | undefined;
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
 }
@@ -39,14 +40,17 @@ export const REDIS_CLIENTS_MAX = 900;
 const COMMAND_BYTES_MAX = 10 * 1024 * 1024;
 const ARGUMENTS_MAX = 100_000;
 
-/** How long a client may make no progress in the middle of a command or a reply, or before it has authenticated. */
-const STALLED_MS = 10_000;
+/** How long a client may be silent before it has authenticated. */
+const LOGIN_MS = 10_000;
+
+/** How long it may pause within a command or a reply. A shell pipe does so whenever the program at its other end is slow. */
+const STALLED_MS = 75_000;
 
 /** How long running commands may take to finish during shutdown. */
 const SHUTDOWN_GRACE_MS = 6_000;
 
 export function createRedisServer(deps: RedisDeps): RedisServer {
-  const { store, access, clientOf, gate, log, stopping, valueBytesMax, sentinelPort } = deps;
+  const { store, access, clientOf, gate, log, stopping, valueBytesMax, sentinelPort, stalledMs = STALLED_MS } = deps;
   const { kv } = store.keyspace;
   const startedMs = performance.now();
   const sockets = new Map<Socket, Connection>();
@@ -110,12 +114,7 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
       const connection = new Connection(++lastId, socket, (socket.localPort === sentinelPort?.port && sentinelDeps) || connectionDeps);
       sockets.set(socket, connection);
       void connection.released.then(() => sockets.delete(socket));
-      socket.setTimeout(STALLED_MS);
-      socket.on("timeout", () => {
-        // An idle client stays, and a command in progress has its own deadline. The next activity restarts the timer.
-        if (connection.isUnauthenticated || connection.isStalled) connection.destroy();
-        else if (socket.writableLength > 0) connection.disconnect(`it has read none of its replies for ${STALLED_MS / 1000} s`);
-      });
+      watchStalls(socket, connection, stalledMs);
       socket.on("end", () => connection.finish()).on("close", () => connection.finish());
       socket.on(EXPIRED, () => connection.expire());
       socket.on("data", (more: Buffer) => connection.receive(more));
@@ -129,6 +128,16 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
       return sockets.size;
     },
   };
+}
+
+/** An idle client stays, and a command in progress has its own deadline. The next activity restarts the timer. */
+function watchStalls(socket: Socket, connection: Connection, stalledMs: number): void {
+  socket.setTimeout(connection.isUnauthenticated ? LOGIN_MS : stalledMs).on("timeout", () => {
+    if (connection.isUnauthenticated) connection.destroy();
+    else if (socket.timeout !== stalledMs) socket.setTimeout(stalledMs);
+    else if (socket.writableLength > 0) connection.disconnect(`it has read none of its replies for ${stalledMs / 1000} s`);
+    else if (connection.isStalled) connection.disconnect(`it has not completed its command for ${stalledMs / 1000} s`);
+  });
 }
 
 /** The replies to all clients are written in a row. Between reads, each write would wake a client on its own, which costs more than a GET. */

@@ -42,6 +42,7 @@ test.serial("one port serves HTTP, RESP and inline commands", async (t) => {
   t.is(await roundTrip("SET a 'b c'\r\n"), "+OK\r\n");
   t.is(await roundTrip("HELLO 3\r\nGET none\r\nGET a\r\n", "b c\r\n").then((text) => text.slice(text.indexOf("_"))), "_\r\n$3\r\nb c\r\n");
   t.is((await sendRaw(url, "GET a\r\nQUIT\r\n")).text, "$3\r\nb c\r\n+OK\r\n");
+  for (const line of ["  SET a 1", "SET\ta\t1", "SET /a/b 1"]) t.is((await sendRaw(url, `${line}\nQUIT\n`)).text, "+OK\r\n+OK\r\n", line);
 });
 
 test.serial("pipelined writes fail individually and keep their order", async (t) => {
@@ -76,12 +77,13 @@ test.serial("metrics count commands and connections", async (t) => {
 });
 
 test.serial("a client that stalls within a command is disconnected, and an idle one is not", async (t) => {
-  const { port } = await startTestNode(t);
+  const { port, lines } = await startTestNode(t, { idleMs: 5_000 });
   const [half, idle] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
   for (const { roundTrip } of [half, idle]) t.is(await roundTrip(PING), "+PONG\r\n");
   const closed = once(half.socket, "close");
   half.socket.write("*2\r\n$3\r\nGET\r\n$1");
   await closed;
+  t.regex(lines.join(), /has not completed its command for 5 s/);
   t.is(await idle.roundTrip(PING), "+PONG\r\n");
 });
 
