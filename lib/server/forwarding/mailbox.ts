@@ -52,6 +52,8 @@ export class Mailbox {
       await new Promise<void>((resolve) => (this.#wake = resolve));
       hangUp.removeEventListener("abort", close);
       clearTimeout(timer);
+      // The wait must not shorten the pause that the poller's results outlast.
+      this.#expiry.refresh();
     }
     let [count, bytes] = [0, 0];
     while (count < this.#notices.length && bytes < RESPONSE_BYTES) bytes += bytesOf(this.#notices[count++]!);

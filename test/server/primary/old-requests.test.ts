@@ -115,7 +115,7 @@ for (const role of ["follower", "primary"]) {
 
 for (const flags of [[], ["--voters=node1,node2,node3"]]) {
   test(`a follower delivers the jobs that were popped during its long pause ${flags.join()}`.trim(), async (t) => {
-    const { primary, node } = await start(t, "follower", flags);
+    const { nodes, primary, node } = await start(t, "follower", flags);
     const producer = await connectLines(t, primary.port);
     const workers = await Promise.all(range(6).map(() => connectLines(t, node.port)));
     const popped = workers.map((send) => send("BLPOP jobs 0").catch(() => "closed"));
@@ -123,7 +123,9 @@ for (const flags of [[], ["--voters=node1,node2,node3"]]) {
     await whilePaused(node, 4_000, async () => {
       for (const job of range(5)) await producer(`RPUSH jobs job${job}`);
     });
-    const seen = [...(await Promise.all(popped)), await producer("LRANGE jobs 0 -1")].join();
+    const delivered = await Promise.all(popped);
+    const reader = await connectLines(t, (await primaryOf(nodes)).port);
+    const seen = [...delivered, await reader("LRANGE jobs 0 -1")].join();
     t.is(seen.match(/job\d/g)?.sort().join(), "job0,job1,job2,job3,job4", seen);
   });
 }
