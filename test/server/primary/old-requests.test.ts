@@ -8,7 +8,7 @@ import { connectLines } from "../../api/redis/resp-client.ts";
 import { primaryOf, startProcessCluster } from "../../support/process-clusters.ts";
 import type { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
-import { range } from "./support.ts";
+import { primaryStatus, range } from "./support.ts";
 
 const http = (target: string, body = "") => `${target} HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
 
@@ -67,6 +67,8 @@ async function clientsOf(t: ExecutionContext, node: NodeProcess, group: string) 
 
 async function start(t: ExecutionContext, role: string, flags: readonly string[]) {
   const { nodes } = await startProcessCluster(t, { count: 3, timeout: 60, flags: ["--primary", ...flags] });
+  const allCount = async () => (await Promise.all(nodes.map(primaryStatus))).every(({ voters }) => voters?.spare === 1);
+  if (flags.some((flag) => flag.startsWith("--voters"))) await waitFor("all voters to count", allCount, { nodes });
   const primary = await primaryOf(nodes);
   return { nodes, primary, node: role === "primary" ? primary : nodes.find((one) => one !== primary)! };
 }
