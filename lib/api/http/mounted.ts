@@ -52,7 +52,8 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
   const bind = (incoming: IncomingMessage, outgoing: ServerResponse): Bindings => ({
     incoming,
     outgoing,
-    client: oldRequests.clientOf(incoming.socket),
+    // A program's own adapter may give only the client's address.
+    client: incoming.socket instanceof Socket ? oldRequests.clientOf(incoming.socket) : THIS_PROCESS,
   });
   const streaming = new Set<Bindings>();
 
