@@ -7,6 +7,7 @@
 import { COLLECTION_MUTANTS } from "./mutants-of-collections.ts";
 import { DAMAGE_MUTANTS } from "./mutants-of-damage.ts";
 import { EXPIRY_MUTANTS } from "./mutants-of-expiry.ts";
+import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { MAINTENANCE_MUTANTS } from "./mutants-of-maintenance.ts";
 import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
@@ -323,6 +324,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ZONE_MUTANTS,
   ...PRIMARY_MUTANTS,
   ...VOTER_MUTANTS,
+  ...FOUND_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,
   ...COLLECTION_MUTANTS,

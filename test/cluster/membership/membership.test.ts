@@ -91,3 +91,13 @@ test("an address that now leads to a different node becomes a separate member", 
     [["http://b"], ["http://c"]],
   );
 });
+
+test("messages go to the address where a new process answered, because another may lead to a copy of its folder", (t) => {
+  const membership = create("b", "c");
+  const member = membership.identify("b", { id: "id", instance: "original" }, 0).member!;
+  member.isUp = true;
+  membership.identify("c", { id: "id", instance: "original" }, 0);
+  t.deepEqual(member.routes, ["b", "c"]);
+  membership.identify("c", { id: "id", instance: "the copy" }, 0);
+  t.deepEqual(member.routes, ["c", "b"]);
+});

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test from "ava";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
-import { indexAt, META } from "../../../lib/core/data/layout.ts";
+import { INDEX, indexAt, META } from "../../../lib/core/data/layout.ts";
 import type { RepairAnswer, RepairRequest } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
@@ -10,9 +10,10 @@ import type { PeerHint } from "../../../lib/cluster/repair/strategy.ts";
 import { Pull, type PullOptions, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { sketchAnswerSteps } from "../../../lib/cluster/repair/sketch-answer.ts";
 import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
+import { DamagedRecordError } from "../../../lib/core/rows/damaged.ts";
 import type { Steps } from "../../../lib/core/steps.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
+import { damage, json, openTestStore, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 
 const NOW = START_MS;
@@ -388,4 +389,16 @@ test("a check rebuilds the tables during writes, reports whether they were corre
   await side.storage.write([{ key: indexAt(store.incarnation!, 4_000), value: undefined }]);
   t.false(checked());
   t.true(checked(), "they were replaced");
+});
+
+test("an index row that is damaged during startup is left to the background scan", async (t) => {
+  const { store, storage, persist } = await openTestStore("a");
+  fill(store, "k", 3);
+  damage(
+    storage,
+    (await persist()).find((key) => key.startsWith(INDEX))!,
+  );
+  const sketches = new Sketches(store);
+  t.false(sketches.isReady);
+  t.throws(() => sketches.step(), { instanceOf: DamagedRecordError });
 });

@@ -186,3 +186,35 @@ test("a node that is not known yet sends its list with each message, since any m
     ["b"],
   );
 });
+
+test("a node that gives up its own cluster id saves the new one before any tick", async (t) => {
+  const site = new Site();
+  const a = await site.start("a", { cluster: "x" });
+  await site.run(2);
+  const own = a.node.replica.members.cluster.ids;
+  const remembered = { cluster: { ids: ["shared-1"], isAlone: false, name: "x" }, members: [] };
+  const b = await site.start("b", { cluster: "x", peers: ["a"], remembered });
+  a.events.length = 0;
+  b.node.tick();
+  await flushMicrotasks();
+  t.deepEqual([own.length, a.node.replica.members.cluster.ids], [1, ["shared-1"]]);
+  t.true(a.events.some(({ kind }) => kind === "members-changed"));
+});
+
+test("a configured address is still pinged after gossip has said that its node was replaced", async (t) => {
+  const site = new Site();
+  const names = ["a", "b", "c"];
+  for (const name of names) await site.start(name, { peers: names });
+  await site.run(5);
+  site.stop("c");
+  await site.run(40);
+  const saved = site.stop("b");
+  const members = saved.members.map((row) => (row.name === "c" ? { ...row, belongs: "replaced" as const } : row));
+  await site.start("b", { peers: ["a"], remembered: { ...saved, members } });
+  await site.run(12);
+  const { node, sent } = site.nodes.get("a")!;
+  t.is(node.replica.members.rows.find(({ name }) => name === "c")?.belongs, "replaced");
+  sent.length = 0;
+  await site.run(60);
+  t.true(sent.some(({ to, message }) => to === "c" && message.kind === "ping"));
+});

@@ -1,0 +1,141 @@
+/** Bugs of the product and of the checks that long simulations have found. Each undoes its fix, and names the shrunk plan that shows it. */
+import type { Mutant } from "./mutants-of-repair.ts";
+
+const found: readonly (Mutant & { readonly plan: string })[] = [
+  {
+    plan: "slow-time-reply",
+    name: "a reply that took seconds shifts a correct cluster time",
+    file: "lib/core/time/time-votes.ts",
+    find: "medianOf(exact)",
+    replace: "medianOf(winners)",
+  },
+  {
+    plan: "damaged-sweep",
+    name: "a damaged record takes other expired values out of the index",
+    file: "lib/core/store/expiry.ts",
+    find: "for (const due of this.#next.splice(0, limit))",
+    replace: "for (const due of this.#next.splice(0, limit).map((one) => (this.#overlay.set(one.at, undefined), one)))",
+  },
+  {
+    plan: "touch-beside-older",
+    name: "a touch resurrects a value next to an older sibling",
+    file: "lib/core/store/touches.ts",
+    find: "!outlived.some(isLatest) && ",
+    replace: "",
+  },
+  {
+    plan: "touch-after-restart",
+    name: "a touch resurrects a sibling that was deleted before a restart",
+    file: "lib/core/store/store.ts",
+    find: "if (!isReplaced) this.touches",
+    replace: "if (!isReplaced && siblings.length === 0) this.touches",
+  },
+  {
+    plan: "quick-empty-return",
+    name: "a node that returns empty before it is marked down is refused",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: "peer?.wasMet === true || peer?.isUp === true",
+    replace: "peer?.wasMet === true",
+  },
+  {
+    plan: "id-alone",
+    name: "a node whose peers are gone generates a cluster id alone",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: "if (membership.members().some(({ listed }) => listed) && !membership.members().some(({ isUp }) => isUp)) return;",
+    replace: "",
+  },
+  {
+    plan: "separate-groups",
+    name: "the checks expect two groups that never met to form one cluster",
+    file: "lib/sim/world/faults.ts",
+    find: "!haveFormedSeparately(world, [...this.#machines.values()])",
+    replace: "true",
+  },
+  {
+    plan: "inherited-guess",
+    name: "the checks blame a node for a wrong time that it took from a peer",
+    file: "lib/sim/checks/lifetimes.ts",
+    find: "if (isGuessing && peers.some((peer) => this.#lost.has(peer))) this.#lost.add(node);",
+    replace: "",
+  },
+  {
+    plan: "forgotten-reader",
+    name: "the checks expect a read from two nodes when the other was just forgotten",
+    file: "lib/sim/checks/read-two.ts",
+    find: " || areTooFew",
+    replace: "",
+  },
+  {
+    plan: "restart-before-id",
+    name: "a peer that has pinged but not answered is not saved",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: 'addresses.some((address) => membership.find(address)?.id === "")',
+    replace: "false",
+  },
+  {
+    plan: "poller-address",
+    name: "a poller keeps its suffixed address after that route was dropped",
+    file: "lib/cluster/node/reverse-poll.ts",
+    find: "this.#deps.membership.find(own) !== undefined",
+    replace: "this.#pollers.has(own)",
+  },
+  {
+    plan: "late-expired-value",
+    name: "the checks allow no sweep after the last repair",
+    file: "lib/sim/simulate.ts",
+    find: "await run(world, equalMs + NEXT_SWEEP_MS);",
+    replace: "",
+  },
+  {
+    plan: "polled-push",
+    name: "the checks judge a push by the disk after its wait for a reverse poll",
+    file: "lib/sim/world/network.ts",
+    find: "if (rowOf(message.kind).answer === undefined) this.checkDurable",
+    replace: "this.checkDurable",
+  },
+  {
+    plan: "lost-only-member",
+    name: "a rebuilt store counts a collection's only member, which the disk has lost",
+    file: "lib/core/collections/derived.ts",
+    find: " || hasRows(overlay, COLLECTION_ROWS)",
+    replace: " || totals !== undefined",
+  },
+  {
+    plan: "lost-whole-hash",
+    name: "the checks let no node refuse a hash that was stored whole and lost",
+    file: "lib/sim/checks/expiring-collections.ts",
+    find: "if (!store.quarantine.hasLostMembers(key) && ",
+    replace:
+      'if (store.quarantine.isQuarantined(key) && !store.quarantine.hasLostMembers(key)) world.fail("needless-refusal", key);\nif (!store.quarantine.hasLostMembers(key) && ',
+  },
+  {
+    plan: "reused-address",
+    name: "the checks take a member's first address for its machine",
+    file: "lib/sim/checks/streams.ts",
+    find: "this.#machines.get(instance)",
+    replace: "/n\\d+/.exec(address)?.[0]",
+  },
+  {
+    plan: "left-and-moved",
+    name: "the address of a node that has left is never tried again",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: 'if (row.belongs === "left") membership.remove(member);',
+    replace: 'if (row.belongs === "left") this.#remove(member);',
+  },
+  {
+    plan: "unfit-twice",
+    name: "the checks ignore that a peer was fit between a full disk and a stop",
+    file: "lib/sim/checks/may-stop.ts",
+    find: "|| isSameStop();",
+    replace: "|| (fullUntilMs > 0 && other.running?.node.replica.isStopping === true);",
+  },
+  {
+    plan: "renewed-id",
+    name: "the checks let no node replace the id that it has given up",
+    file: "lib/sim/world/machine.ts",
+    find: "this.#renewId(event.id);",
+    replace: "this.id = event.id;",
+  },
+];
+
+export const FOUND_MUTANTS = found.map((mutant) => ({ ...mutant, name: `found: ${mutant.name}` }));
