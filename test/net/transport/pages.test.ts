@@ -122,7 +122,8 @@ test("one request returns all pages, and its connection is reused", async (t) =>
   t.deepEqual(keys, ALL);
   t.deepEqual([parts[0], new Set(parts.slice(1, -1)), parts.at(-1)], ["first", new Set(["page"]), "last"]);
   t.is(bench.counts.requests, 1);
-  await sleep(50);
+  // The connection is free a few turns of the event loop later. One long sleep can pass in a single turn.
+  for (let turn = 0; turn < 10; turn++) await sleep(5);
   t.deepEqual((await pullAll(bench)).keys, ALL);
   t.deepEqual(bench.counts, { requests: 2, connections: 1 });
   t.deepEqual(wishes, ["pages", "pages"]);
