@@ -132,9 +132,9 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   {
     plan: "renewed-id",
     name: "the checks let no node replace the id that it has given up",
-    file: "lib/sim/world/machine.ts",
-    find: "this.#renewId(event.id);",
-    replace: "this.id = event.id;",
+    file: "lib/sim/ring/moves.ts",
+    find: "if (replica.self.id !== formerId) this.mayGo.add(formerId);",
+    replace: "",
   },
 ];
 

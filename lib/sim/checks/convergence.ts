@@ -54,6 +54,8 @@ function checkBytes(world: World, machines: readonly Machine[], prefix: string):
 export function checkSwept(world: World, machine: Machine): void {
   const { settings, faults } = world.plan;
   if (settings.pushKeysMax <= SESSIONS_MAX || faults.some(mayLoseTime)) return;
+  // A single node has no peer to confirm its time, and waits before it removes anything.
+  if (world.plan.nodes.length === 1 && machine.running!.clock.time.isGuessed) return;
   const end = expiryAfter(machine.clock.now().wallMs - SWEPT_WITHIN_MS);
   const [due] = machine.stores.flatMap(({ reader }) => reader.range(EXPIRY, end, 1).rows);
   if (due !== undefined)

@@ -93,7 +93,10 @@ export class MoveChecks {
     };
     replica.step = (input, now) => {
       if (input.type === "set-copies") this.askedCopies.add(input.copies);
+      const formerId = replica.self.id;
       const outputs = step(input, now);
+      // A late ping of a node's earlier process looks like one of a twin, so it may renew its id without a copied folder.
+      if (replica.self.id !== formerId) this.mayGo.add(formerId);
       for (const copy of ring.copies) this.#checkFrozen(node, copy, frozen);
       const absent = ring.table?.removed.find((id) => !this.mayGo.has(id));
       if (absent !== undefined) this.#world.fail("unassigned-for-absence", `${node} has removed a node that has not left`);

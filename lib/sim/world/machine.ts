@@ -297,12 +297,6 @@ export class Machine implements Receiver {
     }
   }
 
-  /** A late ping of a node's earlier process looks like one of a twin, so this also happens without a copied folder. */
-  #renewId(id: string): void {
-    this.#mayGo(this.id);
-    this.id = id;
-  }
-
   #mayGo(id: string | undefined): void {
     if (id !== undefined) this.#world.moves.mayGo.add(id);
   }
@@ -444,7 +438,7 @@ export class Machine implements Receiver {
       { replica, storage, transport: { send }, clock, saveVoterRecord: (record) => this.#saveVoterRecord(record), ...timing },
       {
         onEvent: (event) => {
-          if (event.kind === "id-renewed") this.#renewId(event.id);
+          if (event.kind === "id-renewed") this.id = event.id;
           if (event.kind === "members-changed") this.#remember(replica);
           if (event.kind === "peer-up") this.met.add(`${this.id}${replica.membership.find(event.peer)?.id}`);
           traceEvent(this.#world, this, view, event);

@@ -95,7 +95,7 @@ test("an address that now leads to a different node becomes a separate member", 
 test("messages go to the address where a new process answered, because another may lead to a copy of its folder", (t) => {
   const membership = create("b", "c");
   const member = membership.identify("b", { id: "id", instance: "original" }, 0).member!;
-  member.isUp = true;
+  member.status = "alive";
   membership.identify("c", { id: "id", instance: "original" }, 0);
   t.deepEqual(member.routes, ["b", "c"]);
   membership.identify("c", { id: "id", instance: "the copy" }, 0);
