@@ -14,6 +14,7 @@ const REASONS: readonly (readonly [names: RegExp, why: string])[] = [
   [/^(?:FUNCTION|FCALL(?:_RO)?)$/, FUNCTIONS],
   [/^ACL$/, ACLS],
   [/^(?:DUMP|RESTORE|MIGRATE)$/, DUMPS],
+  [/^RESET$/, "open a new connection instead"],
 ];
 
 /** The error for a command that is not in the table. */

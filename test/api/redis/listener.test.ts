@@ -141,6 +141,8 @@ test.serial("Redis uses the same tokens and roles as HTTP", async (t) => {
   t.is(await roundTrip(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
   t.is(await roundTrip("GET a\r\n"), "$-1\r\n");
   t.regex(await roundTrip("CLIENT TRACKING ON\r\n"), /^-ERR .*clientSideCache.*DisableCache/);
+  t.regex(await roundTrip("CLIENT REPLY OFF\r\n"), /^-ERR .*send a pipeline/);
+  t.regex(await roundTrip("RESET\r\n"), /^-ERR .*new connection/);
   t.regex(await roundTrip("SET a b\r\n"), /^-NOPERM /);
   t.regex(await roundTrip("CLIENT KILL TYPE normal\r\n"), /^-NOPERM /);
   t.regex(await roundTrip(`HELLO 2 AUTH default ${WRITE_TOKEN}\r\n`), /^\*14\r\n/);

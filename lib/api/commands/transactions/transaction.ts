@@ -12,7 +12,9 @@ import { WatchedKeys } from "./watched-keys.ts";
 
 const QUEUED = new Status("QUEUED");
 
+/** A much larger transaction keeps a follower busy for so long that the primary goes on without it. */
 const QUEUED_MAX = 10_000;
+const WITHOUT_MULTI = "split it, or send a pipeline without MULTI, in redis-py with pipeline(transaction=False)";
 
 /** Only nodes send this form. */
 export const WATCH_AT_HOLDER: Command = {
@@ -53,7 +55,8 @@ export class Transaction {
   }
 
   queue(command: Pick<Command, "name" | "keys" | "keyPositions" | "run">, args: readonly Buffer[], database = 0): Reply {
-    if (this.#queue!.length >= QUEUED_MAX) throw new CommandError(`ERR a transaction is limited to ${QUEUED_MAX} commands`);
+    if (this.#queue!.length >= QUEUED_MAX)
+      throw new CommandError(`ERR a transaction is limited to ${QUEUED_MAX} commands: ${WITHOUT_MULTI}`);
     // Copied, because a view would keep the whole network packet in memory.
     const copies = args.map((one) => Buffer.from(one));
     this.#queue!.push({ command, args: copies, keys: keysOf(command, copies), database });

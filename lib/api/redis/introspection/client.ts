@@ -25,6 +25,7 @@ function run(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply 
   if (word === "KILL" && args.length > 0) return kill(session, args);
   if (word === "SETINFO" && args.length === 2) return OK;
   if (word === "TRACKING" || word === "CACHING") throw new CommandError(`ERR CLIENT ${word} is not supported: ${WITHOUT_TRACKING}`);
+  if (word === "REPLY") throw new CommandError("ERR CLIENT REPLY is not supported: send a pipeline, and discard its replies");
   if (word !== "SETNAME" || args.length !== 1) {
     const advice = "CLIENT takes ID, INFO, LIST, KILL filter value, GETNAME, SETNAME name, and SETINFO name value";
     throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': ${advice}`);
