@@ -44,7 +44,13 @@ async function mountLastingDisk(t: ExecutionContext) {
   ];
   const otherFile = `/proc/${holder.pid}/root${folder}/other`;
   const takeFreeSpace = () => t.throwsAsync(appendFile(otherFile, Buffer.alloc(24 * MIB)), { code: "ENOSPC" });
-  return { folder, wrap, otherFile, takeFreeSpace };
+  // A ring's node notices a filling disk by itself, and starts a checkpoint. It exits if the space for that is taken too.
+  const takeFreeSpaceAtOnce = async ({ pid }: NodeProcess): Promise<void> => {
+    process.kill(pid, "SIGSTOP");
+    await takeFreeSpace();
+    process.kill(pid, "SIGCONT");
+  };
+  return { folder, wrap, otherFile, takeFreeSpace, takeFreeSpaceAtOnce };
 }
 
 testWithSmallDisk("a full disk returns 507 for writes, serves reads and deletions, and accepts large values after deletions", async (t) => {
@@ -167,7 +173,7 @@ testWithSmallDisk(
 );
 
 testWithSmallDisk("on a ring, a holder with a full disk is used last and counts as short, until it has caught up", async (t) => {
-  const { folder, wrap, otherFile, takeFreeSpace } = await mountLastingDisk(t);
+  const { folder, wrap, otherFile, takeFreeSpaceAtOnce } = await mountLastingDisk(t);
   const each = (at: number) => ({ name: `n${at + 1}`, ...(at === 0 && { folder: join(folder, "data"), wrap }) });
   const { nodes } = await startProcessCluster(t, { count: 4, memory: true, timeout: 60, flags: ["--copies=3", "--partitions=8"], each });
   const [full, other] = [nodes[0]!, nodes[1]!];
@@ -175,7 +181,7 @@ testWithSmallDisk("on a ring, a holder with a full disk is used last and counts 
   await waitFor("the ring", async () => isRingSettled(await statuses()), { nodes });
   const { here } = (await full.client.status()).partitions!;
 
-  await takeFreeSpace();
+  await takeFreeSpaceAtOnce(full);
   await waitFor("short partitions", async () => (await statuses()).every(({ partitions }) => String(partitions.short) === String(here)));
   t.regex(String((await full.client.status()).attention), /disk is full/);
   const keys = Array.from({ length: 40 }, (_, at) => `key${at}`);
@@ -229,13 +235,13 @@ testWithSmallDisk("moves to a node with a full disk say why they wait, and resum
 });
 
 testWithSmallDisk("a write that only a full node can store fails with that node's name", async (t) => {
-  const { folder, wrap, takeFreeSpace } = await mountLastingDisk(t);
+  const { folder, wrap, takeFreeSpaceAtOnce } = await mountLastingDisk(t);
   const each = (at: number) => ({ name: `n${at + 1}`, ...(at === 0 && { folder: join(folder, "data"), wrap }) });
   const { nodes } = await startProcessCluster(t, { count: 2, memory: true, timeout: 60, flags: ["--copies=1", "--partitions=2"], each });
   const [full, other] = [nodes[0]!, nodes[1]!];
   const statuses = () => Promise.all([full, other].map(async ({ url }) => (await send(url, "GET", "/status")).json));
   await waitFor("the ring", async () => isRingSettled(await statuses()));
-  await takeFreeSpace();
+  await takeFreeSpaceAtOnce(full);
   await waitFor("a short partition", async () => (await other.client.status()).partitions!.short.length === 1);
   const answers = await Promise.all(["a", "b", "c", "d"].map((key) => send(other.url, "PUT", `/v1/kv/${key}`, { body: "1" })));
   t.deepEqual(
