@@ -62,6 +62,27 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "nowMs < this.#demotedUntilMs",
     "false",
   ],
+  [
+    "missing confirmations stop no write",
+    "no-write-begins-without-confirmations",
+    "leader-state",
+    "this.commitPosition < this.position && ",
+    "false && ",
+  ],
+  [
+    "a primary stays without confirmations",
+    "no-write-begins-without-confirmations",
+    "leader-state",
+    "#repairedMs) >= limitMs",
+    "#repairedMs) >= Infinity",
+  ],
+  [
+    "a primary without a majority still answers",
+    "a-firewall-does-not-end-a-promise",
+    "leader-state",
+    "!this.#isInDoubt : nowMs < this.#leaseMs;",
+    "!this.#isInDoubt : true;",
+  ],
   ["a full majority stops no write", "no-write-begins-without-confirmations", "primary-mode", "addedBytes > 0", "false"],
   [
     "a list need not keep a majority",

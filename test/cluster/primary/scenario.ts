@@ -75,6 +75,9 @@ class Player {
       case "write":
       case "read":
         return void this.#request(first(), names[1]!, names[2]);
+      case "refuses":
+        if (first().process!.node.primary!.route === "here") this.violation = "begins-requests";
+        return;
       case "hand-over":
         return void first()
           .process!.node.primary!.handOver(names[1])
