@@ -117,7 +117,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
   // All three protocols admit their clients by these.
   const admission = { gate, stopping, valueBytesMax, log };
-  const { meter } = server;
+  const [{ meter }, { clusterpb }] = [server, options];
   const incoming = access.incoming(log);
   const { cluster, logLineOf, http } = servicesOf(keyspace, ring, forwarding);
   const redis = createRedisServer({
@@ -129,7 +129,6 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
     sentinelPort: sentinel?.ownPort,
     stalledMs: options.idleMs,
   });
-  const { clusterpb } = options;
   const grpc = createGrpcEndpoint({ ...admission, access: incoming, meter, kv: keyspace.kv, commands: runner, clusterpb, notReady });
   const self = { name, address, version: VERSION };
   const reported = { node, kv, keyspace, runner, links, access, time, server, redis, grpc, broker, parts };
