@@ -47,6 +47,11 @@ function readAll({ kv }: TestNode, keys: readonly string[]): { absent: string[];
   return { absent, refused };
 }
 
+/** Sends the command until the first node accepts it: after a start, there is no primary yet. */
+function whenServed(nodes: readonly TestNode[], line: string): Promise<void> {
+  return until(line, async () => !(await nodes[0]!.command(line)).startsWith("Error"), nodes);
+}
+
 async function reasonOfStop({ kv }: TestNode): Promise<string> {
   await until("the node to stop", () => kv.status().stopped);
   return kv.status().stopped!;
@@ -128,13 +133,13 @@ for (const [mode, options] of Object.entries(MODES)) {
     const [lost, deleted] = [keys[20]!, keys[30]!];
 
     let nodes = await startBoth("node");
-    for (const key of keys) await until(key, async () => (await nodes[0].command(`SET ${key} 1`)) === "OK", nodes);
+    for (const key of keys) await whenServed(nodes, `SET ${key} 1`);
     await agree(nodes);
     // A stop moves the keys into the data file. The peer's folder is put back later, so it misses what follows.
     await Promise.all(nodes.map((node) => node.stop()));
     await cp(join(home, "peer"), join(home, "peer-before"), { recursive: true });
     nodes = await startBoth("node");
-    for (const line of [`DEL ${deleted}`, "SET late 1"]) await until(line, async () => !/error/.test(await nodes[0].command(line)), nodes);
+    for (const line of [`DEL ${deleted}`, "SET late 1"]) await whenServed(nodes, line);
     await agree(nodes);
     // A copy of an idle node is what a kill leaves.
     await cp(join(home, "node"), join(home, "damaged"), { recursive: true });
@@ -146,7 +151,7 @@ for (const [mode, options] of Object.entries(MODES)) {
     t.deepEqual(await rescue(join(home, "damaged"), join(home, "new")), { values: 49, lost: new Set([lost]), warnings: new Set() });
     nodes = await startBoth("new");
     await agree(nodes);
-    await until("service", async () => !/error/.test(await exists(nodes[1], lost)), nodes);
+    await whenServed(nodes.toReversed(), `EXISTS ${lost}`);
     t.deepEqual(await Promise.all([lost, deleted, "late"].map((key) => exists(nodes[1], key))), [
       "(integer) 1",
       "(integer) 0",
@@ -174,41 +179,68 @@ test.serial("a rescue finds the leaves below a lost root, and not the deleted ke
   await t.throwsAsync(rescue(from, join(from, "inside")), { code: "invalid" });
 });
 
+/** Starts a rescued node that has lost two overwrites, and a peer that never received them. `early` runs before the peer exists. */
+async function loseOverwrites(t: ExecutionContext, options: Partial<ServeOptions>, writes: { early?: string; saved: string[] }) {
+  const [home, ports] = [await temporaryFolder(t), await freePorts(2)];
+  const peers = ports.map((port) => `http://localhost:${port}`);
+  const path = (name: string) => join(home, name);
+  const start = (name: string, at: number) => startTestNode(t, { ...options, port: ports[at]!, peers, folder: path(name) });
+  let nodes: TestNode[] = [];
+  const stop = () => Promise.all(nodes.map((node) => node.stop()));
+  const run = async (folders: readonly string[], ...lines: string[]): Promise<void> => {
+    nodes = await Promise.all(folders.map(start));
+    // Until the peer has answered, a hash is stored as one value.
+    await until("both are up", () => nodes.every((node) => node.lines.includes("All peers are up")), nodes);
+    if (options === RING) await settled(nodes);
+    for (const line of lines) await whenServed(nodes, line);
+    await until("equal data", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash(), nodes);
+  };
+  if (writes.early !== undefined) {
+    nodes = [await start("node", 0)];
+    await whenServed(nodes, writes.early);
+    await stop();
+  }
+  await run(["node", "peer"], ...writes.saved);
+  await runCommand(backup, [path("backup"), `--node=${peers[0]}`]);
+  await stop();
+  await cp(path("peer"), path("old-peer"), { recursive: true });
+  await run(["node", "peer"], "MSET lost DOOMED newer 2", "HSET hash lost DOOMED newer 2", "HDEL hash removed");
+  await stop();
+  destroy(path("node"), "DOOMED");
+  t.deepEqual((await rescue(path("node"), path("new"))).lost, new Set(["lost", "hash"]));
+  await run(["new", "old-peer"], "SET serves 1");
+
+  const checkRestoreAt = async (node: TestNode): Promise<void> => {
+    const { exitCode, stdout } = await runCommand(restore, [path("backup"), `--node=${node.url}`]);
+    t.deepEqual([exitCode, stdout], [0, "2 keys restored, 0 unchanged, 1 skipped (changed since the backup)\n"]);
+    await until("the end of the quarantine", () => nodes.every(({ kv }) => kv.status().scrub.waiting === 0), nodes);
+    t.is(await node.command("MGET lost newer"), '1) "saved"\n2) "2"');
+    t.is(await node.command("HMGET hash lost newer removed"), '1) "saved"\n2) "2"\n3) (nil)');
+  };
+  return { rescued: nodes[0]!, peer: nodes[1]!, checkRestoreAt };
+}
+
+const SAVE_STRINGS = "MSET lost saved newer saved";
+const SAVE_HASH = "HSET hash lost saved newer saved removed saved";
+
 for (const [mode, options] of Object.entries(MODES)) {
   test.serial(
     `with ${mode}, a peer that had only the overwritten values refuses the lost keys, and a backup brings them back`,
     async (t) => {
-      const [home, ports] = [await temporaryFolder(t), await freePorts(2)];
-      const peers = ports.map((port) => `http://localhost:${port}`);
-      const path = (name: string) => join(home, name);
-      let nodes: TestNode[] = [];
-      const stop = () => Promise.all(nodes.map((node) => node.stop()));
-      const run = async (folders: readonly string[], ...lines: string[]): Promise<void> => {
-        nodes = await Promise.all(folders.map((name, at) => startTestNode(t, { ...options, port: ports[at]!, peers, folder: path(name) })));
-        if (options === RING) await settled(nodes);
-        for (const line of lines) await until(line, async () => !/error/.test(await nodes[0]!.command(line)), nodes);
-        await until("equal data", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash(), nodes);
-      };
-      // A sorted set is refused until the peer is known, and until then a hash would be stored as one value.
-      await run(["node", "peer"], "ZADD known 1 peer", "MSET lost saved newer saved", "HSET hash lost saved newer saved removed saved");
-      await runCommand(backup, [path("backup"), `--node=${peers[0]}`]);
-      await stop();
-      await cp(path("peer"), path("old-peer"), { recursive: true });
-      await run(["node", "peer"], "MSET lost DOOMED newer 2", "HSET hash lost DOOMED newer 2", "HDEL hash removed");
-      await stop();
-      destroy(path("node"), "DOOMED");
-      t.deepEqual((await rescue(path("node"), path("new"))).lost, new Set(["lost", "hash"]));
-
-      await run(["new", "old-peer"], "SET serves 1");
-      t.deepEqual(readAll(nodes[1]!, ["lost", "hash", "newer"]), { absent: [], refused: ["lost", "hash"] });
-      const { exitCode, stdout } = await runCommand(restore, [path("backup"), `--node=${peers[1]}`]);
-      t.deepEqual([exitCode, stdout], [0, "2 keys restored, 1 unchanged, 1 skipped (changed since the backup)\n"]);
-      await until("the end of the quarantine", () => nodes.every(({ kv }) => kv.status().scrub.waiting === 0), nodes);
-      t.is(await nodes[1]!.command("MGET lost newer"), '1) "saved"\n2) "2"');
-      t.is(await nodes[1]!.command("HMGET hash lost newer removed"), '1) "saved"\n2) "2"\n3) (nil)');
+      const { peer, checkRestoreAt } = await loseOverwrites(t, options, { saved: [SAVE_STRINGS, SAVE_HASH] });
+      t.deepEqual(readAll(peer, ["lost", "hash", "newer"]), { absent: [], refused: ["lost", "hash"] });
+      await checkRestoreAt(peer);
     },
   );
 }
+
+test.serial("of a hash that was stored as one value, the peer keeps the older field, and a backup repairs the rescued node", async (t) => {
+  const { rescued, peer, checkRestoreAt } = await loseOverwrites(t, {}, { early: SAVE_HASH, saved: [SAVE_STRINGS] });
+  t.deepEqual(readAll(peer, ["lost", "hash", "newer"]), { absent: [], refused: ["lost"] });
+  t.is(await peer.command("HMGET hash lost newer removed"), '1) "saved"\n2) "2"\n3) (nil)');
+  t.deepEqual(readAll(rescued, ["lost", "hash", "newer"]), { absent: [], refused: ["lost", "hash"] });
+  await checkRestoreAt(rescued);
+});
 
 test.serial(
   "a backup supplies the lost members of large and small collections, and the restore names a key that stays damaged",
