@@ -144,8 +144,13 @@ export type PlannedFault =
     }
   /** The addresses of each of these machines lead to the next one, and those of the last to the first. */
   | { readonly kind: "wrong-address"; readonly atMs: number; readonly untilMs: number; readonly machines: readonly string[] }
-  /** Permanent: the first node of each pair cannot connect to the second, but can respond to its requests. */
-  | { readonly kind: "one-side"; readonly atMs: number; readonly links: readonly (readonly [string, string])[] }
+  /** The first node of each pair cannot connect to the second, but can respond to its requests. Permanent without `opensAtMs`. */
+  | {
+      readonly kind: "one-side";
+      readonly atMs: number;
+      readonly opensAtMs?: number;
+      readonly links: readonly (readonly [string, string])[];
+    }
   | { readonly kind: "restart"; readonly atMs: number; readonly node: string; readonly downMs: number; readonly disk: DiskFate }
   /** Bits flip in some records of a running node's disk, and a scrub follows later. */
   | {

@@ -16,4 +16,11 @@ export const REVERSE_POLL_MUTANTS: readonly Mutant[] = [
     replace: "if (reply !== undefined && this.#isClosed) this.#deps.poll(peer, reply, false, () => undefined);",
     faults: ["one-side", "crash", "split"],
   },
+  {
+    name: "a former poller's pongs are ignored after its restart",
+    file: "lib/cluster/node/reverse-poll.ts",
+    find: "else if (this.#pollerAt(from) !== undefined) return;",
+    replace: "else if (poller !== undefined) return;",
+    faults: ["one-side", "crash"],
+  },
 ];

@@ -100,9 +100,9 @@ export class ReversePolling implements Transport {
   receive(from: string, message: Message): void {
     const poller = this.#pollers.get(from);
     if (message.kind === "pong") {
-      // Another node answers at this address.
-      if (poller !== undefined && poller.instance !== message.instance) return;
-      if (poller !== undefined) this.#switchToDirect(from, poller);
+      if (poller?.instance === message.instance) this.#switchToDirect(from, poller);
+      // Another node answers at this address. Once the polls have ended, it may be the poller after a restart.
+      else if (this.#pollerAt(from) !== undefined) return;
       this.#onPong(from, message.instance);
     }
     this.#deps.node.receive(from, message);

@@ -106,7 +106,7 @@ function generateFault(name: FaultName, scene: Scene): PlannedFault[] {
     case "set-copies":
       return [];
     case "one-side":
-      return [{ kind: "one-side", atMs: 0, links: generateOneSide(prng, names) }];
+      return [{ kind: "one-side", atMs: 0, links: generateOneSide(prng, names), ...(prng.chance(0.4) && { opensAtMs: untilMs }) }];
   }
 }
 

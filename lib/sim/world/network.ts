@@ -53,14 +53,13 @@ export class Network {
   /** The last sketch of each sender and size. */
   readonly #sketches = new Map<string, Uint8Array>();
   readonly #onward: StreamedRepairs | undefined;
-  /** The links, as "from→to", on which `from` can never connect. */
-  readonly #blocked: ReadonlySet<string>;
+  /** The links, as "from→to", on which `from` cannot connect, and until when. */
+  readonly #blocked = new Map<string, number>();
 
   constructor(world: World) {
     this.#world = world;
-    this.#blocked = new Set(
-      world.plan.faults.flatMap((fault) => (fault.kind === "one-side" ? fault.links.map((link) => link.join("→")) : [])),
-    );
+    for (const fault of world.plan.faults)
+      if (fault.kind === "one-side") for (const link of fault.links) this.#blocked.set(link.join("→"), fault.opensAtMs ?? Infinity);
     this.#onward = world.plan.seed % 2 === 0 ? new StreamedRepairs(() => world.coverage.count("page-unasked")) : undefined;
   }
 
@@ -146,7 +145,7 @@ export class Network {
   }
 
   #isBlocked(from: string, to: string): boolean {
-    return this.#blocked.has(`${from}→${to}`);
+    return this.#world.events.nowMs < (this.#blocked.get(`${from}→${to}`) ?? 0);
   }
 
   /** If `arrive` is given, it receives the message instead of the destination machine. */

@@ -235,6 +235,20 @@ test("polling ends as soon as the peer can connect", (t) => {
   t.is(town.made, made);
 });
 
+test("a former poller that has restarted is reached directly", (t) => {
+  const { town, office, home } = connectedPair();
+  home.reversePolling.close();
+  town.pass(WAIT_MS + 5_000);
+  office.ping("home");
+  town.pass(100);
+  t.false(office.up.has("home"));
+  town.shut.clear();
+  town.addHost("home").instance = "home2".padEnd(8);
+  office.ping("home");
+  town.pass(100);
+  t.true(office.up.has("home"));
+});
+
 test("another node at the poller's address is not mistaken for the poller", (t) => {
   const { town, office, home } = connectedPair();
   town.shut.clear();
