@@ -29,7 +29,7 @@ function poppingQueue(producer: CommandLine, worker: CommandLine): Queue {
 
 export const onCelery = poppingQueue(
   [needTool("python3-celery"), `${FOLDER}/celery_queue.py`],
-  [needTool("python3-celery"), "-m", "celery", "-A", "celery_queue", "worker", "--pool=solo"],
+  [needTool("python3-celery"), "-m", "celery", "-A", "celery_queue", "worker", "--pool=solo", "--without-mingle"],
 );
 
 export const onSidekiq = poppingQueue(
