@@ -26,8 +26,8 @@ export async function waitFor<T>(
     if (result !== false && result !== undefined) return result as Exclude<T, false | undefined>;
     if (ranOut !== undefined) throw new Error(`did not wait for ${what}, because the wait for ${ranOut} ran out`);
     if (performance.now() > deadlineMs) {
-      // Ava sets this variable. A campaign or a benchmark goes on with its next round.
-      if (withinMs >= PATIENCE_MS && process.env.NODE_ENV === "test") ranOut = what;
+      // A campaign or a benchmark goes on with its next round. Ava sets NODE_ENV, which a campaign in a namespace inherits.
+      if (withinMs >= PATIENCE_MS && process.env.NODE_ENV === "test" && process.env.TORTURE_INSIDE === undefined) ranOut = what;
       const lines = nodes.flatMap((node) => ["", `${node.name} (port ${node.port}):`, ...node.lines.slice(-30)]);
       throw new Error([`waited ${withinMs} ms for ${what}`, ...lines].join("\n"));
     }

@@ -4,6 +4,7 @@
  */
 import { writeFile } from "node:fs/promises";
 import { withTeardown } from "../support/teardown.ts";
+import { waitFor } from "../support/wait.ts";
 import { agreedContents, contentsAt, startTortureCluster, type TortureCluster } from "./cluster.ts";
 import { startClients, type ClientsOptions } from "./clients.ts";
 import { faultOf, type FaultKind } from "./faults.ts";
@@ -69,6 +70,7 @@ async function playRound(
   const played: string[] = [];
   try {
     for (let seed = first; seed < end && ledger.broken.length === 0; seed++) {
+      await waitForProgress(ledger);
       const fault = faultOf(name, seed, FAULTS[name]);
       played.push(`seed ${seed}: ${fault.what}`);
       const killed = await fault.inject(cluster, (node) => ledger.died(node));
@@ -95,6 +97,15 @@ async function playRound(
   figures.reads += reads;
   if (ledger.broken.length > 0) log([...played, `to reproduce: npm run torture -- ${name} ${end - first} ${first}`].join("\n"));
   return [...new Set(ledger.broken)].slice(0, 20);
+}
+
+/** A fault lasts a fixed time, so on a busy machine it could otherwise meet no data. */
+async function waitForProgress(ledger: Ledger): Promise<void> {
+  const before = ledger.counts();
+  await waitFor("the clients to write and read", () => {
+    const { acknowledged, reads } = ledger.counts();
+    return acknowledged > before.acknowledged + 10 && reads > before.reads + 10;
+  });
 }
 
 /** Checks that a restarted node has every write that it acknowledged before. */
