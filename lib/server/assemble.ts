@@ -35,13 +35,14 @@ import type { NodeAccess } from "./access.ts";
 import { createAgreement, REFUSING_INBOX } from "./agreed/agreement.ts";
 import { followAgreed } from "./agreed/events.ts";
 import { createAgreedKeys, type AgreedPlan } from "./agreed/keys.ts";
-import { linkToBroker } from "./broker.ts";
+import { linkToBroker } from "./links/broker.ts";
 import { createBulletin } from "./bulletin.ts";
 import { createCommands, type Commands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
 import { ringForwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
 import { lagOf } from "./forwarding/lag.ts";
-import { createLinks } from "./links.ts";
+import { createHttpLinks } from "./links/http-links.ts";
+import { createLinks, type Links } from "./links/links.ts";
 import { fillingMarkIn } from "./maintenance/filling.ts";
 import { createLateRecords } from "./maintenance/late-records.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
@@ -95,15 +96,17 @@ export interface Resources {
 export async function assemble(resources: Resources, options: NodeOptions & Pick<ServeOptions, "idleMs">): Promise<RunningNode> {
   const { name, address, log, access, server, storage, disk, time, random, policies, parts } = resources;
   const core = createCore(resources, options);
-  const { node, kv, links, round, clock, publish, shutdown, valueBytesMax } = core;
-  const [replica, transport, gate, stopping] = [node.replica, links.transport, round.gate, shutdown.signal];
+  const { node, kv, httpLinks, round, clock, publish, shutdown, valueBytesMax } = core;
+  const [replica, gate, stopping] = [node.replica, round.gate, shutdown.signal];
   const { primary, forwarding, ring, agreement, agreed } = addModes(resources, core, options);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping);
   const broker = brokerOf(resources, core, keyspace, options);
+  const links = createLinks({ node, httpLinks, keyspace, broker, log });
+  const { transport } = links;
   const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later });
   const sentinel = primary && (await createSentinel({ node, part: primary, channels: runner.store.channels, publish, server }));
-  const members = createMembers({ name, node, replica, links, clock, group: agreement });
+  const members = createMembers({ name, node, replica, links: httpLinks, clock, group: agreement });
   const view = resources.data.ring && partitionedView(resources.data.ring.stores);
   const follow = agreement && ((onPoll: () => void) => followAgreed({ agreement, router: agreed.router }, onPoll));
   const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
@@ -112,12 +115,13 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const mayStop = createMayStop({ node, clock, parts }, options.folder);
   parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations, { client: THIS_PROCESS }) }));
   parts.add(resources.voters && watchVoters({ primary: node.primary!, replica, log }));
-  parts.add(sentinel, members, observer, maintenance, mayStop, broker && { about: () => ({ mqtt: broker.view() }) });
+  parts.add(links, sentinel, members, observer, maintenance, mayStop, broker && { about: () => ({ mqtt: broker.view() }) });
 
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
   // All three protocols admit their clients by these.
   const admission = { gate, stopping, valueBytesMax, log };
-  const [{ meter }, { clusterpb }] = [server, options];
+  const { meter } = server;
+  const { clusterpb } = options;
   const incoming = access.incoming(log);
   const { cluster, logLineOf, http } = servicesOf(keyspace, ring, forwarding);
   const redis = createRedisServer({
@@ -131,7 +135,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   });
   const grpc = createGrpcEndpoint({ ...admission, access: incoming, meter, kv: keyspace.kv, commands: runner, clusterpb, notReady });
   const self = { name, address, version: VERSION };
-  const reported = { node, kv, keyspace, runner, links, access, time, server, redis, grpc, broker, parts };
+  const reported = { node, kv, keyspace, runner, links: httpLinks, access, time, server, redis, grpc, broker, parts };
   const reports = createReports({ ...self, ...reported, clock, log, notReady, lineOf: logLineOf }, options);
   const guards = { access: incoming, browsers: browsersOf(address, options), meter };
   const data = { keyspace, policies, commands: runner.store, events: observer };
@@ -140,8 +144,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const operator = { maintenance, members, primary, preview, mayStop: mayStop.ask };
   const app = createApp({ ...admission, ...guards, ...data, ...reports, ...peers, ...http, ...operator });
 
-  passOnEvents(core, parts, observer, broadcast);
-  links.connect({ node, keyspace, broker });
+  passOnOutputs(core, links, parts, observer, broadcast);
   await parts.start({ keyspace, runner, opened: gate.opened });
 
   // Everything must exist before this call, because it dispatches the queued requests immediately.
@@ -152,6 +155,19 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   runner.store.keyEvents.flags = options.notifyKeyspaceEvents ?? "";
   startTicking(node, resources, options);
 
+  const stop = () => shutDown({ shutdown, parts, node, server, links, storage, mayStop });
+  return runningNodeOf(resources, core, { keyspace, runner, members, stop, whyKeepFolder: mayStop.whyKept });
+}
+
+interface Served extends Pick<RunningNode, "stop" | "whyKeepFolder"> {
+  readonly keyspace: Keyspace;
+  readonly runner: Commands["runner"];
+  readonly members: ReturnType<typeof createMembers>;
+}
+
+/** What the program that has started the node gets. */
+function runningNodeOf({ name, address, server }: Resources, core: Core, served: Served): RunningNode {
+  const { keyspace, runner, members, stop, whyKeepFolder } = served;
   let stopped: Promise<void> | undefined;
   return {
     name,
@@ -161,26 +177,26 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
     kv: keyspace.copy,
     keys: createClusterKv(keyspace, () => nextTurn()),
     command: (line) => runCommandLine(runner, line),
-    ready: gate.opened,
+    ready: core.round.gate.opened,
     failed: core.failed,
     left: members.left,
     leave: () => members.leave(undefined),
     tick: () => tickCore(core),
-    stop: () => (stopped ??= shutDown({ shutdown, parts, node, server, links, storage, mayStop })),
-    whyKeepFolder: mayStop.whyKept,
+    stop: () => (stopped ??= stop()),
+    whyKeepFolder,
   };
 }
 
 /** Adds the modes that store keys elsewhere. Those that are off are undefined. */
 function addModes(resources: Resources, core: Core, options: NodeOptions) {
   const { name, address, log, access, server, storage, disk, backend, agreedPlan, parts } = resources;
-  const { node, kv, links, round, clock, publish, valueBytesMax, fail } = core;
+  const { node, kv, httpLinks: links, round, clock, publish, valueBytesMax, fail } = core;
   const [replica, gate] = [node.replica, round.gate];
   const primary = primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
   const lag = lagOf({ node, publish, valueBytesMax, log });
   const forwarding = primary ?? ringForwardingOf({ address, access, server, node, kv, gate, log }, lag, options);
   const ring = ringOperationsOf({ name, address, node, links, storage, disk, clock, folder: options.folder }, lag);
-  const allAreKnown = () => !links.isStarting;
+  const allAreKnown = () => !parts.isDiscovering;
   const agreement = options.agree && createAgreement({ name, backend, replica, publish, log, allAreKnown, onRound: () => round.check() });
   const stored = forwarding?.stored ?? new Keyspace(kv);
   const agreed = createAgreedKeys({ name, agreedPlan, agreement, replica, kv, stored, clock, log, valueBytesMax, fail }, options);
@@ -194,8 +210,15 @@ function brokerOf({ broker, access, storage, log }: Resources, core: Core, keysp
   return linkToBroker({ broker, options, access, node, replica: node.replica, storage, clock, log, pingEveryMs, timeoutMs, ...bridged });
 }
 
-function passOnEvents({ node, kv, fail }: Core, parts: NodeParts, observer: Observer, broadcast: Commands["broadcast"]): void {
+function passOnOutputs(
+  { node, kv, fail }: Core,
+  { transport }: Links,
+  parts: NodeParts,
+  observer: Observer,
+  broadcast: Commands["broadcast"],
+): void {
   node.listen({
+    transport,
     onEvent: (event) => parts.onEvent(event),
     onChanges(changes) {
       kv.onChanges(changes);
@@ -250,22 +273,20 @@ function createCore(resources: Resources, options: NodeOptions) {
   const replicaOptions = { ...replicaOptionsOf(resources, options), hides: (key: string): boolean => parts.hides(key) };
   const { pingEveryMs, timeoutMs } = replicaOptions;
   const replica = new Replica(placementOf(data, options), replicaOptions, resources.random, clock.now(), time.time);
-  const links = createLinks({ address, timeoutMs, ...access.outgoing, replica, clock, log, limits: data.ring && RING_LINK_LIMITS });
   const node = new Node({
     replica,
     storage,
-    transport: links.transport,
     clock,
     defer: (run) => void setImmediate(run),
     later: (afterMs, run) => void setTimeout(run, afterMs),
     saveVoterRecord: resources.voters?.save,
   });
-  const sideOf = (peer: string) => links.sideOf(peer);
+  const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, ...access.outgoing }, data.ring && RING_LINK_LIMITS);
   const stores = data.ring && partitionedStores(data.ring.stores);
-  const kv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf });
+  const kv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf: httpLinks.sideOf });
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting);
   const pace = createScrubPace(node);
-  parts.add(kv, links, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
+  parts.add(kv, httpLinks, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
   parts.add(createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log)));
 
   let resolveFailed: (error: Error) => void = () => undefined;
@@ -277,7 +298,7 @@ function createCore(resources: Resources, options: NodeOptions) {
     resolveFailed(error);
   };
   const [publish, shutdown] = [createBulletin(node), new AbortController()];
-  return { node, kv, links, round, clock, publish, shutdown, pingEveryMs, timeoutMs, valueBytesMax, failed, fail };
+  return { node, kv, httpLinks, round, clock, publish, shutdown, pingEveryMs, timeoutMs, valueBytesMax, failed, fail };
 }
 
 function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {

@@ -9,7 +9,7 @@ import type { Node } from "../cluster/node/node.ts";
 import { LEAVE_TIMEOUT_MS } from "../cluster/replica/leave.ts";
 import type { ClusterMember, Replica } from "../cluster/replica/replica.ts";
 import { joinNode } from "./join.ts";
-import type { Links } from "./links.ts";
+import type { HttpLinks } from "./links/http-links.ts";
 
 /** A second list of members that follows the cluster's: the etcd group. */
 export interface Group {
@@ -38,7 +38,7 @@ export interface MembersDeps {
   readonly replica: Replica;
   readonly clock: Clock;
   readonly node: Pick<Node, "operate" | "discovered" | "primary">;
-  readonly links: Pick<Links, "request">;
+  readonly links: Pick<HttpLinks, "request">;
   readonly group?: Group | undefined;
 }
 

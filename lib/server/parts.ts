@@ -30,6 +30,8 @@ export interface NodePart {
   whyNeeded?(): readonly string[];
   /** True while clients should still wait after a start (first-round.ts). */
   readonly isStarting?: boolean;
+  /** True while it may still reveal more nodes after a start. Clients wait for that too. */
+  readonly isDiscovering?: boolean;
 
   /** Called before the node answers any request. */
   start?(node: Assembled): void | Promise<void>;
@@ -85,7 +87,11 @@ export class NodeParts {
   }
 
   get isStarting(): boolean {
-    return this.#parts.some(({ isStarting }) => isStarting);
+    return this.isDiscovering || this.#parts.some(({ isStarting }) => isStarting);
+  }
+
+  get isDiscovering(): boolean {
+    return this.#parts.some(({ isDiscovering }) => isDiscovering);
   }
 
   async start(node: Assembled): Promise<void> {

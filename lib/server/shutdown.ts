@@ -4,7 +4,7 @@ import type { Node } from "../cluster/node/node.ts";
 import { ConcordError } from "../core/errors.ts";
 import type { Storage } from "../core/ports.ts";
 import type { HttpServer } from "../net/listener/server.ts";
-import type { Links } from "./links.ts";
+import type { Links } from "./links/links.ts";
 import type { MayStop } from "./maintenance/may-stop.ts";
 import type { NodeParts } from "./parts.ts";
 

@@ -36,7 +36,7 @@ const durability: readonly Mutant[] = [
     file: "lib/cluster/node/node.ts",
     find: "if (changes.length === 0) return onDurable(batch);",
     replace: `if (changes.length === 0) return onDurable(batch);
-    for (const [output] of batch.outputs) if (output.type === "send") this.#deps.transport.send(output.to, output.message);`,
+    for (const [output] of batch.outputs) if (output.type === "send") this.#listeners.transport?.send(output.to, output.message);`,
   },
   {
     name: "the open batch is acknowledged together with the batch before it",

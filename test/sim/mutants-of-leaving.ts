@@ -67,7 +67,7 @@ export const LEAVING_MUTANTS: readonly Mutant[] = [
     find: "if (changes.length === 0) return onDurable(batch);",
     replace: `if (changes.length === 0) return onDurable(batch);
     for (const [output] of batch.outputs)
-      if (output.type === "send" && output.message.kind === "ping") this.#deps.transport.send(output.to, output.message);`,
+      if (output.type === "send" && output.message.kind === "ping") this.#listeners.transport?.send(output.to, output.message);`,
     faults: ["leave"],
   },
 ];

@@ -121,8 +121,9 @@ export async function createDrivenNode(name: string, options: DrivenNodeOptions 
     },
   };
   const node = new Node(
-    { replica, storage, transport, clock, ...timing },
+    { replica, storage, clock, ...timing },
     {
+      transport,
       onEvent: (event) => {
         events.push(event);
         kv.onEvent(event);

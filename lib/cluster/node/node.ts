@@ -39,7 +39,6 @@ export const INBOX_MAX = 16_384;
 export interface NodeDeps {
   readonly replica: Replica;
   readonly storage: Storage;
-  readonly transport: Transport;
   readonly clock: Clock;
   /** Runs a task after pending I/O (`setImmediate`), so that requests that arrive together share a batch. Without it, the loop runs synchronously. */
   readonly defer?: (task: () => void) => void;
@@ -50,6 +49,8 @@ export interface NodeDeps {
 }
 
 export interface NodeListeners {
+  /** Takes the messages for the peers. */
+  readonly transport?: Transport;
   onEvent?(event: ReplicaEvent): void;
   onChanges?(changes: readonly Changed[]): void;
   /** A repair has added keys that this node did not have. */
@@ -365,7 +366,7 @@ export class Node {
     switch (output.type) {
       case "send":
         if (listeners.messages?.isOn === true) listeners.messages.sent(output.to, output.message);
-        return this.#deps.transport.send(output.to, output.message);
+        return listeners.transport?.send(output.to, output.message);
       case "reply":
         return reply?.(output.message);
       case "answer-client":

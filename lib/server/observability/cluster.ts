@@ -8,14 +8,14 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import type { HttpTransport } from "../../net/transport/http.ts";
-import type { Links } from "../links.ts";
+import type { HttpLinks } from "../links/http-links.ts";
 
 export interface ClusterDeps {
   readonly name: string;
   readonly address: string;
   readonly replica: Replica;
   readonly clock: Clock;
-  readonly links: Pick<Links, "request" | "sideOf">;
+  readonly links: Pick<HttpLinks, "request" | "sideOf">;
   /** This node's own GET /status. */
   readonly status: (withHistory: boolean) => object;
   /** The number of keys that a client must resolve. */

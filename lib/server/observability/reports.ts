@@ -9,7 +9,7 @@ import type { Log } from "../../core/ports.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";
 import { DATA_FILE } from "../../storage/lmdb/probe.ts";
 import type { NodeAccess } from "../access.ts";
-import type { Links } from "../links.ts";
+import type { HttpLinks } from "../links/http-links.ts";
 import type { NodeTime } from "../node-time.ts";
 import { primarySettingsOf, type NodeOptions } from "../options.ts";
 import type { NodeParts } from "../parts.ts";
@@ -33,7 +33,7 @@ export interface ReportsDeps extends Pick<MetricsDeps, "version" | "server" | "n
   readonly kv: NodeKv;
   readonly keyspace: Keyspace;
   readonly runner: CommandRunner;
-  readonly links: Links;
+  readonly links: HttpLinks;
   readonly access: Pick<NodeAccess, "certificateUntilMs">;
   readonly time: NodeTime;
   readonly lineOf: (event: ReplicaEvent) => Line | undefined;

@@ -5,7 +5,7 @@ import { Digest } from "../../core/data/digest.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
 import type { Lag } from "../forwarding/lag.ts";
-import type { Links } from "../links.ts";
+import type { HttpLinks } from "../links/http-links.ts";
 import type { CopyTotals, NodeCopies } from "./report.ts";
 
 export interface CensusDeps {
@@ -14,7 +14,7 @@ export interface CensusDeps {
   readonly stores: PartitionStores;
   readonly ring: Pick<Ring, "pace">;
   readonly replica: Pick<Replica, "membership" | "self">;
-  readonly links: Pick<Links, "request">;
+  readonly links: Pick<HttpLinks, "request">;
   readonly lag: Pick<Lag, "isLagging">;
 }
 

@@ -28,7 +28,7 @@ import { diskSpace } from "../../storage/disk-space.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
 import { reservedBytes } from "../../storage/lmdb/reserve.ts";
 import { nextRound } from "../../storage/next-round.ts";
-import type { LinkLimits } from "../links.ts";
+import type { LinkLimits } from "../links/http-links.ts";
 import { linesOfOpening } from "../observability/log-lines.ts";
 import type { NodeOptions } from "../options.ts";
 

@@ -15,7 +15,7 @@ import type { Clock, StorageChange } from "../../core/ports.ts";
 import type { Family } from "../../runtime/metrics.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
 import type { Lag } from "../forwarding/lag.ts";
-import type { Links } from "../links.ts";
+import type { HttpLinks } from "../links/http-links.ts";
 import { healDamage } from "../maintenance/maintenance.ts";
 import { LEAVE_FAILURE_MESSAGES, type MemberRow } from "../members.ts";
 import type { NodePart } from "../parts.ts";
@@ -41,7 +41,7 @@ export interface RingNodeParts extends SpaceDeps {
   readonly storage: CopiedStorage;
   readonly node: Node;
   readonly clock: Clock;
-  readonly links: Pick<Links, "request" | "sideOf">;
+  readonly links: Pick<HttpLinks, "request" | "sideOf">;
 }
 
 type RingOperationsDeps = RingNodeParts & CensusDeps & { readonly ring: Ring };

@@ -435,8 +435,9 @@ export class Machine implements Receiver {
       (reversePolling ?? transport).send(to, message);
     };
     const node: Node = new Node(
-      { replica, storage, transport: { send }, clock, saveVoterRecord: (record) => this.#saveVoterRecord(record), ...timing },
+      { replica, storage, clock, saveVoterRecord: (record) => this.#saveVoterRecord(record), ...timing },
       {
+        transport: { send },
         onEvent: (event) => {
           if (event.kind === "id-renewed") this.id = event.id;
           if (event.kind === "members-changed") this.#remember(replica);

@@ -42,7 +42,7 @@ async function createBench(keys: number): Promise<Bench> {
   const deferred: (() => void)[] = [];
   const transport = { send: (_to: string, message: Message) => void sent.push(message) };
   const clock = createClock();
-  const node = new Node({ replica, storage, transport, clock, defer: (work) => void deferred.push(work) });
+  const node = new Node({ replica, storage, clock, defer: (work) => void deferred.push(work) }, { transport });
   return { node, storage, sent, deferred, clock };
 }
 

@@ -78,8 +78,8 @@ export class ScenarioCluster {
       throw error;
     };
     const node: Node = new Node(
-      { replica, storage, transport, clock, later, saveVoterRecord },
-      { onEvent: (event) => this.#observer.onEvent(machine, event), onFailure },
+      { replica, storage, clock, later, saveVoterRecord },
+      { transport, onEvent: (event) => this.#observer.onEvent(machine, event), onFailure },
     );
     machine.process = { node, kv: createKv({ node, storage, clock, name, address }) };
     const tick = (): void => {

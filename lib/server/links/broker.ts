@@ -1,11 +1,11 @@
 /** Builds the link to an MQTT broker from the node's options. */
-import type { NodeAccess } from "./access.ts";
-import { readTlsCa } from "../net/auth/tls-files.ts";
-import type { Clock } from "../core/ports.ts";
-import { createBrokerLink, type BrokerAccess, type BrokerLink, type BrokerLinkDeps } from "../net/mqtt/link.ts";
-import { VALUE_BYTES_MAX } from "../cluster/config.ts";
-import type { Replica } from "../cluster/replica/replica.ts";
-import type { NodeOptions } from "./options.ts";
+import type { NodeAccess } from "../access.ts";
+import { readTlsCa } from "../../net/auth/tls-files.ts";
+import type { Clock } from "../../core/ports.ts";
+import { createBrokerLink, type BrokerAccess, type BrokerLink, type BrokerLinkDeps } from "../../net/mqtt/link.ts";
+import { VALUE_BYTES_MAX } from "../../cluster/config.ts";
+import type { Replica } from "../../cluster/replica/replica.ts";
+import type { NodeOptions } from "../options.ts";
 
 export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs" | "confirmed"> {
   readonly broker: BrokerAccess | undefined;

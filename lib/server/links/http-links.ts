@@ -1,0 +1,48 @@
+/** A node's HTTP connections to its peers, with reverse polls where only one side can connect. links.ts passes their messages on. */
+import type { Node } from "../../cluster/node/node.ts";
+import { ReversePolling } from "../../cluster/node/reverse-poll.ts";
+import type { MemberView } from "../../core/interface/status.ts";
+import type { Clock } from "../../core/ports.ts";
+import { createHttpTransport, type HttpTransport, type HttpTransportOptions } from "../../net/transport/http.ts";
+import { createHttpReversePoll } from "../../net/transport/reverse-poll.ts";
+
+/** The kinds of link that a node does without. */
+export interface LinkLimits {
+  /** The node neither starts nor answers reverse polls. */
+  readonly neverPolls?: boolean;
+  /** Why the node does not replicate over the base protocol. */
+  readonly baseRefusal?: string;
+}
+
+export interface HttpLinks {
+  readonly http: HttpTransport;
+  readonly reversePolling: ReversePolling;
+  readonly limits: LinkLimits;
+  /** Which side opens the connection, if only one can. `peer` is the member's address on this node. */
+  readonly sideOf: (peer: string) => MemberView["connects"];
+  readonly request: HttpTransport["request"];
+  close(): Promise<void>;
+}
+
+export function createHttpLinks(node: Node, clock: Clock, options: HttpTransportOptions, limits: LinkLimits = {}): HttpLinks {
+  const { membership } = node.replica;
+  const http = createHttpTransport(options);
+  const reversePolling = new ReversePolling({
+    address: options.address,
+    transport: http,
+    poll: createHttpReversePoll(http, options.address),
+    neverPolls: limits.neverPolls === true,
+    node,
+    membership,
+    clock,
+    later: (afterMs, run) => void setTimeout(run, afterMs).unref(),
+  });
+  return {
+    http,
+    reversePolling,
+    limits,
+    sideOf: (peer) => reversePolling.sideOf(membership.find(peer)?.route ?? peer),
+    request: (to, request) => http.request(to, request),
+    close: () => http.close(),
+  };
+}
