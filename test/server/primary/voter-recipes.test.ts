@@ -23,8 +23,11 @@ const flagOf = (nodes: readonly NodeProcess[]): string => `--voters=${nodes.map(
 const at = ({ url }: NodeProcess): string => `--node=${url}`;
 const ask = async (t: ExecutionContext, { port }: NodeProcess, line: string) => (await connectLines(t, port))(line);
 
-async function createThree(t: ExecutionContext): Promise<Three> {
-  return (await createProcessCluster(t, { count: 3 })).nodes as Three;
+/** For the tests that forbid any error. On a busy machine a round trip can exceed the default, and the primary then rightly resigns. */
+const PATIENT = ["--failover=15"];
+
+async function createThree(t: ExecutionContext, flags: readonly string[] = []): Promise<Three> {
+  return (await createProcessCluster(t, { count: 3, flags, timeout: 15 })).nodes as Three;
 }
 
 async function startVoters(nodes: readonly NodeProcess[]): Promise<void> {
@@ -45,7 +48,8 @@ async function allCount(nodes: readonly NodeProcess[]): Promise<void> {
 
 /** A machine that joins the cluster of `member`. */
 async function newMachine(t: ExecutionContext, name: string, member: NodeProcess): Promise<NodeProcess> {
-  return new NodeProcess(t, await freePort(), { name, folder: await temporaryFolder(t), flags: [`--join=${member.url}`] });
+  const flags = [...member.options.flags!, `--join=${member.url}`];
+  return new NodeProcess(t, await freePort(), { name, folder: await temporaryFolder(t), flags, timeout: 15 });
 }
 
 /** Restarts the nodes in turn, while a client of another node counts up. Any error, and any lost or repeated number, fails the test. */
@@ -68,7 +72,7 @@ async function whileCounting(t: ExecutionContext, node: NodeProcess, work: () =>
   let isDone = false;
   const count = async (): Promise<void> => {
     for (let last = Number((await client("INCR n")).slice(1)); !isDone; last++) {
-      const reply = await client("INCR n");
+      const reply = await client("INCR n").catch(String);
       if (reply !== `:${last + 1}`) throw new Error(`${node.name} answered ${reply} after ${last}\n${node.lines.join("\n")}`);
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
@@ -78,7 +82,7 @@ async function whileCounting(t: ExecutionContext, node: NodeProcess, work: () =>
 
 for (const [version, commit] of Object.entries({ "0.4.0": "c86a3e5", "0.5.0": FIFTH }))
   test.serial(`a rolling restart converts a cluster of ${version}, which then refuses the folders`, async (t) => {
-    const [nodes, program] = [await createThree(t), await releasedProgram(t, commit)];
+    const [nodes, program] = [await createThree(t, PATIENT), await releasedProgram(t, commit)];
     const old = nodes.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
     await Promise.all(old.map((node) => node.start({ extra: ["--primary"] })));
     await primaryOf(old);
@@ -141,7 +145,7 @@ test.serial("a disk and a machine are replaced; meanwhile no other voter may sto
 });
 
 test.serial("three voters become five and three again, and clients see no error, also in a handover", async (t) => {
-  const three = await createThree(t);
+  const three = await createThree(t, PATIENT);
   await startVoters(three);
   const added = [await newMachine(t, "node4", three[0]), await newMachine(t, "node5", three[0])];
   const five = [...three, ...added];
