@@ -80,6 +80,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: "this.#pollers.has(own)",
   },
   {
+    plan: "twins-at-once",
+    name: "two copies of a folder that start at once never meet",
+    file: "lib/cluster/replica/member-exchange.ts",
+    find: "isTwin ? undefined : known",
+    replace: "known",
+  },
+  {
     plan: "late-expired-value",
     name: "the checks allow no sweep after the last repair",
     file: "lib/sim/simulate.ts",

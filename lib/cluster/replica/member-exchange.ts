@@ -364,9 +364,11 @@ export class MemberExchange implements GossipView {
     const instance = incoming?.instance ?? peer?.instance ?? "";
     const isRejected = this.#refusals.hasInstance(instance);
     const id = incoming?.extras?.id ?? peer?.id ?? "";
+    // Copies of one folder that start in the same millisecond have the same hash. Only the list shows them to each other.
+    const isTwin = incoming !== undefined && this.#isCurrentMember(id) && this.#memberList.find(id)?.instance !== instance;
     return {
       cluster: this.#clusterInfoFor(address, peer, { id, instance }),
-      members: isRejected ? { hash: this.#memberList.hash } : this.#memberInfoFor(id, known, now),
+      members: isRejected ? { hash: this.#memberList.hash } : this.#memberInfoFor(id, isTwin ? undefined : known, now),
     };
   }
 
