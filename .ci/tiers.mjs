@@ -10,8 +10,8 @@ const SLOW = /^test\/(e2e\/|released\/|api\/redis\/large-collections)/;
 /** So do these, which race against real timers, and can fail on a starved machine. */
 const TIMED = /^test\/(api\/redis\/long-commands|api\/http\/exchange\/deadlines|net\/transport\/slow-line)/;
 
-/** To its peers a starved node is down. These files forbid that, or a second primary, under short timeouts, so nothing runs beside them. */
-const ALONE = /^test\/torture\/(primary\/campaign|members)/;
+/** To peers and clients with short timeouts, a starved node is down. These files need such timeouts, so nothing runs beside them. */
+const ALONE = /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/cut)/;
 
 /** Started last, one of these would run alone at the end. */
 const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;

@@ -26,8 +26,9 @@ export class Rig {
   constructor(t: Teardown, bullmq: BullMq, nodes: PrimaryCluster["sentinels"], name: string) {
     this.#t = t;
     this.#bullmq = bullmq;
-    this.#nodes = nodes;
-    this.queue = this.#keep(new bullmq.Queue(name, { connection: nodes[0]! }));
+    // BullMQ can reopen a connection that it has just closed. Its retries would keep the test's process alive.
+    this.#nodes = nodes.map((node) => ({ ...node, retryStrategy: () => null }));
+    this.queue = this.#keep(new bullmq.Queue(name, { connection: this.#nodes[0]! }));
   }
 
   get numbers(): number[] {
