@@ -87,6 +87,13 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
     replace: "known",
   },
   {
+    plan: "unfilled-ring-of-one",
+    name: "the last node of a ring is ready before it has copied from one that returns",
+    file: "lib/cluster/maintenance/filling.ts",
+    find: "table.nodes.length === 1 && missing.length === 0",
+    replace: "table.nodes.length === 1",
+  },
+  {
     plan: "late-expired-value",
     name: "the checks allow no sweep after the last repair",
     file: "lib/sim/simulate.ts",

@@ -63,8 +63,8 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   {
     name: "maintenance: a ring's node is ready with a part of its partitions",
     file: FILLING,
-    find: "missing.length === 0",
-    replace: "missing.length < assigned.length",
+    find: "if (missing.length === 0)",
+    replace: "if (missing.length < assigned.length)",
     ring: true,
   },
 ];

@@ -112,11 +112,12 @@ function ringShare({ self }: Replica, ring: Ring): Share {
   return {
     progress() {
       const { table } = ring;
-      // A ring of one may have been founded by an emptied node, which then loses to the real one.
-      if (table === undefined || (table.nodes.length === 1 && hasNode(table, self.id))) return { kind: "unknown" };
+      if (table === undefined) return { kind: "unknown" };
       if (!hasNode(table, self.id)) return { kind: "filling", why: "this node is not in the layout table yet" };
       const assigned = partitionsOf(table, self.id);
       const missing = assigned.filter((partition) => !ring.stores.isServing(partition));
+      // A ring of one may have been founded by an emptied node, which then loses to the real one.
+      if (table.nodes.length === 1 && missing.length === 0) return { kind: "unknown" };
       if (missing.length === 0) return { kind: "filled" };
       const sources = missing.flatMap((partition) => ring.partition(partition)!.copies).filter(({ state }) => isComplete(state));
       if (sources.length === 0) return { kind: "unknown" };
