@@ -284,12 +284,13 @@ export class DerivedRows {
 
   /** The rows, apart from the summary itself, that follow from a summary. */
   flagsOf(key: EntryKey, summary: Summary): StorageKey[] {
-    const hasOwnEntry = valueAt(this.overlay, entryAt(key)) !== undefined;
-    const types = typeCount(summary);
-    const flags = hasOwnEntry || summary.writers.size === 0 ? [] : [(types > 0 ? LISTED : LEFTOVER) + key];
-    if (types + Number(hasOwnEntry) > 1) flags.push(MIXED + key);
+    const flags = flagKindsOf(shapeOf(summary), this.#hasOwnEntry(key)).map((kind) => kind + key);
     const due = this.#dueRow(key, summary);
     return due === undefined ? flags : [...flags, due];
+  }
+
+  #hasOwnEntry(key: EntryKey): boolean {
+    return valueAt(this.overlay, entryAt(key)) !== undefined;
   }
 
   #dueRow(key: EntryKey, { deadline }: Summary): StorageKey | undefined {
@@ -312,26 +313,44 @@ export class DerivedRows {
     const found = this.#read(key);
     const isDamaged = found === "damaged";
     const summary = isDamaged ? this.summarise(key) : (found ?? emptySummary());
-    const [oldTypes, oldDue] = [typeCount(summary), this.#dueRow(key, summary)];
+    const [oldShape, oldDue] = [shapeOf(summary), this.#dueRow(key, summary)];
     if (!isDamaged) change(summary);
     this.#unwritten.set(key, isEmptySummary(summary) ? undefined : summary);
     this.#unshared.add(key);
     const due = this.#dueRow(key, summary);
     if (oldDue !== undefined && oldDue !== due) this.overlay.set(oldDue, undefined);
     if (due !== undefined && (oldDue !== due || isDamaged)) this.overlay.set(due, PRESENT);
-    if (isDamaged || oldTypes === 0 || oldTypes !== typeCount(summary)) this.#setFlags(key, summary);
+    if (isDamaged) this.#setFlags(key, summary);
+    else if (oldShape !== shapeOf(summary)) this.#setFlags(key, summary, oldShape);
   }
 
-  #setFlags(key: EntryKey, summary: Summary): void {
-    const flags = this.flagsOf(key, summary);
+  /** With `oldShape`, only the rows that change are read. */
+  #setFlags(key: EntryKey, summary: Summary, oldShape?: Shape): void {
+    const hasOwnEntry = this.#hasOwnEntry(key);
+    const wanted = flagKindsOf(shapeOf(summary), hasOwnEntry);
+    const old = oldShape === undefined ? undefined : flagKindsOf(oldShape, hasOwnEntry);
     for (const kind of [LISTED, LEFTOVER, MIXED]) {
-      const isWanted = flags.includes(kind + key);
+      const isWanted = wanted.includes(kind);
+      if (isWanted === old?.includes(kind)) continue;
       if (isWanted === (valueAt(this.overlay, kind + key) !== undefined)) continue;
       this.overlay.set(kind + key, isWanted ? PRESENT : undefined);
       if (kind === LISTED) this.listed = Math.max(0, this.listed + (isWanted ? 1 : -1));
       if (kind === MIXED) this.mixed = Math.max(0, this.mixed + (isWanted ? 1 : -1));
     }
   }
+}
+
+/** All that the flags take from a summary: its number of types, unless it counts no entry at all. */
+type Shape = number | "empty";
+
+function shapeOf(summary: Summary): Shape {
+  return summary.writers.size === 0 ? "empty" : typeCount(summary);
+}
+
+function flagKindsOf(shape: Shape, hasOwnEntry: boolean): string[] {
+  if (shape === "empty") return [];
+  const kinds = hasOwnEntry ? [] : [shape > 0 ? LISTED : LEFTOVER];
+  return shape + Number(hasOwnEntry) > 1 ? [...kinds, MIXED] : kinds;
 }
 
 /** No siblings if a deletion under way has seen them all. */
