@@ -1,7 +1,7 @@
 /** A queue of Lua jobs. It starts their worker (worker.ts) on demand, and terminates it when a job has to stop. */
 import { Worker } from "node:worker_threads";
 import { CommandError } from "../reply.ts";
-import { isTurnOver, nextTurn } from "../turns.ts";
+import { takeTurns } from "../turns.ts";
 import { Mailbox, WORKER } from "./mailbox.ts";
 import { FAILED_EARLIER, type Job, type Value, type Words, type WorkerMessage } from "./messages.ts";
 import { startStopwatch } from "./stopwatch.ts";
@@ -113,7 +113,8 @@ export class LuaThread {
         let reply: Value = text;
         for (let at = 0; at < commands.length && failure === undefined; at++) {
           if (budget.timeMs <= 0) throw timedOut();
-          if (isTurnOver()) await nextTurn();
+          const pause = takeTurns();
+          if (pause !== undefined) await pause;
           instance.checkRunning();
           const stopwatch = startStopwatch();
           reply = await onCall(commands[at]!);

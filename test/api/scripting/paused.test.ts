@@ -1,0 +1,7 @@
+/** The comparisons with Redis again, while each script gives up its turn before every command and after every member. */
+import { TURN } from "../../../lib/api/commands/turns.ts";
+import { STEP } from "../../../lib/core/steps.ts";
+import "./compatibility.test.ts";
+
+STEP.items = 1;
+TURN.endsAfterEachStep = true;
