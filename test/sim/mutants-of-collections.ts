@@ -131,6 +131,20 @@ export const COLLECTION_MUTANTS: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "caches: the flags overlook a key that has entries but no members",
+    laws: true,
+    file: "lib/core/collections/derived.ts",
+    find: "oldShape !== shapeOf(summary)",
+    replace: "(Number(oldShape) || 0) !== typeCount(summary)",
+  },
+  {
+    name: "caches: the flags of before overlook the key's own value",
+    laws: true,
+    file: "lib/core/collections/derived.ts",
+    find: "flagKindsOf(oldShape, hasOwnEntry)",
+    replace: "flagKindsOf(oldShape, false)",
+  },
+  {
     name: "caches: a page outlives its view",
     laws: true,
     file: "lib/core/collections/recent-pages.ts",

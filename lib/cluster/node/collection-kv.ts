@@ -19,7 +19,7 @@ import { valueAt } from "../../core/rows/walk.ts";
 import { hasLostMembers, lostMembersError } from "../../core/store/quarantine.ts";
 import type { RowReader } from "../../core/collections/stored-members.ts";
 import type { Changed } from "../../core/store/change.ts";
-import { isOnlyCheck, type CollectionRequest, type Operation } from "../replica/input.ts";
+import type { CollectionRequest } from "../replica/input.ts";
 import { besideCollections, CollectionValue, tokenKeyOf } from "./collection-value.ts";
 import type { OperatorRepairs } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
@@ -28,9 +28,6 @@ import type { Node } from "./node.ts";
 
 /** While both nodes accept writes, a repair may end without proof that it is complete. */
 const REPAIRS_MAX = 4;
-
-/** One write continues the deletion of this many collections. */
-const CLEARED_KEYS_MAX = 128;
 
 interface Lag {
   readonly differing: readonly string[];
@@ -221,38 +218,6 @@ export class KvCollections {
     }
     if (value.collection === undefined && changes.every((change) => change.key !== key)) return undefined;
     return { kind: "put", value, token: value.token };
-  }
-
-  /** Returns the keys of a write whose deletion needs more steps. */
-  clearingIn(operations: readonly Operation[]): EntryKey[] {
-    return operations.filter((operation) => !isOnlyCheck(operation) && this.#isClearing(operation.key)).map(({ key }) => key);
-  }
-
-  #isClearing(key: EntryKey): boolean {
-    const collections = this.#stores.isHere(key) ? this.#stores.storeOf(key).collections : undefined;
-    return collections?.mayBeClearing === true && collections.clearingOf(key) !== undefined;
-  }
-
-  /** Runs the remaining steps of deletions as writes of their own, so that they are acknowledged only when all have their copies. */
-  async finishClearing(keys: readonly EntryKey[], copies: number): Promise<void> {
-    for (let at = 0; at < keys.length; at += CLEARED_KEYS_MAX) await this.#finishClearing(keys.slice(at, at + CLEARED_KEYS_MAX), copies);
-  }
-
-  async #finishClearing(keys: readonly EntryKey[], copies: number): Promise<void> {
-    const stepOf = (key: EntryKey): Operation => ({ key, write: undefined, collection: { peers: "ready", continuesClearing: true } });
-    let steps = this.clearingIn(keys.map(stepOf)).map(stepOf);
-    const driven = steps.map(({ key }) => [key, this.#stores.storeOf(key).collections.driven.add(key)] as const);
-    try {
-      for (; steps.length > 0; steps = this.clearingIn(steps).map(stepOf)) {
-        const result = await this.#node.write(steps, copies);
-        if (!result.ok) throw result.error;
-        // Otherwise the steps would outrun the followers, and all other replies would wait behind them. The caller reports a lost role.
-        const { primary } = this.#node;
-        if (primary?.current?.isSelf === true) await primary.confirmed(primary.current.term)?.catch(() => undefined);
-      }
-    } finally {
-      for (const [key, set] of driven) set.delete(key);
-    }
   }
 }
 

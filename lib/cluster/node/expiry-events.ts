@@ -54,6 +54,11 @@ export class ExpiryEvents {
     return this.#reported.size > 0;
   }
 
+  /** If so, the events of this key must pass `admits`. */
+  isReported(key: EntryKey): boolean {
+    return this.#reported.has(key);
+  }
+
   /** False for the removal of a collection that has had its event. */
   admits(key: EntryKey, kind: KvEvent["kind"]): boolean {
     if (kind === "put") this.#reported.delete(key);

@@ -11,6 +11,7 @@ import type { Policies, PolicyName } from "../../core/policy/names.ts";
 import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
 import { fractionIn } from "../../core/policy/stored.ts";
 import { policyError } from "../../core/policy/policy.ts";
+import { PUSH_ENTRIES_MAX } from "../repair/push.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
 import type { KvCollections } from "./collection-kv.ts";
 
@@ -32,8 +33,15 @@ export class Translator {
     this.#deps = deps;
   }
 
-  /** Throws `invalid` or `too-large`. `at`: the operation's position in its write. */
-  translate(operation: KeyOperation, at: number, nowMs: number): Operation {
+  /** Throws `invalid` or `too-large`. */
+  translate(operations: readonly KeyOperation[], nowMs: number): Operation[] {
+    // The peers could not apply so many deletions atomically anyway, and other writes wait for this one.
+    const onlyHides = operations.filter(deletesExistingKey).length > PUSH_ENTRIES_MAX;
+    return operations.map((operation, at) => this.#translate(operation, at, nowMs, onlyHides));
+  }
+
+  /** `at`: the operation's position in its write. */
+  #translate(operation: KeyOperation, at: number, nowMs: number, onlyHides: boolean): Operation {
     const key = checkKey(operation.key);
     const { condition } = operation;
     if (isReserved(key) && operation.kind !== "delete" && operation.kind !== "check") this.#checkKeyKnown(key, at);
@@ -41,7 +49,7 @@ export class Translator {
       case "put":
         return this.#put(key, operation, at, nowMs);
       case "delete":
-        return this.#delete(key, operation);
+        return this.#delete(key, operation, onlyHides);
       case "touch":
         return { key, write: undefined, touch: { expiresAtMs: expiryOf(operation.ttlMs, nowMs) }, condition, collection: this.#request() };
       case "increment":
@@ -85,9 +93,9 @@ export class Translator {
     return { key, write, condition, collection, whyNoGroup };
   }
 
-  #delete(key: EntryKey, { token, condition }: Delete): Operation {
+  #delete(key: EntryKey, { token, condition }: Delete, onlyHides: boolean): Operation {
     const { seen, observed } = this.#readToken(key, token);
-    return { key, write: undefined, observed, condition, collection: seen && this.#request(seen) };
+    return { key, write: undefined, observed, condition, collection: seen && this.#request(seen), onlyHides };
   }
 
   #increment(key: EntryKey, { by, ttlMs, condition }: Increment, nowMs: number): Operation {
@@ -121,6 +129,10 @@ export class Translator {
   #request(seen?: readonly Dot[], changed?: readonly number[]): CollectionRequest {
     return { peers: this.#deps.keepsValuesWhole ? "older" : this.#deps.collections.peers, seen, changed };
   }
+}
+
+function deletesExistingKey({ kind, condition }: KeyOperation): boolean {
+  return kind === "delete" && condition?.kind === "matching";
 }
 
 function expiryOf(ttlMs: number | undefined, nowMs: number): number {

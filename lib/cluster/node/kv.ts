@@ -29,6 +29,7 @@ import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
 import { clientKeys, isCoveredBy } from "./collection-keys.ts";
 import { KvCollections, rejectIfDamaged } from "./collection-kv.ts";
+import { Deletions } from "./deletions.ts";
 import { ExpiryEvents } from "./expiry-events.ts";
 import { countKeys, listKeys, damagedKeysIn, listConflicts } from "./kv-list.ts";
 import { Translator } from "./kv-operations.ts";
@@ -81,7 +82,7 @@ export function createKv(deps: KvDeps): NodeKv {
   const { node, clock, valueBytesMax = ENTRY_BYTES_MAX, keepsValuesWhole = false } = deps;
   const stores = deps.stores ?? singleStore(node.replica.store, deps.storage);
   const { digestKey, policies = new Policies() } = stores.options;
-  const watchers = new Set<{ readonly prefix: string; readonly listener: (event: KvEvent) => void }>();
+  const watchers = new Set<{ readonly wants: (key: EntryKey) => boolean; readonly listener: (event: KvEvent) => void }>();
   const operatorRepairs = createOperatorRepairs(node, deps.later ?? (() => ({ cancel: () => undefined })));
   let waitingBytes = 0;
   const receipts = new Map<string, RepairReceipt>();
@@ -200,8 +201,9 @@ export function createKv(deps: KvDeps): NodeKv {
       return holdersOf(deps, own, node.replica.placement.peersHolding(bytes), result.held ?? []);
     },
 
-    watch(prefix, listener) {
-      const watcher = { prefix: keyToBytes(prefix), listener };
+    watch(prefix, listener, only) {
+      const start = keyToBytes(prefix);
+      const watcher = { wants: (key: EntryKey) => isCoveredBy(start, key) && only?.has(keyFromBytes(key)) !== false, listener };
       watchers.add(watcher);
       return () => watchers.delete(watcher);
     },
@@ -260,20 +262,22 @@ export function createKv(deps: KvDeps): NodeKv {
 
   async function apply(operations: readonly KeyOperation[], options: KvWriteOptions = {}): Promise<KvReceipt> {
     const { wallMs } = clock.now();
-    const translated = operations.map((operation, at) => translator.translate(operation, at, wallMs));
+    const translated = translator.translate(operations, wallMs);
     const keys = translated.map(({ key }) => key);
     const bytes = translated.reduce((sum, operation) => sum + bytesOf(operation), 0);
     if (waitingBytes > 0 && waitingBytes + bytes > WAITING_BYTES_MAX) throw new ConcordError("overloaded", BACKLOG_FULL);
     waitingBytes += bytes;
+    const deletions = new Deletions(node, stores, translated);
     try {
       const written = options.withValues === true ? new WrittenValues() : undefined;
       const result = await node.write(translated, options.copies ?? 1, options.local, written?.onApplied);
       if (!result.ok) throw writeErrorOf(result, digestKey, keys);
-      const clearing = collections.clearingIn(translated);
-      if (clearing.length > 0) await collections.finishClearing(clearing, options.copies ?? 1);
+      const clearing = deletions.unfinished();
+      if (clearing.length > 0) await deletions.finish(clearing, options.copies ?? 1);
       return new WriteReceipt(digestKey, keys, result.dots, result.copies, written?.of(keys));
     } finally {
       waitingBytes -= bytes;
+      deletions.release();
     }
   }
 
@@ -281,6 +285,11 @@ export function createKv(deps: KvDeps): NodeKv {
   function intact(key: EntryKey): Siblings {
     const record = valueAt(stores.readerOf(key), entryAt(key));
     return record === "damaged" ? NO_SIBLINGS : siblingsIn(record);
+  }
+
+  function needsEventOf(key: EntryKey): boolean {
+    for (const { wants } of watchers) if (wants(key)) return true;
+    return expiries.isReported(key);
   }
 
   /** Changes of members that arrive together become one event of their key. */
@@ -293,6 +302,7 @@ export function createKv(deps: KvDeps): NodeKv {
       else if (byKey?.get(key)?.push(change) === undefined) (byKey ??= new Map()).set(key, [change]);
     }
     for (const [key, together] of byKey ?? []) {
+      if (!needsEventOf(key)) continue;
       unlessDamaged(() => {
         const own = intact(key);
         const event = collections.eventOf(key, own, show({ digestKey, policies, nowMs: clock.now().wallMs }, key, own), together);
@@ -332,7 +342,7 @@ export function createKv(deps: KvDeps): NodeKv {
   function notifyWatchers(key: EntryKey, about: Omit<KvEvent, "key">): void {
     if (!expiries.admits(key, about.kind)) return;
     const event: KvEvent = { ...about, key: keyFromBytes(key) };
-    for (const watcher of watchers) if (isCoveredBy(watcher.prefix, key)) call(watcher.listener, event, deps.onWatcherError);
+    for (const watcher of watchers) if (watcher.wants(key)) call(watcher.listener, event, deps.onWatcherError);
   }
 }
 

@@ -107,7 +107,7 @@ export class CollectionTarget {
     // A string value's token names only that value, and not the earlier writes of its node.
     if (this.state.isString && this.seen !== undefined && this.operation.collection?.seen === undefined) return () => undefined;
     const hasSeenAll = [...summary.writers].every(([incarnation, { highest }]) => this.hasSeen({ incarnation, counter: highest }));
-    if (hasSeenAll) return () => this.writer.clear();
+    if (hasSeenAll) return () => this.writer.clear(this.operation.onlyHides);
     checkChangeCount(valueCount(summary));
     return () => this.writer.removeSeen(({ dot }) => this.hasSeen(dot));
   }

@@ -26,6 +26,8 @@ export interface Operation {
   readonly collection?: CollectionRequest | undefined;
   /** Set if the operation might write a consumer group, and must be refused if it does. */
   readonly whyNoGroup?: string | undefined;
+  /** For a deletion: a collection of any size is hidden, and its entries are left to later writes. */
+  readonly onlyHides?: boolean;
 }
 
 /** A deletion of no values. A transaction has one for the condition of each key that it has only read. */

@@ -19,7 +19,8 @@ export type RowReader = StorageReader & { readonly [Name in "rangeBack" | "count
 const PAGE_ROWS_MAX = 512;
 const PAGE_BYTES = 1024 * 1024;
 /** A collection of this size is read in one page. */
-const [SMALL_ROWS, SMALL_BYTES] = [16, 16 * 1024];
+export const SMALL_ROWS = 16;
+const SMALL_BYTES = 16 * 1024;
 const COUNTED_ROWS = 50_000;
 
 export class StoredMembers implements MemberSource {

@@ -21,7 +21,7 @@ import { decodeGroupMember, kindOf, type GroupState } from "./groups/members.ts"
 import { valueCount } from "./rows.ts";
 import type { MemberSource } from "./source.ts";
 import { KeyState } from "./state.ts";
-import { firstPageRows, rowsIn } from "./stored-members.ts";
+import { firstPageRows, rowsIn, SMALL_ROWS } from "./stored-members.ts";
 
 /** A deletion removes this many entries in one step, which takes a few milliseconds. */
 const CLEAR_STEP_ENTRIES = 1_024;
@@ -136,8 +136,8 @@ export class CollectionWriter {
     this.#remove(this.#key);
   }
 
-  /** Deletes all member entries. Of a large collection they are only hidden, and `continueClearing` removes them. */
-  clear(): void {
+  /** Deletes all member entries. Of a large collection or in a large write they are only hidden, and `continueClearing` removes them. */
+  clear(onlyHides = false): void {
     const { collections, context, quarantine } = this.#store;
     const prefix = membersPrefix(this.#key);
     // Members that the disk has lost would otherwise be restored from a peer.
@@ -146,10 +146,11 @@ export class CollectionWriter {
         this.#remove(key.slice(MARK.length));
     const summary = collections.summaryOf(this.#key);
     if (summary === undefined || valueCount(summary) === 0) return;
-    if (summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES || this.#isBatchFull) {
+    const isPutOff = onlyHides || this.#isBatchFull;
+    if (isPutOff || summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES) {
       this.hasHidden = true;
       collections.setClearing(this.#key, { seen: context, next: prefix }, true);
-      this.continueClearing();
+      if (!isPutOff) this.continueClearing(firstPageRows(summary));
     } else this.removeSeen(() => true);
   }
 
@@ -190,12 +191,14 @@ export class CollectionWriter {
   }
 
   /** One step of a deletion. Returns false if none is under way. */
-  continueClearing(): boolean {
+  continueClearing(firstRows?: number): boolean {
     const { collections } = this.#store;
     const clearing = collections.clearingOf(this.#key);
     if (clearing === undefined) return false;
     if (this.#isBatchFull) return true;
-    const next = this.#removeSlice(clearing.next, ({ dot }) => clearing.seen.has(dot));
+    // A collection whose first step was put off is one of many, and most likely small.
+    firstRows ??= clearing.next === membersPrefix(this.#key) ? SMALL_ROWS : 1;
+    const next = this.#removeSlice(clearing.next, ({ dot }) => clearing.seen.has(dot), firstRows);
     collections.setClearing(this.#key, next === undefined ? undefined : { ...clearing, next });
     return true;
   }
@@ -205,7 +208,7 @@ export class CollectionWriter {
   }
 
   /** Returns where to continue. The deadline goes last: without it, peers would show the rest of an expired collection again. */
-  #removeSlice(from: EntryKey, isSeen: (value: Sibling) => boolean, firstRows = 1): EntryKey | undefined {
+  #removeSlice(from: EntryKey, isSeen: (value: Sibling) => boolean, firstRows: number): EntryKey | undefined {
     const deadline = deadlineKey(this.#key);
     const found: [EntryKey, Siblings][] = [];
     let [bytes, next]: [number, EntryKey | undefined] = [0, undefined];
@@ -219,7 +222,7 @@ export class CollectionWriter {
       if (key !== deadline) found.push([key, siblingsIn(row.value)]);
     }
     if (next === undefined) found.push([deadline, this.#store.read(deadline)]);
-    for (const [key, siblings] of found) this.#remove(key, dotsOf(siblings.filter(isSeen)));
+    for (const [key, siblings] of found) this.#remove(key, dotsOf(siblings.filter(isSeen)), siblings);
     return next;
   }
 
@@ -234,8 +237,8 @@ export class CollectionWriter {
     this.#record(this.#store.put(key, { ...write, isStored: true }, this.#nowMs));
   }
 
-  #remove(key: EntryKey, observed?: readonly Dot[]): void {
-    this.#record(this.#store.remove(key, observed, this.#nowMs));
+  #remove(key: EntryKey, observed?: readonly Dot[], held?: Siblings): void {
+    this.#record(this.#store.remove(key, observed, this.#nowMs, false, held));
   }
 
   #record(change: Change | undefined): void {

@@ -4,7 +4,7 @@
  */
 import type { Condition } from "../data/condition.ts";
 import type { CollectionWrite } from "./collections.ts";
-import type { Kv, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "./kv.ts";
+import type { Kv, KvEvent, KvOperation, KvReceipt, KvValue, KvWriteOptions } from "./kv.ts";
 
 interface OnKey {
   readonly key: string;
@@ -72,6 +72,8 @@ export interface LocalKv extends Kv {
   /** Like `get`, but judges expiry by this cluster time. */
   readonly getAt: (key: string, nowMs: number) => KvValue | undefined;
   readonly track: () => ChangeTracker;
+  /** `only`: the keys of interest, which may change at any time. No event is built for a collection that nobody wants. */
+  watch(prefix: string, listener: (event: KvEvent) => void, only?: Pick<ReadonlySet<string>, "has">): () => void;
 }
 
 /** Notices every change of some keys, also one that is undone later. */

@@ -160,7 +160,8 @@ export class Keyspace {
       refresh: async (key, options) => kv.refresh(local(key), options),
       holders: async (key) => kv.holders(local(key)),
       // A node that joins late may bring keys under an agreed prefix. Their changes are not changes of the agreed keys.
-      watch: (prefix, listener) => kv.watch(prefix, (event) => void (isLinearizable(this.sources.of(event.key)) || listener(event))),
+      watch: (prefix, listener, only) =>
+        kv.watch(prefix, (event) => void (isLinearizable(this.sources.of(event.key)) || listener(event)), only),
       apply,
       write: async (operations, options) => apply(operations.map(toKeyOperation), options),
     };

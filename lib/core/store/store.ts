@@ -186,8 +186,13 @@ export class Store {
   }
 
   /** Applies a client's delete. Returns undefined, and changes nothing, if there is nothing to delete. */
-  remove(key: EntryKey, observedByCaller: readonly Dot[] | undefined, nowMs: number, isReplaced = false): Change | undefined {
-    const before = this.read(key);
+  remove(
+    key: EntryKey,
+    observedByCaller: readonly Dot[] | undefined,
+    nowMs: number,
+    isReplaced = false,
+    before = this.read(key),
+  ): Change | undefined {
     const observed = observedByCaller ?? [...dotsOf(before), ...this.quarantine.lostDots(key)];
     const unseen = observed.some((dot) => !this.context.has(dot));
     const siblings = remove(before, observed);

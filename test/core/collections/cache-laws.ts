@@ -4,9 +4,19 @@ import fc from "fast-check";
 import { memberKey } from "../../../lib/core/collections/entries.ts";
 import { rebuildDerived } from "../../../lib/core/collections/rebuild.ts";
 import { withRecentPages } from "../../../lib/core/collections/recent-pages.ts";
-import { copyOfSummary, decodeSummary, isEmptySummary, SUMMARY, type Summary } from "../../../lib/core/collections/rows.ts";
+import {
+  copyOfSummary,
+  decodeSummary,
+  isEmptySummary,
+  LEFTOVER,
+  LISTED,
+  MIXED,
+  SUMMARY,
+  type Summary,
+} from "../../../lib/core/collections/rows.ts";
 import { rowsIn } from "../../../lib/core/collections/stored-members.ts";
 import { take } from "../../../lib/core/collections/view.ts";
+import { CollectionWriter } from "../../../lib/core/collections/writer.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { json, openTestStore } from "../../support/stores.ts";
@@ -106,6 +116,35 @@ export const SUMMARY_LAW = fc.asyncProperty(fc.array(anyChange, { maxLength: 30,
     if (summary !== undefined) given.push([summary, copyOfSummary(summary)]);
   }
   for (const [summary, then] of given) assert.deepEqual(summary, then);
+});
+
+const anyEntryChange = fc.record({
+  action: fc.constantFrom("put", "put", "remove", "merge", "start", "delete", "hide", "continue", "persist"),
+  entry: fc.constantFrom("k", memberKey("k", "hash", "x"), memberKey("k", "hash", "y"), memberKey("k", "set", "x")),
+});
+
+export const FLAG_LAW = fc.asyncProperty(fc.array(anyEntryChange, { maxLength: 30, size: "max" }), async (changes) => {
+  const [own, peer] = [await openTestStore("own"), await openTestStore("peer")];
+  const { collections, reader } = own.store;
+  const writer = new CollectionWriter(own.store, "k", 1);
+  for (const { action, entry } of changes) {
+    if (action === "put") own.store.put(entry, json("1"), 1);
+    else if (action === "remove") own.store.remove(entry, undefined, 1);
+    else if (action === "merge") own.store.merge(peer.store.put(entry, json("22"), 1).entry, peer.store.context, 1);
+    else if (action === "start") writer.startGeneration();
+    else if (action === "continue") writer.continueClearing();
+    else if (action === "persist") await own.persist();
+    else writer.clear(action === "hide");
+    const stored = [LISTED, LEFTOVER, MIXED].filter((kind) => reader.get(`${kind}k`) !== undefined);
+    assert.deepEqual(
+      stored.map((kind) => `${kind}k`),
+      collections.flagsOf("k", collections.summarise("k")),
+    );
+    assert.deepEqual(
+      [collections.listed, collections.mixed],
+      [LISTED, MIXED].map((kind) => Number(stored.includes(kind))),
+    );
+  }
 });
 
 const anyRow = anyNumber.map((number) => `e${String(number).padStart(2, "0")}`);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { encodeReplies, type Reply } from "../../../lib/api/commands/reply.ts";
+import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/repair/push.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { CommandNodes } from "./command-nodes.ts";
@@ -160,6 +161,69 @@ test("a write that deletes thousands of collections hides them at once, and remo
   t.deepEqual([deleted.size, rowKeys(a, "e"), rowKeys(a, "k")], [keys.length, [], []]);
   await heal();
   t.deepEqual(rowKeys(b, "e"), []);
+});
+
+/** Hashes in the reverse of the sweep's order, and their deletion as a transaction commits it. */
+async function manyHashes({ kv }: DrivenNode) {
+  const keys = Array.from({ length: PUSH_ENTRIES_MAX + 1 }, (_, i) => `k${99_999 - i}`);
+  const { tags } = await kv.write(keys.map((key) => ({ key, value: undefined, collection: { type: "hash", changes: [set("f")] } })));
+  return { keys, deletions: keys.map((key, at) => ({ kind: "delete", key, condition: { kind: "matching", tags: [tags[at]!] } }) as const) };
+}
+
+test("a transaction that deletes more keys than one push carries only hides them, and peers follow in its order", async (t) => {
+  const { nodes, heal, tick } = await startNodes(2);
+  const [a, b] = nodes as [DrivenNode, DrivenNode];
+  const { keys, deletions } = await manyHashes(a);
+  await heal();
+  const [entries, goneAtPeer] = [rowKeys(a, "e").length, new Set<string>()];
+  let crashed: Promise<DrivenNode> | undefined;
+  a.kv.watch(keys[0]!, () => void (crashed ??= restarted(a)));
+  b.kv.watch("k", ({ key }) => goneAtPeer.add(key));
+  await Promise.all([a.kv.apply(deletions), tick()]);
+  await heal();
+  t.is([...goneAtPeer].join(), keys.join());
+  t.deepEqual(
+    nodes.flatMap((node) => [...rowKeys(node, "e"), ...rowKeys(node, "k")]),
+    [],
+  );
+
+  const again = await crashed!;
+  t.deepEqual([again.kv.count({}).count, rowKeys(again, "e").length], [0, entries]);
+  again.node.tick();
+  await flushMicrotasks();
+  t.is(rowKeys(again, "e").length, 0, "after a crash the sweep finishes it");
+});
+
+test("a large transaction deletes nothing after a conflict, and gives its keys back to the sweep", async (t) => {
+  const { nodes, tick } = await startNodes(1);
+  const [a] = nodes as [DrivenNode];
+  const { keys, deletions } = await manyHashes(a);
+  await a.node.write([{ key: keys.at(-1)!, write: undefined, onlyHides: true }], 1);
+  await t.throwsAsync(a.kv.apply(deletions), { code: "condition-failed" });
+  await tick();
+  t.deepEqual([a.kv.count({}).count, rowKeys(a, "kx")], [keys.length - 1, []]);
+});
+
+test("repeating a deletion that was interrupted finishes it", async (t) => {
+  const [a] = (await startNodes(1)).nodes as [DrivenNode];
+  await SESSION(a);
+  await a.node.write([{ key: "k", write: undefined, onlyHides: true }], 1);
+  t.deepEqual([rowKeys(a, "kx"), await write(a), rowKeys(a, "e")], [["kxk"], false, []]);
+});
+
+test("a watcher of some keys gets their events only while it wants them, and a second expiry is not taken for the first", async (t) => {
+  const { nodes, cut, tick } = await startNodes(2);
+  const [a] = nodes as [DrivenNode];
+  const [only, events] = [new Set<string>(), [] as string[]];
+  a.kv.watch("", ({ kind, key }) => events.push(`${kind} ${key}`), only);
+  cut();
+  for (let round = 0; round < 2; round++) {
+    await both(SESSION, expire(500))(a);
+    only.add("k");
+    await tick();
+    only.clear();
+  }
+  t.deepEqual(events, ["expire k", "expire k"]);
 });
 
 const step = fc.record({

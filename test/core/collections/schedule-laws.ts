@@ -1,7 +1,7 @@
 /** Three laws that hold for every kind of data, under random schedules of commands and replication on three nodes. Planted bugs use them too. */
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { COALESCED_MERGE_LAW, PAGE_LAW, SHARED_COMMIT_LAW, SUMMARY_LAW } from "./cache-laws.ts";
+import { COALESCED_MERGE_LAW, FLAG_LAW, PAGE_LAW, SHARED_COMMIT_LAW, SUMMARY_LAW } from "./cache-laws.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { GROUP_LAW } from "./group-law.ts";
 import { STREAM_LAW } from "./stream-law.ts";
@@ -186,6 +186,7 @@ export const LAWS: readonly Law[] = [
     property: SUMMARY_LAW,
     numRuns: 60,
   },
+  { title: "the rows that list and count a key follow from its entries, also during a deletion", property: FLAG_LAW, numRuns: 200 },
   { title: "walks over recent pages find the rows of the storage", property: PAGE_LAW, numRuns: 200 },
   { title: "changes of a field that share a commit merge as they do one by one", property: COALESCED_MERGE_LAW, numRuns: 60 },
   { title: "commands that share a commit do what they do one by one", property: SHARED_COMMIT_LAW, numRuns: 25 },

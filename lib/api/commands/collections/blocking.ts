@@ -5,7 +5,8 @@
  * waits again if another was faster. Clients are served in the order of their arrival: none takes from a key while an earlier one waits.
  */
 import type { Collection } from "../../../core/interface/collections.ts";
-import type { Kv, KvValue } from "../../../core/interface/kv.ts";
+import type { KvEvent, KvValue } from "../../../core/interface/kv.ts";
+import type { LocalKv } from "../../../core/interface/operation.ts";
 import type { Blocking, Pop, CommandContext, Taken } from "../command.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { ALL_DATABASES, keyOf } from "../values.ts";
@@ -42,14 +43,14 @@ function keysUsedBy({ keys, destination }: Pop): readonly Buffer[] {
 }
 
 export class WaitingClients implements Blocking {
-  readonly #kv: Kv;
+  readonly #kv: LocalKv;
   /** The waiters of each key, earliest first. */
   readonly #queues = new Map<string, Set<Waiter>>();
   readonly #waiters = new Set<Waiter>();
   #unwatch: readonly (() => void)[] = [];
   #isStopped = false;
 
-  constructor(kv: Kv) {
+  constructor(kv: LocalKv) {
     this.#kv = kv;
   }
 
@@ -137,8 +138,8 @@ export class WaitingClients implements Blocking {
   }
 
   #add(waiter: Waiter): void {
-    if (this.#waiters.size === 0)
-      this.#unwatch = ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, ({ key, value }) => this.#offerOrWakeAll(key, () => value)));
+    const onEvent = ({ key, value }: KvEvent): void => this.#offerOrWakeAll(key, () => value);
+    if (this.#waiters.size === 0) this.#unwatch = ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, onEvent, this.#queues));
     this.#waiters.add(waiter);
     for (const name of waiter.names) this.#queues.set(name, (this.#queues.get(name) ?? new Set<Waiter>()).add(waiter));
   }

@@ -6,7 +6,8 @@
  * holder: EXEC may abort needlessly, and the holder needs no message when a client goes away.
  */
 import { randomUUID } from "node:crypto";
-import type { Kv } from "../../../core/interface/kv.ts";
+import type { KvEvent } from "../../../core/interface/kv.ts";
+import type { LocalKv } from "../../../core/interface/operation.ts";
 import { Ring } from "../../../core/data/ring-buffer.ts";
 import { ALL_DATABASES } from "../values.ts";
 
@@ -19,12 +20,12 @@ const NOTES_MAX = 16_384;
 const IDLE_MS = 600_000;
 
 export class WatchNotes {
-  readonly #kv: Kv;
+  readonly #kv: LocalKv;
   readonly #notes = new Map<string, string>();
   readonly #order = new Ring<readonly [key: string, note: string]>(NOTES_MAX);
   #idle: NodeJS.Timeout | undefined;
 
-  constructor(kv: Kv) {
+  constructor(kv: LocalKv) {
     this.#kv = kv;
   }
 
@@ -45,11 +46,10 @@ export class WatchNotes {
   }
 
   #watch(): NodeJS.Timeout {
-    const stops = ALL_DATABASES.map((prefix) =>
-      this.#kv.watch(prefix, ({ kind, key }) => {
-        if (kind === "put" || this.#notes.get(key)?.startsWith(PRESENT) === true) this.#notes.delete(key);
-      }),
-    );
+    const onEvent = ({ kind, key }: KvEvent): void => {
+      if (kind === "put" || this.#notes.get(key)?.startsWith(PRESENT) === true) this.#notes.delete(key);
+    };
+    const stops = ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, onEvent, this.#notes));
     return setTimeout(() => {
       for (const stop of stops) stop();
       this.#notes.clear();

@@ -1,5 +1,6 @@
 /** The keys that one connection has named in WATCH, and whether any writer has changed them since. */
-import type { Kv } from "../../../core/interface/kv.ts";
+import type { KvEvent } from "../../../core/interface/kv.ts";
+import type { LocalKv } from "../../../core/interface/operation.ts";
 import { CommandError } from "../reply.ts";
 import { ALL_DATABASES } from "../values.ts";
 
@@ -9,7 +10,7 @@ export const WATCHED_HERE = "here";
 const WATCHED_MAX = 100_000;
 
 export class WatchedKeys {
-  readonly #kv: Kv;
+  readonly #kv: LocalKv;
   /** Each key's tag at the time of WATCH; undefined for an absent key. A string's tag changes with every write, even of an equal value. */
   readonly #tags = new Map<string, string | undefined>();
   /** Deletions leave no trace, so a key or a member that is created and deleted again only shows in the change events. */
@@ -22,7 +23,7 @@ export class WatchedKeys {
   claim: string | undefined;
   #stops: readonly (() => void)[] | undefined;
 
-  constructor(kv: Kv) {
+  constructor(kv: LocalKv) {
     this.#kv = kv;
   }
 
@@ -43,11 +44,10 @@ export class WatchedKeys {
   /** Looks out for writes of a key of this node. */
   listenTo(key: string): void {
     this.notes.set(key, WATCHED_HERE);
-    this.#stops ??= ALL_DATABASES.map((prefix) =>
-      this.#kv.watch(prefix, (event) => {
-        if (event.kind === "put" && this.notes.get(event.key) === WATCHED_HERE) this.#wasWritten = true;
-      }),
-    );
+    const onEvent = (event: KvEvent): void => {
+      if (event.kind === "put" && this.notes.get(event.key) === WATCHED_HERE) this.#wasWritten = true;
+    };
+    this.#stops ??= ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, onEvent, this.notes));
   }
 
   clear(): void {
