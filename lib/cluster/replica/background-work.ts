@@ -33,6 +33,7 @@ export class Sweeper {
   readonly #collections: CollectionSweep;
   readonly #isKept: (key: EntryKey) => boolean;
   #sweptMs = -Infinity;
+  #mayExpire = false;
   /** The last slice was full, so more values have probably expired. */
   #isBehind = false;
   /** The last background slice was a sweep. */
@@ -52,7 +53,9 @@ export class Sweeper {
     return this.#isBehind && this.#limit > 0;
   }
 
-  onTick(now: Now): Output[] {
+  /** Without `mayExpire` it only finishes this node's deletions, which no other node knows of. */
+  onTick(now: Now, mayExpire: boolean): Output[] {
+    this.#mayExpire = mayExpire;
     if (!isDueAtTick(now.monotonicMs - this.#sweptMs, this.#options.sweepEveryMs)) return [];
     this.#sweptMs = now.monotonicMs;
     return this.#slice(now, this.#options.sweepMax);
@@ -60,7 +63,7 @@ export class Sweeper {
 
   /** Runs one slice, alternating with other background work. Returns undefined if the other work should run instead. */
   step(now: Now, isOtherWork: boolean): Output[] | undefined {
-    // Ticks do not sweep while the cluster time is uncertain, and in that case catching up must stop too.
+    // After a pause, the role or the cluster time may no longer be what the last tick found.
     if (now.monotonicMs - this.#sweptMs > TICKS_MISSED_MAX * this.#options.sweepEveryMs) this.#isBehind = false;
     this.#ranLast = this.isWanted && !(isOtherWork && this.#ranLast);
     if (!this.#ranLast) return undefined;
@@ -81,11 +84,11 @@ export class Sweeper {
     // If a damaged record aborts this slice, sweeping resumes with the next tick.
     this.#isBehind = false;
     if (!hasIncarnationCapacity(this.#store)) return [];
-    const changes = this.#store.sweep(now.wallMs, limit, now.wallMs, this.#isKept);
+    const changes = this.#mayExpire ? this.#store.sweep(now.wallMs, limit, now.wallMs, this.#isKept) : [];
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     const outputs: Output[] = [];
     for (const { key, entry } of changes) this.#pusher.add(key, entry.gone, outputs);
-    const collections = this.#collections.slice(now, limit);
+    const collections = this.#collections.slice(now, limit, this.#mayExpire);
     for (const { key, gone } of collections.entries) this.#pusher.add(key, gone, outputs);
     const siblings = changes.length + collections.entries.length;
     this.#isBehind = 2 * siblings >= limit;

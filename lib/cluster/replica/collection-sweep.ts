@@ -42,7 +42,7 @@ export class CollectionSweep {
   }
 
   /** Removes about `limit` entries. */
-  slice(now: Now, limit: number): SweptCollections {
+  slice(now: Now, limit: number, mayExpire: boolean): SweptCollections {
     const swept: SweptCollections = { entries: [], changes: [] };
     const store = this.#store;
     if (!store.collections.isUsed) return swept;
@@ -55,6 +55,7 @@ export class CollectionSweep {
     const keysIn = (prefix: string, end = prefixEnd(prefix)): string[] =>
       store.reader.range(prefix, end, limit).rows.map(({ key }) => key.slice(prefix.length));
     for (const key of keysIn(CLEARING)) if (!store.collections.driven.has(key)) run(key, (writer) => writer.continueClearing());
+    if (!mayExpire) return swept;
     const expire = (row: string): void => {
       const key = row.slice(SCORE_BYTES);
       run(key, (writer) => {

@@ -205,9 +205,9 @@ export class Copy {
     });
   }
 
-  /** Removes expired values, if a sweep is due. */
+  /** Finishes interrupted deletions and removes expired values, if a sweep is due. */
   sweep(now: Now): Output[] {
-    return !this.isFrozen && this.#time.mayRemove(now) ? this.#sweeper.onTick(this.#time.forRemoving(now)) : [];
+    return this.isFrozen ? [] : this.#sweeper.onTick(this.#time.forRemoving(now), this.#time.mayRemove(now));
   }
 
   #onPush(from: string, push: Push, now: Now): Output[] {

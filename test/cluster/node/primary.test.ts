@@ -204,6 +204,31 @@ test("only the primary removes expired keys, also those that its predecessor wro
   for (const { node } of [first, ...others]) t.is(node.replica.store.count, 0);
 });
 
+test("a primary that dies during a large deletion finishes it as a follower, and spares what was written since", async (t) => {
+  const { cluster, first } = await startCluster(["a", "b", "c"]);
+  const add = ({ kv }: DrivenNode, names: readonly string[]) => {
+    const changes = names.map((name) => ({ kind: "set" as const, name: Buffer.from(name) }));
+    return kv.write([{ key: "s", value: undefined, collection: { type: "set", changes } }]);
+  };
+  await add(
+    first,
+    Array.from({ length: 8_000 }, (_, at) => `m${at}`),
+  );
+  await cluster.pass(1_000);
+  // The node's own write applies only the first step.
+  await first.node.write([{ key: "s", write: undefined }], 1);
+  cluster.kill(first);
+  await cluster.pass(5_000);
+  await add(cluster.serving[0]!, ["m999", "new"]);
+  const again = await cluster.start(nameOf(first), { storage: first.storage });
+  await cluster.pass(20_000);
+  t.true(cluster.followers.includes(again));
+  t.deepEqual(
+    [...cluster.nodes.values()].map(({ kv }) => kv.get("s")?.collection?.count),
+    [2, 2, 2],
+  );
+});
+
 test("a primary whose disk is full hands over, and does not get the role back", async (t) => {
   let full = "";
   const { cluster, first, others } = await startCluster(["a", "b"], (name) => ({
