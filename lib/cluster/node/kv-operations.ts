@@ -11,8 +11,8 @@ import type { Policies, PolicyName } from "../../core/policy/names.ts";
 import { PART_TTL_MS_MAX } from "../../core/policy/parts.ts";
 import { fractionIn } from "../../core/policy/stored.ts";
 import { policyError } from "../../core/policy/policy.ts";
-import { PUSH_ENTRIES_MAX } from "../repair/push.ts";
 import type { CollectionRequest, Operation } from "../replica/input.ts";
+import { exceedsOnePush } from "../replica/write.ts";
 import type { KvCollections } from "./collection-kv.ts";
 
 export interface TranslatorDeps {
@@ -36,7 +36,7 @@ export class Translator {
   /** Throws `invalid` or `too-large`. */
   translate(operations: readonly KeyOperation[], nowMs: number): Operation[] {
     // The peers could not apply so many deletions atomically anyway, and other writes wait for this one.
-    const onlyHides = operations.filter(deletesExistingKey).length > PUSH_ENTRIES_MAX;
+    const onlyHides = exceedsOnePush(operations.filter(deletesExistingKey).length);
     return operations.map((operation, at) => this.#translate(operation, at, nowMs, onlyHides));
   }
 

@@ -4,6 +4,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { isNewStep, type Steps } from "../../core/steps.ts";
+import { PUSH_ENTRIES_MAX } from "../repair/push.ts";
 import type { Copy } from "./copy.ts";
 import type { Applied, Input } from "./input.ts";
 import { applyOperation, applySingleOperation, checkOperations, rejectClient, type HeldBefore } from "./operations.ts";
@@ -18,6 +19,10 @@ export function* write(copy: Copy, input: WriteInput, now: Now): Steps<Output[]>
   const validated =
     checkQuorum(copy, input) ?? (operations.length === 1 ? undefined : yield* checkOperations(copy.store, operations, now.wallMs));
   return validated instanceof ConcordError ? rejectClient(ticket, validated) : yield* applyWrite(copy, input, validated, now);
+}
+
+export function exceedsOnePush(changedKeys: number): boolean {
+  return changedKeys > PUSH_ENTRIES_MAX;
 }
 
 /** Returns an error if the write needs more copies than there are nodes for its keys. */
