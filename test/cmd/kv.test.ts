@@ -125,7 +125,7 @@ test("the name of a lock's holder is escaped while a command waits", async (t) =
   const stderr = {
     write(text: string | Uint8Array) {
       stdout += String(text);
-      void node.command("DEL job");
+      if (stdout.includes("ann")) void node.command("DEL job");
       return true;
     },
   };
