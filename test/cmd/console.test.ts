@@ -43,6 +43,14 @@ test("the console connects to a running node with --node", async (t) => {
   t.is(node.lines.length, 0);
 });
 
+test("a node that stops because its input is empty points to serve", async (t) => {
+  const argv = ["--port=0", "--id=alone", "--memory", "--cli-only"];
+  const empty = await run(t, argv, "");
+  t.like(empty, { code: 0, stdout: "" });
+  t.regex(empty.stderr, /without any input.*concord serve/);
+  t.deepEqual(await run(t, argv, "put k 1"), { code: 0, stdout: "OK\n", stderr: "" });
+});
+
 test("a host name is sent as the TLS server name, and an IP address is only checked against the certificate", async (t) => {
   const certificates = await certificatesFor(t, ["localhost", "other"]);
   const nameSent = async (host: string, owner: string): Promise<string> => {

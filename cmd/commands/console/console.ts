@@ -99,11 +99,17 @@ async function withOwnNode(values: Values<typeof args> & { readonly port: string
   // On standard error, so that piped output holds only replies.
   for (const line of [...(neighbours === undefined ? [] : [neighbours.line]), ...(values["cli-only"] ? [] : mergeLines(given.merge))])
     terminal.stderr.write(`concord console: ${line}\n`);
+  let hasInput = terminal.stdin.isTTY === true;
+  const onOpen = (opened: Interface): void => void (prompt = opened.once("line", () => (hasInput = true)));
   try {
     const failed = node.failed.then((error): never => {
       throw new Failure(EXIT.storage, `the node has stopped: ${error.message}`, { cause: error });
     });
-    return await Promise.race([failed, runPrompt(localBackend(node), terminal, (opened) => (prompt = opened))]);
+    const exitCode = await Promise.race([failed, runPrompt(localBackend(node), terminal, onOpen)]);
+    // A service or a background job has empty input, and would otherwise end at once without a message.
+    if (!hasInput)
+      terminal.stderr.write("concord console: stopped without any input; to run a node without a prompt, use concord serve with --peers\n");
+    return exitCode;
   } finally {
     prompt = undefined;
     await node.stop();
