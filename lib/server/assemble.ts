@@ -26,6 +26,7 @@ import { createClusterKv } from "../core/routing/cluster-kv.ts";
 import { adaptRouter } from "../core/routing/own-router.ts";
 import { Keyspace } from "../core/routing/keyspace.ts";
 import type { BrokerAccess } from "../net/mqtt/link.ts";
+import { afterAtLeast } from "../runtime/clock.ts";
 import { createCronSchedule, createCronTicker } from "../runtime/cron.ts";
 import type { CopiedStorage } from "../storage/backup/online-copy.ts";
 import type { DiskStorage } from "../storage/disk.ts";
@@ -278,7 +279,7 @@ function createCore(resources: Resources, options: NodeOptions) {
     storage,
     clock,
     defer: (run) => void setImmediate(run),
-    later: (afterMs, run) => void setTimeout(run, afterMs),
+    later: afterAtLeast,
     saveVoterRecord: resources.voters?.save,
   });
   const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, ...access.outgoing }, data.ring && RING_LINK_LIMITS);

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import test, { type ExecutionContext } from "ava";
 import { getTasks } from "node-cron";
-import { createSystemClock } from "../../lib/runtime/clock.ts";
+import { afterAtLeast, createSystemClock } from "../../lib/runtime/clock.ts";
 import { createCronSchedule, patternsOf, createCronTicker, isCronExpression } from "../../lib/runtime/cron.ts";
 import { createLog } from "../../lib/runtime/log.ts";
 import { createSystemRandom } from "../../lib/runtime/random.ts";
@@ -14,6 +14,16 @@ test("clock: returns the wall time and a monotonic time", async (t) => {
   const after = clock.now();
   t.true(Math.abs(before.wallMs - Date.now()) < 5_000);
   t.true(after.monotonicMs - before.monotonicMs >= 10);
+});
+
+test("clock: a timer never fires early, because a replica that is woken early does not ask again", async (t) => {
+  const clock = createSystemClock();
+  for (let i = 0; i < 200; i++) {
+    const afterMs = 1 + (i % 10) / 10;
+    const dueMs = clock.now().monotonicMs + afterMs;
+    await new Promise<void>((resolve) => afterAtLeast(afterMs, resolve));
+    t.true(clock.now().monotonicMs >= dueMs);
+  }
 });
 
 test("random: 32 bits, past the first block, without an obvious pattern", (t) => {

@@ -42,7 +42,7 @@ export interface NodeDeps {
   readonly clock: Clock;
   /** Runs a task after pending I/O (`setImmediate`), so that requests that arrive together share a batch. Without it, the loop runs synchronously. */
   readonly defer?: (task: () => void) => void;
-  /** Runs a task after a delay. Without it, delayed work waits for the next input. */
+  /** Runs a task after a delay, and never earlier. Without it, delayed work waits for the next input. */
   readonly later?: (afterMs: number, task: () => void) => void;
   /** Required with voters. Resolves when the record survives a power loss. */
   readonly saveVoterRecord?: ((record: VoterRecord) => Promise<void>) | undefined;
