@@ -30,8 +30,11 @@ interface Fixture {
   readonly dots: readonly Dot[];
 }
 
-/** Most cases claim more deletions than a repair may apply without proof. */
-const TUNING = { pingEveryMs: 1, jitterMs: 0, dropsAllowed: 0, dropShareMax: 0.5 };
+/**
+ * Most cases claim more deletions than a repair may apply without proof. The node's identity is random, and for one in 2,000 the first
+ * sketch does not decode. `entryBytes` makes a larger sketch worthwhile then, where a store this small would ask for a full repair.
+ */
+const TUNING = { pingEveryMs: 1, jitterMs: 0, dropsAllowed: 0, dropShareMax: 0.5, entryBytes: 1_000 };
 
 async function start(t: ExecutionContext): Promise<Fixture> {
   const peer = await HostilePeer.start(t);
