@@ -52,6 +52,21 @@ test("the project: no page or shell script has a marker of unfinished work", (t)
   t.deepEqual(marked, []);
 });
 
+test("the manual: no command has a spelling that only GNU's tools or a newer bash accept", (t) => {
+  const spellings = [
+    /\b(?:seq -s|sed (?:-i |-[rz])|grep -\w*P|head -n -|date -d|stat -c|base64 -w|xargs -[rd]|echo -[en]|sleep [\d.]+[smh]|wait -n)/,
+    /\bpaste -\S+ *(?:$|[|)])|(?:^|[|;&(] *)(?:timeout|wc|tac|shuf|nproc|mapfile|sha\d+sum) |\|&|&>>/,
+  ];
+  const blocksOf = (page: string) => readText(page).match(/^```(?:sh|console)\b[^]*?^```$/gm) ?? [];
+  const scripts = listFiles("examples").filter((path) => path.endsWith(".sh"));
+  const lines = [...pages.flatMap(blocksOf), ...scripts.map(readText)].flatMap((text) => text.split("\n"));
+  t.true(lines.length > 500, "the commands are found");
+  t.deepEqual(
+    lines.filter((line) => spellings.some((spelling) => spelling.test(line))),
+    [],
+  );
+});
+
 test("the project: the top level has no unexpected entries", (t) => {
   const names = readdirSync(".").filter((name) => !/^(\..*|node_modules|dist|data|.*\.log)$/.test(name));
   t.is(names.sort().join(" "), "LICENSE README.md cmd examples lib package-lock.json package.json test tsconfig.json");
