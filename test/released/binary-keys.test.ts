@@ -17,9 +17,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { isRingSettled } from "../support/rings.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { releasedProgram } from "./releases.ts";
-
-const FOURTH = "c86a3e5";
+import { FOURTH, releasedProgram } from "./releases.ts";
 
 const run = ({ url }: NodeProcess, command: string): Promise<string> => runRemoteCommand({ url }, command);
 

@@ -6,12 +6,12 @@ import { startNode } from "../../lib/server/serve.ts";
 import { readMerge } from "../../cmd/cli/settings.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { MERGE, readData, writeData, type DataSnapshot } from "./data.ts";
-import { readRecorded, releases, unpacked } from "./releases.ts";
+import { readRecorded, releasesWith, unpacked } from "./releases.ts";
 
 const merge = readMerge("merge", MERGE);
 
-for (const release of releases) {
-  for (const end of ["stopped", "killed"] as const) {
+for (const end of ["stopped", "killed"] as const) {
+  for (const release of releasesWith(`${end}.br`)) {
     test(`${release}, ${end}: its data folder opens, accepts writes, and opens again`, async (t) => {
       const recorded = readRecorded<Record<typeof end, DataSnapshot>>(release, "data.json")[end];
       // The killed node had an expired value. It is hidden immediately, but stays in the hash until it is swept.

@@ -22,7 +22,7 @@ import { readCollections, writeCollections, type Replies } from "./collections.t
 import { MERGE, readData, type DataSnapshot } from "./data.ts";
 import { unintended } from "./intended-changes.ts";
 import { kindsOf, type KindReplies } from "./kinds.ts";
-import { isSinceFourth, readRecorded, releasesWith, storageFormatOf, unpacked } from "./releases.ts";
+import { isSinceFourth, readRecorded, releasesWith, unpacked } from "./releases.ts";
 import { losses } from "./seen.ts";
 
 async function start(t: ExecutionContext, folder?: string) {
@@ -43,8 +43,8 @@ test("Redis commands on hashes, sets and counters get the replies that they got 
   t.deepEqual(unintended(lost, "redis"), []);
 });
 
-for (const release of releasesWith("collections.json")) {
-  for (const end of ["stopped", "killed"]) {
+for (const end of ["stopped", "killed"]) {
+  for (const release of releasesWith("collections.json", `${end}.br`)) {
     test(`${release}, ${end}: its collections and counters read the same, and change like new ones`, async (t) => {
       const [old, fresh] = [await start(t, await unpacked(t, release, `${end}.br`)), await start(t)];
       t.deepEqual(await readCollections(old.url, "old"), collectionsOf(release).read);
@@ -65,7 +65,7 @@ for (const release of releasesWith("burst.br")) {
   test(`${release}: a folder with the long WAL of a burst opens with every acknowledged write`, async (t) => {
     const folder = await unpacked(t, release, "burst.br");
     // Before 0.4.0, a folder got the lowest format that its content needed.
-    const format = isSinceFourth(release) ? storageFormatOf(release) : 3;
+    const format = isSinceFourth(release) ? 5 : 3;
     t.like(JSON.parse(await readFile(join(folder, MARKER_FILE), "utf8")), { format });
     t.true(statSync(join(folder, WAL_FILE)).size > SHORT_WAL_BYTES);
     const { keys, hash } = (await start(t, folder)).kv.status();

@@ -18,11 +18,9 @@ import { allUp, sameHash } from "../support/process-clusters.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { BEFORE_COLLECTIONS, releasedProgram, releases, storageFormatOf } from "./releases.ts";
+import { BEFORE_COLLECTIONS, FOURTH, releasedProgram, releases, storageFormatOf, THIRD } from "./releases.ts";
 
 const [, SECOND] = BEFORE_COLLECTIONS;
-const THIRD = "6f2023e";
-const FOURTH = "c86a3e5";
 
 const run = ({ url }: NodeProcess, command: string): Promise<string> => runRemoteCommand({ url }, command);
 

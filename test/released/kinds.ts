@@ -1,7 +1,10 @@
-/** Lists, sorted sets, databases, transactions, scripts and agreed keys since 0.3.0; streams, HyperLogLogs, bits and types since 0.4.0. */
+/**
+ * Lists, sorted sets, databases, transactions, scripts and agreed keys since 0.3.0; streams, HyperLogLogs, bits and types since 0.4.0;
+ * consumer groups and binary keys since 0.6.0.
+ */
 import { Redis } from "ioredis";
 import { send } from "../support/http.ts";
-import { isSinceFourth } from "./releases.ts";
+import { isSinceFourth, isSinceSixth } from "./releases.ts";
 
 /** Replies by command. */
 export type KindReplies = Readonly<Record<string, unknown>>;
@@ -21,10 +24,16 @@ export interface Kinds {
 
 /** Only the kinds that this release knows. */
 export function kindsOf(release: string): Kinds {
-  if (!isSinceFourth(release)) return { write: writeThird, read: readThird };
+  const third = { write: writeThird, read: readThird };
+  if (!isSinceFourth(release)) return third;
+  const fourth = both(third, { write: writeFourth, read: readFourth });
+  return isSinceSixth(release) ? both(fourth, { write: writeSixth, read: readSixth }) : fourth;
+}
+
+function both(first: Kinds, second: Kinds): Kinds {
   return {
-    write: async (...args) => ({ ...(await writeThird(...args)), ...(await writeFourth(...args)) }),
-    read: async (...args) => ({ ...(await readThird(...args)), ...(await readFourth(...args)) }),
+    write: async (...args) => ({ ...(await first.write(...args)), ...(await second.write(...args)) }),
+    read: async (...args) => ({ ...(await first.read(...args)), ...(await second.read(...args)) }),
   };
 }
 
@@ -144,13 +153,46 @@ async function readFourth(url: string, mark: string): Promise<KindReplies> {
   };
 }
 
+function writeSixth(url: string, mark: string, before?: string): Promise<KindReplies> {
+  const own = [
+    ...[1, 2, 3, 4].map((ms) => `XADD ${mark}:jobs ${ms}-1 n ${ms}`),
+    `XGROUP CREATE ${mark}:jobs mailers 0`,
+    `XGROUP CREATE ${mark}:jobs late $`,
+    `XREADGROUP GROUP mailers ann COUNT 3 STREAMS ${mark}:jobs >`,
+    `XACK ${mark}:jobs mailers 1-1`,
+    `XCLAIM ${mark}:jobs mailers bob 0 2-1 JUSTID`,
+    ...["SELECT 6", `SET ${mark}:\xff one`, `SET ${mark}:\xfe other`, `RPUSH ${mark}:\xc3\x28 a b`, "SELECT 0"],
+  ];
+  const changes = [
+    `XREADGROUP GROUP mailers bob STREAMS ${before}:jobs >`,
+    `XACK ${before}:jobs mailers 2-1`,
+    `XGROUP DESTROY ${before}:jobs late`,
+    ...["SELECT 6", `DEL ${before}:\xfe`, `LPOP ${before}:\xc3\x28`],
+  ];
+  return runAll(url, before === undefined ? own : [...own, ...changes]);
+}
+
+async function readSixth(url: string, mark: string): Promise<KindReplies> {
+  const replies = await runAll(url, [
+    `XINFO GROUPS ${mark}:jobs`,
+    `XPENDING ${mark}:jobs mailers`,
+    ...["SELECT 6", `GET ${mark}:\xff`, `GET ${mark}:\xfe`, `LRANGE ${mark}:\xc3\x28 0 -1`],
+  ]);
+  const listed = (await send(url, "GET", "/v1/kv?db=6")).json as { entries?: { key: string }[] };
+  return { ...replies, binaryKeys: listed.entries?.map(({ key }) => key).filter((key) => key.includes(`${mark}:`)) };
+}
+
+/** Each character of a command is one byte. */
 async function runAll(url: string, commands: readonly string[]): Promise<KindReplies> {
   const redis = new Redis({ host: "127.0.0.1", port: Number(new URL(url).port), retryStrategy: () => null });
   const replies: Record<string, unknown> = {};
   try {
     for (const command of commands) {
       const [name = "", ...args] = command.split(" ");
-      replies[command] = await redis.call(name, args);
+      replies[command] = await redis.call(
+        name,
+        args.map((word) => Buffer.from(word, "latin1")),
+      );
     }
     return replies;
   } finally {

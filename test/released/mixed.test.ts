@@ -7,7 +7,7 @@ import { allDown, allUp, createProcessCluster, sameHash } from "../support/proce
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { MERGE, readData, writeData } from "./data.ts";
-import { releasedProgram, releases } from "./releases.ts";
+import { PEER_RELEASES, releasedProgram } from "./releases.ts";
 
 const extra = [`--merge=${MERGE}`];
 
@@ -34,7 +34,7 @@ async function agree(t: ExecutionContext, nodes: readonly NodeProcess[]): Promis
   t.deepEqual(one, other);
 }
 
-for (const release of releases) {
+for (const release of PEER_RELEASES) {
   test(`${release} and today: both write, delete and merge during a partition, and converge afterwards`, async (t) => {
     const { old, today, nodes, proxies } = await pair(t, release);
     await Promise.all(nodes.map((node) => node.start({ extra })));

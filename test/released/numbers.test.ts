@@ -5,9 +5,9 @@ import { allUp, createProcessCluster, sameHash } from "../support/process-cluste
 import { NodeProcess, type ProcessOptions } from "../support/processes.ts";
 import type { Teardown } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { releasedProgram, releases } from "./releases.ts";
+import { PEER_RELEASES, releasedProgram } from "./releases.ts";
 
-for (const release of releases)
+for (const release of PEER_RELEASES)
   test.serial(`${release} and today: resets, increments and TTLs merge identically on both`, async (t) => {
     const program = await releasedProgram(t, release);
     class FirstReleased extends NodeProcess {

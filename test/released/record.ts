@@ -25,10 +25,12 @@ import { readCollections, writeCollections } from "./collections.ts";
 import { MERGE, readData, writeData } from "./data.ts";
 import { parseHelp, type Commands } from "./flags.ts";
 import { kindsOf, type Kinds } from "./kinds.ts";
-import { ModeCluster, modesOf, RECORDED_NODES, type Mode } from "./modes.ts";
+import { kindsIn, ModeCluster, RECORDED_NODES } from "./modes.ts";
 import { pack, writeFiles, type Files } from "./pack.ts";
 import { asProgram, RELEASED } from "./releases.ts";
 import { common, type RecordedResponse } from "./seen.ts";
+
+type RecordedMode = keyof typeof RECORDED_NODES;
 
 /** A node detects a burst with `performance.now()`. Slowing that timer lets a burst start on a busy machine too. */
 const SLOW_TIMER = slowTimer(100);
@@ -59,7 +61,8 @@ async function record(commit: string): Promise<void> {
   });
   await recordBurst(program, folder);
   const modes: Record<string, unknown> = {};
-  for (const mode of modesOf(commit)) modes[mode] = await recordMode(program, kinds, mode, folder);
+  for (const mode of Object.keys(RECORDED_NODES) as RecordedMode[])
+    modes[mode] = await recordMode(program, kindsIn(commit, mode), mode, folder);
   await writeJson(join(folder, "modes.json"), modes);
   await writeJson(join(folder, "answers.json"), common(await responsesOf(program, "one"), await responsesOf(program, "two")));
 }
@@ -149,7 +152,7 @@ async function recordFolder(program: readonly string[], kinds: Kinds, end: "stop
 }
 
 /** Records the folders and a backup of a cluster. Returns its ports and its data. */
-async function recordMode(program: readonly string[], kinds: Kinds, mode: Mode, into: string): Promise<unknown> {
+async function recordMode(program: readonly string[], kinds: Kinds, mode: RecordedMode, into: string): Promise<unknown> {
   const home = await temporary();
   const cluster = await ModeCluster.create(t, mode, home, RECORDED_NODES[mode]);
   await cluster.start(program);

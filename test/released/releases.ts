@@ -14,7 +14,7 @@
  *   files.br          a backup and an export of the data in stopped.br
  *   burst.br          a folder with a long WAL, left by SIGKILL during a burst of writes; burst.json has its key count and hash
  *
- * Since 0.3.0 also, for each mode (modes.ts):
+ * Since 0.3.0 also, for each mode (modes.ts). modes.test.ts says which of them an older release keeps:
  *
  *   MODE.br           the folders and a backup of a cluster with lists, sorted sets, databases and locks (kinds.ts)
  *   modes.json        the data read from those clusters, and their ports
@@ -24,6 +24,9 @@
  *   kinds.json        the replies to the reads of kinds.ts; stopped.br, killed.br and files.br hold those keys too
  *
  * Of 0.5.0 only the program is kept. Its flags, replies and storage format are those of 0.4.0.
+ *
+ * Since 0.6.0 voters are a mode, and kinds.ts also writes consumer groups and binary keys. burst.br has storage format 5, plain-voters.br
+ * has 6, voters.br has 8, and the other folders have 7. The WAL is that of 0.4.0, so killed.br and burst.br of 0.4.0 are not kept.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -35,8 +38,14 @@ import { unpack, writeFiles } from "./pack.ts";
 
 export const RELEASED = join(ROOT, "test/released");
 
+export const THIRD = "6f2023e";
+export const FOURTH = "c86a3e5";
+
 /** 0.5.0. It differs from 0.4.0 in its pings and in what it saves about members and the primary, so the tests upgrade running clusters. */
 export const FIFTH = "63f7825";
+
+/** 0.6.0. */
+export const NEWEST = "6f281db";
 
 /** The commits of the releases that are recorded in full. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })
@@ -47,20 +56,31 @@ export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes
 /** 0.1.0 and 0.2.0. They also have no ring, and give no receipt to a node that leaves. */
 export const BEFORE_COLLECTIONS = ["17e3524", "6da7df4"] as const;
 
+/**
+ * The releases that run beside today's nodes in the default mode. Only the first two differ from the newest in how they join, and in how
+ * they replicate values, counters and TTLs. Those in between differ in other modes, and run there (rolling-older.test.ts).
+ */
+export const PEER_RELEASES: readonly string[] = [...BEFORE_COLLECTIONS, NEWEST];
+
 /** Releases since 0.4.0 have streams, HyperLogLogs, bit commands, types in /v1, zones and a primary. */
 export function isSinceFourth(commit: string): boolean {
-  return ![...BEFORE_COLLECTIONS, "6f2023e"].includes(commit);
+  return ![...BEFORE_COLLECTIONS, THIRD].includes(commit);
+}
+
+/** Releases since 0.6.0 have voters, consumer groups and binary keys. */
+export function isSinceSixth(commit: string): boolean {
+  return isSinceFourth(commit) && commit !== FOURTH && commit !== FIFTH;
 }
 
 /** The storage format of the release's recorded folder. */
 export function storageFormatOf(commit: string): number {
-  const marker = unpack(readFileSync(join(RELEASED, commit === FIFTH ? "c86a3e5" : commit, "stopped.br"))).get(MARKER_FILE)!;
+  const marker = unpack(readFileSync(join(RELEASED, commit === FIFTH ? FOURTH : commit, "stopped.br"))).get(MARKER_FILE)!;
   return (JSON.parse(Buffer.from(marker).toString()) as { format: number }).format;
 }
 
-/** The releases for which this file was recorded. */
-export function releasesWith(name: string): readonly string[] {
-  return releases.filter((commit) => existsSync(join(RELEASED, commit, name)));
+/** The releases for which these files are kept. */
+export function releasesWith(...names: readonly string[]): readonly string[] {
+  return releases.filter((commit) => names.every((name) => existsSync(join(RELEASED, commit, name))));
 }
 
 export function readRecorded<T>(commit: string, name: string): T {

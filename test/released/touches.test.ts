@@ -3,12 +3,12 @@ import test from "ava";
 import type { Connection } from "../../lib/client/sdk/connect.ts";
 import { connect } from "../support/patience.ts";
 import { sameHash, startProcessCluster } from "../support/process-clusters.ts";
-import { releasedProgram, releases } from "./releases.ts";
+import { PEER_RELEASES, releasedProgram } from "./releases.ts";
 
 /** A touch does not change the store hash, so `sameHash` does not wait for it. */
 const BOTH = { copies: 2 };
 
-for (const release of releases)
+for (const release of PEER_RELEASES)
   test(`${release} and today: touched values and lists with removed items are the same on both`, async (t) => {
     const program = await releasedProgram(t, release);
     const each = (at: number) => (at === 0 ? { name: "old", program } : { name: "today" });

@@ -9,7 +9,7 @@ import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
 import { readCollections, writeCollections } from "./collections.ts";
-import { BEFORE_COLLECTIONS, releasedProgram, releases, releasesWith } from "./releases.ts";
+import { BEFORE_COLLECTIONS, PEER_RELEASES, releasedProgram } from "./releases.ts";
 
 /** Computes each node's flags from the addresses of all nodes. */
 type Layout = (urls: readonly string[]) => readonly { readonly peers?: readonly string[]; readonly extra?: readonly string[] }[];
@@ -49,9 +49,9 @@ async function formCluster(t: ExecutionContext, release: string, layout: Layout)
 }
 
 /** Releases with `--join`, cluster ids and the Redis protocol. */
-const sinceSecond = releasesWith("collections.json");
+const sinceSecond = PEER_RELEASES.slice(1);
 
-for (const release of releases) {
+for (const release of PEER_RELEASES) {
   const layouts = sinceSecond.includes(release) ? { LISTED, JOINED, PARTLY_NAMED } : { LISTED, SEEDED };
   for (const [name, layout] of Object.entries(layouts)) {
     test.serial(`${release}: a rolling upgrade keeps the cluster together (${name})`, async (t) => {

@@ -1,0 +1,12 @@
+/** An older release runs beside today's nodes only in the modes where its protocol differs from that of the next one. */
+import { FIFTH, FOURTH, THIRD } from "./releases.ts";
+import { testRolling } from "./rolling.ts";
+
+// 0.3.0 has no zones, and its pushes can split a transaction. With agreed keys, all other keys replicate as in the default mode.
+testRolling(THIRD, "ring");
+testRolling(THIRD, "agreed");
+// 0.4.0 has older pings, and does not wait for the last primary.
+testRolling(FOURTH, "primary");
+// 0.5.0 has no voters, and its holders know no consumer groups or binary keys.
+testRolling(FIFTH, "primary");
+testRolling(FIFTH, "zones");
