@@ -12,11 +12,10 @@ import { plainEnvironment } from "../support/processes.ts";
 import { ROOT } from "../support/launch.ts";
 import { freePorts } from "../support/ports.ts";
 import { temporaryFolder, type Teardown } from "../support/teardown.ts";
-import { FETCHED, runChecks, type Check, type Section } from "./section.ts";
+import { needTool } from "../torture/tools.ts";
+import { runChecks, type Check, type Section } from "./section.ts";
 
-const OTHER_MAJOR = parseInt(process.versions.node) >= 24 ? 20 : 24;
-const OTHER_FOLDER = join(FETCHED, `node${OTHER_MAJOR}`);
-const OTHER_NODE = process.env["OTHER_NODE"] ?? join(OTHER_FOLDER, "bin/node");
+const OTHER_NODE = parseInt(process.versions.node) >= 24 ? "node20" : "node24";
 
 /** Writes at one node, and reads at a second one that starts later. Then it tries the parts that load further files of the package. */
 const MAIN_JOB = `
@@ -57,12 +56,7 @@ export const section: Section = {
   what: "the package, installed from a git URL and from a tarball, on two versions of Node.js",
   debian: { git: ["git", "--version"] },
   npm: {},
-  async prepare() {
-    if (existsSync(OTHER_NODE)) return;
-    await run("micromamba", ["create", "-y", "-p", OTHER_FOLDER, "-c", "conda-forge", `nodejs=${OTHER_MAJOR}`], ROOT).catch((cause) => {
-      throw new Error(`Node.js ${OTHER_MAJOR} is needed: set OTHER_NODE to its program, or install micromamba`, { cause });
-    });
-  },
+  prepare: async () => void needTool(OTHER_NODE),
   async run(print) {
     const ends: (() => unknown)[] = [];
     const t: Teardown = { teardown: (end: () => unknown) => void ends.push(end) };
@@ -106,7 +100,7 @@ async function checksIn(home: string): Promise<Check[]> {
   };
   const jobs = async (name: string): Promise<Check[]> =>
     Promise.all(
-      [process.execPath, OTHER_NODE].map(async (node) => ({
+      [process.execPath, needTool(OTHER_NODE)].map(async (node) => ({
         name: `the main job runs there on Node.js ${(await run(node, ["--version"], home)).trim()}`,
         async run() {
           const PATH = dirname(node) + delimiter + process.env["PATH"];

@@ -9,7 +9,8 @@ import { spawn, spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { FETCHED, startServer, type Section } from "./section.ts";
+import { FETCHED } from "../torture/tools.ts";
+import { startServer, type Section } from "./section.ts";
 
 const UNITS = [
   "unit/type/string",

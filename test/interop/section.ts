@@ -7,11 +7,10 @@ import { spawn, spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { createRequire } from "node:module";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { startNode, type RunningNode, type ServeOptions } from "../../lib/server/serve.ts";
-import { needPackage } from "../torture/tools.ts";
+import { FETCHED, needPackage } from "../torture/tools.ts";
 
 export interface Section {
   readonly what: string;
@@ -24,9 +23,6 @@ export interface Section {
   /** Resolves with true if all checks passed. */
   readonly run: (print: (line: string) => void) => Promise<boolean>;
 }
-
-/** Downloads stay here until the system cleans up its temporary files. */
-export const FETCHED = join(tmpdir(), "concord-clients");
 
 /** Throws, or rejects, when something is missing and cannot be installed. */
 export async function prepare({ debian, npm, prepare: more }: Pick<Section, "debian" | "npm" | "prepare">): Promise<void> {

@@ -1,8 +1,11 @@
 /**
- * External programs that tests need. A missing one is installed with apt-get when running as root. .ci/tiers.mjs looks for `needTool` with a
- * literal name in all modules of a test file, and the file is skipped if the program stays missing.
+ * External programs that tests need. A missing one is installed with apt-get when running as root, and another Node.js with micromamba.
+ * .ci/tiers.mjs looks for `needTool` with a literal name in all modules of a test file, and the file is skipped if the program stays missing.
  */
 import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 
 /** The Debian package of each program whose name differs from it. */
 const PACKAGES: Readonly<Record<string, string>> = {
@@ -16,6 +19,12 @@ const PACKAGES: Readonly<Record<string, string>> = {
   sidekiq: "ruby-sidekiq",
 };
 
+/** Other systems lack these, or the tests use them in a way that only Linux allows. */
+const LINUX_ONLY = new Set(["faketime", "ip", "strace"]);
+
+/** Downloads stay here until the system cleans up its temporary files. */
+export const FETCHED = join(tmpdir(), "concord-clients");
+
 /** Debian's modules are installed for this interpreter only. */
 export const PYTHON = "/usr/bin/python3";
 
@@ -23,12 +32,27 @@ export const PYTHON = "/usr/bin/python3";
 const BROWSERS = ["chromium-headless-shell", "chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
 /**
- * Returns the path of a program, of any Chromium for "browser", or of a Python that has the module for "python3-MODULE". Throws if it is
- * missing and cannot be installed.
+ * Returns the path of a program, of any Chromium for "browser", of that major version of Node.js for "node24", or of a Python that has the
+ * module for "python3-MODULE". Throws if it is missing and cannot be installed.
  */
 export function needTool(tool: string): string {
+  if (LINUX_ONLY.has(tool) && process.platform !== "linux") throw new Error(`this suite needs Linux, for ${tool}`);
+  if (/^node\d+$/.test(tool)) return needNode(tool.slice("node".length));
   needPackage(PACKAGES[tool] ?? tool, () => find(tool) !== undefined);
   return find(tool)!;
+}
+
+/** Debian has only one version of Node.js, so the others come from conda-forge. */
+function needNode(major: string): string {
+  if (process.versions.node.startsWith(`${major}.`)) return process.execPath;
+  const folder = join(FETCHED, `node${major}`);
+  const node = process.env["OTHER_NODE"] ?? join(folder, "bin/node");
+  if (existsSync(node)) return node;
+  const args = ["create", "-y", "-p", folder, "-c", "conda-forge", `nodejs=${major}`];
+  const { error, stderr } = spawnSync("micromamba", args, { encoding: "utf8", timeout: 15 * 60_000 });
+  if (existsSync(node)) return node;
+  const advice = `this suite needs Node.js ${major}: install it (micromamba ${args.join(" ")}), or set OTHER_NODE to its program`;
+  throw new Error(`${advice}; ${error?.message ?? stderr.trim().split("\n").at(-1)}`);
 }
 
 function find(tool: string): string | undefined {

@@ -8,7 +8,8 @@ import type { RunningNode } from "../../../lib/server/serve.ts";
 import { freePorts } from "../../support/ports.ts";
 import { waitFor } from "../../support/wait.ts";
 import { PYTHON } from "../../torture/tools.ts";
-import { FETCHED, runProgram } from "../section.ts";
+import { FETCHED } from "../../torture/tools.ts";
+import { runProgram } from "../section.ts";
 
 /** Debian's redis-py has no RESP3, and its RQ is a major version behind. */
 const NEW_PYTHON_FOLDER = join(FETCHED, "python");
