@@ -2,6 +2,7 @@
 import { connect } from "node:net";
 import test from "ava";
 import { watchOpenFiles } from "../../lib/net/listener/open-files.ts";
+import { testOnLinux } from "../support/conditions.ts";
 import { freePort } from "../support/ports.ts";
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -34,7 +35,7 @@ test("the connection limit reserves descriptors for files and peers; the warning
   t.is(warnings.length, 3);
 });
 
-test("the node survives more clients than its open-file limit allows", async (t) => {
+testOnLinux("the node survives more clients than its open-file limit allows", async (t) => {
   const port = await freePort();
   const node = new NodeProcess(t, port, { folder: await temporaryFolder(t) });
   await node.start({ wrap: ["sh", "-c", 'ulimit -n 400 && exec "$@"', "sh"] });

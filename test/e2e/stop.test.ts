@@ -6,6 +6,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import test from "ava";
 import { listenForStop } from "../../cmd/cli/signals.ts";
+import { testOnLinux } from "../support/conditions.ts";
 import { MAIN, ROOT } from "../support/launch.ts";
 import { freePort, freePorts } from "../support/ports.ts";
 import { contentOf, pairs, putAll, startProcessCluster } from "../support/process-clusters.ts";
@@ -55,7 +56,7 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
   });
 }
 
-test.serial("closing its terminal stops a node cleanly; a node without a terminal ignores SIGHUP", async (t) => {
+testOnLinux("closing its terminal stops a node cleanly; a node without a terminal ignores SIGHUP", async (t) => {
   const [port = 0, other = 0] = await freePorts(2);
   const background = await new NodeProcess(t, port, {}).start();
   process.kill(background.pid, "SIGHUP");

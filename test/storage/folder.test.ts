@@ -6,6 +6,7 @@ import { ConcordError, type ErrorCode } from "../../lib/core/errors.ts";
 import { openDiskStorage } from "../../lib/storage/disk.ts";
 import { MARKER_FILE, openFolder } from "../../lib/storage/folder.ts";
 import { WAL_FILE } from "../../lib/storage/wal/wal-file.ts";
+import { testOnLinux } from "../support/conditions.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { startChild } from "./disk.ts";
 
@@ -57,7 +58,7 @@ test("folder: an interrupted creation resumes", async (t) => {
   await storage.close();
 });
 
-test("folder: a path that cannot be created or written is reported with the cause", async (t) => {
+testOnLinux("folder: a path that cannot be created or written is reported with the cause", async (t) => {
   // Not even root can create a folder in the first path; in the second, mkdir fails with ENOENT.
   await refused(
     t,

@@ -16,11 +16,11 @@ function serialTestIf(isMet: () => boolean, need: string): Declare {
 
 export const testOnLinux = serialTestIf(() => process.platform === "linux", "Linux");
 
-export const testWithSmallDisk = serialTestIf(() => unshareFlag() !== undefined, "permission to mount a tmpfs, with unshare");
+export const testWithSmallDisk = serialTestIf(() => unshareFlag() !== undefined, "Linux, and permission to mount a tmpfs, with unshare");
 
 export const testWithNamespaces = serialTestIf(
   () => spawnSync("unshare", ["--user", "--map-root-user", "--net", "--mount", "true"]).status === 0,
-  "permission to create user and network namespaces, with unshare",
+  "Linux, and permission to create user and network namespaces, with unshare",
 );
 
 /** The flag of `unshare` that lets a process mount a disk that only it can see. */

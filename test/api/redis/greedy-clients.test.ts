@@ -2,18 +2,19 @@
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { finished } from "node:stream/promises";
-import test, { type ExecutionContext } from "ava";
+import type { ExecutionContext } from "ava";
 import { COMMANDS } from "../../../lib/api/commands/commands.ts";
 import { CLUSTER_COMMANDS } from "../../../lib/api/redis/cluster.ts";
 import { SESSION_COMMANDS } from "../../../lib/api/redis/session.ts";
 import { REPLY_BYTES_MAX } from "../../../lib/core/interface/reply-budget.ts";
+import { testOnLinux } from "../../support/conditions.ts";
 import { freePort } from "../../support/ports.ts";
 import { NodeProcess } from "../../support/processes.ts";
 import { waitFor } from "../../support/wait.ts";
 import { connectResp, itemsOf, type Send } from "./resp-client.ts";
 import { argumentsOf, formsOf, type Filling } from "./usage-forms.ts";
 
-/** The data segment includes buffers and garbage, which a limit on the heap would miss. */
+/** The data segment includes buffers and garbage, which a limit on the heap would miss. Only Linux counts them so. */
 const CAPPED = ["sh", "-c", 'ulimit -d 1400000 && exec "$@"', "sh"];
 
 const LARGE = "x".repeat(500_000);
@@ -109,7 +110,7 @@ async function callsWithoutReading(node: NodeProcess, other: Send, words: readon
 const EXPECTED_ERRORS =
   /NOSCRIPT|without MULTI|without any password|index out of range|not an integer|not a (valid )?float|into double|needs a primary|BUSYGROUP/;
 
-test.serial("every command survives large values, many arguments, extreme counts and a client that does not read", async (t) => {
+testOnLinux("every command survives large values, many arguments, extreme counts and a client that does not read", async (t) => {
   const { node, other } = await startNode(t);
   const sessionCommands = SESSION_COMMANDS.filter((command) => !CLUSTER_COMMANDS.includes(command));
   const refused = new Set<string>();
@@ -154,7 +155,7 @@ test.serial("every command survives large values, many arguments, extreme counts
   t.is(await other("STRLEN", "string"), `:${LARGE.length}`);
 });
 
-test.serial("a transaction or a script that reads too much is refused whole, and its connection goes on", async (t) => {
+testOnLinux("a transaction or a script that reads too much is refused whole, and its connection goes on", async (t) => {
   const { other: send } = await startNode(t);
   const transactions = [
     Array.from({ length: REPEATS }, () => ["GET", "string"]),
@@ -176,7 +177,7 @@ test.serial("a transaction or a script that reads too much is refused whole, and
   t.regex((await send("EXEC")) as string, /^-EXECABORT/);
 });
 
-test.serial("of many clients that leave large replies unread, those that hold the most are disconnected", async (t) => {
+testOnLinux("of many clients that leave large replies unread, those that hold the most are disconnected", async (t) => {
   const { node, other } = await startNode(t);
   const [clients, repeats] = [32, 100];
   const sockets = await Promise.all(Array.from({ length: clients }, () => sendUnread(node, `SRANDMEMBER set -${repeats}\r\n`)));
@@ -187,7 +188,7 @@ test.serial("of many clients that leave large replies unread, those that hold th
   t.deepEqual(itemsOf(await other("MGET", "string", "string")), [`$${LARGE}`, `$${LARGE}`]);
 });
 
-test.serial("another client is served between the slow commands of a pipeline, a group commit and a transaction", async (t) => {
+testOnLinux("another client is served between the slow commands of a pipeline, a group commit and a transaction", async (t) => {
   const { node, other } = await startNode(t);
   await other("SADD", "wide", ...Array.from({ length: 15_000 }, (_, i) => `${i}`));
   const reads = "SINTERCARD 1 wide\r\n".repeat(24);
@@ -215,7 +216,7 @@ async function sendThenRead(node: NodeProcess, text: string, repeats: number): P
   return { bytes, tail };
 }
 
-test.serial("a pipeline may be sent whole before its replies are read, and ends with an error past the limit", async (t) => {
+testOnLinux("a pipeline may be sent whole before its replies are read, and ends with an error past the limit", async (t) => {
   const { node, other } = await startNode(t);
   const pair = encode(["SET", "string", LARGE]) + encode(["GET", "string"]);
   t.is((await sendThenRead(node, pair, 100)).bytes, 100 * `+OK\r\n$${LARGE.length}\r\n${LARGE}\r\n`.length);

@@ -11,6 +11,7 @@ import type { Cluster } from "../../../lib/web/status.ts";
 import { pipeInto, startRedisServer } from "../../api/redis/compare.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { PRIMARY, range } from "../../server/primary/support.ts";
+import { testOnLinux } from "../../support/conditions.ts";
 import { send } from "../../support/http.ts";
 import { logInto, startTestNode, until } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
@@ -104,18 +105,17 @@ test("blank lines may precede the first request", async (t) => {
   t.regex(await ask(port, false, `\r\n${http("GET /v1/kv/a")}`), /^HTTP\/1.1 200/);
 });
 
-if (process.platform === "linux")
-  test("the kernel probes an idle connection, whatever its protocol", async (t) => {
-    const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, "0");
-    for (const isSecure of [false, true]) {
-      const port = await start(t, "a single node", isSecure, []);
-      const { tcp, socket } = await open(port, isSecure);
-      // State 01 is established, and timer 02 is keepalive.
-      const row = new RegExp(`:${hex(port)} \\w+:${hex(tcp.localPort!)} 01 \\S+ 02:`);
-      await t.notThrowsAsync(until("the timer", async () => row.test(await readFile("/proc/self/net/tcp", "latin1"))));
-      socket.destroy();
-    }
-  });
+testOnLinux("the kernel probes an idle connection, whatever its protocol", async (t) => {
+  const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, "0");
+  for (const isSecure of [false, true]) {
+    const port = await start(t, "a single node", isSecure, []);
+    const { tcp, socket } = await open(port, isSecure);
+    // State 01 is established, and timer 02 is keepalive.
+    const row = new RegExp(`:${hex(port)} \\w+:${hex(tcp.localPort!)} 01 \\S+ 02:`);
+    await t.notThrowsAsync(until("the timer", async () => row.test(await readFile("/proc/self/net/tcp", "latin1"))));
+    socket.destroy();
+  }
+});
 
 test("doctor warns before the slots for Redis clients run out", async (t) => {
   const { url, port } = await startTestNode(t);
