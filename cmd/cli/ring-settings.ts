@@ -1,9 +1,14 @@
 /** The flags of a partitioned cluster, which `concord serve` and `concord up` share. */
-import { isPartitionCount, isZoneName, PARTITIONS_DEFAULT, PARTITIONS_MAX, ZONE_NAME } from "../../lib/core/partitions/slots.ts";
+import {
+  COPIES_MAX,
+  isPartitionCount,
+  isZoneName,
+  PARTITIONS_DEFAULT,
+  PARTITIONS_MAX,
+  ZONE_NAME,
+} from "../../lib/core/partitions/slots.ts";
 import { usageFailure } from "./exit.ts";
 import { readCount } from "./settings.ts";
-
-const COPIES_MAX = 255;
 
 export const RING_ARGS = {
   copies: {

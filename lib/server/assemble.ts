@@ -1,5 +1,5 @@
 /**
- * Assembles a node from what serve.ts has opened. This is the one place that decides which modes are on: each becomes a part (parts.ts).
+ * Assembles a node from what serve.ts has opened. Each mode that it has loaded (modes.ts) becomes a part (parts.ts).
  *
  * Everything is built in dependency order: replica, driver, store, modes, keyspace, protocols, reports.
  */
@@ -32,15 +32,11 @@ import type { DiskStorage } from "../storage/disk.ts";
 import { withRecoveryAdvice } from "../storage/failure.ts";
 import { writeNodeId } from "../storage/node-id.ts";
 import type { NodeAccess } from "./access.ts";
-import { createAgreement, REFUSING_INBOX } from "./agreed/agreement.ts";
-import { followAgreed } from "./agreed/events.ts";
-import { createAgreedKeys, type AgreedPlan } from "./agreed/keys.ts";
-import { linkToBroker } from "./links/broker.ts";
+import { REFUSING_INBOX, withoutEtcd, type AgreedPlan } from "./agreed/keys.ts";
 import { createBulletin } from "./bulletin.ts";
 import { createCommands, type Commands } from "./commands.ts";
 import { createFirstRound } from "./first-round.ts";
-import { ringForwardingOf, type Forwarding } from "./forwarding/forwarding.ts";
-import { lagOf } from "./forwarding/lag.ts";
+import type { Forwarding } from "./forwarding/forwarding.ts";
 import { createHttpLinks } from "./links/http-links.ts";
 import { createLinks, type Links } from "./links/links.ts";
 import { fillingMarkIn } from "./maintenance/filling.ts";
@@ -51,20 +47,17 @@ import { createScrubPace } from "./maintenance/scrub-pace.ts";
 import { readMembersFile, writeMembersFile } from "./members-file.ts";
 import type { Listeners } from "./listeners.ts";
 import { createMembers } from "./members.ts";
+import type { Modes } from "./modes.ts";
 import type { NodeTime } from "./node-time.ts";
 import { lineOf } from "./observability/log-lines.ts";
 import { createObserver, type Observer } from "./observability/observer.ts";
 import { createReports } from "./observability/reports.ts";
+import type { NodeData } from "./open-data.ts";
 import { definedOf, primarySettingsOf, type NodeOptions, type ServeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
-import { primaryPartOf } from "./primary/part.ts";
-import { createSentinel } from "./primary/sentinel.ts";
-import { watchVoters } from "./primary/voter-watch.ts";
 import type { StoredVoters } from "./primary/voters.ts";
 import { previewChange } from "./preview.ts";
-import { partitionedLineOf, partitionedView } from "./ring/events.ts";
-import { placementOf, RING_LINK_LIMITS, type NodeData } from "./ring/open-data.ts";
-import { ringOperationsOf, type RingOperations } from "./ring/operations.ts";
+import type { RingOperations } from "./ring/operations.ts";
 import type { RunningNode } from "./running-node.ts";
 import { shutDown } from "./shutdown.ts";
 
@@ -91,10 +84,11 @@ export interface Resources {
   readonly data: NodeData;
   readonly policies: Policies;
   readonly voters: StoredVoters | undefined;
+  readonly modes: Modes;
 }
 
 export async function assemble(resources: Resources, options: NodeOptions & Pick<ServeOptions, "idleMs">): Promise<RunningNode> {
-  const { name, address, log, access, server, storage, disk, time, random, policies, parts } = resources;
+  const { name, address, log, access, server, storage, disk, time, random, policies, parts, modes } = resources;
   const core = createCore(resources, options);
   const { node, kv, httpLinks, round, clock, publish, shutdown, valueBytesMax } = core;
   const [replica, gate, stopping] = [node.replica, round.gate, shutdown.signal];
@@ -105,16 +99,17 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const links = createLinks({ node, httpLinks, keyspace, broker, log });
   const { transport } = links;
   const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later });
-  const sentinel = primary && (await createSentinel({ node, part: primary, channels: runner.store.channels, publish, server }));
+  const sentinel =
+    primary && (await modes.primary!.createSentinel({ node, part: primary, channels: runner.store.channels, publish, server }));
   const members = createMembers({ name, node, replica, links: httpLinks, clock, group: agreement });
-  const view = resources.data.ring && partitionedView(resources.data.ring.stores);
-  const follow = agreement && ((onPoll: () => void) => followAgreed({ agreement, router: agreed.router }, onPoll));
+  const view = resources.data.ring && modes.ring!.partitionedView(resources.data.ring.stores);
+  const follow = agreement && ((onPoll: () => void) => modes.agreed!.followAgreed({ agreement, router: agreed.router }, onPoll));
   const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
   const backups = { plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
   const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, fail: core.fail, ...backups });
   const mayStop = createMayStop({ node, clock, parts }, options.folder);
   parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations, { client: THIS_PROCESS }) }));
-  parts.add(resources.voters && watchVoters({ primary: node.primary!, replica, log }));
+  parts.add(resources.voters && modes.primary!.watchVoters({ primary: node.primary!, replica, log }));
   parts.add(links, sentinel, members, observer, maintenance, mayStop, broker && { about: () => ({ mqtt: broker.view() }) });
 
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
@@ -123,7 +118,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const { meter } = server;
   const { clusterpb } = options;
   const incoming = access.incoming(log);
-  const { cluster, logLineOf, http } = servicesOf(keyspace, ring, forwarding);
+  const { cluster, http } = servicesOf(keyspace, ring, forwarding);
   const redis = createRedisServer({
     ...admission,
     access: access.connecting(log),
@@ -136,7 +131,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const grpc = createGrpcEndpoint({ ...admission, access: incoming, meter, kv: keyspace.kv, commands: runner, clusterpb, notReady });
   const self = { name, address, version: VERSION };
   const reported = { node, kv, keyspace, runner, links: httpLinks, access, time, server, redis, grpc, broker, parts };
-  const reports = createReports({ ...self, ...reported, clock, log, notReady, lineOf: logLineOf }, options);
+  const reports = createReports({ ...self, ...reported, clock, log, notReady, lineOf: modes.ring?.partitionedLineOf ?? lineOf }, options);
   const guards = { access: incoming, browsers: browsersOf(address, options), meter };
   const data = { keyspace, policies, commands: runner.store, events: observer };
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
@@ -189,25 +184,27 @@ function runningNodeOf({ name, address, server }: Resources, core: Core, served:
 
 /** Adds the modes that store keys elsewhere. Those that are off are undefined. */
 function addModes(resources: Resources, core: Core, options: NodeOptions) {
-  const { name, address, log, access, server, storage, disk, backend, agreedPlan, parts } = resources;
+  const { name, address, log, access, server, storage, disk, backend, agreedPlan, parts, modes } = resources;
   const { node, kv, httpLinks: links, round, clock, publish, valueBytesMax, fail } = core;
   const [replica, gate] = [node.replica, round.gate];
-  const primary = primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
-  const lag = lagOf({ node, publish, valueBytesMax, log });
-  const forwarding = primary ?? ringForwardingOf({ address, access, server, node, kv, gate, log }, lag, options);
-  const ring = ringOperationsOf({ name, address, node, links, storage, disk, clock, folder: options.folder }, lag);
+  const primary = modes.primary?.primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
+  const lag = modes.ring?.lagOf({ node, publish, valueBytesMax, log });
+  const forwarding = primary ?? modes.ring?.ringForwardingOf({ address, access, server, node, kv, gate, log }, lag, options);
+  const ring = modes.ring?.ringOperationsOf({ name, address, node, links, storage, disk, clock, folder: options.folder }, lag);
   const allAreKnown = () => !parts.isDiscovering;
-  const agreement = options.agree && createAgreement({ name, backend, replica, publish, log, allAreKnown, onRound: () => round.check() });
+  const agreement = modes.agreed?.createAgreement({ name, backend, replica, publish, log, allAreKnown, onRound: () => round.check() });
   const stored = forwarding?.stored ?? new Keyspace(kv);
-  const agreed = createAgreedKeys({ name, agreedPlan, agreement, replica, kv, stored, clock, log, valueBytesMax, fail }, options);
+  const keys = { name, agreedPlan, agreement, replica, kv, stored, clock, log, valueBytesMax, fail };
+  const agreed = agreement?.client ? modes.agreed!.withEtcd(keys, options, agreement, agreement.client) : withoutEtcd(keys, options);
   parts.add({ router: options.router && adaptRouter(options.router) }, agreement, agreed, forwarding, ring, lag);
   return { primary, forwarding, ring, agreement, agreed };
 }
 
-function brokerOf({ broker, access, storage, log }: Resources, core: Core, keyspace: Keyspace, options: NodeOptions) {
+function brokerOf({ broker, access, storage, log, modes }: Resources, core: Core, keyspace: Keyspace, options: NodeOptions) {
+  if (broker === undefined) return undefined;
   const { node, clock, pingEveryMs, timeoutMs } = core;
-  const bridged = { kv: keyspace.copy, confirmed: () => keyspace.gate.confirmed() };
-  return linkToBroker({ broker, options, access, node, replica: node.replica, storage, clock, log, pingEveryMs, timeoutMs, ...bridged });
+  const bridged = { pingEveryMs, timeoutMs, kv: keyspace.copy, confirmed: () => keyspace.gate.confirmed() };
+  return modes.mqtt!.linkToBroker({ broker, options, access, node, replica: node.replica, storage, clock, log, ...bridged });
 }
 
 function passOnOutputs(
@@ -252,12 +249,12 @@ function startTicking(node: Node, { time, parts }: Resources, options: NodeOptio
   tick();
 }
 
-/** What Redis clients, HTTP clients and the log get from a full copy, or from a ring. */
+/** What Redis clients and HTTP clients get from a full copy, or from a ring. */
 function servicesOf({ kv }: Keyspace, admin: RingOperations | undefined, forwarding: Forwarding | undefined) {
   if (admin === undefined || forwarding === undefined)
-    return { cluster: STANDALONE, logLineOf: lineOf, http: { ring: ringApiOf(undefined, forwarding), hash: () => kv.hash() } };
+    return { cluster: STANDALONE, http: { ring: ringApiOf(undefined, forwarding), hash: () => kv.hash() } };
   const http = { ring: ringApiOf(admin, forwarding), hash: () => admin.hash() };
-  return { cluster: clusterSupportOf(forwarding), logLineOf: partitionedLineOf, http };
+  return { cluster: clusterSupportOf(forwarding), http };
 }
 
 /** The longest that clients wait for the first round, unless the peer timeout is shorter. Users tend to retry after this time. */
@@ -267,12 +264,13 @@ type Core = ReturnType<typeof createCore>;
 
 /** Builds what all modes need: the replica, its links to the peers, its driver and its key-value interface. */
 function createCore(resources: Resources, options: NodeOptions) {
-  const { name, address, log, access, storage, data, time, parts } = resources;
+  const { name, address, log, access, storage, data, time, parts, modes } = resources;
   const { folder, valueBytesMax = VALUE_BYTES_MAX } = options;
   const { clock } = time;
   const replicaOptions = { ...replicaOptionsOf(resources, options), hides: (key: string): boolean => parts.hides(key) };
   const { pingEveryMs, timeoutMs } = replicaOptions;
-  const replica = new Replica(placementOf(data, options), replicaOptions, resources.random, clock.now(), time.time);
+  const placement = data.ring === undefined ? data.store : modes.ring!.placementOf(data.ring, options);
+  const replica = new Replica(placement, replicaOptions, resources.random, clock.now(), time.time);
   const node = new Node({
     replica,
     storage,
@@ -281,13 +279,13 @@ function createCore(resources: Resources, options: NodeOptions) {
     later: (afterMs, run) => void setTimeout(run, afterMs),
     saveVoterRecord: resources.voters?.save,
   });
-  const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, ...access.outgoing }, data.ring && RING_LINK_LIMITS);
+  const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, ...access.outgoing }, modes.ring?.RING_LINK_LIMITS);
   const stores = data.ring && partitionedStores(data.ring.stores);
   const kv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf: httpLinks.sideOf });
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting);
   const pace = createScrubPace(node);
   parts.add(kv, httpLinks, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
-  parts.add(createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log)));
+  parts.add(createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica)));
 
   let resolveFailed: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (resolveFailed = resolve));

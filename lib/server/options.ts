@@ -2,13 +2,12 @@
 import { checkAgreeOptions, type AgreeOptions } from "../agree/member/options.ts";
 import type { ReplicaDefaults } from "../cluster/config.ts";
 import type { RingOptions } from "../cluster/ring/jobs/parts.ts";
-import { COPIES_MAX } from "../cluster/ring/table.ts";
 import { NAME_BYTES_MAX } from "../core/data/codec.ts";
 import { DEFAULT_HOSTNAME } from "../net/listener/server.ts";
 import { isLoopback } from "../net/auth/loopback.ts";
 import type { TlsPaths } from "../net/auth/tls-files.ts";
 import { ConcordError } from "../core/errors.ts";
-import { isPartitionCount, isZoneName, PARTITIONS_MAX, ZONE_NAME } from "../core/partitions/slots.ts";
+import { COPIES_MAX, isPartitionCount, isZoneName, PARTITIONS_MAX, ZONE_NAME } from "../core/partitions/slots.ts";
 import { problemOfEventFlags } from "../api/commands/pubsub/key-events.ts";
 import { CLUSTERPB_SCHEMAS } from "./clusterpb.ts";
 import { POLICY_NAMES, POLICY_RULES_MAX, type PolicyRule } from "../core/policy/names.ts";

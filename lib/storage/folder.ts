@@ -33,6 +33,8 @@ const FORMAT_MAX = STORAGE_FORMAT + VOTERS + NEW_KINDS;
 export const MARKER_FILE = "concord-format.json";
 /** Lists the agreed prefixes (lib/server/agreed/folder.ts). */
 export const PREFIXES_FILE = "concord-agreed.json";
+/** A backup with only the agreed keys. The node loads them when it starts, and then removes the file. */
+export const RESTORED_AGREED_FILE = "concord-agreed.backup";
 
 const MARKER_NAME = "concord storage";
 const MARKER_DRAFT = ".concord-format.json";

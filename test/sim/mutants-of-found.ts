@@ -89,7 +89,7 @@ const found: readonly (Mutant & { readonly plan: string })[] = [
   {
     plan: "unfilled-ring-of-one",
     name: "the last node of a ring is ready before it has copied from one that returns",
-    file: "lib/cluster/maintenance/filling.ts",
+    file: "lib/cluster/maintenance/ring-share.ts",
     find: "table.nodes.length === 1 && missing.length === 0",
     replace: "table.nodes.length === 1",
   },

@@ -62,7 +62,7 @@ export const MAINTENANCE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "maintenance: a ring's node is ready with a part of its partitions",
-    file: FILLING,
+    file: "lib/cluster/maintenance/ring-share.ts",
     find: "if (missing.length === 0)",
     replace: "if (missing.length < assigned.length)",
     ring: true,

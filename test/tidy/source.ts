@@ -17,5 +17,15 @@ export function importsOf(path: string): string[] {
   const text = readText(path);
   const imported = ts.preProcessFile(text).importedFiles.map(({ fileName }) => fileName);
   const workers = text.match(/(?<=new URL\(")\.[^"]*\.ts(?=", import\.meta\.url)/g) ?? [];
-  return [...imported, ...workers].map((name) => (name.startsWith(".") ? join(dirname(path), name) : name));
+  return [...imported, ...workers].map((name) => resolve(path, name));
+}
+
+/** What loads together with the file: neither types nor `import()`. */
+export function staticImportsOf(path: string): string[] {
+  const statements = readText(path).matchAll(/^(?:import|export) (?!type )(?:[\w\s{},*]+ from )?"([^"]+)";/gm);
+  return [...statements].map(([, name]) => resolve(path, name!));
+}
+
+function resolve(importer: string, name: string): string {
+  return name.startsWith(".") ? join(dirname(importer), name) : name;
 }

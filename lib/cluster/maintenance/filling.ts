@@ -7,9 +7,6 @@
 import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import { sameSummary } from "../../core/wire/message.ts";
 import type { ClusterMember, Replica } from "../replica/replica.ts";
-import { isComplete } from "../ring/peers.ts";
-import { ringOf, type Ring } from "../ring/ring.ts";
-import { hasNode, partitionsOf } from "../ring/table.ts";
 
 /** Stored while the node fills, so that a restart does not end the wait. */
 export interface FillingMark {
@@ -27,18 +24,19 @@ export interface Filling {
 /** `unknown`: no other node has shown data, so there is nothing to wait for yet. */
 type Progress = { readonly kind: "unknown" | "filled" } | { readonly kind: "filling"; readonly why: string };
 
-interface Share {
+export interface Share {
+  /** The node has started without data. */
+  readonly isEmpty: boolean;
   progress(): Progress;
   onEvent?(event: ReplicaEvent): void;
 }
 
 /** Undefined for a node that starts with its share. */
-export function createFilling(replica: Replica, mark: FillingMark | undefined): Filling | undefined {
-  const ring = ringOf(replica);
-  const isEmpty = ring === undefined ? replica.store.context.isEmpty : ring.stores.held().length === 0;
+export function createFilling(replica: Replica, mark: FillingMark | undefined, ringShare: Share | undefined): Filling | undefined {
   let isMarked = mark?.isSet === true;
+  const isEmpty = ringShare?.isEmpty ?? replica.store.context.isEmpty;
   if (!isEmpty && !isMarked) return undefined;
-  const share = ring === undefined ? fullShare(replica, isMarked) : ringShare(replica, ring);
+  const share = ringShare ?? fullShare(replica, isMarked);
   let progress: Progress = { kind: "unknown" };
 
   const update = (): void => {
@@ -67,7 +65,7 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined): 
 const RECEIVED_ALL: readonly RepairReceipt["result"][] = ["joined", "too-many-drops", "differs"];
 
 /** Counts only choose the peers to wait for. The wait ends with a complete repair, or with an equal digest and context. */
-function fullShare({ membership, placement }: Replica, wasFilling: boolean): Share {
+function fullShare({ membership, placement }: Replica, wasFilling: boolean): Omit<Share, "isEmpty"> {
   /** The processes that have been compared, and those that had more values then. Under writes, later counts differ all the time. */
   const met = new WeakMap<ClusterMember, string>();
   const ahead = new Set<ClusterMember>();
@@ -106,23 +104,4 @@ function fullShare({ membership, placement }: Replica, wasFilling: boolean): Sha
   };
 }
 
-const SOURCE_DOWN = ", from a node that is down; start that node, or forget it";
-
-function ringShare({ self }: Replica, ring: Ring): Share {
-  return {
-    progress() {
-      const { table } = ring;
-      if (table === undefined) return { kind: "unknown" };
-      if (!hasNode(table, self.id)) return { kind: "filling", why: "this node is not in the layout table yet" };
-      const assigned = partitionsOf(table, self.id);
-      const missing = assigned.filter((partition) => !ring.stores.isServing(partition));
-      // A ring of one may have been founded by an emptied node, which then loses to the real one.
-      if (table.nodes.length === 1 && missing.length === 0) return { kind: "unknown" };
-      if (missing.length === 0) return { kind: "filled" };
-      const sources = missing.flatMap((partition) => ring.partition(partition)!.copies).filter(({ state }) => isComplete(state));
-      if (sources.length === 0) return { kind: "unknown" };
-      const why = `this node is still copying ${missing.length} of its ${assigned.length} partitions`;
-      return { kind: "filling", why: sources.some(({ isUp }) => isUp) ? why : why + SOURCE_DOWN };
-    },
-  };
-}
+export const SOURCE_DOWN = ", from a node that is down; start that node, or forget it";

@@ -16,7 +16,8 @@ import {
   type RingReport,
   type RingSettings,
 } from "../../core/wire/ring-report.ts";
-import { compareTables, COPIES_MAX, decodeTable, encodeTable, type NodeId, type Table } from "./table.ts";
+import { COPIES_MAX } from "../../core/partitions/slots.ts";
+import { compareTables, decodeTable, encodeTable, type NodeId, type Table } from "./table.ts";
 import { ZoneList, type ZoneOptions } from "./zones.ts";
 
 type Rank = Pick<RingLayout, "origin" | "version" | "hash">;

@@ -8,7 +8,7 @@ import { ByteReader, ByteWriter, malformed } from "../../core/data/bytes.ts";
 import { DEFAULT_DIGEST_KEY, shortHash } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { assert } from "../../core/errors.ts";
-import { allPartitions, isPartitionCount, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
+import { COPIES_MAX, allPartitions, isPartitionCount, PARTITIONS_MAX } from "../../core/partitions/slots.ts";
 import { assignEvenly } from "./assignments.ts";
 import { assignAcrossZones } from "./zone-assignments.ts";
 
@@ -41,7 +41,6 @@ export type Zones = ReadonlyMap<NodeId, string>;
 
 const NO_ZONES: Zones = new Map();
 
-export const COPIES_MAX = 255;
 const TABLE_NODES_MAX = 1_024;
 /** Older removed ids are forgotten. */
 export const REMOVED_MAX = 256;

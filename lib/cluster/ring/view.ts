@@ -3,7 +3,7 @@ import type { Hash128 } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { RepairProgress } from "../../core/interface/output.ts";
 import type { CopyState } from "../../core/partitions/partition-stores.ts";
-import { allPartitions } from "../../core/partitions/slots.ts";
+import { COPIES_MAX, allPartitions } from "../../core/partitions/slots.ts";
 import type { Now } from "../../core/ports.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
@@ -11,7 +11,7 @@ import type { Copies } from "./copies.ts";
 import { whyNotFounding } from "./founding.ts";
 import type { RingParts } from "./jobs/parts.ts";
 import { isReady, type RingPeer } from "./peers.ts";
-import { COPIES_MAX, isHolder, type NodeId, type Table } from "./table.ts";
+import { isHolder, type NodeId, type Table } from "./table.ts";
 
 /** A node that has an assignment to a partition, or a copy of it, or both. */
 export interface CopyView {

@@ -48,10 +48,6 @@ export function hasSingleStore(storage: Storage): boolean {
   return hasRows(storage, SINGLE_STORE_FROM, ROWS_END);
 }
 
-export function hasPartitionRows(storage: Storage): boolean {
-  return hasRows(storage, PARTITIONED);
-}
-
 /** Every partition ends up as a `ready` copy. Throws like `openStore`; the old store is then still complete. */
 export async function convertToPartitions(storage: Storage, options: StoreOptions, mode: RingMode, onProgress: OnProgress): Promise<void> {
   await discardConversion(storage);

@@ -6,6 +6,7 @@ import { readPastDamage, valueAt } from "../rows/walk.ts";
 import { StoreBudget } from "../store/budget.ts";
 import { openStore } from "../store/store-open.ts";
 import type { StoreOptions } from "../store/store.ts";
+import { hasCopies } from "./detect.ts";
 import {
   copyAt,
   decodeCopy,
@@ -21,7 +22,7 @@ import {
 } from "./partition-rows.ts";
 import { PartitionStores, type OpenedCopy } from "./partition-stores.ts";
 import { PrefixedStorage } from "./prefixed-storage.ts";
-import { allPartitions, COPIES_DEFAULT, PARTITIONS_MAX } from "./slots.ts";
+import { allPartitions, COPIES_DEFAULT } from "./slots.ts";
 
 export interface OpenedPartitions {
   readonly stores: PartitionStores;
@@ -65,12 +66,6 @@ export async function openPartitions(
 export function storedMode(storage: Storage): RingMode | undefined {
   const row = valueAt(storage, MODE);
   return row === undefined || row === "damaged" ? undefined : decodeMode(row);
-}
-
-/** Whether the storage has a copy of any partition, in any state. */
-export function hasCopies(storage: Storage): boolean {
-  const { rows, damaged } = readPastDamage(storage, copyAt(0), `${copyAt(PARTITIONS_MAX - 1)}\0`, 1);
-  return rows.length > 0 || damaged !== undefined;
 }
 
 /** Rows without a readable state may be incomplete, so they count as `filling`. */

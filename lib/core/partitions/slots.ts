@@ -13,6 +13,7 @@ export { partitionOfSlot, slotOf, SLOTS };
 
 export const PARTITIONS_DEFAULT = 64;
 export const COPIES_DEFAULT = 3;
+export const COPIES_MAX = 255;
 /** A partition's number takes one byte, on disk and in pings. */
 export const PARTITIONS_MAX = 256;
 

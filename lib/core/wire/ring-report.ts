@@ -2,7 +2,7 @@
 import { malformed, type ByteReader, type ByteWriter } from "../data/bytes.ts";
 import type { Hash128 } from "../data/digest.ts";
 import type { Partition } from "../data/placement.ts";
-import { ZONE_BYTES_MAX } from "../partitions/slots.ts";
+import { COPIES_MAX, ZONE_BYTES_MAX } from "../partitions/slots.ts";
 
 /** The position of a state in this list is its value on the wire. */
 const REPORTED_STATES = ["filling", "ready", "closed", "dropping"] as const;
@@ -63,7 +63,6 @@ export interface ZoneEntry {
 const ZONE_ENTRIES_MAX = 2_048;
 
 const PARTITIONS_MAX = 256;
-const COPIES_MAX = 255;
 export const RING_RECEIPTS_MAX = 1_024;
 
 /** State, frozen flag and the gap to the previous partition share one varint. */

@@ -75,3 +75,10 @@ function invalidUrl(input: string): ConcordError {
 function invalid(message: string): ConcordError {
   return new ConcordError("invalid", message);
 }
+
+/** Begins the address of a node that is reached through a broker. */
+export const BROKER_SCHEME = "mqtt:";
+
+export function isAtBroker(address: string): boolean {
+  return address.startsWith(BROKER_SCHEME);
+}

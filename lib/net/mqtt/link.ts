@@ -30,8 +30,6 @@ import { loadClient, type ConnectMqtt } from "./packages.ts";
 import { createBrokerPeers, type ServedNode } from "./peers.ts";
 import { addressOf, type BrokerNode } from "./presence.ts";
 
-export { isAtBroker } from "./presence.ts";
-
 /** Prepared before the node starts. */
 export interface BrokerAccess {
   readonly address: BrokerAddress;

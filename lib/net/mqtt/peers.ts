@@ -12,9 +12,10 @@ import { runDeferred } from "../../core/steps.ts";
 import { decodeSteps, encodeSteps } from "../../core/wire/frame.ts";
 import { rowOf, type Message } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
+import { isAtBroker } from "./broker-address.ts";
 import type { Connection } from "./connection.ts";
 import { Exchanges, failureReason, type ExchangesDeps, type ExchangeResponse } from "./exchanges.ts";
-import { isAtBroker, Presence, type BrokerNode, type PresenceDeps } from "./presence.ts";
+import { Presence, type BrokerNode, type PresenceDeps } from "./presence.ts";
 
 /** The part of the node that this transport uses. */
 export interface ServedNode {

@@ -7,6 +7,7 @@
 import { createHmac, type KeyObject } from "node:crypto";
 import type { ClusterKeys } from "../auth/cluster-key.ts";
 import { sameMac } from "../auth/signature.ts";
+import { BROKER_SCHEME } from "./broker-address.ts";
 
 export interface BrokerNode {
   /** The persistent node id and the random id of this run, each as 16 hexadecimal digits. */
@@ -110,12 +111,6 @@ export class Presence {
 /** The address at which a node is reached through the broker. */
 export function addressOf({ name, id }: Pick<BrokerNode, "name" | "id">): string {
   return `${BROKER_SCHEME}${name.replace(/[^\w.:-]/g, "_").slice(0, 60)}/${id}`;
-}
-
-const BROKER_SCHEME = "mqtt:";
-
-export function isAtBroker(address: string): boolean {
-  return address.startsWith(BROKER_SCHEME);
 }
 
 function macOf(key: KeyObject, text: string): string {

@@ -7,10 +7,10 @@ import { hasMemberFolder } from "../../agree/member/folder.ts";
 import { VOTERS_MAX } from "../../agree/member/group-change.ts";
 import { EtcdMember } from "../../agree/member/member.ts";
 import { checkMemberHost, openMember, type HostNode } from "../../agree/member/open.ts";
+import type { AgreeOptions } from "../../agree/member/options.ts";
 import { checkProgram, findProgram, HOW_TO_GET_ETCD } from "../../agree/member/program.ts";
 import { parseReport, type Report } from "../../agree/member/report.ts";
 import { problemsOf } from "../../agree/member/view.ts";
-import type { PeerInbox } from "../../api/http/peer/peer.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -44,17 +44,9 @@ export interface Agreement extends NodePart, Group {
 /** Opens the backend once the data folder is locked. Resolves with undefined for a lone node without etcd. */
 export type OpenBackend = (node: Pick<HostNode, "address" | "keys" | "log">) => Promise<AgreementBackend | undefined>;
 
-/** The inbox of a lone node without etcd: a second node would grant the same locks. */
-export const REFUSING_INBOX: PeerInbox = {
-  stopped: new Error("this node keeps agreed keys without etcd, so it accepts no members: install etcd there and restart it with --agree"),
-  backlog: { isFull: false },
-  receive: (_from, _message, reply) => reply(undefined),
-};
-
 /** Checks what can be checked before any file is created. Rejects with `invalid`. */
-export async function planAgreement(options: NodeOptions & Partial<ServeOptions>): Promise<OpenBackend | undefined> {
-  const { agree, folder, peers, join = [], mqtt } = options;
-  if (agree === undefined) return undefined;
+export async function planAgreement(agree: AgreeOptions, options: NodeOptions & Partial<ServeOptions>): Promise<OpenBackend> {
+  const { folder, peers, join = [], mqtt } = options;
   if (agree.endpoints !== undefined) return () => openExternal(agree);
   const hostname = options.peerHostname ?? options.hostname ?? DEFAULT_HOSTNAME;
   const hasMet = folder !== undefined && readMembersFile(folder)?.members.some(({ belongs }) => belongs === "here") === true;

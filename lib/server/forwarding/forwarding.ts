@@ -1,20 +1,16 @@
 /** Builds both sides of forwarding: the router for its clients, and the inbox for other nodes. */
 import type { RingForwarding } from "../../api/http/peer/ring.ts";
 import type { Node } from "../../cluster/node/node.ts";
-import { ringOf } from "../../cluster/ring/ring.ts";
 import type { KeyRouter } from "../../core/interface/remote.ts";
 import { Keyspace } from "../../core/routing/keyspace.ts";
 import { OnceClient } from "../../net/transport/once.ts";
 import type { NodeAccess } from "../access.ts";
-import { primarySettingsOf, type ServeOptions } from "../options.ts";
+import type { ServeOptions } from "../options.ts";
 import type { NodePart } from "../parts.ts";
 import { MESSAGE_BYTES_MAX, type ForwardedWriteOptions } from "./calls.ts";
 import { clientAddressOf, printableId, routesOf } from "./directory.ts";
 import { Holder, type HolderDeps } from "./holder.ts";
 import { Inbox, type InboxDeps } from "./inbox.ts";
-import type { Lag } from "./lag.ts";
-import { RingServers } from "./ring-servers.ts";
-import { RingRouter } from "./router.ts";
 import type { Servers } from "./servers.ts";
 
 export interface ForwardingDeps extends Pick<HolderDeps, "kv">, Pick<InboxDeps, "gate" | "log"> {
@@ -27,33 +23,6 @@ export interface ForwardingDeps extends Pick<HolderDeps, "kv">, Pick<InboxDeps, 
 export interface Forwarding extends RingForwarding, NodePart {
   /** The ordinary keys of the cluster, including those that an agreed prefix hides. */
   readonly stored: Pick<Keyspace, "list" | "write">;
-}
-
-/** Undefined if the node is not partitioned. */
-export function ringForwardingOf(deps: ForwardingDeps, lag: Lag | undefined, options: Partial<ServeOptions>): Forwarding | undefined {
-  const { replica } = deps.node;
-  const ring = ringOf(replica);
-  if (ring === undefined || lag === undefined) return undefined;
-  const hasPrimaries = primarySettingsOf(options) !== undefined;
-  const { forwarding, holder, inbox, servers, router } = createForwarding(deps, options, ring.stores, (own, client) => {
-    const finder = new RingServers(ring, own, client, () => replica.self.id, hasPrimaries, lag);
-    return { servers: finder, router: new RingRouter(ring.stores, finder) };
-  });
-  return {
-    ...forwarding,
-    onEvent(event) {
-      if (event.kind === "ring-routes") for (const part of [holder, servers, router]) part.onRoutes();
-    },
-    // Other nodes turn to other holders, and this node's own requests can still finish.
-    drain() {
-      inbox.stop();
-      router.stopWatching();
-    },
-    async close() {
-      servers.close();
-      await forwarding.close?.();
-    },
-  };
 }
 
 /** Builds what a ring and a cluster with a primary share. They differ in how a key finds its server. */

@@ -1,11 +1,11 @@
 /** Chooses the node that answers for a partition, and goes on to the next one as long as that is safe. */
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import type { Ring } from "../../cluster/ring/ring.ts";
-import { COPIES_MAX } from "../../cluster/ring/table.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { Requester } from "../../core/interface/requester.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
+import { COPIES_MAX } from "../../core/partitions/slots.ts";
 import { DeliveryError, type OnceClient } from "../../net/transport/once.ts";
 import { isWrite, type KeyCall, type ResultOf, type Scope } from "./calls.ts";
 import type { Holder } from "./holder.ts";

@@ -8,16 +8,15 @@ import type { Replica } from "../../cluster/replica/replica.ts";
 import type { NodeOptions } from "../options.ts";
 
 export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs" | "confirmed"> {
-  readonly broker: BrokerAccess | undefined;
+  readonly broker: BrokerAccess;
   readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge" | "valueBytesMax">;
   readonly access: Pick<NodeAccess, "outgoing">;
   readonly replica: Pick<Replica, "self" | "store">;
   readonly clock: Clock;
 }
 
-/** Returns undefined without the `mqtt` option. Throws `invalid` if the CA file cannot be read. */
-export function linkToBroker({ broker, options, access, replica, clock, ...deps }: BrokerParts): BrokerLink | undefined {
-  if (broker === undefined) return undefined;
+/** Throws `invalid` if the CA file cannot be read. */
+export function linkToBroker({ broker, options, access, replica, clock, ...deps }: BrokerParts): BrokerLink {
   const ca = options.mqttCaFile === undefined ? undefined : readTlsCa(options.mqttCaFile);
   const { store } = replica;
   const { keys, tls } = access.outgoing;

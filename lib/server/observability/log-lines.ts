@@ -3,7 +3,7 @@ import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts
 import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
-import { isAtBroker } from "../../net/mqtt/link.ts";
+import { isAtBroker } from "../../net/mqtt/broker-address.ts";
 import { aloneText, keptText, refusedText } from "./attention.ts";
 import { lineOfPrimary } from "./primary.ts";
 import { LEAVE_FAILURE_MESSAGES } from "../members.ts";

@@ -1,11 +1,11 @@
 /** Decides at a start which voters a node works with, from its option and its folder, and keeps its record on disk. */
 import { ConcordError } from "../../core/errors.ts";
 import { blankRecord, listOf, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
+import { isPartitioned } from "../../core/partitions/detect.ts";
 import type { Log, Storage } from "../../core/ports.ts";
 import { readVoterRecord, removeVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../storage/voter-record.ts";
 import { readMembersFile } from "../members-file.ts";
 import type { NodeOptions } from "../options.ts";
-import { isPartitioned } from "../ring/open-data.ts";
 
 export class StoredVoters implements VoterOptions {
   readonly names: readonly string[];

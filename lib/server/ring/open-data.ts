@@ -1,61 +1,25 @@
-/**
- * Opens a node's data as one store, or as partitions. Data that is partitioned stays so, with or without the `copies` option. A single
- * store is converted if that option is given.
- */
-import type { PlacementPlan } from "../../cluster/replica/placement.ts";
-import { onRing } from "../../cluster/ring/ring.ts";
+/** Opens a node's data as partitions, and converts a single store first. */
 import { decodeTable } from "../../cluster/ring/table.ts";
-import { META } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import {
   clearSingleStore,
   convertToPartitions,
   discardConversion,
-  hasPartitionRows,
   hasSingleStore,
   type OnProgress,
 } from "../../core/partitions/conversion.ts";
-import { hasCopies, openPartitions, storedMode } from "../../core/partitions/open-partitions.ts";
-import { MODE, TABLE, type RingMode } from "../../core/partitions/partition-rows.ts";
-import type { PartitionStores } from "../../core/partitions/partition-stores.ts";
+import { hasCopies, hasPartitionRows, isPartitioned } from "../../core/partitions/detect.ts";
+import { openPartitions, storedMode } from "../../core/partitions/open-partitions.ts";
+import { TABLE, type RingMode } from "../../core/partitions/partition-rows.ts";
 import { COPIES_DEFAULT, PARTITIONS_DEFAULT } from "../../core/partitions/slots.ts";
-import type { Log, Storage, StorageReader } from "../../core/ports.ts";
-import { decodeMeta } from "../../core/rows/store-records.ts";
+import type { Log, Storage } from "../../core/ports.ts";
 import { valueAt } from "../../core/rows/walk.ts";
-import { openStore } from "../../core/store/store-open.ts";
-import type { Store, StoreOptions } from "../../core/store/store.ts";
 import { diskSpace } from "../../storage/disk-space.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
 import { reservedBytes } from "../../storage/lmdb/reserve.ts";
 import { nextRound } from "../../storage/next-round.ts";
-import type { LinkLimits } from "../links/http-links.ts";
 import { linesOfOpening } from "../observability/log-lines.ts";
-import type { NodeOptions } from "../options.ts";
-
-export type NodeData = (
-  | { readonly store: Store; readonly ring?: undefined }
-  | { readonly store?: undefined; readonly ring: RingMode & { readonly stores: PartitionStores } }
-) & {
-  readonly isEmpty: boolean;
-  /** The latest timestamp on disk. */
-  readonly stampMs: number;
-};
-
-export interface OpenDataDeps {
-  readonly storage: Storage;
-  /** Undefined unless the storage is the data folder's. */
-  readonly disk: DiskStorage | undefined;
-  readonly log: Log;
-  readonly storeOptions: StoreOptions;
-}
-
-type DataOptions = Pick<NodeOptions, "copies" | "partitions" | "folder" | "mqtt">;
-
-/** The base protocol assumes all keys on each node, and reverse polls carry no requests of clients. */
-export const RING_LINK_LIMITS: LinkLimits = {
-  neverPolls: true,
-  baseRefusal: "a partitioned cluster does not replicate with stores that speak only the base protocol",
-};
+import { stampOf, type DataOptions, type NodeData, type OpenDataDeps } from "../open-data.ts";
 
 /** A long conversion logs its progress this often. */
 const PROGRESS_EVERY_MS = 2_000;
@@ -63,11 +27,9 @@ const PROGRESS_EVERY_MS = 2_000;
 /** The partitions may take this much more space than the single store did: each gets few dots of an index block. */
 const LARGER_SHARE = 1.6;
 
-/** Rejects with ConcordError: `invalid` if the options contradict the data, `disk-full`, or an error from opening a store. */
-export async function openData(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
+export async function openRingData(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
   const { storage, log, storeOptions } = deps;
   const wasPartitioned = isPartitioned(storage);
-  if (!wasPartitioned && options.copies === undefined) return openSingleStore(deps, options);
   if (options.mqtt !== undefined)
     throw invalid("a partitioned node cannot use an MQTT broker, because other stores there expect all keys on each node: remove --mqtt");
   const mode = wasPartitioned
@@ -85,31 +47,6 @@ export async function openData(deps: OpenDataDeps, options: DataOptions): Promis
       log.write(level, `partition ${partition}: ${text}`);
   const stampMs = Math.max(0, ...open.map((partition) => stampOf(stores.storageOf(partition))));
   return { ring: { ...mode, stores }, isEmpty: stores.durableTotals().count === 0, stampMs };
-}
-
-export function isPartitioned(storage: Storage): boolean {
-  return valueAt(storage, MODE) !== undefined || hasCopies(storage);
-}
-
-/** The data in the form that a replica takes. */
-export function placementOf({ store, ring }: NodeData, options: NodeOptions): Store | PlacementPlan {
-  // No existing ring can know a port that the system has only just picked.
-  const isUnknown = "port" in options && options.port === 0 && options.address === undefined;
-  return ring === undefined
-    ? store
-    : onRing(ring.stores, { ...(isUnknown && { foundAfterMs: 0 }), ...options.ringTuning, copies: ring.copies, zone: options.zone });
-}
-
-async function openSingleStore(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
-  const { storage, log, storeOptions } = deps;
-  if (options.partitions !== undefined) throw invalid("--partitions only applies to a partitioned cluster: add --copies=3, or remove it");
-  if (hasPartitionRows(storage)) {
-    log.write("warn", "a conversion to partitions was interrupted, and is undone because --copies is not given; no data is lost");
-    await discardConversion(storage);
-  }
-  const { store, rebuilt, healed } = await openStore(storage, storeOptions);
-  for (const { level, text } of linesOfOpening(rebuilt, healed, store.quarantine.size)) log.write(level, text);
-  return { store, isEmpty: store.count === 0, stampMs: stampOf(storage) };
 }
 
 /** The stored mode. A node without copies may still change its number of partitions. */
@@ -166,11 +103,6 @@ function checkSpace(disk: DiskStorage, folder: string): void {
     "disk-full",
     `converting ${folder} into partitions needs ${wanted} MiB, and its disk has ${free} MiB free: ${advice}`,
   );
-}
-
-function stampOf(storage: StorageReader): number {
-  const record = storage.get(META);
-  return record === undefined ? 0 : decodeMeta(record).stamp.ms;
 }
 
 function invalid(message: string): ConcordError {

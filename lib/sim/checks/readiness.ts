@@ -1,5 +1,6 @@
 /** Checks that a new or emptied node holds its share when it calls itself ready. Waived if a disk has lost something since its start. */
 import { createFilling, type Filling, type FillingMark } from "../../cluster/maintenance/filling.ts";
+import { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
 import type { ClusterMember, Replica } from "../../cluster/replica/replica.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
@@ -8,7 +9,7 @@ import type { WriteRecord } from "./ledger.ts";
 
 /** Call this at each start. It checks the first moment at which the node is ready and sees other data. */
 export function watchReadiness(world: World, name: string, replica: Replica, mark: FillingMark): Omit<Filling, "notReady"> | undefined {
-  const filling = createFilling(replica, mark);
+  const filling = createFilling(replica, mark, ringShareOf(replica));
   if (filling === undefined && !mark.isSet) return undefined;
   const { ledger, events, coverage } = world;
   const startMs = events.nowMs;

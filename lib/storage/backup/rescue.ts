@@ -13,7 +13,7 @@ import { decodeSiblings } from "../../core/data/codec.ts";
 import { ENTRY, entryAt, INDEX, keyOfRow, META, prefixEnd, UNCHECKED } from "../../core/data/layout.ts";
 import { nameOfEntry } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { hasCopies } from "../../core/partitions/open-partitions.ts";
+import { hasCopies } from "../../core/partitions/detect.ts";
 import { copyAt, ROWS_END } from "../../core/partitions/partition-rows.ts";
 import { PrefixedStorage } from "../../core/partitions/prefixed-storage.ts";
 import { allPartitions, PARTITIONS_MAX } from "../../core/partitions/slots.ts";

@@ -13,7 +13,7 @@ import { ConcordError } from "../../core/errors.ts";
 import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
 import type { Storage, StorageChange } from "../../core/ports.ts";
 import { PARTITIONED_BACKUP, piecesIn, PieceWriter, type About, type Piece } from "./backup-format.ts";
-import { MARKER_FILE, setFeatures } from "../folder.ts";
+import { MARKER_FILE, RESTORED_AGREED_FILE, setFeatures } from "../folder.ts";
 import { hasNewKindRow } from "../new-kinds.ts";
 import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
@@ -46,9 +46,6 @@ const UNFINISHED = ".concord-restore";
 
 /** A folder that cannot be moved keeps its damaged files here. No node takes it for empty then, but a restore does. */
 export const DAMAGED = "damaged";
-
-/** A backup with only the agreed keys. The node loads them when it starts, and then removes the file. */
-export const RESTORED_AGREED_FILE = "concord-agreed.backup";
 
 /** Rows per LMDB transaction. */
 const BATCH_ROWS = 16_384;

@@ -1,15 +1,18 @@
-/** The client must run in browsers, so its import graph may contain no Node.js module, package or Node.js global. */
+/**
+ * The client must run in browsers, so its import graph may contain no Node.js module, package or Node.js global. A node must start fast, so
+ * its graph may contain no mode.
+ */
 import test from "ava";
 import ts from "typescript";
-import { importsOf, parse, visit } from "../../tidy/source.ts";
+import { importsOf, parse, staticImportsOf, visit } from "../../tidy/source.ts";
 
 /** Globals that exist in Node.js but not in browsers. */
 const OF_NODE = new Set(["Buffer", "process", "global", "require", "setImmediate", "clearImmediate", "__dirname", "__filename"]);
 
 /** The files and modules that `root` imports, directly or not. */
-function graphOf(root: string): string[] {
+function graphOf(root: string, imports = importsOf): string[] {
   const graph = new Set([root]);
-  for (const path of graph) if (path.startsWith("lib/")) for (const next of importsOf(path)) graph.add(next);
+  for (const path of graph) if (/^(?:lib|cmd)\//.test(path)) for (const next of imports(path)) graph.add(next);
   return [...graph];
 }
 
@@ -33,4 +36,21 @@ test("the client's modules import only each other, and use no Node.js globals", 
 test("the check detects Node.js imports and globals", (t) => {
   t.true(graphOf("lib/client/sdk/client.ts").includes("node:http"));
   t.true(globalsIn("cmd/main.ts").includes("cmd/main.ts: process"));
+});
+
+test("a default node and `up` load only the settings and refusals of the ring, etcd, MQTT and forwarding", (t) => {
+  const roots = ["lib/index.ts", "cmd/commands/serve.ts", "cmd/commands/up/up.ts"];
+  const loaded = new Set(roots.flatMap((root) => graphOf(root, staticImportsOf)));
+  const ofModes = /^lib\/(?:agree|net\/mqtt|cluster\/ring|server\/(?:agreed|forwarding|primary|ring))\//;
+  t.deepEqual([...loaded].filter((path) => ofModes.test(path)).sort(), [
+    "lib/agree/keys/prefix-rules.ts",
+    "lib/agree/member/options.ts",
+    "lib/agree/member/program.ts",
+    "lib/agree/member/report.ts",
+    "lib/net/mqtt/broker-address.ts",
+    "lib/server/agreed/folder.ts",
+    "lib/server/agreed/keys.ts",
+    "lib/server/primary/voter-options.ts",
+    "lib/server/primary/voters.ts",
+  ]);
 });

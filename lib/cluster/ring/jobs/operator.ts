@@ -1,11 +1,12 @@
 /** An operator's commands to a node of a ring. */
 import type { Output } from "../../../core/interface/output.ts";
 import type { Now } from "../../../core/ports.ts";
+import { COPIES_MAX } from "../../../core/partitions/slots.ts";
 import { LEAVE_TIMEOUT_MS } from "../../replica/leave.ts";
 import type { DataInput } from "../../replica/placement.ts";
 import type { RingParts } from "./parts.ts";
 import type { Reconciler } from "./reconciler.ts";
-import { COPIES_MAX, withoutNode } from "../table.ts";
+import { withoutNode } from "../table.ts";
 
 type OperatorDeps = Pick<RingParts, "node" | "layout" | "moves" | "leave" | "repairs" | "comparisons">;
 
