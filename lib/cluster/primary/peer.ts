@@ -23,6 +23,8 @@ export class ElectionPeer {
   readonly member: ClusterMember;
   /** From its pings. Undefined if it runs without a primary, or has not answered. */
   options: PrimaryOptions | undefined;
+  /** The process whose ping has shown `options`. */
+  optionsFrom: string | undefined;
   state: ElectionState | undefined;
   /** From the same message as `state`. Undefined if it runs without voters. */
   voter: VoterState | undefined;
@@ -58,6 +60,12 @@ export class ElectionPeer {
   /** It is up, and runs without a primary. */
   get isOutside(): boolean {
     return this.member.isUp && this.options === undefined;
+  }
+
+  /** Its current process has shown its settings. Before that, `options` and `voter` are missing, or those of an earlier process. */
+  get hasShownSettings(): boolean {
+    const { isUp, instance } = this.member;
+    return isUp && this.optionsFrom === instance && (this.options === undefined || this.state?.instance === instance);
   }
 
   /** Changes whenever it may have lost data: with each start, and with each disk damage that a voter finds. */

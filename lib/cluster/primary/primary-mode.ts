@@ -148,7 +148,7 @@ export class PrimaryMode {
       copies: nodes.filter(({ id }) => report?.copies.includes(id)).map(({ name }) => name),
       reached: peers.filter((peer) => peer.isReached(nowMs)).map(({ named }) => named),
       differing: peers.flatMap((peer) => {
-        const why = peer.member.isUp ? differenceOf(peer, options, voters) : undefined;
+        const why = peer.member.isUp && peer.optionsFrom === peer.member.instance ? differenceOf(peer, options, voters) : undefined;
         return why === undefined ? [] : { ...peer.named, why };
       }),
       splits: election.splits.all,
@@ -163,6 +163,7 @@ export class PrimaryMode {
     if (kind === "ping" && extras === undefined) return;
     const peer = this.#peerOf(member, monotonicMs);
     peer.options = extras?.primary;
+    peer.optionsFrom = member.instance;
     if (kind === "pong") peer.onPong(monotonicMs);
   }
 
@@ -402,7 +403,7 @@ function differenceOf(peer: ElectionPeer, own: PrimaryOptions, voters: Voters | 
   const [list, ownList] = [peer.voter?.wanted, voters?.wanted].map((names) =>
     names ? `with --voters=${names.join()}` : "without --voters",
   );
-  if (peer.state !== undefined && list !== ownList) return `it runs ${list}, and this node ${ownList}`;
+  if (peer.hasShownSettings && list !== ownList) return `it runs ${list}, and this node ${ownList}`;
   if (theirs.failoverMs === Math.round(own.failoverMs)) return undefined;
   return `it runs with --failover=${theirs.failoverMs / 1000}, and this node with --failover=${own.failoverMs / 1000}`;
 }

@@ -44,9 +44,20 @@ function whyPending({ voters, ownName, peers, reached, primaryName }: VotersView
   const needed = new Set([...wanted, primaryName ?? ownName].filter((name) => name !== ownName));
   const reasons = [...needed].flatMap((name) => {
     const named = peers.filter(({ member }) => member.name === name);
-    if (named.length === 0) return `no member is called ${name} (start it, or correct the name, which is its --id)`;
     if (named.some((peer) => reached.includes(peer) && voters.hasSameList(peer))) return [];
-    return named.some(({ member }) => member.isUp) ? `${name} must be restarted with --voters=${wanted.join()}` : `${name} is down`;
+    return named.length === 0 ? whyUnknown(name, peers) : whyNotMet(name, named, voters);
   });
   return reasons.length === 0 ? "the voters are catching up" : reasons.join("; ");
+}
+
+/** A member has no name until it answers. */
+function whyUnknown(name: string, peers: readonly ElectionPeer[]): string {
+  if (peers.some(({ member }) => member.name === "")) return `${name} has not answered yet`;
+  return `no member is called ${name} (start it, or correct the name, which is its --id)`;
+}
+
+function whyNotMet(name: string, named: readonly ElectionPeer[], voters: Voters): string {
+  if (named.some((peer) => peer.hasShownSettings && (peer.isOutside || !voters.hasSameList(peer))))
+    return `${name} must be restarted with --voters=${voters.wanted.join()}`;
+  return named.some(({ member }) => member.isUp || member.status === "unknown") ? `this node is still meeting ${name}` : `${name} is down`;
 }
