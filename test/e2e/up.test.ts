@@ -5,6 +5,7 @@ import { get, type IncomingMessage } from "node:http";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
+import { waitUntilServing } from "../../cmd/commands/up/startup.ts";
 import { readEvents } from "../../lib/client/sdk/watch.ts";
 import { savePrefixes } from "../../lib/server/agreed/folder.ts";
 import { connectLines } from "../api/redis/resp-client.ts";
@@ -16,6 +17,7 @@ import { clusterKeyFile } from "../support/secrets.ts";
 import { keepLines, plainEnvironment, type Exit } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
+import { needTool } from "../torture/tools.ts";
 
 interface Up {
   readonly child: ChildProcess;
@@ -127,18 +129,26 @@ test.serial("up: each node gets a Sentinel port, and a bad one is reported in on
   await waitFor("the other Sentinel", async () => (await ask("SENTINEL SENTINELS mymaster")).includes(`$port $${port + 3} `));
 });
 
+/** Writes once at each node. */
+async function writeAtEach(t: ExecutionContext, ports: readonly number[], key: string): Promise<void> {
+  for (const port of ports) {
+    const response = await fetch(`http://127.0.0.1:${port}/v1/kv/${key}${port}`, { method: "PUT", body: "1" });
+    t.true(response.ok, await response.text());
+  }
+}
+
 for (const [flag, mode, laterMode, note] of [
   ["--primary", "primary", "default", /had a primary.*add --primary/],
   ["--voters", "voters", "voters", /keeps --voters .* --data=DIR/],
   ["--copies=1", "ring", "ring", /keeps --copies .* --data=DIR/],
 ] as const)
-  test.serial(`up ${flag} names its mode, and a later run without the flag says what has become of it`, async (t) => {
+  test.serial(`up ${flag} names its mode once it serves, and a later run without the flag says what has become of it`, async (t) => {
     const port = await freeRange(2);
     const argv = ["up", `--port=${port}`, "--page-port=0", `--data=${await temporaryFolder(t)}`];
     const linesOf = async (...flags: string[]): Promise<string> => {
       const up = run(t, [...argv, "--nodes=2", ...flags]);
       await find(up, "the guide", /^Ctrl-C stops all of them\.$/);
-      await waitFor("the node to serve", async () => (await fetch(`http://127.0.0.1:${port}/v1/kv/absent`)).status === 404);
+      await writeAtEach(t, [port, port + 1], "key");
       up.child.kill("SIGINT");
       await up.exited;
       return up.lines.join("\n");
@@ -147,6 +157,33 @@ for (const [flag, mode, laterMode, note] of [
     t.regex(await linesOf(), new RegExp(`^Mode: ${laterMode}\\. .*\n.*${note.source}`, "m"));
     await find(run(t, [...argv, "--nodes=1"]), "the warning", /with more nodes.*add --nodes=2/);
   });
+
+test.serial("up --agree serves agreed keys at its banner", async (t) => {
+  needTool("etcd");
+  const port = await freeRange(2);
+  const up = run(t, ["up", "--nodes=2", `--port=${port}`, "--page-port=0", `--data=${await temporaryFolder(t)}`, "--agree"]);
+  await find(up, "the guide", /^Ctrl-C stops all of them\.$/);
+  await writeAtEach(t, [port, port + 1], "lock:");
+});
+
+test.serial("up: without a majority of the voters it prints no banner, and its wait ends with what is missing", async (t) => {
+  const port = await freeRange(2);
+  const argv = ["up", `--port=${port}`, "--page-port=0", `--data=${await temporaryFolder(t)}`, "--voters=node1,node2"];
+  const first = run(t, [...argv, "--nodes=2"]);
+  await find(first, "the guide", /^Ctrl-C stops all of them\.$/);
+  first.child.kill("SIGINT");
+  await first.exited;
+
+  const up = run(t, [...argv.slice(0, -1), "--nodes=1"]);
+  await find(up, "the reason", /^still waiting for the election of a primary \(node1: .*node2 is out of reach\)$/);
+  const options = { print: () => undefined, signal: new AbortController().signal, patienceMs: -Infinity };
+  const message = /^the cluster does not serve: gave up waiting for the election of a primary \(node1: .*node2 is out of reach\)$/;
+  await t.throwsAsync(waitUntilServing([{ name: "node1", port }], options), { message });
+  up.child.kill("SIGINT");
+  t.is((await up.exited).code, 0);
+  t.is(up.lines.filter((line) => line === "waiting for the election of a primary …").length, 1);
+  t.notRegex(up.lines.join("\n"), /One node is up/);
+});
 
 test.serial("up: a folder with agreed keys is refused without --agree in one line, which names both remedies", async (t) => {
   const data = await temporaryFolder(t);

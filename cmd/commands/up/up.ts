@@ -5,7 +5,6 @@
  * seconds.
  */
 import { readClusterKeys } from "../../../lib/net/auth/cluster-key.ts";
-import { createClient, type NodeReport, type NodeStatus } from "../../../lib/client/sdk/client.ts";
 import { checkProgram } from "../../../lib/agree/member/program.ts";
 import { checkSentinelPort, checkVoters } from "../../../lib/server/primary/voter-options.ts";
 import { AGREE_ARGS, isAgreeOn, runsMember } from "../../cli/agree-flags.ts";
@@ -25,19 +24,13 @@ import { modeLines } from "./mode.ts";
 import { isTaken } from "./ports.ts";
 import { nodeName, planCluster, programOf, type NodePlan, type Program } from "./plan.ts";
 import type { PageServer } from "./server.ts";
+import { waitUntilServing } from "./startup.ts";
 
 /** Each node uses about 80 MB. */
 const NODES_MAX = 16;
 const PORT_MAX = 65_535;
-/** A node normally starts in a second. This allows for many nodes on a slow machine. */
-const CONNECT_WITHIN_MS = 30_000;
-const POLL_MS = 100;
-/** How long to wait for the initial repair of data from an earlier run. A larger repair continues in the background. */
-const SYNC_WITHIN_MS = 5_000;
 /** Longer than a node's own grace period for open requests. */
 const STOP_WITHIN_MS = 20_000;
-
-type PeerOfNode = NodeStatus["peers"][number];
 
 const COLOURS: readonly Colour[] = ["cyan", "magenta", "green", "blue", "yellow"];
 
@@ -104,7 +97,7 @@ export const up = createCommand({
   name: "up",
   summary: "starts a local cluster, like npm start",
   details: [
-    "Starts the nodes, waits until they are connected, and prints commands to try. The data is kept between runs. If a node is " +
+    "Starts the nodes, waits until they accept writes, and prints commands to try. The data is kept between runs. If a node is " +
       "killed, the others keep running. Ctrl-C stops all nodes.",
     "A web page on a separate port shows the nodes and their messages. You can use it to stop and start nodes and to cut the " +
       "connections between them. The page is reachable from this machine only.",
@@ -171,15 +164,17 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   const opening = openPage(supervisor, plans, pagePort, logError);
   // Avoid an unhandled rejection while waiting for the nodes. The error is thrown by the await below.
   opening.catch(() => undefined);
+  const starting = new AbortController();
+  const serving = Promise.all(children.map((child) => child.listening)).then(() =>
+    waitUntilServing(plans, { print: (line) => print(paint("gray", line)), signal: starting.signal }),
+  );
   try {
-    const outcome = await Promise.race([stop.requested, firstExit(children), waitUntilConnected(children)]);
-    isUp = !(outcome instanceof Failure);
+    const status = await Promise.race([stop.requested.then(() => undefined), firstExit(children), serving]).finally(() => starting.abort());
+    isUp = true;
     const page = await opening;
-    if (outcome instanceof Failure) throw outcome;
-    if (stop.isRequested) return EXIT.done;
-    if (outcome === false) print(`not all nodes are connected after ${CONNECT_WITHIN_MS / 1_000} s; check their logs above`);
+    if (status === undefined || stop.isRequested) return EXIT.done;
     await page.begin();
-    print(renderGuide(children, program, page.url, paint, await askForMode(plans[0]!)));
+    print(renderGuide(children, program, page.url, paint, modeLines(status, plans[0]!)));
     if ((await Promise.race([stop.requested, noneLeft])) !== false) return EXIT.done;
     throw new Failure(EXIT.storage, "all nodes of this cluster have stopped");
   } finally {
@@ -312,58 +307,14 @@ function prefixed(
   return (line) => print(`${prefix} ${line.startsWith(own) ? line.slice(own.length) : line}`);
 }
 
-/** Resolves with true once all nodes see each other and are in sync, or have had SYNC_WITHIN_MS to get there. False on timeout. */
-async function waitUntilConnected(children: readonly ChildNode[]): Promise<boolean> {
-  await Promise.all(children.map((child) => child.listening));
-  const clients = children.map(({ plan }) => clientOf(plan));
-  const startMs = performance.now();
-  let connectedMs = Infinity;
-  try {
-    while (performance.now() - startMs < CONNECT_WITHIN_MS) {
-      const states = await Promise.all(clients.map((client) => client.status().catch(() => undefined)));
-      const peers = states.flatMap((state): readonly (PeerOfNode | undefined)[] => state?.peers ?? [undefined]);
-      if (peers.every((peer) => peer?.status === "alive")) connectedMs = Math.min(connectedMs, performance.now());
-      const isInSync = peers.every((peer) => peer?.status === "alive" && peer.inSync === true) && states.every(isSettled);
-      const canAgree = states.every((state) => state?.agreement === undefined || (state.ready && state.agreement.hasMajority));
-      if (canAgree && (performance.now() - connectedMs > SYNC_WITHIN_MS || isInSync)) return true;
-      if (children.some((child) => child.hasEnded)) return false;
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
-    return connectedMs < Infinity;
-  } finally {
-    for (const client of clients) client.close();
-  }
-}
-
-/** Empty if the node does not answer. */
-function askForMode(plan: NodePlan): Promise<string[]> {
-  const client = clientOf(plan);
-  return client
-    .status()
-    .then(
-      (status) => modeLines(status, plan),
-      () => [],
-    )
-    .finally(() => client.close());
-}
-
-function clientOf({ port }: NodePlan): ReturnType<typeof createClient> {
-  return createClient({ node: `http://127.0.0.1:${port}`, timeoutMs: CONNECT_WITHIN_MS });
-}
-
-/** A partitioned node has its table, and all partitions are on their holders. */
-function isSettled(state: NodeReport | undefined): boolean {
-  return state?.partitions === undefined || (state.partitions.short.length === 0 && state.moves?.length === 0);
-}
-
-/** Resolves when the first node exits. During startup, that fails the whole cluster. */
-async function firstExit(children: readonly ChildNode[]): Promise<Failure> {
+/** Rejects when the first node exits. During startup, that fails the whole cluster. */
+async function firstExit(children: readonly ChildNode[]): Promise<never> {
   return Promise.race(
     children.map(async (child) => {
       const end = await child.ended;
       // The flags have been validated, so a usage error usually means that they do not fit the folder.
       const advice = end.exitCode === EXIT.usage && child.plan.folder !== undefined ? `. ${START_AFRESH}` : "";
-      return new Failure(end.exitCode ?? EXIT.storage, `${child.plan.name} ${reasonOf(end)} during startup; see its log above${advice}`);
+      throw new Failure(end.exitCode ?? EXIT.storage, `${child.plan.name} ${reasonOf(end)} during startup; see its log above${advice}`);
     }),
   );
 }
