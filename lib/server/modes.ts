@@ -1,6 +1,9 @@
 /**
  * Loads the code of the modes that are on. Other files of a node import only types from these modules, so that a mode that is off costs
  * neither start time nor memory.
+ *
+ * Each mode has one entry, mode.ts, which also imports serve.ts. The bundler makes a chunk for each set of entries that share code, so that
+ * import keeps the node's own code in few chunks. Loading many small ones costs more than the modes do.
  */
 import type { NodeData } from "./open-data.ts";
 import { primarySettingsOf, type NodeOptions } from "./options.ts";
@@ -15,6 +18,6 @@ export async function loadModes(data: NodeData, options: NodeOptions) {
     ring: data.ring && (await import("./ring/mode.ts")),
     primary: hasPrimary ? await import("./primary/mode.ts") : undefined,
     agreed: options.agree && (await import("./agreed/mode.ts")),
-    mqtt: options.mqtt === undefined ? undefined : await import("./links/broker.ts"),
+    mqtt: options.mqtt === undefined ? undefined : await import("./links/mode.ts"),
   };
 }

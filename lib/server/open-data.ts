@@ -37,7 +37,7 @@ export type DataOptions = Pick<NodeOptions, "copies" | "partitions" | "folder" |
 /** Rejects with ConcordError: `invalid` if the options contradict the data, `disk-full`, or an error from opening a store. */
 export async function openData(deps: OpenDataDeps, options: DataOptions): Promise<NodeData> {
   if (!isPartitioned(deps.storage) && options.copies === undefined) return openSingleStore(deps, options);
-  const { openRingData } = await import("./ring/open-data.ts");
+  const { openRingData } = await import("./ring/mode.ts");
   return openRingData(deps, options);
 }
 
@@ -47,7 +47,7 @@ async function openSingleStore(deps: OpenDataDeps, options: DataOptions): Promis
     throw new ConcordError("invalid", "--partitions only applies to a partitioned cluster: add --copies=3, or remove it");
   if (hasPartitionRows(storage)) {
     log.write("warn", "a conversion to partitions was interrupted, and is undone because --copies is not given; no data is lost");
-    const { discardConversion } = await import("../core/partitions/conversion.ts");
+    const { discardConversion } = await import("./ring/mode.ts");
     await discardConversion(storage);
   }
   const { store, rebuilt, healed } = await openStore(storage, storeOptions);

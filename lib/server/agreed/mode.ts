@@ -1,4 +1,6 @@
 /** All that a node needs only with `--agree` (../modes.ts). */
-export { createAgreement } from "./agreement.ts";
+import "../serve.ts";
+
+export { createAgreement, planAgreement } from "./agreement.ts";
 export { withEtcd } from "./etcd-keys.ts";
 export { followAgreed } from "./events.ts";

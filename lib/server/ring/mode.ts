@@ -8,10 +8,13 @@ import { RingRouter } from "../forwarding/router.ts";
 import type { LinkLimits } from "../links/http-links.ts";
 import type { NodeData } from "../open-data.ts";
 import { primarySettingsOf, type NodeOptions, type ServeOptions } from "../options.ts";
+import "../serve.ts";
 
 export { ringShareOf } from "../../cluster/maintenance/ring-share.ts";
+export { discardConversion } from "../../core/partitions/conversion.ts";
 export { lagOf } from "../forwarding/lag.ts";
 export { partitionedLineOf, partitionedView } from "./events.ts";
+export { openRingData } from "./open-data.ts";
 export { ringOperationsOf } from "./operations.ts";
 
 /** The base protocol assumes all keys on each node, and reverse polls carry no requests of clients. */

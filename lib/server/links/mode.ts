@@ -1,0 +1,5 @@
+/** All that a node needs only with `--mqtt` (../modes.ts). */
+import "../serve.ts";
+
+export { openBrokerAccess } from "../../net/mqtt/link.ts";
+export { linkToBroker } from "./broker.ts";
