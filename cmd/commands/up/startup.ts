@@ -1,4 +1,6 @@
 /** Waits until the nodes of a local cluster serve, and says what is still missing. */
+import { get, type IncomingMessage } from "node:http";
+import { json } from "node:stream/consumers";
 import { setTimeout as pause } from "node:timers/promises";
 import { createClient, type NodeReport } from "../../../lib/client/sdk/client.ts";
 import { EXIT, Failure } from "../../cli/exit.ts";
@@ -71,9 +73,11 @@ async function ask({ name, port }: Address): Promise<Seen> {
   return { name, status, whyNotReady: status?.ready === false ? await askWhyNotReady(node).catch(() => undefined) : undefined };
 }
 
+/** Without fetch, which is slow to load. */
 async function askWhyNotReady(node: string): Promise<string | undefined> {
-  const response = await fetch(`${node}/readyz`, { signal: AbortSignal.timeout(ANSWER_WITHIN_MS) });
-  return ((await response.json()) as { readonly error?: string }).error;
+  const request = get(`${node}/readyz`, { agent: false, signal: AbortSignal.timeout(ANSWER_WITHIN_MS) });
+  const response = await new Promise<IncomingMessage>((resolve, reject) => request.on("response", resolve).on("error", reject));
+  return ((await json(response)) as { readonly error?: string }).error;
 }
 
 interface Missing {
