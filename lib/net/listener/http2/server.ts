@@ -42,6 +42,9 @@ const STREAMS_MAX = 100;
 /** The highest stream id, so that the first GOAWAY rejects no stream. */
 const LAST_STREAM = 2 ** 31 - 1;
 
+/** A request that arrives later after the first GOAWAY is refused, which tells its client that it may be repeated. */
+const ROUND_TRIP_MS_MAX = 500;
+
 /** gRPC clients keep their connection between calls, and reconnect after a GOAWAY. */
 const IDLE_MS = 300_000;
 
@@ -158,4 +161,6 @@ function closeAfterResponse(session: Http2Session): void {
   if (session.closed || session.destroyed) return;
   session.goaway(constants.NGHTTP2_NO_ERROR, LAST_STREAM);
   session.ping(() => session.close());
+  // After a GOAWAY, Node stops reading a connection that has no open request, and so never sees the pong.
+  setTimeout(() => session.close(), ROUND_TRIP_MS_MAX).unref();
 }
