@@ -1,7 +1,6 @@
-/** `npm test` runs the bundled tests (bundle.mjs), which saves two seconds in each of several hundred processes. `npx ava FILE` uses tsx. */
+/** `npm test` runs the bundled tests (bundle.mjs), which start faster and share processes. `npx ava FILE` uses tsx. */
 export default {
   files: ["dist/test/**/*.test.js"],
-  require: ["./.ci/file-time.mjs"],
   nodeArguments: ["--enable-source-maps"],
   // Tests send signals and load native code.
   workerThreads: false,

@@ -1,19 +1,21 @@
 /** Builds the files that a node serves to browsers: the page, and the client with its types. */
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { generateDtsBundle } from "dts-bundle-generator";
+import { readFileSync } from "node:fs";
 import { buildSync } from "esbuild";
+import { save } from "./bundle.mjs";
 
-const CLIENT = "lib/client/sdk/connect.ts";
 const { version, license } = JSON.parse(readFileSync("package.json", "utf8"));
+const TITLE = `// Concord ${version} client, for browsers and any other runtime with fetch. License: ${license}.`;
 
 export function buildBrowserFiles() {
-  for (const folder of ["dist/client", "dist/page"]) mkdirSync(folder, { recursive: true });
-  const title = `// Concord ${version} client, for browsers and any other runtime with fetch. License: ${license}.`;
-  writeFileSync("dist/client/client.js", `${title}\n// @ts-self-types="./client.d.ts"\n${bundle(CLIENT)}\n`);
-  const entry = { filePath: CLIENT, output: { noBanner: true, exportReferencedTypes: false } };
-  const [types] = generateDtsBundle([entry], { preferredConfigPath: ".ci/tsconfig.commonjs.json" });
-  writeFileSync("dist/client/client.d.ts", `${title}\n\n${types}`);
-  writeFileSync("dist/page/index.html", page());
+  save("dist/client/client.js", `${TITLE}\n// @ts-self-types="./client.d.ts"\n${bundle("lib/client/sdk/connect.ts")}\n`);
+  save("dist/page/index.html", page());
+}
+
+/** Joins the declarations that the compiler has written. */
+export async function buildClientTypes() {
+  const { generateDtsBundle } = await import("dts-bundle-generator");
+  const entry = { filePath: "dist/lib/client/sdk/connect.d.ts", output: { noBanner: true, exportReferencedTypes: false } };
+  save("dist/client/client.d.ts", `${TITLE}\n\n${generateDtsBundle([entry], { preferredConfigPath: ".ci/tsconfig.build.json" })[0]}`);
 }
 
 /** One self-contained file, so that the page works offline and under a strict Content-Security-Policy. */

@@ -1,31 +1,46 @@
-/** `npm run build`: compiles the package into dist/. Every installation from git waits for it, so the types are checked by `npm run lint`. */
+/**
+ * `npm run build`: compiles the package into dist/. Every installation from git waits for it, so the types are checked by `npm run lint`.
+ * With --running, it builds only what a node needs.
+ */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { bundleCommand, bundleLuaWorker, compileLibrary } from "./bundle.mjs";
+import { buildBrowserFiles, buildClientTypes } from "./browser-files.mjs";
+import { bundleCommand, compileCommonJs, compileLibrary } from "./bundle.mjs";
 
 const STAMP = "node_modules/.concord-build";
+const [LIBRARY, ...CLIENTS] = JSON.parse(readFileSync(".ci/tsconfig.build.json", "utf8")).files.map((path) => join(".ci", path));
 
+if (process.argv.includes("--running")) await buildForRunning();
 // npm runs `prepare` twice for an installation from git: when it installs the clone's dependencies, and when it packs the clone.
-if (existsSync(STAMP) && readFileSync(STAMP, "utf8") === fingerprint()) {
-  console.error("dist/ is up to date");
-  process.exit(0);
+else if (existsSync(STAMP) && readFileSync(STAMP, "utf8") === fingerprint()) console.error("dist/ is up to date");
+else await buildPackage();
+
+async function buildForRunning() {
+  await bundleCommand();
+  buildBrowserFiles();
 }
-rmSync("dist", { recursive: true, force: true });
-announce("the command and the library (1/4)");
-await Promise.all([bundleCommand(), compileLibrary()]);
-await bundleLuaWorker("dist/lib/api/commands/scripting");
-announce("the type declarations (2/4)");
-tsc(".ci/tsconfig.build.json");
-removeUnreachableDeclarations();
-// Jest and older bundlers cannot require() ES modules.
-announce("the client for CommonJS (3/4)");
-tsc(".ci/tsconfig.commonjs.json");
-writeFileSync("dist/commonjs/package.json", '{"type":"commonjs"}\n');
-announce("the page (4/4)");
-(await import("./browser-files.mjs")).buildBrowserFiles();
-writeFileSync(STAMP, fingerprint());
+
+async function buildPackage() {
+  rmSync("dist", { recursive: true, force: true });
+  announce("the command, the page and the library (1/2)");
+  await Promise.all([buildForRunning(), compileLibrary(), compileCommonJs(CLIENTS)]);
+  for (const name of readdirSync("dist/cmd").filter((file) => /^(worker|redis_lua)\./.test(file)))
+    cpSync(join("dist/cmd", name), join("dist/lib/api/commands/scripting", name));
+  announce("the type declarations (2/2)");
+  const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.build.json"], {
+    stdio: "inherit",
+  });
+  if (status !== 0) process.exit(status ?? 1);
+  // Declarations that no entry point reaches would be a third of the installed files.
+  const reachable = declarationsOf([LIBRARY, ...CLIENTS]);
+  const files = readdirSync("dist/lib", { recursive: true }).map((name) => join("dist/lib", name));
+  for (const path of files) if (path.endsWith(".d.ts") && !reachable.has(path)) rmSync(path);
+  for (const path of declarationsOf(CLIENTS)) cpSync(path, path.replace("lib", "commonjs"));
+  await buildClientTypes();
+  writeFileSync(STAMP, fingerprint());
+}
 
 /** npm hides the output of a git dependency's `prepare`, so that script writes to the terminal directly. */
 function announce(step) {
@@ -48,18 +63,11 @@ function fingerprint() {
   return hash.digest("hex");
 }
 
-function tsc(project) {
-  const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", project], { stdio: "inherit" });
-  if (status !== 0) process.exit(status ?? 1);
-}
-
-/** Declarations that no entry point reaches would be a third of the installed files. */
-function removeUnreachableDeclarations() {
-  const { files: entryPoints } = JSON.parse(readFileSync(".ci/tsconfig.build.json", "utf8"));
-  const reachable = new Set(entryPoints.map((path) => join("dist", ".ci", path.replace(/\.ts$/, ".d.ts"))));
+/** The files of declarations that these sources reach. */
+function declarationsOf(sources) {
+  const reachable = new Set(sources.map((path) => join("dist", path.replace(/\.ts$/, ".d.ts"))));
   for (const path of reachable)
     for (const [, imported] of readFileSync(path, "utf8").matchAll(/["'](\.{1,2}\/[^"']+)\.ts["']/g))
       reachable.add(join(dirname(path), `${imported}.d.ts`));
-  const files = readdirSync("dist/lib", { recursive: true }).map((name) => join("dist/lib", name));
-  for (const path of files) if (path.endsWith(".d.ts") && !reachable.has(path)) rmSync(path);
+  return reachable;
 }

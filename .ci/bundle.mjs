@@ -1,6 +1,6 @@
 /** Bundles the `concord` command and the tests with esbuild. Node loads a few large modules much faster than 600 small ones. */
-import { appendFileSync, copyFileSync, readdirSync, readFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
 
@@ -15,6 +15,8 @@ const OPTIONS = {
   sourcesContent: false,
   logLevel: "warning",
 };
+
+const AVA = resolve("test/support/ava.ts");
 
 /** The modules that tests start or import in another process (`moduleUrl` in test/support/launch.ts). */
 const TEST_SCRIPTS = [
@@ -38,50 +40,86 @@ const UNLISTED_IN_ENGINE = {
   "musl libc": "Copyright © 2005-2020 Rich Felker, et al.",
 };
 
-/** All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources. */
-export function bundleCommand() {
-  const entryPoints = { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" };
-  return Promise.all([build({ ...OPTIONS, entryPoints, outdir: "dist/cmd", minifyWhitespace: true }), bundleLuaWorker("dist/cmd")]);
-}
-
-/** One module per source file, so that stack traces are readable without source maps. */
-export function compileLibrary() {
-  const names = readdirSync("lib", { recursive: true }).filter((name) => /^(?!web\b).*(?<!\.d)\.ts$/.test(name));
-  const toJavaScript = ({ kind, path }) => (kind === "entry-point" ? undefined : { path: path.replace(/\.ts$/, ".js"), external: true });
-  const plugins = [{ name: "keep-imports", setup: (plugin) => plugin.onResolve({ filter: /\.ts$/ }, toJavaScript) }];
-  const entryPoints = names.map((name) => join("lib", name));
-  return build({ ...OPTIONS, entryPoints, plugins, outdir: "dist/lib", splitting: false, sourcemap: false });
+/** Replaces the file at once, because other processes may be starting from it. */
+export function save(path, contents) {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(`${path}.${process.pid}`, contents, { mode: path.endsWith("main.js") ? 0o777 : 0o666 });
+  renameSync(`${path}.${process.pid}`, path);
 }
 
 /**
+ * All files land in one folder, so a module finds the Lua worker and the wire cutter beside itself, as it does in the sources.
+ *
  * The Lua engine runs on Node 20 but declares Node 22, so as a dependency it would fail an installation with --engine-strict. It ships
  * inside the worker instead, and loads its WebAssembly from the worker's folder.
  */
-export async function bundleLuaWorker(outdir) {
+export async function bundleCommand() {
   const engine = "./node_modules/lua-redis-wasm";
+  const options = { ...OPTIONS, outdir: "dist/cmd", minifyWhitespace: true, write: false };
   const alias = { "lua-redis-wasm": `${engine}/dist/index.node.mjs` };
-  await build({
-    ...OPTIONS,
-    entryPoints: ["lib/api/commands/scripting/worker.ts"],
-    alias,
-    outdir,
-    splitting: false,
-    minifyWhitespace: true,
-  });
-  for (const name of ["redis_lua.mjs", "redis_lua.wasm"]) copyFileSync(join(engine, "dist", name), join(outdir, name));
-  for (const name of ["LICENSE", "THIRD_PARTY_NOTICES.md"]) copyFileSync(join(engine, name), join(outdir, `redis_lua.${name}`));
+  const results = await Promise.all([
+    build({ ...options, entryPoints: { main: "cmd/bin.ts", "wire-cutter": "cmd/commands/up/wire-cutter.ts" } }),
+    build({ ...options, entryPoints: ["lib/api/commands/scripting/worker.ts"], alias, splitting: false }),
+  ]);
+  for (const { path, contents } of results.flatMap(({ outputFiles }) => outputFiles)) save(path, contents);
+  const read = (name) => readFileSync(join(engine, name));
+  for (const name of ["redis_lua.mjs", "redis_lua.wasm"]) save(`dist/cmd/${name}`, read(`dist/${name}`));
+  save("dist/cmd/redis_lua.LICENSE", read("LICENSE"));
   const mit = /Permission is hereby granted[^]*/.exec(readFileSync("LICENSE", "utf8"))[0];
-  for (const [name, copyright] of Object.entries(UNLISTED_IN_ENGINE))
-    appendFileSync(join(outdir, "redis_lua.THIRD_PARTY_NOTICES.md"), `\n## ${name}\n\n${copyright}\n\n${mit}`);
+  const unlisted = Object.entries(UNLISTED_IN_ENGINE).map(([name, copyright]) => `\n## ${name}\n\n${copyright}\n\n${mit}`);
+  save("dist/cmd/redis_lua.THIRD_PARTY_NOTICES.md", [read("THIRD_PARTY_NOTICES.md"), ...unlisted].join(""));
 }
 
-/** Returns the imports of each module. Nodes that run inside a test use the Lua worker of the bundled command. */
-export async function bundleTests(files) {
+export function compileLibrary() {
+  const names = readdirSync("lib", { recursive: true }).filter((name) => /^(?!web\b).*(?<!\.d)\.ts$/.test(name));
+  return compileEach(
+    names.map((name) => join("lib", name)),
+    { outdir: "dist/lib" },
+  );
+}
+
+/** Jest and older bundlers cannot require() ES modules. */
+export async function compileCommonJs(entryPoints) {
+  await compileEach(Object.keys(await importsOf(entryPoints)), { outdir: "dist/commonjs", format: "cjs" });
+  save("dist/commonjs/package.json", '{"type":"commonjs"}\n');
+}
+
+/** One module per source file, so that stack traces are readable without source maps. */
+function compileEach(entryPoints, options) {
+  const toJavaScript = ({ kind, path }) => (kind === "entry-point" ? undefined : { path: path.replace(/\.ts$/, ".js"), external: true });
+  const plugins = [{ name: "keep-imports", setup: (plugin) => plugin.onResolve({ filter: /\.ts$/ }, toJavaScript) }];
+  return build({ ...OPTIONS, entryPoints, plugins, outbase: "lib", splitting: false, sourcemap: false, ...options });
+}
+
+/** The imports of each module that the files reach. */
+export async function importsOf(files) {
+  const stdin = { contents: files.map((file) => `import ${JSON.stringify(`./${file}`)};`).join(""), resolveDir: "." };
+  const { metafile } = await build({ ...OPTIONS, stdin, splitting: false, sourcemap: false, write: false, metafile: true });
+  const { "<stdin>": _, ...modules } = metafile.inputs;
+  return modules;
+}
+
+/**
+ * Each of the `groups` is a list of test files, and becomes one file for ava. Returns their paths. The files get test/support/ava.ts in
+ * place of ava. Nodes that run inside a test use the Lua worker of the bundled command.
+ */
+export async function bundleTests(groups) {
+  const paths = groups.map((files, at) => `dist/${files.length > 1 ? `test/${at}.test.js` : files[0].replace(/\.ts$/, ".js")}`);
+  const importOf = (file) => `import "data:text/javascript,globalThis.testFile='${file}'"; import "./${file}";`;
+  const setup = (plugin) => {
+    plugin.onResolve({ filter: /^group:/ }, ({ path }) => ({ path: path.slice("group:".length), namespace: "group" }));
+    plugin.onLoad({ filter: /./, namespace: "group" }, ({ path }) => ({
+      contents: groups[path].map(importOf).join("\n"),
+      resolveDir: ".",
+    }));
+    plugin.onResolve({ filter: /^ava$/ }, ({ importer }) => (importer === AVA ? undefined : { path: AVA }));
+  };
   const define = { "import.meta.url": JSON.stringify(pathToFileURL(resolve("dist/cmd/main.js"))) };
-  const options = { ...OPTIONS, define, chunkNames: "chunks/[name]-[hash]" };
-  const [{ metafile }] = await Promise.all([
-    build({ ...options, entryPoints: files, metafile: true, outbase: "test", outdir: "dist/test" }),
+  const options = { ...OPTIONS, define, chunkNames: "test/chunks/[name]-[hash]", outdir: "dist" };
+  const entryPoints = paths.map((path, at) => ({ in: `group:${at}`, out: path.slice("dist/".length, -".js".length) }));
+  await Promise.all([
+    build({ ...options, entryPoints, plugins: [{ name: "groups", setup }] }),
     build({ ...options, entryPoints: TEST_SCRIPTS, outbase: ".", outdir: "dist/scripts" }),
   ]);
-  return metafile.inputs;
+  return paths;
 }

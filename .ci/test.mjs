@@ -1,5 +1,5 @@
 /**
- * `npm test` runs the quick tier, and `npm run test:full` (--full) the other one: test/README.md. Both end with "N passed, N failed", where
+ * `npm test` runs the quick tier, and `npm run test:full` (--full) both tiers: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
  * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. The default is an hour after the start.
@@ -11,12 +11,12 @@ import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
-import { bundleCommand, bundleTests } from "./bundle.mjs";
+import { bundleTests, importsOf } from "./bundle.mjs";
 import { TestFiles } from "./tiers.mjs";
 
 /** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
 const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
-const FILES_MAX = Math.min(availableParallelism() + 1, 6);
+const FILES_MAX = Math.min(availableParallelism() + 4, 8);
 const REASON_LINES = 60;
 const RUN_MINUTES = 60;
 /** For each child process: a step, a file of the full tier, or all quick files. */
@@ -26,10 +26,12 @@ const words = process.argv.slice(2);
 const isFull = words.includes("--full");
 const avaFlags = words.filter((word) => word.startsWith("-") && word !== "--full");
 const paths = words.filter((word) => !word.startsWith("-"));
+const isQuick = !isFull && paths.length === 0;
 
 // Node parses these certificates at every start, and the tests only talk to loopback. Installations need them.
 const { NODE_EXTRA_CA_CERTS: _, ...env } = process.env;
 env.SEED ??= String(isFull ? seedOfCommit() : 1);
+if (isQuick) Object.assign(env, { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" });
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
 process.on("exit", () => rmSync(join(env.TEST_TIMES, ".."), { recursive: true }));
 console.log(`SEED=${env.SEED} replays the random cases of this run`);
@@ -44,15 +46,17 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => a
 process.on("exit", () => [...running.keys()].forEach(killGroup));
 
 // A partial run leaves old bundles in place, because another run may be using them.
-if (paths.length === 0) for (const folder of ["cmd", "scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
+if (paths.length === 0) for (const folder of ["scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
 const named = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
-const [, modules] = await Promise.all([bundleCommand(), bundleTests(named)]);
-const files = new TestFiles(modules);
-const isInTier = (file) => (isFull ? !files.isQuick(file) || files.usesSeed(file) : files.isQuick(file));
-const available = await withoutMissingTools(paths.length > 0 ? named : named.filter(isInTier));
-for (const file of available) if (files.runsAlone(file)) await runSerially(file);
+const files = new TestFiles(await importsOf(named));
+const chosen = isQuick ? named.filter((file) => files.isQuick(file)) : named;
+// Named files get a process each.
+const groups = paths.length > 0 ? chosen.map((file) => [file]) : files.grouped(chosen);
+const bundles = (await bundleTests(groups)).map((path, at) => ({ path, file: groups[at][0] }));
+const available = await withoutMissingTools(bundles);
+for (const bundle of available) if (files.runsAlone(bundle.file)) await runLong(bundle);
 const runSteps = isFull ? runFullSteps : runQuickSteps;
-await Promise.all([runFiles(available.filter((file) => !files.runsAlone(file))), paths.length === 0 && runSteps()]);
+await Promise.all([runBundles(available.filter(({ file }) => !files.runsAlone(file))), paths.length === 0 && runSteps()]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -76,7 +80,7 @@ async function runQuickSteps() {
   // The lint rules need type information, so the linter also reports type errors, in the sources and the tests.
   await step("lint and types", ["node_modules/oxlint/bin/oxlint"]);
   await step("layers", ["node_modules/oxlint/bin/oxlint", "-c", ".ci/layers.mjs", "lib", "cmd"]);
-  await simulate(1, { "": 50, "--ring": 5, "--zones": 5, "--primary": 10, "--voters": 5 });
+  await simulate(1, { "": 20, "--ring": 2, "--zones": 1, "--primary": 2, "--voters": 1 });
 }
 
 async function runFullSteps() {
@@ -109,51 +113,49 @@ function failed(name, output) {
   failures.push(`✘ ${name}`, ...reasons.map((line) => line.slice(0, 240)), ...lines.filter((line) => line.includes("✘")));
 }
 
-/** Quick files share one ava. Each other file gets its own, which runs one test at a time, and so one cluster. */
-async function runFiles(chosen) {
-  const quick = chosen.filter((file) => files.isQuick(file));
-  if (quick.length > 0) await runAva(quick, [`--concurrency=${FILES_MAX}`]);
-  const queue = files.longestFirst(chosen.filter((file) => !files.isQuick(file)));
+/** Quick files share one ava. Each other file gets its own. */
+async function runBundles(all) {
+  const quick = all.filter(({ file }) => files.isQuick(file));
+  if (quick.length > 0) await runAva("quick", quick, [`--concurrency=${FILES_MAX}`]);
+  const queue = files.longestFirst(all.filter(({ file }) => !files.isQuick(file)));
   const work = async () => {
-    while (queue.length > 0) await runSerially(queue.shift());
+    while (queue.length > 0) await runLong(queue.shift());
   };
   await Promise.all(Array.from({ length: CLUSTERS_MAX }, work));
 }
 
 /** The file stops at its first failure, because each further one could cost another timeout. */
-function runSerially(file) {
-  return runAva([file], ["--serial", "--fail-fast"]);
+function runLong(bundle) {
+  return runAva(bundle.file, [bundle], ["--fail-fast"]);
 }
 
-/** Installs the programs that the files need. Returns the files that have all of theirs. */
-async function withoutMissingTools(chosen) {
+/** Installs the programs that the files need. Returns the bundles that have all of theirs. */
+async function withoutMissingTools(all) {
   const { needTool } = await import("../dist/scripts/test/torture/tools.js");
   const isFailure = env.CI === "true";
-  let available = chosen;
-  for (const tool of new Set(chosen.flatMap((file) => files.toolsOf(file)))) {
+  let kept = all;
+  for (const tool of new Set(all.flatMap(({ file }) => files.toolsOf(file)))) {
     try {
       needTool(tool);
     } catch (error) {
-      const lost = available.filter((file) => files.toolsOf(file).includes(tool));
-      for (const file of lost) {
+      const lost = kept.filter(({ file }) => files.toolsOf(file).includes(tool));
+      for (const { file } of lost) {
         if (isFailure) failed(`cannot run ${file}`, error.message);
         else console.log(`- skipped ${file}: ${error.message}`);
       }
       total[isFailure ? "failed" : "skipped"] += lost.length;
-      available = available.filter((file) => !lost.includes(file));
+      kept = kept.filter((bundle) => !lost.includes(bundle));
     }
   }
-  return available;
+  return kept;
 }
 
 /** Adds the results to the total. */
-async function runAva(sources, flags) {
-  const bundles = sources.map((file) => `dist/${file.replace(/\.ts$/, ".js")}`);
+async function runAva(name, some, flags) {
   const ava = ["node_modules/ava/entrypoints/cli.mjs", "--config=.ci/ava.config.js", ...flags, ...avaFlags];
-  const name = sources.length === 1 ? sources[0] : "quick";
-  const { code, output } = await node(name, [...ava, ...bundles]);
+  const { code, output } = await node(name, [...ava, ...some.map(({ path }) => path)]);
   // With --match, some of the named files may have no such test.
-  if (output.includes("find any matching tests") && named.length > sources.length) return;
+  if (output.includes("find any matching tests") && named.length > some.length) return;
   const lines = stripVTControlCharacters(output).split("\n");
   const sum = (pattern) => lines.reduce((count, line) => count + Number(pattern.exec(line)?.[1] ?? 0), 0);
   // After a failure ava does not print how many tests passed.
@@ -164,18 +166,19 @@ async function runAva(sources, flags) {
   failed(name, output);
 }
 
-/** Pairs of a file that has started and its duration in seconds, which is null until it ends. */
+/** For each file that has started: the sums of its tests' seconds, and the test that is running (test/support/ava.ts). */
 function fileTimes() {
   const rows = readFileSync(env.TEST_TIMES, { encoding: "utf8", flag: "a+" }).split("\n").filter(Boolean);
-  return [...new Map(rows.map((row) => JSON.parse(row)))];
+  return [...new Map(rows.map((row) => JSON.parse(row)))].map(([file, times]) => ({ file, ...times }));
 }
 
 function summary() {
-  const ended = fileTimes().filter(([, seconds]) => seconds !== null);
-  const slowest = ended.sort(([, a], [, b]) => b - a).slice(0, 10);
+  const slowest = fileTimes()
+    .sort((a, b) => b.seconds - a.seconds)
+    .slice(0, 10);
   return [
     "\nThe slowest files:",
-    ...slowest.map(([file, seconds]) => `${String(seconds).padStart(5)} s  ${file}`),
+    ...slowest.map(({ file, seconds, cpu }) => `${seconds.toFixed(1).padStart(7)} s ${cpu.toFixed(1).padStart(6)} s of own CPU  ${file}`),
     ...(failures.length > 0 ? ["\nThe failures again:", ...failures] : []),
     `\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.`,
     `${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`,
@@ -183,7 +186,7 @@ function summary() {
 }
 
 function abort(why) {
-  const unfinished = fileTimes().flatMap(([file, seconds]) => (seconds === null ? [file] : []));
+  const unfinished = fileTimes().flatMap(({ file, title }) => (title === undefined ? [] : [`${file}: ${title}`]));
   failures.push(`✘ The run ${why}. Still running:`, ...new Set([...running.values(), ...unfinished]));
   total.failed++;
   process.stdout.write(`${summary()}\n`, () => process.exit(1));
@@ -197,6 +200,8 @@ async function node(name, args) {
   running.set(child, name);
   let output = "";
   const print = (line) => {
+    // A failure's stack has one of these for each earlier test of its process.
+    if (/^ +at .*node_modules\/ava\//.test(line)) return;
     output += `${line}\n`;
     if (line.trim() !== "") console.log(`[${name.replace(/^test\/|\.test\.ts$/g, "")}] ${line}`);
   };

@@ -16,6 +16,9 @@ const ALONE = /^test\/(torture\/primary\/campaign|torture\/members|interop\/fail
 /** Started last, one of these would run alone at the end. */
 const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
 
+/** Quick files share this many processes, which saves each file a second of loading and of warming up. */
+const SHARED_PROCESSES = 5;
+
 export class TestFiles {
   #modules;
 
@@ -29,12 +32,15 @@ export class TestFiles {
     return SMOKE.test(file) || !(SLOW.test(file) || TIMED.test(file) || this.#reachedFrom(file).some(startsProcesses));
   }
 
-  runsAlone(file) {
-    return ALONE.test(file);
+  /** Lists of the files that share a process. A file opts out by a comment. Neighbours cost about the same, so they are spread. */
+  grouped(files) {
+    const shared = files.filter((file) => this.isQuick(file) && !readFileSync(file, "utf8").includes("needs its own process")).sort();
+    const groups = Array.from({ length: SHARED_PROCESSES }, (_, group) => shared.filter((_, at) => at % SHARED_PROCESSES === group));
+    return [...groups, ...files.filter((file) => !shared.includes(file)).map((file) => [file])];
   }
 
-  usesSeed(file) {
-    return this.#reachedFrom(file).includes("test/support/property.ts");
+  runsAlone(file) {
+    return ALONE.test(file);
   }
 
   /** The programs that the file asks for with `needTool`. */
@@ -43,8 +49,8 @@ export class TestFiles {
     return texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
   }
 
-  longestFirst(files) {
-    return files.toSorted((a, b) => LONGEST.test(b) - LONGEST.test(a) || b.localeCompare(a));
+  longestFirst(bundles) {
+    return bundles.toSorted(({ file: a }, { file: b }) => LONGEST.test(b) - LONGEST.test(a) || b.localeCompare(a));
   }
 
   #reachedFrom(file) {

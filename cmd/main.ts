@@ -170,7 +170,7 @@ function rootHelp(output: Terminal["stdout"]): Promise<string> {
     ["concord --port=8001 --peers=URL,URL", "start one node (short for concord serve)"],
     ["concord --port=8081 --id=node1", "start one node with a prompt (short for concord console)"],
     ["concord --env-file=.env", "start one node from the variables in a file; every command accepts this flag"],
-    ["node --import=tsx cmd/main.ts status", "run a command in a clone of the repository"],
+    ["node cmd/concord status", "run a command in a clone of the repository"],
     ["concord --version", "print the version"],
   ] as const;
   return renderHelp(concord, { notes: [exitCodes], examples, groups: GROUPS }, output);

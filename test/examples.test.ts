@@ -7,10 +7,21 @@ import test from "ava";
 import { SERVE_GROUPS } from "../cmd/commands/serve.ts";
 import { parseHelp } from "./released/flags.ts";
 import { parseLesson } from "./examples/lesson.ts";
-import { checkSession } from "./examples/readme.ts";
+import { checkSession, sessionIn } from "./examples/readme.ts";
 import { cloneFor, readText } from "./examples/test-lesson.ts";
+import { isFree } from "./support/ports.ts";
 
 test("the README's session can be pasted whole", async (t) => checkSession(t, await cloneFor(t, { compiles: false })));
+
+test("a wait that gives up ends the README's session and its nodes, but not the shell", async (t) => {
+  const clone = await cloneFor(t, { compiles: false });
+  clone.write(`data/${clone.firstPort + 2}`, "a file where the third node needs its folder");
+  const lines = await clone.run(`WAIT_SECONDS=3\n${sessionIn(clone)}\necho "exit code $?"`);
+  t.regex(lines[1]!, /^Gave up after 3 s: cat \d+\.log$/);
+  t.notRegex(lines.join("\n"), /pong|curl/);
+  t.is(lines.at(-1), "exit code 1");
+  t.deepEqual([await isFree(clone.firstPort), await isFree(clone.firstPort + 1)], [true, true]);
+});
 
 test("each page with commands has a test file, which runs it", (t) => {
   const folders = readdirSync("examples").filter((name) => !name.includes("."));
@@ -32,7 +43,7 @@ test.serial("cmd/SETTINGS.md: every flag of serve and up is in the table, with i
   const sections = readText("cmd/SETTINGS.md").split("\n## ");
   const sectionOf = (command: string): string => sections.find((section) => section.startsWith(`concord ${command}\n`))!;
   for (const command of ["serve", "up"]) {
-    const help = await clone.run(`node --import=tsx cmd/main.ts ${command} --help`);
+    const help = await clone.run(`node cmd/concord ${command} --help`);
     const flags = Object.entries(parseHelp(help.join("\n")).flags);
     t.true(flags.length >= 6, `${command}: ${flags.length} flags`);
     for (const [name, { default: value = "" }] of flags) {

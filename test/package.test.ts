@@ -1,11 +1,12 @@
-/** Checks the installed size, and that require() works where it cannot load ES modules, as in Jest. */
+/** Builds the package. Checks its types, the installed size, and that require() works where it cannot load ES modules, as in Jest. */
 import { execFile } from "node:child_process";
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
+import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import test from "ava";
-import { temporaryFolder } from "./support/teardown.ts";
+import ts from "typescript";
 
 interface Manifest {
   readonly exports: Readonly<Record<string, { readonly require?: { readonly types: string; readonly default: string } }>>;
@@ -15,37 +16,76 @@ interface Manifest {
 const run = promisify(execFile);
 const manifest = JSON.parse(readFileSync("package.json", "utf8")) as Manifest;
 
+const copy = mkdtempSync(join(tmpdir(), "concord-package-"));
+
+// In a copy, because a build empties dist/, from which other tests run.
+test.before("build", async () => {
+  for (const name of [".ci", "cmd", "lib", "LICENSE", "package.json", "package-lock.json", "tsconfig.json"])
+    cpSync(name, join(copy, name), { recursive: true });
+  symlinkSync(resolve("node_modules"), join(copy, "node_modules"), "junction");
+  await run(process.execPath, [".ci/build.mjs"], { cwd: copy });
+});
+
+test.after.always(() => rmSync(copy, { recursive: true }));
+
+/** The compiler's messages about a file in the package's folder. */
+function problemsOf(name: string, text: string, options: ts.CompilerOptions): string[] {
+  writeFileSync(join(copy, name), text);
+  const lib = ["lib.es2022.d.ts", "lib.dom.d.ts"];
+  const common = { strict: true, noEmit: true, target: ts.ScriptTarget.ES2022, lib, skipDefaultLibCheck: true, types: [] };
+  const program = ts.createProgram([join(copy, name)], { ...common, ...options });
+  return ts.getPreEmitDiagnostics(program).map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
+}
+
+const PROGRAM = `
+import { connect, type Connection, type Mirror } from "./client.js";
+const store: Connection = connect(location.origin);
+const flags: Mirror<boolean> = store.mirror<boolean>({ prefix: "flag/" });
+export const isOn: boolean | undefined = flags.get("flag/a");
+// @ts-expect-error -- read-only
+flags.set("flag/a", true);
+const typed = connect<{ list: string[]; user: { name: string; age?: number } }>("http://localhost:8001");
+await typed.add("list", ["tea"]);
+await typed.patch("user", { age: undefined });
+// @ts-expect-error -- not an element of the set
+await typed.add("list", [1]);
+// @ts-expect-error -- not a property of the object
+await typed.patch("user", { town: "London" });
+`;
+
+test("a node of the package runs scripts, and serves a /client.d.ts that compiles on its own", async (t) => {
+  const program = `
+    const node = await (await import("concord")).createNode();
+    console.log("//", String(await node.command("EVAL 'return 6 * 7' 0")));
+    console.log(await (await node.fetch(new Request("http://localhost/client.d.ts"))).text());
+    await node.stop();`;
+  writeFileSync(join(copy, "node.js"), program);
+  const { stdout } = await run(process.execPath, ["node.js"], { cwd: copy });
+  t.regex(stdout, /^\/\/ .*42\n/);
+  writeFileSync(join(copy, "client.d.ts"), stdout);
+  t.deepEqual(problemsOf("page.ts", PROGRAM, { module: ts.ModuleKind.ESNext, moduleResolution: ts.ModuleResolutionKind.Bundler }), []);
+});
+
 test("the client and the adapters load with require() and have types", async (t) => {
-  const folder = await temporaryFolder(t);
-  const built = join(folder, "dist/commonjs");
-  await run(process.execPath, [
-    "node_modules/typescript/bin/tsc",
-    "-p",
-    ".ci/tsconfig.commonjs.json",
-    "--noCheck",
-    "false",
-    "--outDir",
-    built,
-  ]);
-  writeFileSync(join(built, "package.json"), '{"type":"commonjs"}');
-  writeFileSync(join(folder, "package.json"), readFileSync("package.json"));
+  const typed = 'import { connect } from "concord/client"; export const value: Promise<string | undefined> = connect("").get<string>("k");';
+  t.deepEqual(problemsOf("program.cts", typed, { module: ts.ModuleKind.Node16 }), []);
   const program = `
     const { connect, ClientError } = require("concord/client");
     const names = [require("concord/keyv").KeyvConcord, require("concord/unstorage").concordDriver].map(({ name }) => name);
     const fetch = async () => new Response("[1]", { headers: { "content-type": "application/json", "concord-token": "t" } });
     try { connect("nonsense"); } catch (error) { names.push(error instanceof ClientError); }
     connect({ nodes: ["http://node"], fetch }).get("k").then((value) => console.log(JSON.stringify([...names, value])));`;
-  const { stdout, stderr } = await run(process.execPath, ["--no-experimental-require-module", "-e", program], { cwd: folder });
+  const { stdout, stderr } = await run(process.execPath, ["--no-experimental-require-module", "-e", program], { cwd: copy });
   t.deepEqual([JSON.parse(stdout), stderr], [["KeyvConcord", "concordDriver", true, [1]], ""]);
   for (const name of ["client", "keyv", "unstorage"]) {
     const { types } = manifest.exports[`./${name}`]!.require!;
     t.deepEqual(manifest.typesVersions["*"][name], [types], "older module resolution ignores exports");
-    t.regex(readFileSync(join(folder, types), "utf8"), /^export /m);
+    t.regex(readFileSync(join(copy, types), "utf8"), /^export /m);
   }
 });
 
 test("the shipped notices cover the Lua engine's modules, interpreter and runtime", (t) => {
-  const notices = readFileSync("dist/cmd/redis_lua.THIRD_PARTY_NOTICES.md", "utf8");
+  const notices = readFileSync(join(copy, "dist/cmd/redis_lua.THIRD_PARTY_NOTICES.md"), "utf8");
   for (const name of ["lua_cjson.c", "Lua 5.1", "Emscripten", "musl libc"])
     t.regex(notices.split(`\n## ${name}\n`)[1] ?? "", /^[^#]*Copyright[^#]*Permission is hereby granted/, name);
 });

@@ -58,7 +58,7 @@ export function checkFlags(argv: readonly string[], { args, lists = [] }: Argume
 
 /** npm keeps the flag of `npm start --primary` for itself, and leaves only a variable. Ignoring that would start the wrong mode. */
 export function checkNpmFlags(command: string, args: ArgsDef, typed: Checked["typed"], env: Environment): void {
-  if (env["npm_lifecycle_script"]?.endsWith(` cmd/main.ts ${command}`) !== true) return;
+  if (env["npm_lifecycle_script"]?.endsWith(` cmd/concord ${command}`) !== true) return;
   const kept = flagNames(args).flatMap((flag) => {
     const value = env[`npm_config_${flag.replaceAll("-", "_")}`];
     // Many .npmrc files have a timeout in milliseconds.

@@ -47,6 +47,8 @@ function locationIn({ stack = "" }: Error, file: string): string {
 }
 
 async function importFile(file: string): Promise<Readonly<Record<string, unknown>>> {
+  // A clone has tsx. Without it, newer versions of Node.js load TypeScript themselves.
+  if (/\.m?ts$/.test(file)) (await import("tsx/esm/api").catch(() => undefined))?.register();
   try {
     return (await import(pathToFileURL(resolve(file)).href)) as Readonly<Record<string, unknown>>;
   } catch (error) {

@@ -180,7 +180,7 @@ test("all missing flags are named, unless another flag or variable makes them op
 });
 
 test("flags that npm has kept for itself are refused with the right command, but npm's own settings are not", async (t) => {
-  const npm = { npm_lifecycle_event: "start", npm_lifecycle_script: "node cmd/main.ts demo" };
+  const npm = { npm_lifecycle_event: "start", npm_lifecycle_script: "node cmd/concord demo" };
   const kept = { ...npm, npm_config_port: "1", npm_config_data: "true", npm_config_memory: "true" };
   t.regex(await run("folder", kept), /^2: .*: npm start -- --port=1 --data=VALUE --memory$/);
   t.is(await run("--port=2", { ...npm, npm_config_port: "1" }), "port=2");

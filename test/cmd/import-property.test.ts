@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import test from "ava";
 import fc from "fast-check";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { NativeWriter } from "../../lib/client/formats/native-format.ts";
 import { inChunks } from "../client/formats/read.ts";
+import { longTestIf } from "../support/long.ts";
 import { startTestNode } from "../support/nodes.ts";
 import { holdsAsync } from "../support/property.ts";
 import { temporaryFolder } from "../support/teardown.ts";
@@ -71,26 +71,29 @@ const scenario = fc.record({
 });
 
 for (const [name, { flags = [], stored = json, write }] of Object.entries(WRITERS)) {
-  test.serial(`${name}: the store holds exactly what the file holds`, async (t) => {
-    const node = await startTestNode(t, {});
-    const folder = await temporaryFolder(t);
-    const file = join(folder, "input");
-    const property = fc.asyncProperty(scenario, async ({ values, boundary, offset, fillerKeys, eol, packing, pipeChunks }) => {
-      const filler = (length: number): Entries =>
-        Array.from({ length: fillerKeys }, (_, i) => [`f${i}`, "x".repeat(1 + Math.floor((length + i) / fillerKeys))]);
-      const room = Math.max(0, boundary - offset - write(filler(0), eol).length);
-      const entries: Entries = [...filler(room), ...values.map((value, i) => [`k${i}`, `v${value}`] as const)];
-      const text = write(entries, eol);
-      const bytes =
-        packing === "gzip" ? gzipSync(text) : packing === "utf-16" ? Buffer.from(`\ufeff${text}`, "utf16le") : Buffer.from(text);
-      writeFileSync(file, bytes);
-      const stdin = pipeChunks && inChunks(bytes, [...pipeChunks, 4_099]);
-      const argv = [stdin === undefined ? file : "-", ...flags, "--replace", `--node=${node.url}`];
-      const { exitCode, failure, stderr } = await runWithStreams(importCommand, argv, { stdin });
-      assert.equal(exitCode, 0, failure + stderr);
-      const held = node.kv.list({ limit: 1_000 }).entries.map(({ key, value }) => [key, Buffer.from(value.value).toString()] as const);
-      assert.deepEqual(new Map(held), new Map(entries.map(([key, value]) => [key, stored(value)])));
-    });
-    await holdsAsync(t, property, { numRuns: 12 });
-  });
+  longTestIf(flags.length > 0 || name === "CouchDB" || name === "etcd")(
+    `${name}: the store holds exactly what the file holds`,
+    async (t) => {
+      const node = await startTestNode(t, {});
+      const folder = await temporaryFolder(t);
+      const file = join(folder, "input");
+      const property = fc.asyncProperty(scenario, async ({ values, boundary, offset, fillerKeys, eol, packing, pipeChunks }) => {
+        const filler = (length: number): Entries =>
+          Array.from({ length: fillerKeys }, (_, i) => [`f${i}`, "x".repeat(1 + Math.floor((length + i) / fillerKeys))]);
+        const room = Math.max(0, boundary - offset - write(filler(0), eol).length);
+        const entries: Entries = [...filler(room), ...values.map((value, i) => [`k${i}`, `v${value}`] as const)];
+        const text = write(entries, eol);
+        const bytes =
+          packing === "gzip" ? gzipSync(text) : packing === "utf-16" ? Buffer.from(`\ufeff${text}`, "utf16le") : Buffer.from(text);
+        writeFileSync(file, bytes);
+        const stdin = pipeChunks && inChunks(bytes, [...pipeChunks, 4_099]);
+        const argv = [stdin === undefined ? file : "-", ...flags, "--replace", `--node=${node.url}`];
+        const { exitCode, failure, stderr } = await runWithStreams(importCommand, argv, { stdin });
+        assert.equal(exitCode, 0, failure + stderr);
+        const held = node.kv.list({ limit: 1_000 }).entries.map(({ key, value }) => [key, Buffer.from(value.value).toString()] as const);
+        assert.deepEqual(new Map(held), new Map(entries.map(([key, value]) => [key, stored(value)])));
+      });
+      await holdsAsync(t, property, { numRuns: 12 });
+    },
+  );
 }

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { stripVTControlCharacters } from "node:util";
-import { IS_COMPILED, ROOT } from "../support/launch.ts";
+import { ROOT } from "../support/launch.ts";
 import { PATIENCE_MS } from "../support/patience.ts";
 import { listenOn } from "../support/ports.ts";
 import { PORTS } from "./compare.ts";
@@ -39,12 +39,12 @@ export interface Clone {
   remove(): Promise<void>;
 }
 
-/** With `compiles`, commands run exactly as written, through npm and tsx. */
+/** With `compiles`, commands run exactly as written, also those of npm. */
 export async function makeClone({ compiles }: { readonly compiles: boolean }): Promise<Clone> {
   const folder = mkdtempSync(join(tmpdir(), "concord-lesson-"));
   const names = readdirSync(ROOT).filter((name) => !/^(\.git|data|.*\.log)$/.test(name));
   for (const name of names) symlinkSync(join(ROOT, name), join(folder, name));
-  const adapt = compiles ? (command: string) => command : withCompiledProgram;
+  const adapt = compiles ? (command: string) => command : withoutNpm;
   // curl prints a progress meter when its output is a pipe, which a reader at a terminal would not see.
   writeFileSync(join(folder, ".curlrc"), "no-progress-meter\n");
   const ports = await reservePorts();
@@ -75,10 +75,9 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   };
 }
 
-/** When the tests are bundled, the lessons run the compiled program: tsx would add a second to each of their two hundred commands. */
-function withCompiledProgram(command: string): string {
-  if (!IS_COMPILED) return command;
-  return command.replace(/^npm start( --)?/, "exec node dist/cmd/main.js up").replaceAll("--import=tsx cmd/main.ts", "dist/cmd/main.js");
+/** npm would add half a second to each start. */
+function withoutNpm(command: string): string {
+  return command.replace(/^npm start( --)?/, "exec node cmd/concord up");
 }
 
 function environment(folder: string, firstPort: number): NodeJS.ProcessEnv {

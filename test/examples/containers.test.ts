@@ -53,7 +53,7 @@ test("the page's commands start a ring of three, and a fourth node takes its sha
   const shell = async (command: string, given = plainEnvironment()): Promise<string> => {
     const env = { ...given, CONCORD_NODE: `http://127.0.0.1:${ports[0]}` };
     const program = [process.execPath, ...MAIN].join(" ");
-    const line = command.replace(/^(node --import=tsx cmd\/main\.ts|concord)/, program).replaceAll("examples/containers", home);
+    const line = command.replace(/^(node cmd\/concord|concord)/, program).replaceAll("examples/containers", home);
     return (await promisify(execFile)("sh", ["-c", line], { cwd: ROOT, env })).stdout;
   };
   const up = async (service: string): Promise<void> => {

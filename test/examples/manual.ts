@@ -173,7 +173,7 @@ export class Scene {
   async #command(example: Example): Promise<readonly string[]> {
     const { text, input, shown } = example;
     const own = /\bconcord up\b/.test(text) ? `CONCORD_PORT=${this.port(8001)} ` : "";
-    const command = own + this.#adapt(example).replace(/(?<=^|\s)(?:npx )?concord(?=\s|$)/g, "node --import=tsx cmd/main.ts");
+    const command = own + this.#adapt(example).replace(/(?<=^|\s)(?:npx )?concord(?=\s|$)/g, "node cmd/concord");
     if (command.startsWith("grpcurl ")) return [JSON.stringify(await this.#grpcurl(command))];
     if (SERVER.test(text) || /^curl -N |&$/.test(text)) return this.#inBackground(example, command.replace(/ &$/, ""));
     if (input.length > 0) this.write("input", `${input.join("\n")}\n`);

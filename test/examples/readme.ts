@@ -7,9 +7,16 @@ import { readFences } from "./lesson.ts";
 
 /** `setup`: shell commands that run first. */
 export async function checkSession(t: ExecutionContext, clone: Clone, setup = ""): Promise<void> {
-  const { lines } = readFences(readFileSync("README.md", "utf8").split("\n"), "Three nodes, five routes")[0]!;
-  const script = lines.join("\n").replace(/\b900([123])\b/g, (_, node: string) => String(clone.firstPort + Number(node) - 1));
-  const shown = lines.filter((line) => line.startsWith("#> ")).map((line) => line.slice(3));
+  const script = sessionIn(clone);
+  const shown = script
+    .split("\n")
+    .filter((line) => line.startsWith("#> "))
+    .map((line) => line.slice(3));
   t.true(shown.length >= 5);
   t.deepEqual((await clone.run(`${setup}\n${script}`)).map(plain), shown.map(plain));
+}
+
+export function sessionIn({ firstPort }: Clone): string {
+  const { lines } = readFences(readFileSync("README.md", "utf8").split("\n"), "Three nodes, five routes")[0]!;
+  return lines.join("\n").replace(/\b900([123])\b/g, (_, node: string) => String(firstPort + Number(node) - 1));
 }

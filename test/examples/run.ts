@@ -75,7 +75,7 @@ async function runCommands(
 
 function onlyReads(command: string): boolean {
   const isRequest = command.startsWith("curl ") && !/ -X (POST|PUT|DELETE)|\/store(\?\S*)? .*-d /.test(command);
-  return isRequest || /^node --import=tsx cmd\/main\.ts (get|ls|status|conflicts|lesson) /.test(`${command} `);
+  return isRequest || /^node cmd\/concord (get|ls|status|conflicts|lesson) /.test(`${command} `);
 }
 
 /** Each expected line must match a different line of the terminal. */

@@ -21,7 +21,7 @@ const isUpdate = process.env.UPDATE_LESSONS === "1";
 export interface PageOptions {
   /** Tests only the section with this heading. */
   readonly section?: string;
-  /** Runs the commands through npm and tsx, as in a fresh clone. */
+  /** Runs the commands through npm, as in a fresh clone. */
   readonly compiles?: boolean;
 }
 

@@ -70,10 +70,10 @@ export const section: Section = {
 
 async function checksIn(home: string): Promise<Check[]> {
   const url = `git+${pathToFileURL(ROOT).href}#${(await run("git", ["rev-parse", "HEAD"], ROOT)).trim()}`;
-  // Counts the compiler's runs, which npm hides for a git dependency. A build compiles the CommonJS files once.
+  // Counts the compiler's runs, which npm hides for a git dependency. A build runs it once.
   const [counter, builds] = [join(home, "counter.cjs"), join(home, "builds")];
   const count = `require("node:fs").appendFileSync(${JSON.stringify(builds)}, ".")`;
-  writeFileSync(counter, `if (process.argv.includes(".ci/tsconfig.commonjs.json")) ${count};\n`);
+  writeFileSync(counter, `if (process.argv.includes(".ci/tsconfig.build.json")) ${count};\n`);
   const install = async (name: string, what: string): Promise<void> => {
     mkdirSync(join(home, name));
     writeFileSync(join(home, name, "package.json"), '{ "private": true }\n');

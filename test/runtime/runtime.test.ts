@@ -6,6 +6,7 @@ import { afterAtLeast, createSystemClock } from "../../lib/runtime/clock.ts";
 import { createCronSchedule, patternsOf, createCronTicker, isCronExpression } from "../../lib/runtime/cron.ts";
 import { createLog } from "../../lib/runtime/log.ts";
 import { createSystemRandom } from "../../lib/runtime/random.ts";
+import { longTest } from "../support/long.ts";
 
 test("clock: returns the wall time and a monotonic time", async (t) => {
   const clock = createSystemClock();
@@ -81,7 +82,7 @@ for (const [how, stepMs] of [
   ["back by an hour", -3_600_000],
   ["forward by a month, without going through all that it has missed", 30 * 86_400_000],
 ] as const)
-  test.serial(`cron: keeps ticking after the wall clock is set ${how}`, async (t) => {
+  longTest(`cron: keeps ticking after the wall clock is set ${how}`, async (t) => {
     const RealDate = Date;
     let offsetMs = 0;
     class SteppedDate extends RealDate {

@@ -4,6 +4,7 @@ import type { AddressInfo } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
+import { longTest } from "../support/long.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { certificatesFor, clusterKeyFile } from "../support/secrets.ts";
@@ -109,7 +110,7 @@ test("reverse polls work between two machines that both advertise localhost", as
   t.is(office.kv.status().peers.length, 2);
 });
 
-test("behind a reverse proxy, each poll is answered before the proxy's idle timeout", async (t) => {
+longTest("behind a reverse proxy, each poll is answered before the proxy's idle timeout", async (t) => {
   const { office, home, proxy } = await startPair(t, {}, 10_000);
   await until("the office is polled", isReversePolled(office), [office, home]);
   const { answered } = proxy!;

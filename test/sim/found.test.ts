@@ -3,11 +3,12 @@ import { readdirSync } from "node:fs";
 import test from "ava";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
+import { longTest } from "../support/long.ts";
 import { foundPlan, seedOf } from "./mutant-seeds.ts";
 import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 
 for (const mutant of FOUND_MUTANTS) {
-  test.serial(`the plan ${mutant.plan} passes`, async (t) => {
+  longTest(`the plan ${mutant.plan} passes`, async (t) => {
     t.is((await simulate(foundPlan(mutant.plan, seedOf(mutant)))).failure, undefined);
   });
 }

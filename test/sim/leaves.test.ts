@@ -3,8 +3,9 @@ import test from "ava";
 import { runSeeds } from "../../lib/sim/campaign.ts";
 import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { simulate } from "../../lib/sim/simulate.ts";
+import { longTest } from "../support/long.ts";
 
-test.serial("nodes leave for good, return, leave together and give up, and nothing is lost or revived", async (t) => {
+longTest("nodes leave for good, return, leave together and give up, and nothing is lost or revived", async (t) => {
   const { failed, coverage } = await runSeeds({ from: 1, count: 12, limits: { faults: ["leave"] } });
   t.is(failed?.outcome.failure, undefined);
   for (const name of ["leave-for-good", "leave-and-return", "leave-simultaneous", "leave-given-up"] as const)

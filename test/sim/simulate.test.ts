@@ -6,6 +6,7 @@ import { generatePlan } from "../../lib/sim/generate/generate.ts";
 import { FAULT_NAMES, type PlannedNode } from "../../lib/sim/plan.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { ROUNDS_MAX, simulate } from "../../lib/sim/simulate.ts";
+import { longTest, longTestIf } from "../support/long.ts";
 
 test("the same seed gives the same run, to the last byte", async (t) => {
   for (const seed of [1, 7, 20]) {
@@ -32,7 +33,7 @@ test("different seeds give different plans", (t) => {
 });
 
 // Which rare events a small sample reaches is luck. The 500 seeds of `npm run test:full` fail unless they reach every event.
-test("a sample of seeds passes all checks, and a campaign adds up the coverage of its seeds", async (t) => {
+longTest("a sample of seeds passes all checks, and a campaign adds up the coverage of its seeds", async (t) => {
   const { seeds, failed, coverage, rounds } = await runSeeds({ from: 500, count: 5 });
   t.is(failed?.outcome.failure, undefined);
   t.is(seeds, 5);
@@ -44,10 +45,13 @@ test("a sample of seeds passes all checks, and a campaign adds up the coverage o
 });
 
 for (const mode of [{}, { ring: true }, { primary: true }])
-  test(`wrong addresses remove no member, and the nodes converge: ${JSON.stringify(mode)}`, async (t) => {
-    const { failed } = await runSeeds({ from: 1, count: 4, limits: { ...mode, nodes: 3, operations: 20, faults: ["wrong-address"] } });
-    t.is(failed?.outcome.failure, undefined);
-  });
+  longTestIf(Object.keys(mode).length > 0)(
+    `wrong addresses remove no member, and the nodes converge: ${JSON.stringify(mode)}`,
+    async (t) => {
+      const { failed } = await runSeeds({ from: 1, count: 4, limits: { ...mode, nodes: 3, operations: 20, faults: ["wrong-address"] } });
+      t.is(failed?.outcome.failure, undefined);
+    },
+  );
 
 test("a node does not spin if a long step runs while a batch waits for returning clients", async (t) => {
   for (const seed of [772, 1350]) t.is((await simulate(generatePlan(seed))).failure, undefined, `seed ${seed}`);

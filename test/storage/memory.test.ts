@@ -25,7 +25,8 @@ testStorage({
 
 test("a key that a peer brings alone does not keep the memory of its batch", async (t) => {
   const storage = createMemoryStorage();
-  const pack = new RowPack();
+  // A small pack lies in the pool that all small buffers share, which is tolerated.
+  const pack = new RowPack(8 * Buffer.poolSize);
   pack.add("k", Buffer.from("1"));
   await storage.write(pack);
   t.not(storage.get("k")!.buffer, pack.memory.bytes.buffer);

@@ -11,6 +11,7 @@ import type { ServeOptions } from "../../lib/server/serve.ts";
 import { rescueFolder } from "../../lib/storage/backup/rescue.ts";
 import { runCommand } from "../cmd/terminal.ts";
 import { hexOf, placesOf } from "../support/bytes.ts";
+import { longTest, longTestIf } from "../support/long.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { freePorts } from "../support/ports.ts";
 import { RING, settled } from "../support/rings.ts";
@@ -81,7 +82,7 @@ async function startDamaged(t: ExecutionContext, bit: number) {
   return { folder, keys, node, lost };
 }
 
-test.serial("a name that is damaged and still in order is refused at once, and then quarantined", async (t) => {
+longTest("a name that is damaged and still in order is refused at once, and then quarantined", async (t) => {
   const { keys, node, lost } = await startDamaged(t, 1);
   t.deepEqual(readAll(node, keys), { absent: [], refused: [lost] });
   await until("the scrub", () => node.kv.status().scrub.last);
@@ -116,48 +117,51 @@ test.serial("the scrub after a start finds a damaged name without a read, a tick
 const MODES: Record<string, Partial<ServeOptions>> = { "the default mode": {}, "a primary": { primary: true }, "a ring": RING };
 
 for (const [mode, options] of Object.entries(MODES)) {
-  test.serial(`with ${mode}, a rescued node gets its lost key from a peer, and keeps the writes and deletions in its log`, async (t) => {
-    const home = await temporaryFolder(t);
-    const ports = await freePorts(2);
-    const peers = ports.map((port) => `http://localhost:${port}`);
-    const start = (at: number, folder: string) => startTestNode(t, { ...options, port: ports[at]!, peers, folder: join(home, folder) });
-    const startBoth = async (folder: string) => {
-      const nodes = await Promise.all([start(0, folder), start(1, "peer")]);
-      if (options === RING) await settled(nodes);
-      return nodes;
-    };
-    const exists = (node: TestNode, key: string) => node.command(`EXISTS ${key}`);
-    const agree = (nodes: readonly TestNode[]) =>
-      until("equal data", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash() && nodes[0]!.kv.status().scrub.waiting === 0, nodes);
-    const keys = namesOf(50);
-    const [lost, deleted] = [keys[20]!, keys[30]!];
+  longTestIf(Object.keys(options).length > 0)(
+    `with ${mode}, a rescued node gets its lost key from a peer, and keeps the writes and deletions in its log`,
+    async (t) => {
+      const home = await temporaryFolder(t);
+      const ports = await freePorts(2);
+      const peers = ports.map((port) => `http://localhost:${port}`);
+      const start = (at: number, folder: string) => startTestNode(t, { ...options, port: ports[at]!, peers, folder: join(home, folder) });
+      const startBoth = async (folder: string) => {
+        const nodes = await Promise.all([start(0, folder), start(1, "peer")]);
+        if (options === RING) await settled(nodes);
+        return nodes;
+      };
+      const exists = (node: TestNode, key: string) => node.command(`EXISTS ${key}`);
+      const agree = (nodes: readonly TestNode[]) =>
+        until("equal data", () => nodes[0]!.kv.hash() === nodes[1]!.kv.hash() && nodes[0]!.kv.status().scrub.waiting === 0, nodes);
+      const keys = namesOf(50);
+      const [lost, deleted] = [keys[20]!, keys[30]!];
 
-    let nodes = await startBoth("node");
-    for (const key of keys) await whenServed(nodes, `SET ${key} 1`);
-    await agree(nodes);
-    // A stop moves the keys into the data file. The peer's folder is put back later, so it misses what follows.
-    await Promise.all(nodes.map((node) => node.stop()));
-    await cp(join(home, "peer"), join(home, "peer-before"), { recursive: true });
-    nodes = await startBoth("node");
-    for (const line of [`DEL ${deleted}`, "SET late 1"]) await whenServed(nodes, line);
-    await agree(nodes);
-    // A copy of an idle node is what a kill leaves.
-    await cp(join(home, "node"), join(home, "damaged"), { recursive: true });
-    await Promise.all(nodes.map((node) => node.stop()));
-    await rename(join(home, "peer"), join(home, "peer-after"));
-    await rename(join(home, "peer-before"), join(home, "peer"));
+      let nodes = await startBoth("node");
+      for (const key of keys) await whenServed(nodes, `SET ${key} 1`);
+      await agree(nodes);
+      // A stop moves the keys into the data file. The peer's folder is put back later, so it misses what follows.
+      await Promise.all(nodes.map((node) => node.stop()));
+      await cp(join(home, "peer"), join(home, "peer-before"), { recursive: true });
+      nodes = await startBoth("node");
+      for (const line of [`DEL ${deleted}`, "SET late 1"]) await whenServed(nodes, line);
+      await agree(nodes);
+      // A copy of an idle node is what a kill leaves.
+      await cp(join(home, "node"), join(home, "damaged"), { recursive: true });
+      await Promise.all(nodes.map((node) => node.stop()));
+      await rename(join(home, "peer"), join(home, "peer-after"));
+      await rename(join(home, "peer-before"), join(home, "peer"));
 
-    flipName(join(home, "damaged"), lost, 0x40);
-    t.deepEqual(await rescue(join(home, "damaged"), join(home, "new")), { values: 49, lost: new Set([lost]), warnings: new Set() });
-    nodes = await startBoth("new");
-    await agree(nodes);
-    await whenServed(nodes.toReversed(), `EXISTS ${lost}`);
-    t.deepEqual(await Promise.all([lost, deleted, "late"].map((key) => exists(nodes[1], key))), [
-      "(integer) 1",
-      "(integer) 0",
-      "(integer) 1",
-    ]);
-  });
+      flipName(join(home, "damaged"), lost, 0x40);
+      t.deepEqual(await rescue(join(home, "damaged"), join(home, "new")), { values: 49, lost: new Set([lost]), warnings: new Set() });
+      nodes = await startBoth("new");
+      await agree(nodes);
+      await whenServed(nodes.toReversed(), `EXISTS ${lost}`);
+      t.deepEqual(await Promise.all([lost, deleted, "late"].map((key) => exists(nodes[1], key))), [
+        "(integer) 1",
+        "(integer) 0",
+        "(integer) 1",
+      ]);
+    },
+  );
 }
 
 test.serial("a rescue finds the leaves below a lost root, and not the deleted keys in free pages", async (t) => {
@@ -242,30 +246,27 @@ test.serial("of a hash that was stored as one value, the peer keeps the older fi
   await checkRestoreAt(rescued);
 });
 
-test.serial(
-  "a backup supplies the lost members of large and small collections, and the restore names a key that stays damaged",
-  async (t) => {
-    const home = await temporaryFolder(t);
-    const [from, folder, file] = [join(home, "damaged"), join(home, "new"), join(home, "backup")];
-    let node = await startTestNode(t, { folder: from });
-    const lines = ["ZADD ranks 1 first 2 second", "RPUSH list 1 DOOMED", "HSET sole f DOOMED", "INCRBY counter 7"];
-    for (const line of [...lines, `HSET large a DOOMED ${namesOf(10_500).join(" 1 ")} 1 z DOOMED`]) await node.command(line);
-    await runCommand(backup, [file, `--node=${node.url}`]);
-    for (const line of [`HSET large ${nameOf(10_400)} 2`, "SET counter DOOMED"]) await node.command(line);
-    const reads = ["ZRANGE ranks 0 -1 WITHSCORES", "HGETALL sole", `HMGET large a z ${nameOf(10_400)}`];
-    const before = await Promise.all(reads.map((line) => node.command(line)));
-    await node.stop();
-    destroy(from, "DOOMED");
-    flipName(from, memberKey("ranks", "zset", "second"), 1);
-    t.is((await rescue(from, folder)).lost.size, 5);
-    node = await startTestNode(t, { folder });
-    const { exitCode, stdout, failure } = await runCommand(restore, [file, `--node=${node.url}`]);
-    t.deepEqual(node.kv.status().scrub.waitingKeys, ["list"]);
-    t.deepEqual([exitCode, stdout], [3, "4 keys restored, 0 unchanged\n"]);
-    t.regex(failure, /"list": the key is still damaged/);
-    t.deepEqual(await Promise.all([...reads, "GET counter"].map((line) => node.command(line))), [...before, '"7"']);
-  },
-);
+longTest("a backup supplies the lost members of large and small collections, and the restore names a key that stays damaged", async (t) => {
+  const home = await temporaryFolder(t);
+  const [from, folder, file] = [join(home, "damaged"), join(home, "new"), join(home, "backup")];
+  let node = await startTestNode(t, { folder: from });
+  const lines = ["ZADD ranks 1 first 2 second", "RPUSH list 1 DOOMED", "HSET sole f DOOMED", "INCRBY counter 7"];
+  for (const line of [...lines, `HSET large a DOOMED ${namesOf(10_500).join(" 1 ")} 1 z DOOMED`]) await node.command(line);
+  await runCommand(backup, [file, `--node=${node.url}`]);
+  for (const line of [`HSET large ${nameOf(10_400)} 2`, "SET counter DOOMED"]) await node.command(line);
+  const reads = ["ZRANGE ranks 0 -1 WITHSCORES", "HGETALL sole", `HMGET large a z ${nameOf(10_400)}`];
+  const before = await Promise.all(reads.map((line) => node.command(line)));
+  await node.stop();
+  destroy(from, "DOOMED");
+  flipName(from, memberKey("ranks", "zset", "second"), 1);
+  t.is((await rescue(from, folder)).lost.size, 5);
+  node = await startTestNode(t, { folder });
+  const { exitCode, stdout, failure } = await runCommand(restore, [file, `--node=${node.url}`]);
+  t.deepEqual(node.kv.status().scrub.waitingKeys, ["list"]);
+  t.deepEqual([exitCode, stdout], [3, "4 keys restored, 0 unchanged\n"]);
+  t.regex(failure, /"list": the key is still damaged/);
+  t.deepEqual(await Promise.all([...reads, "GET counter"].map((line) => node.command(line))), [...before, '"7"']);
+});
 
 for (const isBypassed of [false, true]) {
   test.serial(`without the checkpoint marks, the log is ${isBypassed ? "not replayed over newer data" : "replayed"}`, async (t) => {

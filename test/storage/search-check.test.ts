@@ -1,11 +1,11 @@
 /** A damaged key never makes a search miss a row in silence. The file is damaged while it is open, as if the check at the start had not got that far. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import test from "ava";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { Prng } from "../../lib/sim/prng.ts";
 import { openLmdbFile } from "../../lib/storage/lmdb/lmdb.ts";
 import { BRANCH, LEAF, nodesOf } from "../../lib/storage/lmdb/page-check.ts";
+import { longTest } from "../support/long.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 
 const PAGE_BYTES = 4_096;
@@ -42,7 +42,7 @@ const DAMAGES = {
 };
 
 for (const [what, damage] of Object.entries(DAMAGES)) {
-  test(`after ${what}, each read is right or fails`, async (t) => {
+  longTest(`after ${what}, each read is right or fails`, async (t) => {
     const folder = await temporaryFolder(t);
     const path = join(folder, "data.mdb");
     const open = () => openLmdbFile(folder, { areChecked: () => true });

@@ -403,7 +403,8 @@ test("a burst outlasts its time limit while the previous checkpoint runs, so wri
   const released = new Promise<void>((resolve) => (release = resolve));
   const reached = new Promise<void>((resolve) => (disk.beforeTreeWrite = () => (resolve(), released)));
   await storage.write(manyRows(30));
-  await reached;
+  // The burst's timer does not keep the process alive.
+  await Promise.all([reached, sleep(2)]);
   for (let batch = 0; batch < 10; batch++) {
     await storage.write(newRows(batch));
     // Timers fire in order, so the burst's has fired too.

@@ -2,7 +2,7 @@
  * Runs fast-check properties as tests, and prints the seed and the shrunk counterexample on failure. Inside a property, use node:assert: a
  * failing assertion on ava's `t` would hide both.
  *
- * SEED=n replays a run. PROPERTY_RUNS=20 tries twenty times as many cases.
+ * SEED=n replays a run. PROPERTY_RUNS=20 tries twenty times as many cases, and `npm test` a quarter.
  */
 import type { ExecutionContext } from "ava";
 import fc from "fast-check";
@@ -10,6 +10,11 @@ import fc from "fast-check";
 export const SEED = Number(process.env["SEED"] ?? Math.floor(Math.random() * 2 ** 30));
 
 const RUNS_FACTOR = Number(process.env["PROPERTY_RUNS"] ?? 1);
+
+/** Scales a lower limit on how often the cases reach something, for a run that tries fewer cases. */
+export function perRuns(count: number): number {
+  return count * Math.min(1, RUNS_FACTOR);
+}
 
 function withDefaults<T>({ seed = SEED, numRuns = 100, ...others }: fc.Parameters<T>): fc.Parameters<T> {
   return { ...others, seed, numRuns: Math.ceil(numRuns * RUNS_FACTOR), includeErrorInReport: true };

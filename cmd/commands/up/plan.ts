@@ -98,7 +98,7 @@ interface ProcessLike {
   readonly cwd: () => string;
 }
 
-/** Works for the sources, for dist, and for the installed `concord` command. */
+/** Works for the sources, for a clone's cmd/concord, for dist, and for the installed `concord` command. */
 export function programOf({ execPath, execArgv, argv, cwd }: ProcessLike): Program {
   const script = argv[1] ?? "";
   // Children cannot share the debugger's port.
@@ -106,7 +106,7 @@ export function programOf({ execPath, execArgv, argv, cwd }: ProcessLike): Progr
   const fromSource = script.endsWith(".ts");
   // Commands in node_modules/.bin are not on the PATH, so they need npx.
   const installed = basename(dirname(script)) === ".bin" ? "npx concord" : "concord";
-  const shown =
-    basename(script) === "concord" ? installed : `node ${fromSource ? "--import=tsx " : ""}${shellWord(relative(cwd(), script))}`;
+  const isInstalled = basename(script) === "concord" && basename(dirname(script)) !== "cmd";
+  const shown = isInstalled ? installed : `node ${fromSource ? "--import=tsx " : ""}${shellWord(relative(cwd(), script))}`;
   return { command: execPath, nodeFlags, script, shown };
 }

@@ -11,6 +11,7 @@ import { createGrpcEndpoint } from "../../../lib/api/grpc/handler.ts";
 import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { grpcClient, type GrpcClient } from "./support.ts";
@@ -112,7 +113,7 @@ test("commands run in unary and streaming calls, and report their errors", async
   t.deepEqual([heartbeat.node_id, heartbeat.hash], ["n1", node.kv.hash()]);
 });
 
-test("a reply over the budget is refused, and a stream can return more than the limit on unread responses", async (t) => {
+longTest("a reply over the budget is refused, and a stream can return more than the limit on unread responses", async (t) => {
   const { call, stream } = clusterNode(t, await startTestNode(t));
   const value = Buffer.alloc(1_000_000, 0xff);
   await call("RunCommand", { command: "SET", key: "k", args: [value] });

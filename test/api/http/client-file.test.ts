@@ -1,12 +1,8 @@
-/** The files that a node serves to browsers: the client library, its types, and the page. */
+/** The files that a node serves to browsers: the client library and the page. test/package.test.ts has the client's types. */
 import { createHash } from "node:crypto";
-import { writeFile } from "node:fs/promises";
-import { join } from "node:path";
 import test from "ava";
-import ts from "typescript";
 import type * as client from "../../../lib/client/sdk/connect.ts";
 import { startTestNode } from "../../support/nodes.ts";
-import { temporaryFolder } from "../../support/teardown.ts";
 
 test("/client.js is a working module and can be revalidated with its ETag", async (t) => {
   const node = await startTestNode(t);
@@ -27,37 +23,6 @@ test("/client.js is a working module and can be revalidated with its ETag", asyn
   t.deepEqual([...mirror], [["a/1", { x: [1] }]]);
   mirror.close();
   await t.throwsAsync(store.put("a/1", 1, { ifAbsent: true }), { instanceOf: ClientError, code: "condition-failed" });
-});
-
-const PROGRAM = `
-import { connect, type Connection, type Mirror } from "./client.js";
-const store: Connection = connect(location.origin);
-const flags: Mirror<boolean> = store.mirror<boolean>({ prefix: "flag/" });
-export const isOn: boolean | undefined = flags.get("flag/a");
-// @ts-expect-error -- read-only
-flags.set("flag/a", true);
-const typed = connect<{ list: string[]; user: { name: string; age?: number } }>("http://localhost:8001");
-await typed.add("list", ["tea"]);
-await typed.patch("user", { age: undefined });
-// @ts-expect-error -- not an element of the set
-await typed.add("list", [1]);
-// @ts-expect-error -- not a property of the object
-await typed.patch("user", { town: "London" });
-`;
-
-// Serial, because the compiler blocks the event loop, and the requests of other tests would time out.
-test.serial("/client.d.ts compiles on its own", async (t) => {
-  const node = await startTestNode(t);
-  const answer = await fetch(`${node.url}/client.d.ts`);
-  const folder = await temporaryFolder(t);
-  await writeFile(join(folder, "client.d.ts"), await answer.text());
-  await writeFile(join(folder, "page.ts"), PROGRAM);
-  const { ESNext } = ts.ModuleKind;
-  const lib = ["lib.es2022.d.ts", "lib.dom.d.ts"];
-  const options = { strict: true, noEmit: true, target: ts.ScriptTarget.ES2022, module: ESNext, lib, skipDefaultLibCheck: true, types: [] };
-  const program = ts.createProgram([join(folder, "page.ts")], { ...options, moduleResolution: ts.ModuleResolutionKind.Bundler });
-  const problems = ts.getPreEmitDiagnostics(program).map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, "\n"));
-  t.deepEqual(problems, []);
 });
 
 test("GET / serves a self-contained page with a CSP to browsers, and example commands to other clients", async (t) => {

@@ -26,7 +26,7 @@ async function silentPeer(t: ExecutionContext): Promise<string> {
 }
 
 test.serial("a node is ready once it has reached its peers or timed out waiting for them", async (t) => {
-  // On a busy machine, a real timer could end the first round before the first request.
+  // On a busy machine, a real timer could end the first round before the first request. So this file needs its own process.
   mock.timers.enable({ apis: ["setTimeout"] });
   const node = await startTestNode(t, { peers: [await silentPeer(t)], timeoutMs: 2_000 });
   t.teardown(() => mock.timers.reset());

@@ -9,7 +9,9 @@ import { listenHttp, type HttpServer } from "../../../lib/net/listener/server.ts
 import { json, respond } from "../../../lib/api/http/exchange/response.ts";
 import { send, type TestRequestOptions } from "../../support/http.ts";
 import { readResponse, connectHttp2 } from "../../support/http2.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
+import { PATIENCE_MS } from "../../support/patience.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, tokenFile, WRITE_TOKEN } from "../../support/secrets.ts";
 import { appResponding } from "./apps.ts";
 
@@ -148,7 +150,7 @@ test("clients over the connection limit get 503, but a ping is served", async (t
   );
 });
 
-test("a stalled upload, reader or handler ends only its own stream", async (t) => {
+longTest("a stalled upload, reader or handler ends only its own stream", async (t) => {
   const server = await serve(t, new Promise(() => undefined));
   const { request: ask, open, session } = await connectHttp2(t, server.url);
   const deaf = session.request({ ":path": "/large" });
@@ -178,7 +180,17 @@ test("a shutdown finishes the requests in progress and sends GOAWAY", async (t) 
   await until("the connection has ended", () => session.destroyed);
 });
 
-test("a client that reads a large response slowly is not cut off", async (t) => {
+test("a shutdown does not wait for an idle connection", async (t) => {
+  const server = await serve(t, Promise.resolve());
+  const { session, request: ask } = await connectHttp2(t, server.url);
+  await ask("GET", "/quick");
+  let isClosed = false;
+  void server.close(2 * PATIENCE_MS).then(() => (isClosed = true));
+  await until("the server has closed before its deadline", () => isClosed);
+  t.true(session.closed || session.destroyed);
+});
+
+longTest("a client that reads a large response slowly is not cut off", async (t) => {
   const server = await serve(t, Promise.resolve());
   const stream = (await connectHttp2(t, server.url)).session.request({ ":path": "/large" });
   let received = 0;

@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
 import { send, sendRaw } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode } from "../../support/nodes.ts";
 
 const MIB = 1024 * 1024;
@@ -220,7 +221,7 @@ test("a URL that is not encoded gets advice", async (t) => {
   t.notRegex((await sendRaw(url, "GET /ping HTTP/1.1\r\nbad header\r\n\r\n")).text, /encode/);
 });
 
-test("a GET with an unread body, oversized or chunked, gets its response and the connection is closed", async (t) => {
+longTest("a GET with an unread body, oversized or chunked, gets its response and the connection is closed", async (t) => {
   const { url } = await startTestNode(t);
   t.is((await send(url, "GET", "/ping", { body: "x".repeat(100_000) })).text, '{"message":"pong"}');
   t.is((await send(url, "GET", "/store/hash", { body: "{" })).status, 200);

@@ -13,6 +13,7 @@ import type { Storage } from "../../../lib/core/ports.ts";
 import { createNode } from "../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { connectResp } from "../redis/resp-client.ts";
 import { appResponding } from "./apps.ts";
@@ -78,7 +79,7 @@ const READS = [
   "/v1/kv/two?siblings=true",
 ];
 
-test("unread large responses are limited on every route, and the rest get 503 with Retry-After", async (t) => {
+longTest("unread large responses are limited on every route, and the rest get 503 with Retry-After", async (t) => {
   // A plain Node server, because the node's own listener disconnects stalled readers and would free the budget during the test.
   const { kv, listener, stop } = await createNode({ valueBytesMax: 8 * MIB });
   const server = createServer(listener).listen(0, "127.0.0.1");

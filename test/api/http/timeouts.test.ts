@@ -3,6 +3,7 @@ import { connect } from "node:net";
 import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { send } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, type TestNode } from "../../support/nodes.ts";
 import { certificatesFor } from "../../support/secrets.ts";
 
@@ -127,7 +128,7 @@ test("slow and hung connections are closed within 15 s, each with the expected r
   t.is(json.refused.requests.slow >= 4, true);
 });
 
-test("slow and hung TLS connections are closed within 15 s", async (t) => {
+longTest("slow and hung TLS connections are closed within 15 s", async (t) => {
   const certificates = await certificatesFor(t, ["localhost"]);
   const node = await startTestNode(t, { idleMs: 10_000, valueBytesMax: 8 * 1024 * 1024, tls: certificates.paths("localhost") });
   await checkSlowClients(t, node, true);

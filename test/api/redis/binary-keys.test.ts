@@ -13,6 +13,7 @@ import { checkKey } from "../../../lib/core/interface/checks.ts";
 import { partitionOf, slotOf, SLOTS } from "../../../lib/core/partitions/slots.ts";
 import { startWithPrimary } from "../../server/primary/support.ts";
 import { send } from "../../support/http.ts";
+import { longTestIf } from "../../support/long.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { holds } from "../../support/property.ts";
 import { startRing } from "../../support/rings.ts";
@@ -99,7 +100,7 @@ const LAYOUTS: Readonly<Record<string, (t: Parameters<typeof startWithPrimary>[0
 };
 
 for (const [layout, start] of Object.entries(LAYOUTS)) {
-  test(`scans, transactions, scripts, blocking pops and events on ${layout}`, async (t) => {
+  longTestIf(layout === "a follower among voters")(`scans, transactions, scripts, blocking pops and events on ${layout}`, async (t) => {
     const nodes = await start(t);
     const { port } = nodes[0]!;
     const [redis, other, raw] = [await connectLines(t, port), await connectLines(t, nodes.at(-1)!.port), await connectResp(t, port)];

@@ -2,6 +2,7 @@
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
 import { startWithPrimary } from "../../server/primary/support.ts";
+import { longTestIf } from "../../support/long.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
@@ -21,7 +22,7 @@ const MODES: Record<string, (t: ExecutionContext) => Promise<TestNode[]>> = {
 };
 
 for (const [mode, start] of Object.entries(MODES)) {
-  test.serial(`with ${mode}, each node reports each expired hash once`, async (t) => {
+  longTestIf(mode === "voters" || mode === "a ring")(`with ${mode}, each node reports each expired hash once`, async (t) => {
     const nodes = await start(t);
     await until("the nodes to meet", () => nodes.every(({ kv }) => kv.status().peers.every(({ status }) => status === "alive")), nodes);
     const send = await connectLines(t, nodes[0]!.port);

@@ -5,6 +5,7 @@ import { createCronTicker } from "../../../lib/runtime/cron.ts";
 import { formatOf } from "../../../lib/storage/folder.ts";
 import { PRIMARY, primaryFirst } from "../../server/primary/support.ts";
 import { send as sendHttp } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
@@ -108,7 +109,7 @@ test("a record that arrives behind the position reaches a waiting consumer on an
   t.deepEqual([await send("XREADGROUP GROUP g bob STREAMS s >"), await send("XPENDING s g")], ["nil *", "[:1 $5-0 $5-0 [[$bob $1]]]"]);
 });
 
-test("a follower that has found a late record hands it to the primary, also after a restart", async (t) => {
+longTest("a follower that has found a late record hands it to the primary, also after a restart", async (t) => {
   const options = (await foldersAfterSplit(t)).map((one) => ({ ...one, ...PRIMARY }));
   const [finder, other] = (await Promise.all(options.map((one) => startTestNode(t, one)))) as [TestNode, TestNode];
   await primaryFirst([finder, other]);
@@ -144,7 +145,7 @@ test("pages of members hold only the records, why names the groups, and a malfor
   t.deepEqual([await send("XLEN s"), await send("XPENDING s g")], [":3", "[:2 $1-0 $2-0 [[$ann $2]]]"]);
 });
 
-test("the counts of a large group are right while its stream is deleted in steps and written again", async (t) => {
+longTest("the counts of a large group are right while its stream is deleted in steps and written again", async (t) => {
   const [, send] = await start(t, "XGROUP CREATE s g 0 MKSTREAM");
   await Promise.all(Array.from({ length: 3_000 }, (_, at) => send(`XADD s ${at + 1} f v`)));
   for (const line of ["XREADGROUP GROUP g ann STREAMS s >", "COPY s copy", "XTRIM copy MAXLEN 0"]) await send(line);

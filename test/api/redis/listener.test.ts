@@ -6,6 +6,7 @@ import { connect as connectTls } from "node:tls";
 import test, { type ExecutionContext } from "ava";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { send, sendRaw } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until } from "../../support/nodes.ts";
 import { certificatesFor, clusterKeyFile, READ_TOKEN, secretFile, TOKEN_LINES, WRITE_TOKEN } from "../../support/secrets.ts";
 
@@ -221,7 +222,7 @@ test.serial("a subscriber that does not read is disconnected, and the others get
   await until("the other has all", () => bytes > published * message.length);
 });
 
-test.serial("channel names and patterns are limited, and a costly pattern does not fail the publisher", async (t) => {
+longTest("channel names and patterns are limited, and a costly pattern does not fail the publisher", async (t) => {
   const { port } = await startTestNode(t);
   const [subscriber, publisher] = [await rawClient(t, connect(port, "127.0.0.1")), await rawClient(t, connect(port, "127.0.0.1"))];
   for (const line of [`SUBSCRIBE ${"a".repeat(2_049)}`, `PUBLISH ${"a".repeat(2_049)} hello`])

@@ -13,6 +13,7 @@ import { STEP } from "../../../lib/core/steps.ts";
 import { startWithPrimary } from "../../server/primary/support.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenCluster, createDrivenNode, createHeldStorage, flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
+import { longTest, longTestIf } from "../../support/long.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { startRing } from "../../support/rings.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
@@ -30,6 +31,7 @@ import {
 } from "./one-state-model.ts";
 import { connectResp, type Resp } from "./resp-client.ts";
 
+// This file needs its own process.
 STEP.items = 1;
 TURN.endsAfterEachStep = true;
 
@@ -132,7 +134,7 @@ async function fitsInEveryRun(t: ExecutionContext, calls: readonly Call[], numRu
 
 const CLIENTS = [0, 1, 2, 3, 4];
 
-test.serial("all replies and the final data fit one serial order, while fields expire", async (t) => {
+longTest("all replies and the final data fit one serial order, while fields expire", async (t) => {
   const { runner, passSecond } = await startDriven();
   const calls = CLIENTS.map(() => clientOf(runner));
   await fitsInEveryRun(t, calls, 60, passSecond);
@@ -148,19 +150,22 @@ const MODES = {
 };
 
 for (const [mode, start] of Object.entries(MODES)) {
-  test.serial(`with ${mode}, they fit one order through any node, and WATCH notices a member that came and went`, async (t) => {
-    const nodes = await start(t);
-    const calls = await Promise.all(CLIENTS.map((at) => connect(t, nodes[at % nodes.length]!.port)));
-    await fitsInEveryRun(t, calls, 6);
-    for (const call of calls.slice(0, nodes.length)) {
-      for (const writes of [WRITES[1]!, []]) {
-        await sendLine(call, "WATCH @s");
-        for (const { send } of writes) await send(calls[4]!);
-        for (const line of ["MULTI", "SCARD @s"]) await sendLine(call, line);
-        t.deepEqual(await call("EXEC"), writes.length > 0 ? [] : ["20"]);
+  longTestIf(mode === "voters")(
+    `with ${mode}, they fit one order through any node, and WATCH notices a member that came and went`,
+    async (t) => {
+      const nodes = await start(t);
+      const calls = await Promise.all(CLIENTS.map((at) => connect(t, nodes[at % nodes.length]!.port)));
+      await fitsInEveryRun(t, calls, 6);
+      for (const call of calls.slice(0, nodes.length)) {
+        for (const writes of [WRITES[1]!, []]) {
+          await sendLine(call, "WATCH @s");
+          for (const { send } of writes) await send(calls[4]!);
+          for (const line of ["MULTI", "SCARD @s"]) await sendLine(call, line);
+          t.deepEqual(await call("EXEC"), writes.length > 0 ? [] : ["20"]);
+        }
       }
-    }
-  });
+    },
+  );
 }
 
 /** Calls `disturb` again and again until the reply has come. Returns the reply, and the number of calls. */

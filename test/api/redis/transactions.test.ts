@@ -24,6 +24,7 @@ import {
   watched,
   type DrivenNode,
 } from "../../support/driven-nodes.ts";
+import { longTest } from "../../support/long.ts";
 import { logInto, startTestNode } from "../../support/nodes.ts";
 import { connectResp } from "./resp-client.ts";
 
@@ -210,7 +211,7 @@ function connectionTo(store: CommandContext, counts = { read: 0, write: 0, other
   });
 }
 
-test("neither a pipeline nor a transaction gives the node any number of members to write in one step", async (t) => {
+longTest("neither a pipeline nor a transaction gives the node any number of members to write in one step", async (t) => {
   const store = storeOf(await createDrivenNode("a"));
   const sadd = (key: string, count: number): string => `SADD ${key} ${Array.from({ length: count }, (_, i) => i).join(" ")}`;
   const counts = { read: 0, write: 0, other: 0, refused: 0 };

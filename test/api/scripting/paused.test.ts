@@ -3,5 +3,6 @@ import { TURN } from "../../../lib/api/commands/turns.ts";
 import { STEP } from "../../../lib/core/steps.ts";
 import "./compatibility.test.ts";
 
+// This file needs its own process.
 STEP.items = 1;
 TURN.endsAfterEachStep = true;

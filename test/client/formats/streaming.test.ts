@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { JsonSplitter, type Part } from "../../../lib/client/formats/json-splitter.ts";
 import { KeySet } from "../../../lib/client/formats/key-set.ts";
 import { FormatError } from "../../../lib/client/formats/records.ts";
+import { longTest } from "../../support/long.ts";
 import { holds, holdsAsync } from "../../support/property.ts";
 import { pair, read } from "./read.ts";
 
@@ -85,7 +86,7 @@ test("the format is detected by what comes after a large first value", async (t)
   t.is((await read(`a,${large}\r\nb,1\r\n`, { keyColumn: "1" })).lines.length, 2, "a table without a header");
 });
 
-test("huge values and missing quotes end in a result or a clear error", async (t) => {
+longTest("huge values and missing quotes end in a result or a clear error", async (t) => {
   const huge = "x".repeat(12_000_000);
   t.is((await read(`A="${huge}"\n`)).lines[0]!.length, pair("A", '""').length + huge.length);
   t.is((await read(`{"key":"${huge}","value":1}\n`)).lines.length, 1);

@@ -8,6 +8,7 @@ import { createMemoryNetwork } from "../../../lib/net/transport/memory.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
 import { createClock } from "../../support/deterministic.ts";
 import { createDrivenNode, flushMicrotasks, type DrivenNode, type DrivenNodeOptions } from "../../support/driven-nodes.ts";
+import { longTest } from "../../support/long.ts";
 
 const PRIMARY = { name: "mymaster", failoverMs: 3_000 };
 
@@ -204,7 +205,7 @@ test("only the primary removes expired keys, also those that its predecessor wro
   for (const { node } of [first, ...others]) t.is(node.replica.store.count, 0);
 });
 
-test("a primary that dies during a large deletion finishes it as a follower, and spares what was written since", async (t) => {
+longTest("a primary that dies during a large deletion finishes it as a follower, and spares what was written since", async (t) => {
   const { cluster, first } = await startCluster(["a", "b", "c"]);
   const add = ({ kv }: DrivenNode, names: readonly string[]) => {
     const changes = names.map((name) => ({ kind: "set" as const, name: Buffer.from(name) }));

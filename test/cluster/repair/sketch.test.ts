@@ -13,6 +13,7 @@ import {
   SKETCH_CELLS_MAX,
   type Sketch,
 } from "../../../lib/cluster/repair/sketch.ts";
+import { longTestIf } from "../../support/long.ts";
 import { cellsNeeded, createDice, randomDifference, randomDots, sorted, sortedDots, statistics, type Halves } from "./sketch-trials.ts";
 
 const key = Uint32Array.of(0x01234567, 0x89abcdef, 0xfedcba98, 0x76543210);
@@ -32,12 +33,15 @@ const needs = [
 ] as const;
 
 for (const { dots, trials, mean, p99 } of needs) {
-  test(`cells needed: ${dots} differences take at most ${mean} cells each on average and ${p99} in 99 of 100 trials`, (t) => {
-    const needed = statistics(Array.from({ length: trials }, (_, seed) => cellsNeeded(seed, dots)));
-    t.true(needed.mean / dots <= mean, `mean ${needed.mean / dots}`);
-    t.true(needed.p99 / dots <= p99, `p99 ${needed.p99 / dots}`);
-    t.true(needed.p50 <= cellsFor(dots));
-  });
+  longTestIf(dots >= 300)(
+    `cells needed: ${dots} differences take at most ${mean} cells each on average and ${p99} in 99 of 100 trials`,
+    (t) => {
+      const needed = statistics(Array.from({ length: trials }, (_, seed) => cellsNeeded(seed, dots)));
+      t.true(needed.mean / dots <= mean, `mean ${needed.mean / dots}`);
+      t.true(needed.p99 / dots <= p99, `p99 ${needed.p99 / dots}`);
+      t.true(needed.p50 <= cellsFor(dots));
+    },
+  );
 }
 
 test("cellsFor: at every size, fewer than 1 decode in 100 fails", (t) => {

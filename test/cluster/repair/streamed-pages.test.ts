@@ -15,7 +15,7 @@ import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
 import { atOnce } from "../../../lib/core/steps.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holdsAsync, perRuns } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf } from "../../support/stores.ts";
 import { PULL_OPTIONS, pullToEnd, read } from "../../support/world.ts";
 
@@ -205,7 +205,7 @@ test("both sides converge whatever happens between the pages", async (t) => {
   const anyPages = fc.constantFrom(200, 1_400);
   const happenings = fc.array(happening, { maxLength: 40, size: "max" });
   await holdsAsync(t, fc.asyncProperty(happenings, happenings, anyPages, fc.boolean(), run), { numRuns: 150 });
-  t.true(unasked > 300, `${unasked} pages were streamed`);
+  t.true(unasked > perRuns(300), `${unasked} pages were streamed`);
   t.true(frames > 30, `${frames} frames came between them`);
 });
 

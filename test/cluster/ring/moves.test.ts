@@ -1,6 +1,7 @@
 /** Copies that move: joins, leaves, crashes and changes of mind. Each `settle` checks all data against the simulator's ledger. */
 import test from "ava";
 import { partitionsOf } from "../../../lib/cluster/ring/table.ts";
+import { longTestIf } from "../../support/long.ts";
 import { keys, listing, VirtualRing } from "./virtual-ring.ts";
 
 /** A settled ring of all nodes but the last, with some keys written and some deleted. */
@@ -54,7 +55,7 @@ for (const [side, victim] of [
   ["source", "n1"],
   ["receiver", "n2"],
 ] as const) {
-  test(`the only copy survives a crash of the ${side} after any message of its move`, async (t) => {
+  longTestIf(side === "receiver")(`the only copy survives a crash of the ${side} after any message of its move`, async (t) => {
     let messages = 0;
     for (let isOver = false; !isOver; messages++) {
       const cluster = await ringBeforeJoin(2, { copies: 1, partitions: 2, dropRowsMax: 4 }, 12);

@@ -3,6 +3,7 @@ import test from "ava";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import { encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
+import { longTest } from "../../support/long.ts";
 import { keys, listing, VirtualRing } from "./virtual-ring.ts";
 
 async function settled(count: number, ring: ConstructorParameters<typeof VirtualRing>[1] = {}): Promise<VirtualRing> {
@@ -97,7 +98,7 @@ test("one scrub finds the damage in all partitions, and the holders restore it",
   t.is(cluster.countAt("n1"), 20);
 });
 
-test("in a ring of more than 16, every node knows who serves each partition", async (t) => {
+longTest("in a ring of more than 16, every node knows who serves each partition", async (t) => {
   const cluster = await settled(17, { copies: 3, partitions: 8 });
   await cluster.write(keys(16));
   for (const { name } of cluster.running) {

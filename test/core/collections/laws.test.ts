@@ -5,6 +5,7 @@ import fc from "fast-check";
 import { encodeReplies, type Reply } from "../../../lib/api/commands/reply.ts";
 import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/repair/push.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
+import { longTest } from "../../support/long.ts";
 import { holdsAsync } from "../../support/property.ts";
 import { CommandNodes } from "./command-nodes.ts";
 import { LAWS } from "./schedule-laws.ts";
@@ -119,7 +120,7 @@ test("a TTL that is extended during a cut saves the collection, and then it expi
   );
 });
 
-test("a deletion of 17,000 members is at once, survives a crash, and spares concurrent additions", async (t) => {
+longTest("a deletion of 17,000 members is at once, survives a crash, and spares concurrent additions", async (t) => {
   const { nodes, cut, heal } = await startNodes(2);
   const [a, b] = nodes as [DrivenNode, DrivenNode];
   await change(a, "set", ...Array.from({ length: 17_000 }, (_, i) => set(`m${i}`)));
@@ -142,7 +143,7 @@ test("a deletion of 17,000 members is at once, survives a crash, and spares conc
   t.deepEqual(nodes.map(jsonAt), [["other"], ["other"]]);
 });
 
-test("a write that deletes thousands of collections hides them at once, and removes their entries in further writes", async (t) => {
+longTest("a write that deletes thousands of collections hides them at once, and removes their entries in further writes", async (t) => {
   const { nodes, heal } = await startNodes(2);
   const [a, b] = nodes as [DrivenNode, DrivenNode];
   const keys = Array.from({ length: 3_000 }, (_, i) => `k${i}`);
@@ -170,7 +171,7 @@ async function manyHashes({ kv }: DrivenNode) {
   return { keys, deletions: keys.map((key, at) => ({ kind: "delete", key, condition: { kind: "matching", tags: [tags[at]!] } }) as const) };
 }
 
-test("a transaction that deletes more keys than one push carries only hides them, and peers follow in its order", async (t) => {
+longTest("a transaction that deletes more keys than one push carries only hides them, and peers follow in its order", async (t) => {
   const { nodes, heal, tick } = await startNodes(2);
   const [a, b] = nodes as [DrivenNode, DrivenNode];
   const { keys, deletions } = await manyHashes(a);
@@ -194,7 +195,7 @@ test("a transaction that deletes more keys than one push carries only hides them
   t.is(rowKeys(again, "e").length, 0, "after a crash the sweep finishes it");
 });
 
-test("a large transaction deletes nothing after a conflict, and gives its keys back to the sweep", async (t) => {
+longTest("a large transaction deletes nothing after a conflict, and gives its keys back to the sweep", async (t) => {
   const { nodes, tick } = await startNodes(1);
   const [a] = nodes as [DrivenNode];
   const { keys, deletions } = await manyHashes(a);

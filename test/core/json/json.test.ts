@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { canonicalJson, jsonDepthMax, parsePair, parsePairs, validateJson } from "../../../lib/core/json/json.ts";
-import { anyCharacter, holds } from "../../support/property.ts";
+import { anyCharacter, holds, perRuns } from "../../support/property.ts";
 
 function minify(text: string): string {
   const read = validateJson(text);
@@ -178,7 +178,7 @@ test("agrees with JSON.parse, except for the four stricter rules", (t) => {
     }),
     { numRuns: 5_000 },
   );
-  t.true(counts.refuse > 200 && counts.accept > 200, JSON.stringify(counts));
+  t.true(counts.refuse > perRuns(200) && counts.accept > perRuns(200), JSON.stringify(counts));
 });
 
 /** The same value with its properties in another order and its strings escaped at random. */

@@ -7,7 +7,7 @@ import { Context } from "../../../lib/core/data/context.ts";
 import type { WireEntry } from "../../../lib/core/wire/message.ts";
 import { STAMP_AHEAD_MAX_MS } from "../../../lib/core/data/time.ts";
 import { START_MS } from "../../support/deterministic.ts";
-import { holdsAsync } from "../../support/property.ts";
+import { holdsAsync, perRuns } from "../../support/property.ts";
 import { inconsistencies, json, openTestStore, stateOf, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;
@@ -116,7 +116,7 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
       assert.deepEqual(inconsistencies(fast.store), []);
     }),
   );
-  t.true(replaced > 20, `${replaced} replaced`);
+  t.true(replaced > perRuns(20), `${replaced} replaced`);
 });
 
 test("a stale peer does not resurrect a value that was removed here", async (t) => {

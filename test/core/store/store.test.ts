@@ -16,6 +16,7 @@ import { EARLY_DELETIONS_MAX } from "../../../lib/core/store/touches.ts";
 import { DELETED, META } from "../../../lib/core/data/layout.ts";
 import { ENTRY_BYTES_MAX, SIBLINGS_WRITE_MAX } from "../../../lib/core/store/capacity.ts";
 import { createRandom, START_MS } from "../../support/deterministic.ts";
+import { longTest } from "../../support/long.ts";
 import { inconsistencies, copyOf, dots, json, openTestStore, rowCounts, rowsOf, stateOf, textsOf } from "../../support/stores.ts";
 
 const NOW = START_MS;
@@ -173,7 +174,7 @@ test("rule 6: an incarnation stays in the context even if none of its writes is 
   t.is(side.store.count, 0);
 });
 
-test("no tombstones: 100,000 deletions leave only one range and bounded caches", async (t) => {
+longTest("no tombstones: 100,000 deletions leave only one range and bounded caches", async (t) => {
   const { store, storage, persist } = await openTestStore("a", { recentDeletionsMax: 500 });
   for (let i = 0; i < 100_000; i++) {
     store.put(`key${i}`, json("1", { expiresAtMs: i % 10 === 0 ? NOW + 1 : 0 }), NOW);

@@ -6,7 +6,7 @@ import { connect, type AddressInfo } from "node:net";
 import { once } from "node:events";
 import { HttpError } from "../../../lib/net/http/errors.ts";
 import { ENCODING_ADVICE, parseTarget, targetBytesMax } from "../../../lib/net/http/url.ts";
-import { anyCharacter, holds } from "../../support/property.ts";
+import { anyCharacter, holds, perRuns } from "../../support/property.ts";
 
 function tryParse(target: string): ReturnType<typeof parseTarget> | HttpError {
   try {
@@ -138,7 +138,7 @@ test("a segment decodes to exactly its escaped bytes, so different keys never co
     }),
     { numRuns: 3_000 },
   );
-  t.true(taken > 300, `${taken} targets were taken`);
+  t.true(taken > perRuns(300), `${taken} targets were taken`);
 });
 
 test("node:http passes on the raw target", async (t) => {

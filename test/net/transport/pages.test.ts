@@ -14,6 +14,7 @@ import { answerRequest } from "../../../lib/cluster/repair/answer.ts";
 import { atOnce } from "../../../lib/core/steps.ts";
 import { createHttpTransport, type HttpTransport } from "../../../lib/net/transport/http.ts";
 import { START_MS } from "../../support/deterministic.ts";
+import { longTest } from "../../support/long.ts";
 import { until } from "../../support/nodes.ts";
 import { PATIENCE_MS } from "../../support/patience.ts";
 import { serveDuring } from "../../support/ports.ts";
@@ -188,7 +189,7 @@ test("a new repair request gets a new response and closes the old stream", async
   }
 });
 
-test("a stream is closed when its pages are not requested or do not arrive", async (t) => {
+longTest("a stream is closed when its pages are not requested or do not arrive", async (t) => {
   let closed = 0;
   const bench: Bench = await createBench(
     t,

@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from "ava";
 import { FORWARD_PATH } from "../../../lib/server/forwarding/calls.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { RING, settled, startRing } from "../../support/rings.ts";
 import { holds, PATIENT, put, serversOf, startProxiedRing, tagAwayFrom, tagWhere, watchAt } from "./support.ts";
@@ -52,7 +53,7 @@ test.serial("one holder is enough; with none, the answer is a 503 that names the
   t.is((await send(node.url, "GET", `/v1/count?prefix=${own}`)).json.count, 1, "a prefix with a tag needs only its partition");
 });
 
-test.serial("increments and lists go on, and none is lost or doubled, while a node joins and another leaves", async (t) => {
+longTest("increments and lists go on, and none is lost or doubled, while a node joins and another leaves", async (t) => {
   const nodes = await startRing(t, 3, () => ({ ...PATIENT, partitions: 16 }));
   const keys = Array.from({ length: 32 }, (_, i) => `n${i}`);
   const [one, other] = [nodes[0]!, nodes[1]!];

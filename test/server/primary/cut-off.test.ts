@@ -8,6 +8,7 @@ import { createSentinel } from "redis";
 import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
+import { longTest } from "../../support/long.ts";
 import { startTimedNode, until } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
 import { openProxy } from "../../support/proxy.ts";
@@ -105,7 +106,7 @@ test.serial("a follower that is cut off ends what waits, refuses what comes, and
   );
 });
 
-test.serial("ioredis and node-redis leave a primary that is cut off, also if it is their first Sentinel", async (t) => {
+longTest("ioredis and node-redis leave a primary that is cut off, also if it is their first Sentinel", async (t) => {
   const { nodes, isolate } = await startVoters(t);
   const sentinels = nodes.map(({ port }) => ({ host: "127.0.0.1", port }));
   // The other Sentinels may name the old primary for a moment longer, so a client can return to it and get READONLY.

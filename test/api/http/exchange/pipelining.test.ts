@@ -14,6 +14,7 @@ import type { Storage } from "../../../../lib/core/ports.ts";
 import { createNode } from "../../../../lib/server/embedded.ts";
 import { createMemoryStorage } from "../../../../lib/storage/memory/memory.ts";
 import { send, untilHeadersTimeOut } from "../../../support/http.ts";
+import { longTest } from "../../../support/long.ts";
 import { startTestNode, until } from "../../../support/nodes.ts";
 import { holdsAsync } from "../../../support/property.ts";
 import { appResponding } from "../apps.ts";
@@ -203,7 +204,7 @@ test("pipelined writes share a group commit, on every route", async (t) => {
   }
 });
 
-test("requests wait behind a slow write, for longer than headers may take to arrive, and all get a response", async (t) => {
+longTest("requests wait behind a slow write, for longer than headers may take to arrive, and all get a response", async (t) => {
   const { storage, watched } = watchedStorage(true);
   const { port } = await startTestNode(t, { storage, headersMs: 1_000 });
   const write = bytesOf({ method: "POST", path: "/store", body: '{"key":"a","value":1}' }, "declared");
@@ -258,7 +259,7 @@ test.serial("a client that pipelines reads and reads nothing holds one response,
   t.true(started() < 50, "the queued requests of a closed connection do not run");
 });
 
-test.serial("many connections cannot queue requests without limit, and a short pipeline is still served", async (t) => {
+longTest("many connections cannot queue requests without limit, and a short pipeline is still served", async (t) => {
   const { port, seen, sendUnread } = await startCounting(t, 100_000);
   for (let i = 0; i < 35; i++) sendUnread(1_000);
   await until("a connection is closed", () => seen.sockets.some(({ destroyed }) => destroyed));
@@ -267,7 +268,7 @@ test.serial("many connections cannot queue requests without limit, and a short p
   await Promise.all(seen.sockets.filter(({ destroyed }) => !destroyed).map((socket) => once(socket.destroy(), "close")));
 });
 
-test("pipelined reads of two connections take turns", async (t) => {
+longTest("pipelined reads of two connections take turns", async (t) => {
   const { port, seen } = await startCounting(t, 1);
   await Promise.all(["/a", "/b"].map((path) => exchange(port, [readOf(path).repeat(300)], 300)));
   t.true(seen.started.indexOf("/b") < seen.started.lastIndexOf("/a") && seen.started.indexOf("/a") < seen.started.lastIndexOf("/b"));

@@ -7,6 +7,7 @@ import { exportCommand } from "../../../../cmd/commands/files/export.ts";
 import { importCommand } from "../../../../cmd/commands/files/import.ts";
 import { restore } from "../../../../cmd/commands/restore.ts";
 import { readEvents } from "../../../../lib/client/sdk/watch.ts";
+import { longTest } from "../../../support/long.ts";
 import { connect } from "../../../support/patience.ts";
 import { connectLines, connectResp } from "../../redis/resp-client.ts";
 import { runCommand, runWithStreams } from "../../../cmd/terminal.ts";
@@ -178,7 +179,7 @@ test.serial("an export and a backup keep all types, binary members, TTLs and dat
   for (const node of [imported, running, await startTestNode(t, { folder: restored })]) t.deepEqual(await read(node), expected);
 });
 
-test.serial("a collection of over 16 MiB is imported in parts", async (t) => {
+longTest("a collection of over 16 MiB is imported in parts", async (t) => {
   const node = await startTestNode(t);
   const value = Array.from({ length: 34 }, (_, at) => `${at}`.padEnd(500_000, "x"));
   const file = join(await secretFolder(t), "large.jsonl");
@@ -203,7 +204,7 @@ test.serial("a continuing line adds members once, and needs the earlier ones", a
   t.like((await send(url, "GET", "/v1/export?prefix=h")).json, { value: { a: 1, b: 2 } });
 });
 
-test.serial("on a ring, every node serves every collection, also after a move", async (t) => {
+longTest("on a ring, every node serves every collection, also after a move", async (t) => {
   const first = await startRing(t, 2, () => ({ copies: 1 }));
   await writeLarge(t, first[0]!);
   for (const node of first) await checkLarge(t, node);

@@ -175,6 +175,9 @@ test("the number of watchers is limited, and a disconnect frees a slot", async (
 
 test("a heartbeat carries the latest id, even of events that the watcher filtered out", async (t) => {
   const { open, emit } = createFixture({ heartbeatMs: 5 });
+  // In a node the socket keeps the process alive, and the heartbeat's timer does not.
+  const socket = setInterval(() => undefined, 1_000);
+  t.teardown(() => clearInterval(socket));
   const reader = await open();
   emit("k");
   let text = "";

@@ -1,0 +1,11 @@
+/** Tests that take seconds of CPU or of waiting. `npm test` leaves them out, unless their file is named. `npm run test:full` runs them. */
+import test, { type ExecutionContext } from "ava";
+
+export function longTest(title: string, run: (t: ExecutionContext) => void | Promise<void>): void {
+  if (process.env["TEST_TIER"] !== "quick") test.serial(title, run);
+}
+
+/** For a test with several cases, of which the quick tier keeps some. */
+export function longTestIf(isLong: boolean): typeof longTest {
+  return isLong ? longTest : test.serial;
+}
