@@ -51,8 +51,8 @@ export async function removeVoterRecord(folder: string): Promise<void> {
   }
 }
 
-function encode({ term, primary, list, admittedAs }: VoterRecord): string {
-  const content = { term, primary: formatIncarnation(primary), list, admittedAs };
+function encode({ term, primary, list, admittedAs, leaseMs }: VoterRecord): string {
+  const content = { term, primary: formatIncarnation(primary), list, admittedAs, leaseMs };
   return `${JSON.stringify({ ...content, checksum: checksumOf(content) }, undefined, 2)}\n`;
 }
 

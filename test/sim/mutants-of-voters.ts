@@ -46,6 +46,9 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "{ untilMs: boundUntilMs }",
     "{ untilMs: stored.term > 0 ? 0 : boundUntilMs }",
   ],
+  ["a start waits for its new lease", "a-shorter-lease-keeps-a-promise", "election", "voters?.record?.leaseMs ?? ", ""],
+  ["a shorter lease is recorded at once", "a-shorter-lease-keeps-a-promise", "election", " && !this.#vote.isBound(nowMs + ownMs)", ""],
+  ["a longer lease is not recorded", "a-longer-lease-is-recorded", "election", "ownMs > recordedMs &&", "recordedMs === 0 &&"],
   ["a refused connection ends a promise", "a-firewall-does-not-end-a-promise", "vote", "!hasQuorum || to.hasResigned(this.claim)", "true"],
   [
     "timestamps are not fenced",

@@ -89,8 +89,9 @@ export class Election {
     const stored = [deps.stored, voters?.record].map((one) => ({ term: one?.term ?? 0, id: one?.primary ?? NOBODY, instance: NOBODY }));
     this.#deps = deps;
     this.voters = voters && new Voters(self, voters);
-    // A voter has forgotten its promises.
-    this.#vote = new Vote(stored.sort(compareClaims)[1]!, this.quorum === undefined ? -Infinity : nowMs + this.#leaseMs);
+    // A voter has forgotten its promises, and may have made them with another failover time.
+    const promisedMs = voters?.record?.leaseMs ?? this.#leaseMs;
+    this.#vote = new Vote(stored.sort(compareClaims)[1]!, this.quorum === undefined ? -Infinity : nowMs + promisedMs);
     this.splits = new Splits(self.name);
     if (this.claim.id === self.id && this.quorum === undefined) this.splits.servedUntilMs = deps.copy.store.latestMs;
     this.lastPrimary = new LastPrimary(self.id, deps.stored?.members ?? [], options.failoverMs, nowMs);
@@ -199,11 +200,21 @@ export class Election {
       else if (role.of !== undefined) this.#asFollower(role.of, view);
       else this.#search(view);
     }
+    this.#recordLease(view.nowMs);
     const primary = this.followed?.state?.report === undefined ? this.serving && "self" : this.followed;
     const replies = this.#handover?.review(primary, peers, view.nowMs);
     if (replies !== undefined) this.#handover = undefined;
     this.#report(...(this.voters?.takeEvents() ?? []));
     return [...this.#outputs.splice(0), ...(replies ?? [])];
+  }
+
+  /** A longer lease is recorded before it is promised, and a shorter one when it covers the rest of the earlier promise. */
+  #recordLease(nowMs: number): void {
+    const { voters } = this;
+    if (voters === undefined) return;
+    const [recordedMs, ownMs] = [voters.leaseMs ?? 0, leaseMsOf(this.#deps.options.failoverMs, true)];
+    if (ownMs > recordedMs && this.current !== undefined) voters.setLease(ownMs);
+    if (ownMs < recordedMs && !this.#vote.isBound(nowMs + ownMs)) voters.setLease(ownMs);
   }
 
   #priority(nowMs: number): number {

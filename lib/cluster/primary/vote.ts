@@ -1,9 +1,7 @@
 /** The claim that this node has accepted, and its promise to accept no other for the time of a lease. */
+import { LEASES_PER_FAILOVER } from "../../core/interface/voters.ts";
 import { compareClaims, NOBODY, sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
 import type { ElectionPeer } from "./peer.ts";
-
-/** With voters, only time ends a promise after a crash, so the lease is this much shorter than the failover time. */
-const LEASES_PER_FAILOVER = 3;
 
 export function leaseMsOf(failoverMs: number, hasQuorum: boolean): number {
   return hasQuorum ? failoverMs / LEASES_PER_FAILOVER : failoverMs;

@@ -14,6 +14,8 @@ export class Voters {
   counts: boolean;
   /** How often this process has lost writes to disk damage. */
   losses = 0;
+  /** See `VoterRecord`. */
+  leaseMs: number | undefined;
   /** Grows with each change that must be durable before it is announced. */
   revision = 0;
   readonly #self: Self;
@@ -24,6 +26,7 @@ export class Voters {
     this.wanted = names.toSorted();
     this.list = record?.list.term === 0 ? listOf(names, 0) : record?.list;
     this.counts = record?.admittedAs === self.name;
+    this.leaseMs = record?.leaseMs;
   }
 
   get isInEffect(): boolean {
@@ -44,7 +47,14 @@ export class Voters {
   }
 
   record({ term, id }: Claim): VoterRecord | undefined {
-    return this.list && { term, primary: id, list: this.list, admittedAs: this.counts ? this.#self.name : undefined };
+    const { list, leaseMs } = this;
+    return list && { term, primary: id, list, admittedAs: this.counts ? this.#self.name : undefined, leaseMs };
+  }
+
+  setLease(leaseMs: number): void {
+    if (leaseMs === this.leaseMs) return;
+    this.leaseMs = leaseMs;
+    this.revision++;
   }
 
   takeEvents(): VoterEvent[] {

@@ -2,6 +2,9 @@
 
 export const VOTERS_MAX = 9;
 
+/** With voters, only time ends a promise after a crash, so the lease is this much shorter than the failover time. */
+export const LEASES_PER_FAILOVER = 3;
+
 /** A name on the list of voters. Each process that is admitted under the name gets a higher epoch, which voids the earlier ones. */
 export interface Seat {
   readonly name: string;
@@ -23,6 +26,8 @@ export interface VoterRecord {
   readonly list: VoterList;
   /** The name under which this node was admitted, with that seat's epoch. Undefined while its vote does not count. */
   readonly admittedAs: string | undefined;
+  /** No promise of this node is longer. Missing until it takes part in a claim, and in the records of 0.6.0. */
+  readonly leaseMs?: number | undefined;
 }
 
 export interface VoterOptions {

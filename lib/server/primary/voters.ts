@@ -1,6 +1,7 @@
 /** Decides at a start which voters a node works with, from its option and its folder, and keeps its record on disk. */
 import { ConcordError } from "../../core/errors.ts";
-import { blankRecord, listOf, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
+import { FAILOVER_MS } from "../../core/interface/primary.ts";
+import { blankRecord, LEASES_PER_FAILOVER, listOf, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
 import { isPartitioned } from "../../core/partitions/detect.ts";
 import type { Log, Storage } from "../../core/ports.ts";
 import { readVoterRecord, removeVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../storage/voter-record.ts";
@@ -46,6 +47,9 @@ export async function openVoters(folder: string, storage: Storage, options: Node
   if (stored === "lost") log.write("warn", `${VOTERS_FILE} is missing or damaged. This node does not count until it has caught up`);
 
   const voters = new StoredVoters(folder, names, typeof stored === "string" ? undefined : stored);
+  const promisedMs = voters.record?.leaseMs ?? 0;
+  if (promisedMs > (options.failoverMs ?? FAILOVER_MS) / LEASES_PER_FAILOVER)
+    log.write("info", `This node ran with a longer --failover, so it votes for no new primary for up to ${Math.ceil(promisedMs / 1000)} s`);
   // A folder without members is new or restored, and may replace the disk of a voter.
   if (stored === "lost" || (stored === "none" && readMembersFile(folder) === undefined)) await voters.save(blankRecord(names));
   // A list that never took effect binds nobody, so a misspelt name can be corrected.

@@ -20,6 +20,7 @@ export interface Machine {
   name: string;
   voters: readonly string[] | undefined;
   clockAheadMs: number;
+  failoverMs: number;
   storage: MemoryStorage;
   record: VoterRecord | undefined;
   hasRun: boolean;
@@ -54,12 +55,13 @@ export class ScenarioCluster {
 
   machine(address: string): Machine {
     const blank = { voters: undefined, clockAheadMs: 0, record: undefined, hasRun: false, isFull: false, diskMs: 1, process: undefined };
-    if (!this.machines.has(address)) this.machines.set(address, { address, name: address, storage: createMemoryStorage(), ...blank });
+    if (!this.machines.has(address))
+      this.machines.set(address, { address, name: address, storage: createMemoryStorage(), failoverMs: FAILOVER_MS, ...blank });
     return this.machines.get(address)!;
   }
 
   async start(machine: Machine): Promise<void> {
-    const { address, name, voters } = machine;
+    const { address, name, voters, failoverMs } = machine;
     if (voters !== undefined && !machine.hasRun) machine.record ??= blankRecord(voters);
     machine.hasRun = true;
     const later = (afterMs: number, task: () => void): void => this.events.after(afterMs, () => machine.process?.node === node && task());
@@ -70,7 +72,7 @@ export class ScenarioCluster {
     const { store } = await openTestStore(address, { storage, random });
     const clock = { now: () => ({ wallMs: START_MS + machine.clockAheadMs + this.events.nowMs, monotonicMs: this.events.nowMs }) };
     const own = { name, address, id: address.padEnd(8), peers: [...this.machines.keys()], cluster: "scenario", jitterMs: 0 };
-    const modes = { primary: { name: "mymaster", failoverMs: FAILOVER_MS }, voters: voters && { names: voters, record: machine.record } };
+    const modes = { primary: { name: "mymaster", failoverMs }, voters: voters && { names: voters, record: machine.record } };
     const replica = new Replica(store, { ...REPLICA_DEFAULTS, ...own, ...modes }, random, clock.now());
     const transport = { send: (to: string, message: Message) => this.#send(address, to, message, true) };
     const saveVoterRecord = (record: VoterRecord) => synced().then(() => void (machine.record = record));

@@ -106,6 +106,7 @@ class Player {
   #start(machine: Machine, flags: ReadonlyMap<string, string | undefined>): Promise<void> {
     machine.voters = flags.get("voters")?.split(",") ?? machine.voters;
     machine.name = flags.get("id") ?? machine.name;
+    if (flags.has("failover")) machine.failoverMs = 1_000 * Number(flags.get("failover"));
     machine.clockAheadMs = 1_000 * Number(flags.get("clock") ?? 0);
     return this.#cluster.start(machine);
   }

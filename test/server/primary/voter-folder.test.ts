@@ -93,6 +93,13 @@ test.serial("the folder keeps the list without the option, and an empty list dro
   t.deepEqual([status, await readVoterRecord(folder), await formatOf(folder)], [undefined, "none", 5]);
 });
 
+test.serial("the record keeps a longer lease through a start, and the log explains the wait", async (t) => {
+  const [folder, record] = [await admittedFolder(t), { ...ADMITTED, leaseMs: 3_600_000 }];
+  await writeVoterRecord(folder, record);
+  t.regex((await visit(t, folder)).log, /longer --failover, so it votes for no new primary for up to 3600 s/);
+  t.deepEqual(await readVoterRecord(folder), record);
+});
+
 for (const [what, spoil] of Object.entries({
   deleted: (file: string) => rmSync(file),
   "changed in one digit": (file: string) => writeFileSync(file, readFileSync(file, "utf8").replace('"term": 7', '"term": 3')),
