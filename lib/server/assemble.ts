@@ -56,6 +56,7 @@ import { createReports } from "./observability/reports.ts";
 import type { NodeData } from "./open-data.ts";
 import { definedOf, primarySettingsOf, type NodeOptions, type ServeOptions } from "./options.ts";
 import type { NodeParts, NodePart } from "./parts.ts";
+import { guardDroppedVoters, type DroppedRecord } from "./primary/dropped-voters.ts";
 import type { StoredVoters } from "./primary/voters.ts";
 import { previewChange } from "./preview.ts";
 import type { RingOperations } from "./ring/operations.ts";
@@ -85,6 +86,7 @@ export interface Resources {
   readonly data: NodeData;
   readonly policies: Policies;
   readonly voters: StoredVoters | undefined;
+  readonly dropped: DroppedRecord | undefined;
   readonly modes: Modes;
 }
 
@@ -188,6 +190,8 @@ function addModes(resources: Resources, core: Core, options: NodeOptions) {
   const { name, address, log, access, server, storage, disk, backend, agreedPlan, parts, modes } = resources;
   const { node, kv, httpLinks: links, round, clock, publish, valueBytesMax, fail } = core;
   const [replica, gate] = [node.replica, round.gate];
+  if (options.voters?.length === 0 && resources.data.ring === undefined)
+    parts.add(guardDroppedVoters(replica.membership, resources.dropped, log));
   const primary = modes.primary?.primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
   const lag = modes.ring?.lagOf({ node, publish, valueBytesMax, log });
   const forwarding = primary ?? modes.ring?.ringForwardingOf({ address, access, server, node, kv, gate, log }, lag, options);

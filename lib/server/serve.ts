@@ -28,7 +28,7 @@ import { openData } from "./open-data.ts";
 import { baseUrl, checkOptions, isLog, type NodeOptions, type ServeOptions } from "./options.ts";
 import { NodeParts } from "./parts.ts";
 import { checkSentinelPort } from "./primary/voter-options.ts";
-import { openVoters } from "./primary/voters.ts";
+import { dropVoters, openVoters } from "./primary/voters.ts";
 import type { RunningNode } from "./running-node.ts";
 
 export type { Kv, KvEvent, KvListing, KvOperation, KvReceipt, KvValue, NodeStatus } from "../core/interface/kv.ts";
@@ -83,7 +83,9 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const disk = folder === undefined || options.storage !== undefined ? undefined : await openDiskStorage({ folder });
     storage = withCopies(options.storage ?? disk ?? createMemoryStorage());
     if (folder !== undefined) await revokeMayDelete(folder);
-    const voters = folder === undefined || disk === undefined ? undefined : await openVoters(folder, storage, options, log);
+    const hasFolder = folder !== undefined && disk !== undefined;
+    const dropped = hasFolder && options.voters?.length === 0 ? await dropVoters(folder, log) : undefined;
+    const voters = hasFolder && options.voters?.length !== 0 ? await openVoters(folder, storage, options, log) : undefined;
     const policies = new Policies(options.merge);
     const { random } = resources;
     const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);
@@ -95,7 +97,7 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const modes = await loadModes(data, settled);
     const time = openNodeTime({ machine: createSystemClock(), folder: options.folder, ...data, log });
     const backend = await openBackend?.({ address, log, keys: access.outgoing.keys });
-    return await assemble({ ...resources, agreedPlan, backend, id, storage, disk, data, policies, time, voters, modes }, settled);
+    return await assemble({ ...resources, agreedPlan, backend, id, storage, disk, data, policies, time, voters, dropped, modes }, settled);
   } catch (error) {
     access.stop();
     parts.notify("drain");

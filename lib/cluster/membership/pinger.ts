@@ -347,6 +347,7 @@ export class Pinger {
     member.storesMembers = pong.extras?.storesMembers === true;
     member.storesStreams = pong.extras?.storesStreams === true;
     member.storesGroups = pong.extras?.storesGroups === true;
+    member.needsVoters = pong.extras?.needsVoters ?? pong.extras?.hasVoters === true;
     member.answeredPingMs = sentMs;
     // A node of 0.4.0 shows only by its mark that it is leaving.
     member.unfit = pong.extras?.mark === undefined ? pong.extras?.unfit : "leaving";

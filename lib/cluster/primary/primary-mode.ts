@@ -56,7 +56,6 @@ interface News {
 export class PrimaryMode {
   readonly options: PrimaryOptions;
   readonly election: Election;
-  readonly pingExtras: Extras;
   /** See `Primary`. */
   whyCutOff: string | undefined;
   readonly #deps: PrimaryModeDeps;
@@ -89,12 +88,16 @@ export class PrimaryMode {
     this.election = new Election(deps, monotonicMs);
     this.#deps = deps;
     this.#beatMs = Math.min(BEAT_MS_MAX, leaseMsOf(deps.options.failoverMs, deps.voters !== undefined) / BEATS_PER_LEASE);
-    this.pingExtras = { primary: deps.options, ...(deps.voters && { hasVoters: true }) };
     this.#recorded = this.#toSave;
     this.#fence = new TimestampFence(deps.copy.store, leaseMsOf(deps.options.failoverMs, true));
     this.#startMs = monotonicMs + (deps.copy.store.context.isEmpty ? 2 * this.#beatMs : 0);
     this.#warmMs = monotonicMs + 2 * deps.options.failoverMs;
     this.#activeMs = this.#claimedMs = monotonicMs;
+  }
+
+  get pingExtras(): Extras {
+    const { voters } = this.election;
+    return { primary: this.options, ...(voters && { hasVoters: true, needsVoters: voters.isInEffect }) };
   }
 
   /** Whether replies may be sent. */

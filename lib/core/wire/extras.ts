@@ -72,6 +72,8 @@ export interface Extras {
   readonly claim?: Claim | undefined;
   /** In a request or a pong: the sender runs with voters. */
   readonly hasVoters?: boolean | undefined;
+  /** In its pings: whether a list of voters is in effect. 0.6.0 does not say. */
+  readonly needsVoters?: boolean | undefined;
   /** In its heartbeats and their answers. */
   readonly voter?: VoterState | undefined;
   /** In a publish message: the channels whose subscribers the receiver is to count. */
@@ -178,6 +180,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   claim: { number: 97, write: writeClaim, read: readClaim },
   hasVoters: { number: 98, write: (writer, has) => writer.uint8(has ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   voter: { number: 99, write: writeVoterState, read: readVoterState },
+  needsVoters: { number: 100, write: (writer, needs) => writer.uint8(needs ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   report: {
     number: 80,
     write(writer, { version, text }) {

@@ -7,6 +7,7 @@ import type { Log, Storage } from "../../core/ports.ts";
 import { readVoterRecord, removeVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../storage/voter-record.ts";
 import { readMembersFile } from "../members-file.ts";
 import type { NodeOptions } from "../options.ts";
+import type { DroppedRecord } from "./dropped-voters.ts";
 
 export class StoredVoters implements VoterOptions {
   readonly names: readonly string[];
@@ -34,7 +35,6 @@ export class StoredVoters implements VoterOptions {
 /** Call while the folder is locked, before its data is opened. Undefined for a node without voters. Rejects with ConcordError. */
 export async function openVoters(folder: string, storage: Storage, options: NodeOptions, log: Log): Promise<StoredVoters | undefined> {
   const stored = await readVoterRecord(folder);
-  if (options.voters?.length === 0) return stored === "none" ? undefined : dropVoters(folder, log);
   const names = options.voters?.toSorted() ?? storedNames(folder, stored, log);
   if (names === undefined) return undefined;
   if (isPartitioned(storage))
@@ -66,13 +66,16 @@ function storedNames(folder: string, stored: VoterRecord | "lost" | "none", log:
   return names;
 }
 
-async function dropVoters(folder: string, log: Log): Promise<undefined> {
+/** Replaces `openVoters` if the list is empty. Rejects with ConcordError. */
+export async function dropVoters(folder: string, log: Log): Promise<DroppedRecord | undefined> {
+  const record = await readVoterRecord(folder);
+  if (record === "none") return undefined;
   await removeVoterRecord(folder);
   log.write(
     "warn",
     "This node has dropped its voters, and serves without a majority. It may lack acknowledged writes. Keep all nodes that still have the list stopped",
   );
-  return undefined;
+  return record === "lost" ? undefined : { folder, record };
 }
 
 function evenNumberWarning(count: number): string {

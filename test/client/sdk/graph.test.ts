@@ -50,6 +50,7 @@ test("a default node and `up` load only the settings and refusals of the ring, e
     "lib/net/mqtt/broker-address.ts",
     "lib/server/agreed/folder.ts",
     "lib/server/agreed/keys.ts",
+    "lib/server/primary/dropped-voters.ts",
     "lib/server/primary/voter-options.ts",
     "lib/server/primary/voters.ts",
   ]);

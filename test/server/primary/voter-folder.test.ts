@@ -11,8 +11,10 @@ import { formatOf } from "../../../lib/storage/folder.ts";
 import { DATA_FILE } from "../../../lib/storage/lmdb/probe.ts";
 import { readVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../../lib/storage/voter-record.ts";
 import { WAL_FILE } from "../../../lib/storage/wal/wal-file.ts";
+import { connectLines } from "../../api/redis/resp-client.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { placesOf } from "../../support/bytes.ts";
+import { send } from "../../support/http.ts";
 import { startTestNode, startTimedNode, until } from "../../support/nodes.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
 import { primaryStatus } from "./support.ts";
@@ -91,6 +93,36 @@ test.serial("the folder keeps the list without the option, and an empty list dro
   const { status, log } = await visit(t, folder, { voters: [] });
   t.regex(log, /has dropped its voters/);
   t.deepEqual([status, await readVoterRecord(folder), await formatOf(folder)], [undefined, "none", 5]);
+});
+
+for (const primary of [false, true])
+  test.serial(`an empty list is refused beside a peer that holds the list, ${primary ? "with" : "without"} a primary`, async (t) => {
+    const [folder, other] = [await admittedFolder(t), await temporaryFolder(t)];
+    await visit(t, other);
+    await writeVoterRecord(other, { ...ADMITTED, admittedAs: "node2" });
+    const peer = await startTestNode(t, { name: "node2", folder: other });
+    const node = await startTestNode(t, { name: "node1", folder, voters: [], primary, peers: [peer.url] });
+    await node.ready;
+    await peer.stop();
+    const refusal = /empty --voters=, but a peer still has voters\. Restart it with/;
+    for (const path of ["/readyz", "/v1/kv/k"]) {
+      const { status, text } = await send(node.url, "GET", path);
+      t.is(status, 503, path);
+      t.regex(text, refusal);
+    }
+    const ask = await connectLines(t, node.port);
+    for (const line of ["GET k", "SET lock me NX", "DBSIZE", "SCAN 0", "EVAL return(redis.call('GET','k')) 0"])
+      t.regex(await ask(line), refusal, line);
+    await node.stop();
+    t.deepEqual(await readVoterRecord(folder), SUSPENDED);
+  });
+
+test.serial("an empty list serves beside a new machine, whose list is not in effect", async (t) => {
+  const peer = await startTestNode(t, { name: "node2", folder: await temporaryFolder(t), voters });
+  const node = await startTestNode(t, { name: "node1", folder: await admittedFolder(t), voters: [], peers: [peer.url] });
+  await node.ready;
+  t.like((await send(node.url, "GET", "/status")).json.peers[0], { name: "node2", status: "alive" });
+  t.is(await node.command("SET k v"), "OK");
 });
 
 test.serial("the record keeps a longer lease through a start, and the log explains the wait", async (t) => {
