@@ -56,7 +56,7 @@ export const doctor = createCommand({
   summary: "checks all nodes and reports what to fix",
   details: [
     "Gets the status of all nodes through one of them. Checks for nodes that are down, cut off or reachable in one direction only, for data " +
-      "that differs, and for problems with the primary, voters, clocks, versions, merge policies, certificates and disks.",
+      "that differs, and for problems with the primary, voters, names, clocks, versions, merge policies, certificates and disks.",
     "Without --primary, it warns if workers pop from one list or sorted set on several nodes.",
     "It also tests whether each node allows reads and writes from this machine without an access token. No data is changed.",
     "Exit code 1: something needs to be fixed.",

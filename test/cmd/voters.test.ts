@@ -5,6 +5,7 @@ import { doctor } from "../../cmd/commands/doctor.ts";
 import { lesson } from "../../cmd/commands/lesson/lesson.ts";
 import { primary } from "../../cmd/commands/primary.ts";
 import { startWithPrimary } from "../server/primary/support.ts";
+import { send } from "../support/http.ts";
 import { startCluster, until, type TestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { runCommand } from "./terminal.ts";
@@ -48,6 +49,14 @@ test("three voters are shown when all count, when one is down, and without a maj
   t.is(exitCode, 1);
   t.deepEqual((await metricsOf(a))!.slice(1, 4), ["concord_voters_spare -1", "concord_voters_pending 0", "concord_voters_cut_off 1"]);
   t.notRegex([text, ...nodes.flatMap(({ lines }) => lines)].join("\n"), /second copy|alone|two primaries|requests wait/i);
+});
+
+test("doctor finds two running nodes with one name", async (t) => {
+  const nodes = await startCluster(t, 2, { name: "b" });
+  await until("they have met", async () => (await send(nodes[0]!.url, "GET", "/status")).json.peers[0].status === "alive", nodes);
+  const { exitCode, text } = await examine(nodes[0]!);
+  t.regex(text, /! 2 nodes are called b http\S+ and http\S+ run with --id=b\. .* restart one with its own --id/);
+  t.is(exitCode, 1);
 });
 
 test("doctor suggests voters to three nodes with a primary, and finds them healthy", async (t) => {

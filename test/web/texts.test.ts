@@ -307,6 +307,11 @@ test("the findings name voters that do not count, an even number, and a list tha
   t.regex(of({ ...waiting, isInEffect: false }), /Until then a network split can make two primaries/);
 });
 
+test("a replaced machine that is down, and a default name, are no shared --id", (t) => {
+  const replaced: ClusterNode = { name: "b", address: "http://old", state: "down" };
+  t.notRegex(findingsOf(node("b"), replaced, node("localhost:8001"), node("localhost:8001")), /are called/);
+});
+
 test("voters are suggested from three nodes on, in an odd number", (t) => {
   const flagFor = (...names: string[]) =>
     suggestVoters({ nowMs: NOW_MS, nodes: names.map((name) => withPrimary(name, "a")) })[0]?.text.match(/--voters=\S+/)?.[0];

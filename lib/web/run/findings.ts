@@ -27,6 +27,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
   const distinct = ofNodes.filter((finding, at) => !isRepeat(finding, at));
   const findings = [
     ...twoPrimaries(primariesIn(cluster).map(nameOf)),
+    ...sharedNames(cluster),
     ...distinct,
     ...primaryFindings(cluster),
     ...groupFindings(cluster),
@@ -37,6 +38,20 @@ export function findingsIn(cluster: Cluster): Finding[] {
     ...severalValues(cluster),
   ];
   return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
+}
+
+/** A name with a colon is no --id, but the default, which nodes on different machines may share. */
+function sharedNames({ nodes }: Cluster): Finding[] {
+  const answering = nodes.filter(({ name, status }) => status !== undefined && !name.includes(":"));
+  return [...new Set(answering.map(({ name }) => name))].flatMap((name) => {
+    const addresses = answering.filter((node) => node.name === name).map(({ address }) => address);
+    if (addresses.length < 2) return [];
+    const text =
+      `${listed(addresses)} run with --id=${name}. Commands cannot tell them apart, and as voters they have one vote. ` +
+      "If one has replaced the other, stop the old one, and run concord forget with the id that concord members shows. " +
+      "Otherwise restart one with its own --id.";
+    return { what: `${addresses.length} nodes are called ${name}`, isBad: true, text };
+  });
 }
 
 function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
