@@ -18,12 +18,13 @@ export function votersStatusOf(view: VotersView): VotersStatus {
     const named = reached.filter(({ member }) => member.name === name);
     return { name, state: named.length === 0 ? "down" : named.some((peer) => voters.isCounted(peer)) ? "counts" : "joining" };
   });
+  const spare = members.filter(({ state }) => state === "counts").length - voters.majority;
   return {
     isInEffect: voters.isInEffect,
     members,
     needed: voters.majority,
-    spare: members.filter(({ state }) => state === "counts").length - voters.majority,
-    pending: voters.isPending ? { names: voters.wanted, why: whyPending(view) } : undefined,
+    spare,
+    pending: voters.isPending ? { names: voters.wanted, why: whyNoRestart(view, members, spare) ?? whyPending(view) } : undefined,
   };
 }
 
@@ -35,6 +36,19 @@ export function whyNoQuorum(view: VotersView): string {
     return state === "down" ? `${name} is out of reach` : `${name} has not caught up`;
   });
   return `this node reaches no majority of the voters (it needs ${needed} of ${members.length}): ${others.join(", ")}`;
+}
+
+/** A new list needs a restart of the voters that stay. If one that goes is down already, that restart may cost the majority. */
+function whyNoRestart({ voters, reached }: VotersView, members: VotersStatus["members"], spare: number): string | undefined {
+  const { isInEffect, wanted } = voters;
+  const gone = members.find(({ name, state }) => state === "down" && !wanted.includes(name));
+  const needsRestart = reached.some((peer) => wanted.includes(peer.member.name) && !voters.hasSameList(peer));
+  if (!isInEffect || spare !== 0 || gone === undefined || !needsRestart) return undefined;
+  return (
+    `${gone.name} is down, so no other voter may stop. ` +
+    `First start a stand-in with --id=${gone.name}, --voters=${wanted.join()}, --join and an empty folder. ` +
+    "When it counts, restart the others with that list, one at a time"
+  );
 }
 
 function whyPending({ voters, ownName, peers, reached, primaryName }: VotersView): string {
