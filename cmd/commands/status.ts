@@ -63,7 +63,9 @@ export function renderStatus(node: NodeReport, nowMs: number, output: Output): s
   const [first = "", ...rows] = table([heading, ...node.peers.map((peer) => rowOf(peer, nowMs))]);
   lines.push("", paint("bold", first), ...rows.map((row, i) => paintRow(row, node.peers[i], paint)));
   const reasons = node.peers.flatMap(({ address, status: state, why }) =>
-    state === "dead" && why !== undefined ? [`${address} is down: ${escaped(why)}`] : [],
+    state === "dead" && why !== undefined
+      ? [`${address} is ${node.primary?.whyCutOff === undefined ? "down" : "unreachable from this node"}: ${escaped(why)}`]
+      : [],
   );
   if (reasons.length > 0) lines.push("", ...reasons.map((reason) => paint("red", reason)));
   return `${lines.join("\n")}\n`;

@@ -312,6 +312,22 @@ test("a replaced machine that is down, and a default name, are no shared --id", 
   t.notRegex(findingsOf(node("b"), replaced, node("localhost:8001"), node("localhost:8001")), /are called/);
 });
 
+test("a node that may be cut off calls the others unreachable, and gives no recipe for their loss", (t) => {
+  const lost = (why: string) => ["b", "c"].map((name): ClusterNode => ({ name, address: `http://${name}`, state: "down", why }));
+  const voter = withPrimary("a", undefined, { voters: votersOf("counts", "down", "down"), whyCutOff: "no majority" });
+  for (const nodes of [
+    [voter, ...lost("connection refused")],
+    [node("a"), ...lost("no route to it")],
+  ]) {
+    t.regex(verdictOf({ nowMs: NOW_MS, nodes }), /^b and c are unreachable from a\./);
+    t.regex(findingsOf(...nodes), /^! b has been unreachable from a since .* may still serve/);
+    t.notRegex(findingsOf(...nodes), /down|for good|recipe/);
+  }
+  const slow = lost("no answer in time").map((one): ClusterNode => ({ ...one, state: "slow" }));
+  t.regex(verdictOf({ nowMs: NOW_MS, nodes: [voter, ...slow] }), /^b and c are unreachable from a\./);
+  t.regex(verdictOf({ nowMs: NOW_MS, nodes: [node("a"), ...lost("connection refused")] }), /^b and c are down\./);
+});
+
 test("voters are suggested from three nodes on, in an odd number", (t) => {
   const flagFor = (...names: string[]) =>
     suggestVoters({ nowMs: NOW_MS, nodes: names.map((name) => withPrimary(name, "a")) })[0]?.text.match(/--voters=\S+/)?.[0];

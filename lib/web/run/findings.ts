@@ -4,7 +4,7 @@ import { clockTime, count, duration, listed, plural, sentence, size, keyText } f
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
-import { isUp, findOutliers } from "./verdict.ts";
+import { isUp, findOutliers, mayBeCutOff } from "./verdict.ts";
 
 export interface Finding {
   readonly what: string;
@@ -54,7 +54,8 @@ function sharedNames({ nodes }: Cluster): Finding[] {
   });
 }
 
-function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
+function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
+  const { nowMs, nodes } = cluster;
   const name = nameOf(node);
   const { state, sinceMs = nowMs, why, status } = node;
   if (node.isCutOff === true) return [];
@@ -65,7 +66,12 @@ function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   if (state === "down" && why === "it led to this node itself")
     return [{ what: `${node.address} leads to the node that joins through it`, isBad: true, text: "Name another member in --join." }];
   if (state === "down") {
-    const text = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)}It will catch up automatically.`;
+    const cause = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)}`;
+    if (mayBeCutOff(cluster)) {
+      const what = `${name} has been unreachable from ${nameOf(nodes[0]!)} since ${clockTime(sinceMs, nowMs)}`;
+      return [{ what, isBad: true, text: `${cause}It may still serve on the other side of a network split.` }];
+    }
+    const text = `${cause}It will catch up automatically.`;
     return [{ what: `${name} has been down since ${clockTime(sinceMs, nowMs)}`, isBad: true, text }];
   }
   if (state === "unknown")

@@ -5,12 +5,12 @@ import { nameOf, type Cluster, type ClusterNode } from "../status.ts";
 import { count, duration, plural } from "../format.ts";
 import { primariesIn } from "./primary.ts";
 import type { Rate } from "./rates.tsx";
-import { isUp } from "./verdict.ts";
+import { isUp, mayBeCutOff } from "./verdict.ts";
 
 const STATES = { up: "up", slow: "slow", down: "down", unknown: "no response yet" };
 
 export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; readonly rates: ReadonlyMap<string, readonly Rate[]> }) {
-  const { nodes, nowMs } = cluster;
+  const { nodes } = cluster;
   const prints = fingerprintsOf(nodes.map(({ status }) => status?.hash));
   // The nodes of a ring hold different keys, so their data is not compared here.
   const isRing = nodes[0]?.status?.partitions !== undefined;
@@ -56,7 +56,7 @@ export function NodesCard({ cluster, rates }: { readonly cluster: Cluster; reado
                     <HashBadge print={prints.get(status.hash)} />
                   )}
                 </td>
-                <td class={node.state === "up" ? "ok" : node.state === "down" ? "bad" : "warn"}>{stateOf(node, nowMs)}</td>
+                <td class={node.state === "up" ? "ok" : node.state === "down" ? "bad" : "warn"}>{stateOf(node, cluster)}</td>
                 <Figure name={keysName}>{status === undefined ? "–" : count(isRing ? (status.keysHere ?? 0) : status.keys)}</Figure>
                 <Figure name="behind">{asked || lagMs === undefined ? "–" : lagMs === 0 ? "0 s" : duration(lagMs)}</Figure>
                 <Figure name="round trip">{roundTripMs === undefined ? "–" : `${roundTripMs.toFixed(1)} ms`}</Figure>
@@ -81,7 +81,8 @@ function Figure({ name, children }: { readonly name: string; readonly children: 
 }
 
 /** Uptime is reported by the node itself, downtime by the queried node. */
-function stateOf({ state, sinceMs, status }: ClusterNode, nowMs: number): string {
-  const forMs = state === "up" ? status?.uptimeMs : sinceMs === undefined ? undefined : nowMs - sinceMs;
-  return forMs === undefined || state === "unknown" ? STATES[state] : `${STATES[state]} ${duration(forMs)}`;
+function stateOf({ state, sinceMs, status }: ClusterNode, cluster: Cluster): string {
+  const word = state === "down" && mayBeCutOff(cluster) ? "unreachable" : STATES[state];
+  const forMs = state === "up" ? status?.uptimeMs : sinceMs === undefined ? undefined : cluster.nowMs - sinceMs;
+  return forMs === undefined || state === "unknown" ? word : `${word} ${duration(forMs)}`;
 }

@@ -10,7 +10,12 @@ const DIFFERS_MS = 3_000;
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten", "eleven", "twelve"];
 
 export function verdictOf(cluster: Cluster): string {
-  return [describeAvailability(cluster), describeSync(cluster.nodes), describePrimary(cluster), describeOutage(cluster.nodes)]
+  return [
+    describeAvailability(cluster),
+    mayBeCutOff(cluster) ? "" : describeSync(cluster.nodes),
+    describePrimary(cluster),
+    describeOutage(cluster.nodes),
+  ]
     .filter((part) => part !== "")
     .join(" ");
 }
@@ -51,11 +56,29 @@ function describeOutage(nodes: readonly ClusterNode[]): string {
   return without.length === 0 ? "" : `Agreed keys are unavailable on ${listed(without.map(nameOf))}.`;
 }
 
-function describeAvailability({ nodes, nowMs }: Cluster): string {
+/**
+ * Whether the queried node may be on the small side of a network split, so that the nodes which it calls down may serve. A refused
+ * connection suggests an ended process, but a firewall can refuse too, and with voters that mistake would found a second cluster.
+ */
+export function mayBeCutOff({ nodes }: Cluster): boolean {
+  const down = nodes.filter(({ state }) => state === "down");
+  if (nodes.some(isSilent) && (votersInEffect(nodes[0]!.status?.primary)?.spare ?? 0) < 0) return true;
+  return 2 * down.length >= nodes.length && down.some(({ why }) => why !== undefined && !/^(?:connection refused|it )/.test(why));
+}
+
+/** The pings take longer than the voters to give up on a node. */
+function isSilent({ state, status }: ClusterNode): boolean {
+  return state === "down" || status === undefined;
+}
+
+function describeAvailability(cluster: Cluster): string {
+  const { nodes, nowMs } = cluster;
   const [up, unknown] = [nodes.filter(isUp), nodes.filter(({ state }) => state === "unknown")];
   const down = nodes.filter(({ state }) => state === "down");
   const cutOff = down.filter(({ isCutOff }) => isCutOff === true).map(nameOf);
   if (cutOff.length > 0) return `The cluster is split: ${nameOf(nodes[0]!)} cannot reach ${listed(cutOff)}.`;
+  const silent = nodes.filter(isSilent).map(nameOf);
+  if (mayBeCutOff(cluster)) return `${listed(silent)} ${silent.length === 1 ? "is" : "are"} unreachable from ${nameOf(nodes[0]!)}.`;
   if (nodes.length === 1) return `${nameOf(nodes[0]!)} is up, and knows no other node.`;
   if (up.length === nodes.length) return up.length === 2 ? "Both nodes are up." : `All ${inWords(up.length)} nodes are up.`;
   const sinceMs = down.length === 1 ? down[0]!.sinceMs : undefined;

@@ -41,8 +41,8 @@ function cutOffNodes({ nodes }: Cluster): Finding[] {
     const report = node.status?.primary;
     if (report?.whyCutOff === undefined) return [];
     const remedy =
-      " Start the voters that are down. Check the network between the others. " +
-      "If a majority is gone for good, follow the recipe in lib/server/primary/README.md.";
+      " The others may still serve, so keep this node's --voters as it is. " +
+      "Check on their machines whether they run. Restore the network, or start those that have stopped.";
     const text = sentence(report.whyCutOff) + (votersInEffect(report) === undefined ? "" : remedy);
     return { what: `${nameOf(node)} refuses requests`, isBad: true, text };
   });
