@@ -1,11 +1,13 @@
 /** Decides at a start which voters a node works with, from its option and its folder, and keeps its record on disk. */
 import { ConcordError } from "../../core/errors.ts";
-import { blankRecord, listOf, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
+import { FAILOVER_MS } from "../../core/interface/primary.ts";
+import { blankRecord, LEASES_PER_FAILOVER, listOf, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
 import { isPartitioned } from "../../core/partitions/detect.ts";
 import type { Log, Storage } from "../../core/ports.ts";
 import { readVoterRecord, removeVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../storage/voter-record.ts";
 import { readMembersFile } from "../members-file.ts";
 import type { NodeOptions } from "../options.ts";
+import type { DroppedRecord } from "./dropped-voters.ts";
 
 export class StoredVoters implements VoterOptions {
   readonly names: readonly string[];
@@ -33,7 +35,6 @@ export class StoredVoters implements VoterOptions {
 /** Call while the folder is locked, before its data is opened. Undefined for a node without voters. Rejects with ConcordError. */
 export async function openVoters(folder: string, storage: Storage, options: NodeOptions, log: Log): Promise<StoredVoters | undefined> {
   const stored = await readVoterRecord(folder);
-  if (options.voters?.length === 0) return stored === "none" ? undefined : dropVoters(folder, log);
   const names = options.voters?.toSorted() ?? storedNames(folder, stored, log);
   if (names === undefined) return undefined;
   if (isPartitioned(storage))
@@ -46,6 +47,9 @@ export async function openVoters(folder: string, storage: Storage, options: Node
   if (stored === "lost") log.write("warn", `${VOTERS_FILE} is missing or damaged. This node does not count until it has caught up`);
 
   const voters = new StoredVoters(folder, names, typeof stored === "string" ? undefined : stored);
+  const promisedMs = voters.record?.leaseMs ?? 0;
+  if (promisedMs > (options.failoverMs ?? FAILOVER_MS) / LEASES_PER_FAILOVER)
+    log.write("info", `This node ran with a longer --failover, so it votes for no new primary for up to ${Math.ceil(promisedMs / 1000)} s`);
   // A folder without members is new or restored, and may replace the disk of a voter.
   if (stored === "lost" || (stored === "none" && readMembersFile(folder) === undefined)) await voters.save(blankRecord(names));
   // A list that never took effect binds nobody, so a misspelt name can be corrected.
@@ -62,13 +66,16 @@ function storedNames(folder: string, stored: VoterRecord | "lost" | "none", log:
   return names;
 }
 
-async function dropVoters(folder: string, log: Log): Promise<undefined> {
+/** Replaces `openVoters` if the list is empty. Rejects with ConcordError. */
+export async function dropVoters(folder: string, log: Log): Promise<DroppedRecord | undefined> {
+  const record = await readVoterRecord(folder);
+  if (record === "none") return undefined;
   await removeVoterRecord(folder);
   log.write(
     "warn",
     "This node has dropped its voters, and serves without a majority. It may lack acknowledged writes. Keep all nodes that still have the list stopped",
   );
-  return undefined;
+  return record === "lost" ? undefined : { folder, record };
 }
 
 function evenNumberWarning(count: number): string {

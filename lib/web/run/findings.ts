@@ -4,7 +4,7 @@ import { clockTime, count, duration, listed, plural, sentence, size, keyText } f
 import { layoutFindings } from "./layout-findings.ts";
 import { primariesIn, primaryFindings, twoPrimaries } from "./primary.ts";
 import { ringFindings } from "./ring-findings.ts";
-import { isUp, findOutliers } from "./verdict.ts";
+import { isUp, findOutliers, mayBeCutOff } from "./verdict.ts";
 
 export interface Finding {
   readonly what: string;
@@ -27,6 +27,7 @@ export function findingsIn(cluster: Cluster): Finding[] {
   const distinct = ofNodes.filter((finding, at) => !isRepeat(finding, at));
   const findings = [
     ...twoPrimaries(primariesIn(cluster).map(nameOf)),
+    ...sharedNames(cluster),
     ...distinct,
     ...primaryFindings(cluster),
     ...groupFindings(cluster),
@@ -39,7 +40,22 @@ export function findingsIn(cluster: Cluster): Finding[] {
   return [...findings.filter(({ isBad }) => isBad), ...findings.filter(({ isBad }) => !isBad)];
 }
 
-function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
+/** A name with a colon is no --id, but the default, which nodes on different machines may share. */
+function sharedNames({ nodes }: Cluster): Finding[] {
+  const answering = nodes.filter(({ name, status }) => status !== undefined && !name.includes(":"));
+  return [...new Set(answering.map(({ name }) => name))].flatMap((name) => {
+    const addresses = answering.filter((node) => node.name === name).map(({ address }) => address);
+    if (addresses.length < 2) return [];
+    const text =
+      `${listed(addresses)} run with --id=${name}. Commands cannot tell them apart, and as voters they have one vote. ` +
+      "If one has replaced the other, stop the old one, and run concord forget with the id that concord members shows. " +
+      "Otherwise restart one with its own --id.";
+    return { what: `${addresses.length} nodes are called ${name}`, isBad: true, text };
+  });
+}
+
+function nodeFindings(node: ClusterNode, cluster: Cluster): Finding[] {
+  const { nowMs, nodes } = cluster;
   const name = nameOf(node);
   const { state, sinceMs = nowMs, why, status } = node;
   if (node.isCutOff === true) return [];
@@ -50,7 +66,12 @@ function nodeFindings(node: ClusterNode, { nowMs }: Cluster): Finding[] {
   if (state === "down" && why === "it led to this node itself")
     return [{ what: `${node.address} leads to the node that joins through it`, isBad: true, text: "Name another member in --join." }];
   if (state === "down") {
-    const text = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)}It will catch up automatically.`;
+    const cause = `${why === undefined ? "" : `${sentence(why)} `}${remedyFor(why)}`;
+    if (mayBeCutOff(cluster)) {
+      const what = `${name} has been unreachable from ${nameOf(nodes[0]!)} since ${clockTime(sinceMs, nowMs)}`;
+      return [{ what, isBad: true, text: `${cause}It may still serve on the other side of a network split.` }];
+    }
+    const text = `${cause}It will catch up automatically.`;
     return [{ what: `${name} has been down since ${clockTime(sinceMs, nowMs)}`, isBad: true, text }];
   }
   if (state === "unknown")
