@@ -2,44 +2,36 @@
  * `npm run build`: compiles the package into dist/. Every installation from git waits for it, so the types are checked by `npm run lint`.
  * With --running, it builds only what a node needs.
  */
-import { spawnSync } from "node:child_process";
-import { createHash } from "node:crypto";
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { buildBrowserFiles, buildClientTypes } from "./browser-files.mjs";
 import { bundleCommand, compileCommonJs, compileLibrary } from "./bundle.mjs";
+import { stampOf } from "./ensure.mjs";
 
 const STAMP = "node_modules/.concord-build";
 const [LIBRARY, ...CLIENTS] = JSON.parse(readFileSync(".ci/tsconfig.build.json", "utf8")).files.map((path) => join(".ci", path));
 
-if (process.argv.includes("--running")) await buildForRunning();
+if (process.argv.includes("--running")) await Promise.all([bundleCommand(), buildBrowserFiles()]);
 // npm runs `prepare` twice for an installation from git: when it installs the clone's dependencies, and when it packs the clone.
-else if (existsSync(STAMP) && readFileSync(STAMP, "utf8") === fingerprint()) console.error("dist/ is up to date");
+else if (existsSync(STAMP) && readFileSync(STAMP, "utf8") === stampOf("dist")) console.error("dist/ is up to date");
 else await buildPackage();
-
-async function buildForRunning() {
-  await bundleCommand();
-  buildBrowserFiles();
-}
 
 async function buildPackage() {
   rmSync("dist", { recursive: true, force: true });
   announce("the command, the page and the library (1/2)");
-  await Promise.all([buildForRunning(), compileLibrary(), compileCommonJs(CLIENTS)]);
+  await Promise.all([bundleCommand(), buildBrowserFiles(), compileLibrary(), compileCommonJs(CLIENTS)]);
   for (const name of readdirSync("dist/cmd").filter((file) => /^(worker|redis_lua)\./.test(file)))
     cpSync(join("dist/cmd", name), join("dist/lib/api/commands/scripting", name));
   announce("the type declarations (2/2)");
-  const { status } = spawnSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.build.json"], {
-    stdio: "inherit",
-  });
-  if (status !== 0) process.exit(status ?? 1);
+  execFileSync(process.execPath, ["node_modules/typescript/bin/tsc", "-p", ".ci/tsconfig.build.json"], { stdio: "inherit" });
   // Declarations that no entry point reaches would be a third of the installed files.
   const reachable = declarationsOf([LIBRARY, ...CLIENTS]);
   const files = readdirSync("dist/lib", { recursive: true }).map((name) => join("dist/lib", name));
   for (const path of files) if (path.endsWith(".d.ts") && !reachable.has(path)) rmSync(path);
   for (const path of declarationsOf(CLIENTS)) cpSync(path, path.replace("lib", "commonjs"));
   await buildClientTypes();
-  writeFileSync(STAMP, fingerprint());
+  writeFileSync(STAMP, stampOf("dist"));
 }
 
 /** npm hides the output of a git dependency's `prepare`, so that script writes to the terminal directly. */
@@ -51,16 +43,6 @@ function announce(step) {
   } catch {
     console.error(line);
   }
-}
-
-/** A hash of the build's inputs and of dist/ itself, into which `npm test` also compiles. */
-function fingerprint() {
-  const folders = [".ci", "cmd", "lib", "dist"].filter((folder) => existsSync(folder));
-  const paths = folders.flatMap((folder) => readdirSync(folder, { recursive: true }).map((name) => join(folder, name)));
-  const hash = createHash("sha256");
-  for (const path of ["package.json", "package-lock.json", "tsconfig.json", ...paths.sort()])
-    if (statSync(path, { throwIfNoEntry: false })?.isFile()) hash.update(`${path}\0`).update(readFileSync(path));
-  return hash.digest("hex");
 }
 
 /** The files of declarations that these sources reach. */

@@ -71,11 +71,9 @@ export async function bundleCommand() {
 }
 
 export function compileLibrary() {
-  const names = readdirSync("lib", { recursive: true }).filter((name) => /^(?!web\b).*(?<!\.d)\.ts$/.test(name));
-  return compileEach(
-    names.map((name) => join("lib", name)),
-    { outdir: "dist/lib" },
-  );
+  const paths = readdirSync("lib", { recursive: true }).map((name) => join("lib", name));
+  const sources = paths.filter((path) => /^lib.(?!web\b).*(?<!\.d)\.ts$/.test(path));
+  return compileEach(sources, { outdir: "dist/lib" });
 }
 
 /** Jest and older bundlers cannot require() ES modules. */
@@ -95,8 +93,7 @@ function compileEach(entryPoints, options) {
 export async function importsOf(files) {
   const stdin = { contents: files.map((file) => `import ${JSON.stringify(`./${file}`)};`).join(""), resolveDir: "." };
   const { metafile } = await build({ ...OPTIONS, stdin, splitting: false, sourcemap: false, write: false, metafile: true });
-  const { "<stdin>": _, ...modules } = metafile.inputs;
-  return modules;
+  return Object.fromEntries(Object.entries(metafile.inputs).filter(([path]) => path !== "<stdin>"));
 }
 
 /**
@@ -107,16 +104,13 @@ export async function bundleTests(groups) {
   const paths = groups.map((files, at) => `dist/${files.length > 1 ? `test/${at}.test.js` : files[0].replace(/\.ts$/, ".js")}`);
   const importOf = (file) => `import "data:text/javascript,globalThis.testFile='${file}'"; import "./${file}";`;
   const setup = (plugin) => {
-    plugin.onResolve({ filter: /^group:/ }, ({ path }) => ({ path: path.slice("group:".length), namespace: "group" }));
-    plugin.onLoad({ filter: /./, namespace: "group" }, ({ path }) => ({
-      contents: groups[path].map(importOf).join("\n"),
-      resolveDir: ".",
-    }));
+    plugin.onResolve({ filter: /^\d+$/ }, ({ path }) => ({ path, namespace: "group" }));
+    plugin.onLoad({ filter: /./, namespace: "group" }, ({ path }) => ({ contents: groups[path].map(importOf).join(""), resolveDir: "." }));
     plugin.onResolve({ filter: /^ava$/ }, ({ importer }) => (importer === AVA ? undefined : { path: AVA }));
   };
   const define = { "import.meta.url": JSON.stringify(pathToFileURL(resolve("dist/cmd/main.js"))) };
   const options = { ...OPTIONS, define, chunkNames: "test/chunks/[name]-[hash]", outdir: "dist" };
-  const entryPoints = paths.map((path, at) => ({ in: `group:${at}`, out: path.slice("dist/".length, -".js".length) }));
+  const entryPoints = paths.map((path, at) => ({ in: String(at), out: path.slice("dist/".length, -".js".length) }));
   await Promise.all([
     build({ ...options, entryPoints, plugins: [{ name: "groups", setup }] }),
     build({ ...options, entryPoints: TEST_SCRIPTS, outbase: ".", outdir: "dist/scripts" }),

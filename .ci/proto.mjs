@@ -6,10 +6,8 @@
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
-const root = fileURLToPath(new URL("..", import.meta.url));
-const folder = join(root, "lib/api/grpc");
+const folder = join(import.meta.dirname, "../lib/api/grpc");
 const generated = join(folder, "generated");
 const packages = ["@bufbuild/buf@1.76.0", "@bufbuild/protoc-gen-es@2.12.1"];
 

@@ -12,11 +12,11 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { bundleTests, importsOf } from "./bundle.mjs";
-import { TestFiles } from "./tiers.mjs";
+import { ALONE, describe, grouped, LONGEST } from "./tiers.mjs";
 
 /** Tests mostly wait for their nodes. The upper limit leaves each test process a block of ports (test/support/ports.ts). */
 const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
-const FILES_MAX = Math.min(availableParallelism() + 4, 8);
+const FILES_MAX = 6;
 const REASON_LINES = 60;
 const RUN_MINUTES = 60;
 /** For each child process: a step, a file of the full tier, or all quick files. */
@@ -26,12 +26,12 @@ const words = process.argv.slice(2);
 const isFull = words.includes("--full");
 const avaFlags = words.filter((word) => word.startsWith("-") && word !== "--full");
 const paths = words.filter((word) => !word.startsWith("-"));
-const isQuick = !isFull && paths.length === 0;
+const isQuickRun = !isFull && paths.length === 0;
 
 // Node parses these certificates at every start, and the tests only talk to loopback. Installations need them.
 const { NODE_EXTRA_CA_CERTS: _, ...env } = process.env;
 env.SEED ??= String(isFull ? seedOfCommit() : 1);
-if (isQuick) Object.assign(env, { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" });
+if (isQuickRun) Object.assign(env, { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" });
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");
 process.on("exit", () => rmSync(join(env.TEST_TIMES, ".."), { recursive: true }));
 console.log(`SEED=${env.SEED} replays the random cases of this run`);
@@ -48,15 +48,17 @@ process.on("exit", () => [...running.keys()].forEach(killGroup));
 // A partial run leaves old bundles in place, because another run may be using them.
 if (paths.length === 0) for (const folder of ["scripts", "test"]) rmSync(`dist/${folder}`, { recursive: true, force: true });
 const named = [...new Set((paths.length === 0 ? ["test/"] : paths).flatMap(testFilesAt))];
-const files = new TestFiles(await importsOf(named));
-const chosen = isQuick ? named.filter((file) => files.isQuick(file)) : named;
+const modules = await importsOf(named);
+const chosen = named.map((file) => describe(file, modules)).filter(({ isQuick }) => isQuick || !isQuickRun);
 // Named files get a process each.
-const groups = paths.length > 0 ? chosen.map((file) => [file]) : files.grouped(chosen);
-const bundles = (await bundleTests(groups)).map((path, at) => ({ path, file: groups[at][0] }));
-const available = await withoutMissingTools(bundles);
-for (const bundle of available) if (files.runsAlone(bundle.file)) await runLong(bundle);
+const groups = paths.length > 0 ? chosen.map((one) => [one]) : grouped(chosen);
+const bundles = await bundleTests(groups.map((group) => group.map(({ file }) => file)));
+const available = await withoutMissingTools(groups.map(([first], at) => ({ ...first, path: bundles[at] })));
+// A long file stops at its first failure, because each further one could cost another timeout.
+const runLong = (bundle) => runAva(bundle.file, [bundle], ["--fail-fast"]);
+for (const bundle of available) if (ALONE.test(bundle.file)) await runLong(bundle);
 const runSteps = isFull ? runFullSteps : runQuickSteps;
-await Promise.all([runBundles(available.filter(({ file }) => !files.runsAlone(file))), paths.length === 0 && runSteps()]);
+await Promise.all([runBundles(available.filter(({ file }) => !ALONE.test(file))), paths.length === 0 && runSteps()]);
 
 console.log(summary());
 process.exitCode = total.failed === 0 ? 0 : 1;
@@ -115,18 +117,14 @@ function failed(name, output) {
 
 /** Quick files share one ava. Each other file gets its own. */
 async function runBundles(all) {
-  const quick = all.filter(({ file }) => files.isQuick(file));
+  const quick = all.filter(({ isQuick }) => isQuick);
   if (quick.length > 0) await runAva("quick", quick, [`--concurrency=${FILES_MAX}`]);
-  const queue = files.longestFirst(all.filter(({ file }) => !files.isQuick(file)));
+  const queue = all.filter(({ isQuick }) => !isQuick);
+  queue.sort(({ file: a }, { file: b }) => LONGEST.test(b) - LONGEST.test(a) || b.localeCompare(a));
   const work = async () => {
     while (queue.length > 0) await runLong(queue.shift());
   };
   await Promise.all(Array.from({ length: CLUSTERS_MAX }, work));
-}
-
-/** The file stops at its first failure, because each further one could cost another timeout. */
-function runLong(bundle) {
-  return runAva(bundle.file, [bundle], ["--fail-fast"]);
 }
 
 /** Installs the programs that the files need. Returns the bundles that have all of theirs. */
@@ -134,11 +132,11 @@ async function withoutMissingTools(all) {
   const { needTool } = await import("../dist/scripts/test/torture/tools.js");
   const isFailure = env.CI === "true";
   let kept = all;
-  for (const tool of new Set(all.flatMap(({ file }) => files.toolsOf(file)))) {
+  for (const tool of new Set(all.flatMap(({ tools }) => tools))) {
     try {
       needTool(tool);
     } catch (error) {
-      const lost = kept.filter(({ file }) => files.toolsOf(file).includes(tool));
+      const lost = kept.filter(({ tools }) => tools.includes(tool));
       for (const { file } of lost) {
         if (isFailure) failed(`cannot run ${file}`, error.message);
         else console.log(`- skipped ${file}: ${error.message}`);
@@ -173,12 +171,12 @@ function fileTimes() {
 }
 
 function summary() {
-  const slowest = fileTimes()
-    .sort((a, b) => b.seconds - a.seconds)
-    .slice(0, 10);
+  const slowest = fileTimes().sort((a, b) => b.seconds - a.seconds);
   return [
     "\nThe slowest files:",
-    ...slowest.map(({ file, seconds, cpu }) => `${seconds.toFixed(1).padStart(7)} s ${cpu.toFixed(1).padStart(6)} s of own CPU  ${file}`),
+    ...slowest
+      .slice(0, 10)
+      .map(({ file, seconds, cpu }) => `${seconds.toFixed(1).padStart(7)} s ${cpu.toFixed(1).padStart(6)} CPU ${file}`),
     ...(failures.length > 0 ? ["\nThe failures again:", ...failures] : []),
     `\nThe run took ${(process.uptime() / 60).toFixed(1)} minutes.`,
     `${total.passed} passed, ${total.failed} failed${total.skipped > 0 ? `, ${total.skipped} skipped` : ""}`,

@@ -11,51 +11,28 @@ const SLOW = /^test\/(e2e\/|released\/|api\/redis\/large-collections)/;
 const TIMED = /^test\/(api\/redis\/long-commands|api\/http\/exchange\/deadlines|net\/transport\/slow-line)/;
 
 /** To peers and clients with short timeouts, a starved node is down. These files need such timeouts, so nothing runs beside them. */
-const ALONE = /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/cut)/;
+export const ALONE = /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/cut)/;
 
 /** Started last, one of these would run alone at the end. */
-const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
+export const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;
 
 /** Quick files share this many processes, which saves each file a second of loading and of warming up. */
 const SHARED_PROCESSES = 5;
 
-export class TestFiles {
-  #modules;
+/** `modules`: the inputs of esbuild's metafile. `tools`: the programs that the file asks for with `needTool`. */
+export function describe(file, modules) {
+  const reached = new Set([file]);
+  for (const module of reached) for (const { path } of modules[module].imports) if (path.startsWith("test/")) reached.add(path);
+  const startsProcesses = [...reached].some((module) => modules[module].imports.some(({ path }) => path === "node:child_process"));
+  const texts = [...reached].map((path) => readFileSync(path, "utf8"));
+  const tools = texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
+  const isQuick = SMOKE.test(file) || !(SLOW.test(file) || TIMED.test(file) || startsProcesses);
+  return { file, tools, isQuick, isShared: isQuick && !texts[0].includes("needs its own process") };
+}
 
-  /** `modules`: the inputs of esbuild's metafile. */
-  constructor(modules) {
-    this.#modules = modules;
-  }
-
-  isQuick(file) {
-    const startsProcesses = (module) => this.#modules[module].imports.some(({ path }) => path === "node:child_process");
-    return SMOKE.test(file) || !(SLOW.test(file) || TIMED.test(file) || this.#reachedFrom(file).some(startsProcesses));
-  }
-
-  /** Lists of the files that share a process. A file opts out by a comment. Neighbours cost about the same, so they are spread. */
-  grouped(files) {
-    const shared = files.filter((file) => this.isQuick(file) && !readFileSync(file, "utf8").includes("needs its own process")).sort();
-    const groups = Array.from({ length: SHARED_PROCESSES }, (_, group) => shared.filter((_, at) => at % SHARED_PROCESSES === group));
-    return [...groups, ...files.filter((file) => !shared.includes(file)).map((file) => [file])];
-  }
-
-  runsAlone(file) {
-    return ALONE.test(file);
-  }
-
-  /** The programs that the file asks for with `needTool`. */
-  toolsOf(file) {
-    const texts = this.#reachedFrom(file).map((path) => readFileSync(path, "utf8"));
-    return texts.flatMap((text) => [...text.matchAll(/needTool\("([\w-]+)"\)/g)].map(([, tool]) => tool));
-  }
-
-  longestFirst(bundles) {
-    return bundles.toSorted(({ file: a }, { file: b }) => LONGEST.test(b) - LONGEST.test(a) || b.localeCompare(a));
-  }
-
-  #reachedFrom(file) {
-    const reached = new Set([file]);
-    for (const module of reached) for (const { path } of this.#modules[module].imports) if (path.startsWith("test/")) reached.add(path);
-    return [...reached];
-  }
+/** Lists of the files that share a process. Neighbours cost about the same, so they are spread. */
+export function grouped(tests) {
+  const shared = tests.filter(({ isShared }) => isShared).sort((a, b) => a.file.localeCompare(b.file, "en"));
+  const groups = Array.from({ length: SHARED_PROCESSES }, (_, group) => shared.filter((_, at) => at % SHARED_PROCESSES === group));
+  return [...groups, ...tests.filter(({ isShared }) => !isShared).map((one) => [one])];
 }
