@@ -102,7 +102,8 @@ export async function importsOf(files) {
  */
 export async function bundleTests(groups) {
   const paths = groups.map((files, at) => `dist/${files.length > 1 ? `test/${at}.test.js` : files[0].replace(/\.ts$/, ".js")}`);
-  const importOf = (file) => `import "data:text/javascript,globalThis.testFile='${file}'"; import "./${file}";`;
+  // With a suffix, a file that another test imports is still bundled here, and not in a chunk that would load before its name is set.
+  const importOf = (file) => `import "data:text/javascript,globalThis.testFile='${file}'"; import "./${file}?";`;
   const setup = (plugin) => {
     plugin.onResolve({ filter: /^\d+$/ }, ({ path }) => ({ path, namespace: "group" }));
     plugin.onLoad({ filter: /./, namespace: "group" }, ({ path }) => ({ contents: groups[path].map(importOf).join(""), resolveDir: "." }));

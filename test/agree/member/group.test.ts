@@ -134,7 +134,8 @@ test("on a node that is cut off, doctor reports a network split instead of a rec
 
   await Promise.all(others.map((node) => node.kill()));
   await waitFor("the loss of the majority", async () => (await first.attention()).includes("--agree-recover"), { nodes });
-  t.regex(await examine(), /^node2 and node3 are down\. .*--agree-recover=/);
+  // Behind the proxies, node1 cannot tell a kill from a cut.
+  t.regex(await examine(), /^node2 and node3 are unreachable from node1\. .*--agree-recover=/);
 });
 
 test.serial("the members restart in turn when the cluster key is rotated, and requests fail only while the leader changes", async (t) => {
