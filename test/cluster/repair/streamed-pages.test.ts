@@ -206,7 +206,7 @@ test("both sides converge whatever happens between the pages", async (t) => {
   const happenings = fc.array(happening, { maxLength: 40, size: "max" });
   await holdsAsync(t, fc.asyncProperty(happenings, happenings, anyPages, fc.boolean(), run), { numRuns: 150 });
   t.true(unasked > perRuns(300), `${unasked} pages were streamed`);
-  t.true(frames > 30, `${frames} frames came between them`);
+  t.true(frames > perRuns(30), `${frames} frames came between them`);
 });
 
 test("the last page yields the responder's whole context, whatever the initiator has seen meanwhile", async (t) => {
