@@ -64,6 +64,7 @@ const VOTES = [
 export type Mode = "full-copy" | "ring" | "primary" | "voters";
 
 export type Covered =
+  | "killed-in-catch-up"
   | "zone-outage"
   | "zone-outage-survived"
   | (typeof ROLES)[number]

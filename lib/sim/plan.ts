@@ -49,6 +49,8 @@ export interface PlannedPrimary {
   readonly failoverMs: number;
   /** The plan has no faults but failures, and they happen one at a time. */
   readonly hasSingleFailures: boolean;
+  /** With voters: pushes are cut at this limit, nodes are killed during a catch-up, and all replies must fit one serial order. */
+  readonly strict?: { readonly pushEntriesMax: number };
   /** The `--voters` of each node that starts from that time on. Sorted by time. */
   readonly voters?: readonly { readonly names: readonly string[]; readonly fromMs: number }[];
 }

@@ -131,7 +131,7 @@ const messages: readonly Mutant[] = [
   {
     name: "stream: a push ends inside a write batch",
     file: "lib/cluster/repair/push.ts",
-    find: "const fits = count <= PUSH_ENTRIES_MAX &&",
+    find: "const fits = count <= this.#entriesMax &&",
     replace: "const fits = count <= 2 &&",
   },
   {

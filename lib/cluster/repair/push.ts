@@ -60,11 +60,13 @@ export interface Batch {
 
 export class PushLog {
   readonly #store: Store;
+  readonly #entriesMax: number;
   readonly #changes: LoggedChange[] = [];
   #start = 0;
 
-  constructor(store: Store) {
+  constructor(store: Store, entriesMax = PUSH_ENTRIES_MAX) {
     this.#store = store;
+    this.#entriesMax = entriesMax;
   }
 
   /** The number of changes ever added. */
@@ -85,7 +87,7 @@ export class PushLog {
 
   /** Call this between write batches only. */
   batchFrom(position: number, peer: string, { recent, takesDeltas }: PushOptions): Batch {
-    const collected = new Collected(this.#store);
+    const collected = new Collected(this.#store, this.#entriesMax);
     let isShared = true;
     let end = position;
     for (; end < this.end; end++) {
@@ -105,11 +107,13 @@ class Collected {
   readonly entries = new Map<EntryKey, WireEntry & { readonly gone: Dot[] }>();
   damage: DamagedRecordError | undefined;
   readonly #store: Store;
+  readonly #entriesMax: number;
   #bytes = 0;
   #gone = 0;
 
-  constructor(store: Store) {
+  constructor(store: Store, entriesMax: number) {
     this.#store = store;
+    this.#entriesMax = entriesMax;
   }
 
   /** Returns false if the change does not fit. The first one always does. */
@@ -120,7 +124,7 @@ class Collected {
     this.#gone += gone.length;
     this.#bytes += DOT_BYTES * gone.length + (known === undefined ? key.length + record.length : 0);
     const count = this.entries.size + (known === undefined ? 1 : 0);
-    const fits = count <= PUSH_ENTRIES_MAX && this.#bytes <= PUSH_BYTES_MAX && this.#gone <= PUSH_GONE_MAX;
+    const fits = count <= this.#entriesMax && this.#bytes <= PUSH_BYTES_MAX && this.#gone <= PUSH_GONE_MAX;
     if (!fits && this.entries.size > 0) return false;
     if (known === undefined) this.entries.set(key, { key, record, gone: gone.slice(0, PUSH_GONE_MAX) });
     else for (const dot of gone) known.gone.push(dot);

@@ -35,6 +35,8 @@ export interface PushPeer {
 export interface PusherOptions {
   /** A peer that lags by this many changes is left to repair. */
   readonly pushKeysMax: number;
+  /** Lowers `PUSH_ENTRIES_MAX`, so that small stores have cut pushes too. */
+  readonly pushEntriesMax?: number;
   /** The longest delay between pushes that no client is waiting for. The first is sent immediately. */
   readonly pushEveryMs: number;
   /** An unacknowledged push counts as lost after this long without progress. */
@@ -84,7 +86,7 @@ export class Pusher {
     this.#peers = peers;
     this.#options = options;
     this.#nextExchange = nextExchange;
-    this.#log = new PushLog(store);
+    this.#log = new PushLog(store, options.pushEntriesMax);
     store.listen(({ incarnation }) => this.#noteRecent(incarnation));
   }
 

@@ -10,12 +10,13 @@ import type { Dot } from "../../core/data/dot.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { CopyMessage, Message } from "../../core/wire/message.ts";
 import type { Coverage } from "../coverage.ts";
+import type { Plan } from "../plan.ts";
 import type { Disk } from "../world/disk.ts";
 import type { Ledger, WriteRecord } from "./ledger.ts";
 
 /** The part of the world that these checks need. */
 interface World {
-  readonly plan: { readonly seed: number };
+  readonly plan: Pick<Plan, "seed" | "primary">;
   readonly events: { readonly nowMs: number };
   readonly coverage: Coverage;
   readonly ledger: Ledger;
@@ -82,6 +83,8 @@ export class StreamChecks {
     const peer = replica.membership.find(to)?.address ?? to;
     for (const { partition, message } of partsOf(sent)) {
       const copy = copyOf(replica, partition);
+      // A push that is cut at its limit promises no order.
+      if (message?.kind === "push" && message.entries.length === this.#world.plan.primary?.strict?.pushEntriesMax) continue;
       if (message?.kind === "push" && copy!.pusher.confirmedBy(peer) >= 0) this.#promised.set(message.exchange, logs.get(copy!) ?? []);
     }
   }

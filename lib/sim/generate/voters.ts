@@ -54,6 +54,13 @@ export function generateVotersPlan(seed: number, limits: Limits, generateBase: (
   return { ...varied, faults: varied.faults.toSorted((a, b) => a.atMs - b.atMs) };
 }
 
+/** Adds the faults and the checks that only voters with one history can pass. The promise does not cover a conversion yet. */
+export function asStrict(plan: Plan): Plan {
+  const pushEntriesMax = new Prng(`strict ${plan.seed}`).pick([2, 3, 5, 8, 8_192]);
+  const voters = plan.primary!.voters!.map((list, at) => (at === 0 ? { ...list, fromMs: 0 } : list));
+  return { ...plan, primary: { ...plan.primary!, voters, strict: { pushEntriesMax } } };
+}
+
 function refusingAtTimes(fault: PlannedFault, prng: Prng): PlannedFault {
   return fault.kind === "cut" ? { ...fault, refuses: prng.chance(0.3) } : fault;
 }

@@ -6,6 +6,7 @@ import type { World } from "../world/world.ts";
 import { Failures } from "./failures.ts";
 import { SecondCopies, watchConfirmations } from "./second-copy.ts";
 import { VoterChecks } from "./voters.ts";
+import { WholeStates } from "./whole-states.ts";
 import { Workers } from "./workers.ts";
 
 /** Returns the checks for the end of the run. */
@@ -13,11 +14,13 @@ export function playPrimary(world: World, network: Network, machines: ReadonlyMa
   const failures = new Failures(world, machines, faults);
   const copies = new SecondCopies(world, [...machines.values()]);
   const voters = world.plan.primary!.voters && new VoterChecks(world, network, [...machines.values()]);
+  const states = world.plan.primary!.strict && new WholeStates(world, machines, faults);
   new Workers({ world, machines, copies, failures, voters }).start();
   for (const fault of world.plan.faults) if (fault.kind === "failure") world.events.at(fault.atMs, () => failures.aim(fault));
   world.onStarted = (replica) => {
     watchConfirmations(world, replica);
     voters?.watch(replica);
+    states?.watch(replica);
   };
   world.onEvent = (name, event) => {
     const [machine, { kind }] = [machines.get(name), event];
@@ -27,6 +30,7 @@ export function playPrimary(world: World, network: Network, machines: ReadonlyMa
       failures.onEvent(machine, event);
     if (kind === "primary-resigned" || kind === "voter-admitted" || kind === "voter-suspended" || kind === "voters-changed")
       world.coverage.count(kind);
+    if (kind === "voter-admitted") states?.onAdmitted();
     if (kind === "voters-changed") voters?.onListChanged();
   };
   return () => {

@@ -5,6 +5,8 @@ import { dotsOf } from "../../core/data/entry.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
 import type { WriteRecord } from "../checks/ledger.ts";
+import { read } from "../checks/reading.ts";
+import type { Submitted } from "../checks/store-observer.ts";
 import type { Prng } from "../prng.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -12,11 +14,15 @@ import type { Failures } from "./failures.ts";
 import { History } from "./history.ts";
 import { atPrimary } from "./routing.ts";
 import type { SecondCopies } from "./second-copy.ts";
+import { CELLS, HEAD, SerialOrder } from "./serial-order.ts";
 import type { VoterChecks } from "./voters.ts";
 
 const WORKERS = 3;
 const PAIR = ["pair/a", "pair/b"];
 const NUMBER = "count/numbers";
+
+const REQUESTS = ["write", "write", "delete", "read", "read", "increment", "increment", "count"] as const;
+const STRICT_REQUESTS = ["write", "delete", "read", "increment", "count", "transact", "transact", "transact", "read-cells"] as const;
 
 /** A client that has no answer after this time goes on with its next request. */
 const PATIENCE_MS = 1_500;
@@ -41,6 +47,7 @@ export class Workers {
   readonly #deps: WorkersDeps;
   /** Undefined if failures may overlap while there are no voters, so that the promise does not apply. */
   readonly #history: History | undefined;
+  readonly #order: SerialOrder;
   readonly #prng: Prng;
   #written = 0;
 
@@ -49,6 +56,7 @@ export class Workers {
     this.#deps = deps;
     const { hasSingleFailures, voters } = world.plan.primary!;
     this.#history = hasSingleFailures || voters?.[0]!.fromMs === 0 ? new History(world) : undefined;
+    this.#order = new SerialOrder(world);
     this.#prng = world.prng.fork("workers");
   }
 
@@ -91,7 +99,7 @@ export class Workers {
   }
 
   #run(machine: Machine): Result | Promise<Result> {
-    switch (this.#prng.pick(["write", "write", "delete", "read", "read", "increment", "increment", "count"] as const)) {
+    switch (this.#prng.pick(this.#deps.world.plan.primary!.strict === undefined ? REQUESTS : STRICT_REQUESTS)) {
       case "write":
         return this.#writePair(machine, String(++this.#written));
       case "delete":
@@ -106,14 +114,47 @@ export class Workers {
         const [check, number] = [this.#history?.beginNumber(false), Number(textOf(machine, NUMBER) ?? 0)];
         return { dots: dotsAt(machine, NUMBER), onReply: () => check?.(number) };
       }
+      case "transact":
+        return this.#transact(machine);
+      case "read-cells":
+        return this.#readCells(machine);
     }
+  }
+
+  #readCells(machine: Machine): Result {
+    const cells = CELLS.map((key) => textOf(machine, key));
+    const onReply = this.#order.beginRead(textOf(machine, HEAD), cells);
+    return { dots: [HEAD, ...CELLS].flatMap((key) => dotsAt(machine, key)), onReply };
+  }
+
+  /** If another transaction comes first, the reply shows only what this one has read. */
+  async #transact(machine: Machine): Promise<Result> {
+    const [seen, head] = [this.#readCells(machine), String(++this.#written)];
+    const shown = read(this.#deps.world, machine, HEAD)?.shown;
+    const changes = new Map(CELLS.filter(() => this.#prng.chance(0.4)).map((key) => [key, this.#prng.chance(0.3) ? undefined : head]));
+    const acknowledge = this.#order.beginWrite(head, textOf(machine, HEAD), changes);
+    const condition = shown === undefined ? ({ kind: "absent" } as const) : ({ kind: "matching", tags: [shown.tag] } as const);
+    const cells = Array.from(changes, ([key, text]) => ({ key, value: text === undefined ? undefined : Buffer.from(text) }));
+    const records: WriteRecord[] = [];
+    try {
+      await write(machine, [{ key: HEAD, value: Buffer.from(head), condition }, ...cells], records, shown?.dots ?? "free");
+    } catch (error) {
+      if (error instanceof ConcordError && error.code === "condition-failed") return seen;
+      throw error;
+    }
+    const onReply = (): void => {
+      seen.onReply();
+      acknowledge();
+    };
+    return { dots: [...seen.dots, ...records.map(({ dot }) => dot)], onReply };
   }
 
   async #writePair(machine: Machine, text: string | undefined): Promise<Result> {
     const records: WriteRecord[] = [];
     // After several faults, a repair that has brought half of it may not go on.
-    const isSingle = this.#deps.world.plan.primary!.hasSingleFailures;
-    const mayArriveLate = () => !isSingle || (machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot)));
+    const { hasSingleFailures, strict } = this.#deps.world.plan.primary!;
+    const isOnItsWay = () => machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot));
+    const mayArriveLate = () => strict === undefined && (!hasSingleFailures || isOnItsWay());
     const acknowledge = this.#history?.beginWrite(text, mayArriveLate);
     const operations = PAIR.map((key) => ({ key, value: text === undefined ? undefined : Buffer.from(text) }));
     await write(machine, operations, records);
@@ -128,8 +169,9 @@ export class Workers {
   }
 }
 
-function write({ running }: Machine, operations: readonly KvOperation[], records: WriteRecord[]) {
-  running!.view.submit(operations.map(({ key }) => ({ key, observed: undefined, records })));
+/** `demand`: what the operation with a condition requires. */
+function write({ running }: Machine, operations: readonly KvOperation[], records: WriteRecord[], demand?: Submitted["demand"]) {
+  running!.view.submit(operations.map(({ key, condition }) => ({ key, observed: undefined, demand: condition && demand, records })));
   return running!.kv.write(operations, { withValues: true });
 }
 

@@ -406,6 +406,7 @@ export class Machine implements Receiver {
       remembered: this.remembered,
       cluster: this.#world.clusterName,
       isInMemory: isInMemory(this.#world, name),
+      ...this.#world.plan.primary?.strict,
       primary: this.#world.plan.primary && { name: "sim", failoverMs: this.#world.plan.primary.failoverMs },
     };
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };

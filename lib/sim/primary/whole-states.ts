@@ -1,0 +1,86 @@
+/**
+ * Knows the states that the primaries have had between two writes. A follower in any other state is in the middle of a catch-up, which is
+ * the worst moment to kill it or its primary.
+ *
+ *   late-merge   no message changes the data of a primary
+ *   torn-state   a primary begins with a state that an earlier one has had
+ */
+import type { Replica } from "../../cluster/replica/replica.ts";
+import type { Prng } from "../prng.ts";
+import type { Faults } from "../world/faults.ts";
+import type { Machine } from "../world/machine.ts";
+import type { World } from "../world/world.ts";
+
+/** The last kill leaves this much time for the clients to see its effect. */
+const QUIET_END_MS = 5_000;
+
+export class WholeStates {
+  readonly #world: World;
+  readonly #machines: ReadonlyMap<string, Machine>;
+  readonly #faults: Faults;
+  readonly #prng: Prng;
+  readonly #states = new Set<string>();
+  /** The first election merges the voters, so the checks begin when a majority of them counts. */
+  #isFounded = false;
+  #nextKillMs = 3_000;
+
+  constructor(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults) {
+    this.#world = world;
+    this.#machines = machines;
+    this.#faults = faults;
+    this.#prng = world.prng.fork("catch-ups");
+  }
+
+  watch(replica: Replica): void {
+    const [step, endBatch] = [replica.step.bind(replica), replica.endBatch.bind(replica)];
+    const { election } = replica.primary!;
+    replica.step = (input, now) => {
+      const before = election.serving;
+      const held = before !== undefined && input.type === "message" ? stateOf(replica) : undefined;
+      const outputs = step(input, now);
+      if (replica.unfinishedWrite !== undefined || (before ?? election.serving) === undefined) return outputs;
+      if (election.serving !== undefined && election.serving !== before) this.#checkTakeover(replica);
+      else if (this.#isFounded && held !== undefined && held !== stateOf(replica))
+        this.#world.fail("late-merge", `a message changes the data of the primary ${replica.self.name}`);
+      this.#states.add(stateOf(replica));
+      return outputs;
+    };
+    replica.endBatch = (now) => {
+      this.#killIfTorn(replica);
+      return endBatch(now);
+    };
+  }
+
+  onAdmitted(): void {
+    const counting = [...this.#machines.values()].filter(({ voterRecord }) => voterRecord?.admittedAs !== undefined);
+    this.#isFounded ||= 2 * counting.length > this.#world.plan.primary!.voters![0]!.names.length;
+  }
+
+  #checkTakeover(replica: Replica): void {
+    if (!this.#isFounded || this.#states.has(stateOf(replica))) return;
+    this.#world.fail("torn-state", `${replica.self.name} begins with a state that no primary has had`);
+  }
+
+  #killIfTorn(replica: Replica): void {
+    const { events, plan, coverage } = this.#world;
+    const primary = this.#machines.get(replica.primary!.election.followed?.member.name ?? "");
+    const isDue = events.nowMs >= this.#nextKillMs && events.nowMs < plan.endMs - QUIET_END_MS && !plan.primary!.hasSingleFailures;
+    if (!isDue || primary === undefined || this.#states.has(stateOf(replica))) return;
+    const follower = [...this.#machines.values()].find(({ running }) => running?.node.replica === replica)!;
+    const victims = this.#prng.pick([[follower], [primary], [primary], [follower, primary]]);
+    this.#nextKillMs = events.nowMs + this.#prng.between(1_000, 10_000);
+    coverage.count("killed-in-catch-up");
+    for (const victim of victims) events.after(this.#prng.between(0, 3), () => this.#kill(victim));
+  }
+
+  #kill(machine: Machine): void {
+    const downMs = this.#prng.skewed(1, 4_000);
+    this.#faults.dropFramesOf(machine);
+    this.#faults.perform({ kind: "restart", atMs: this.#world.events.nowMs, node: machine.name, downMs, disk: "kept" });
+  }
+}
+
+function stateOf({ store }: Replica): string {
+  const { dotRoot, context } = store.summary();
+  return dotRoot + context;
+}
