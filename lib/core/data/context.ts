@@ -111,6 +111,15 @@ export class Context {
     return true;
   }
 
+  /** Removes all writes of the other context. */
+  subtract(other: Context): void {
+    for (const [incarnation, theirs] of other.#ranges) {
+      const rest = without(this.#ranges.get(incarnation) ?? [], theirs);
+      this.#replace(incarnation, rest);
+      if (rest.length === 0) this.#ranges.delete(incarnation);
+    }
+  }
+
   /** Adds all writes of the other context. */
   join(other: Context): void {
     for (const [incarnation, theirs] of other.#ranges) {

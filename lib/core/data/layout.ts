@@ -11,9 +11,10 @@
  *   k …                    summaries and indexes of collections (lib/core/collections/rows.ts)
  *   q <key>                quarantine mark: the writes that this key lost to disk damage, until it has a value again
  *   u                      left by a rescue: rows may be missing, so the next opening scrubs the store, whatever its size
+ *   h, p, b <key>          only with one history: its id, this copy's point, and a key's values at that point (store/history.ts)
  *
- * All rows except d, e, q and u can be derived from the e rows, and are rebuilt if they disagree. The data file holds the e and i rows in a
- * leaner form (lib/storage/lean/lean-storage.ts).
+ * All rows except b, d, e, h, p, q and u can be derived from the e rows, and are rebuilt if they disagree. The data file holds the e and i
+ * rows in a leaner form (lib/storage/lean/lean-storage.ts).
  */
 import { charsOfBytes } from "./bytes.ts";
 import type { DotKey, Incarnation } from "./dot.ts";
@@ -30,6 +31,9 @@ export const INDEX = "i";
 export const MARK = "q";
 export const EXPIRY = "x";
 export const SEVERAL = "s";
+export const HISTORY: StorageKey = "h";
+export const POINT: StorageKey = "p";
+export const UNDO = "b";
 export const UNCHECKED: StorageKey = "u";
 
 /** The kind letter, the incarnation and the counter. */

@@ -20,7 +20,8 @@ export interface RecentDeletion {
 }
 
 export class RecentDeletions {
-  readonly #deletions: RecentList<RecentDeletion>;
+  readonly #newList: () => RecentList<RecentDeletion>;
+  #deletions: RecentList<RecentDeletion>;
   readonly #seen: Context;
   #forgotten: Context;
   /** The deletions by incarnation, sorted by counter. Built lazily. */
@@ -28,7 +29,8 @@ export class RecentDeletions {
 
   /** `seen` is the store's context. Any deletions that it already contains are treated as forgotten. `pool` replaces `max`. */
   constructor(max: number, seen: Context, pool?: RingPool<RecentDeletion>) {
-    this.#deletions = pool?.list((gone) => this.#evict(gone)) ?? new Ring(max);
+    this.#newList = () => pool?.list((gone) => this.#evict(gone)) ?? new Ring(max);
+    this.#deletions = this.#newList();
     this.#seen = seen;
     this.#forgotten = seen.clone();
   }
@@ -46,6 +48,13 @@ export class RecentDeletions {
     const gone = this.#deletions.add({ dot, key });
     this.#ordered = undefined;
     if (gone !== undefined) this.#evict(gone);
+  }
+
+  /** Forgets all deletions so far, as a restart does. */
+  clear(): void {
+    this.#deletions = this.#newList();
+    this.#ordered = undefined;
+    this.#forgotten = this.#seen.clone();
   }
 
   #evict(gone: RecentDeletion): void {

@@ -77,6 +77,10 @@ export class RecentRemovals {
     else this.add(old.dot, key, [by], writtenIn(old.record, valueAfter(old.record, old.digestAt)));
   }
 
+  clear(): void {
+    this.#removals = this.#newList();
+  }
+
   /** Stops citing these dots as the cause of a removal, because the disk has lost them. */
   forget(lost: readonly Dot[]): void {
     if (lost.length === 0) return;

@@ -29,6 +29,7 @@ import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
 import { contextAt, dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
+import { History } from "./history.ts";
 import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
@@ -59,6 +60,8 @@ export class Store {
   readonly rotations = new RotationGuard();
   /** How many scrubs have found lost writes since the store was opened. */
   losses = 0;
+  /** Undefined until `keepHistory` is called. */
+  history: History | undefined;
   /** Called when `takeChanges` begins to have something to return. */
   onFirstChange: (() => void) | undefined;
   readonly #overlay: Overlay;
@@ -233,6 +236,7 @@ export class Store {
   #addArrival({ arrival, stamp, digest }: ArrivalParts, nowMs: number): Arrival {
     this.#stamps.follow(stamp, nowMs);
     this.#see(arrival.dot);
+    this.history?.beforeChange(arrival.key, arrival.old?.record ?? NO_RECORD);
     this.#live.add(arrival, digest);
     this.quarantine.onChange(arrival.key, true);
     this.collections.onArrival(arrival);
@@ -265,6 +269,31 @@ export class Store {
     this.#apply(key, before, siblings, []);
     this.recentDeletions.add(dot, key);
     return { key, before, after: siblings, theirs: NO_SIBLINGS, farAhead: 0, arrived: undefined };
+  }
+
+  /** From now on each batch also stores the copy's point, and what it takes to return there. */
+  keepHistory(): History {
+    return (this.history ??= new History(this, this.#overlay, () => this.#touch()));
+  }
+
+  /** Gives the key the values that it had earlier. Call `forgetDots` in the same batch. */
+  restore(key: EntryKey, siblings: Siblings): MergeOutcome {
+    const before = this.read(key);
+    for (const { dot } of siblings) this.#see(dot);
+    this.#apply(key, before, siblings, []);
+    return { key, before, after: siblings, theirs: NO_SIBLINGS, farAhead: 0, arrived: undefined };
+  }
+
+  /** Removes dots that are not live from the context, as if they had never arrived. */
+  forgetDots(dots: Context): void {
+    this.tally.gone -= dots.dotCount() - dots.minus(this.context).dotCount();
+    this.context.subtract(dots);
+    for (const incarnation of dots.incarnations()) this.#changedIncarnations.add(incarnation);
+    // Both lists may name a removal that no longer holds.
+    this.recentRemovals.clear();
+    this.recentDeletions.clear();
+    this.rotateIncarnation();
+    this.#touch();
   }
 
   /** Deletes up to `limit` expired values. These are ordinary deletions and replicate like any other. A later sweep finds those that are kept. */
@@ -313,6 +342,7 @@ export class Store {
   applyFix(fix: ScrubFix): void {
     if (fix.lost.length > 0) this.rotateIncarnation();
     if (fix.lost.length + fix.marks.size > 0) this.losses++;
+    if (fix.lost.length + fix.marks.size > 0) this.history?.dropPoint();
     for (const incarnation of this.quarantine.applyFix(fix)) this.#changedIncarnations.add(incarnation);
     this.tally.adopt(fix.tally);
     for (const { dot, key } of fix.lost) this.#live.lose(dot, key);
@@ -325,6 +355,7 @@ export class Store {
     if (!this.#changed) return [];
     for (const changed of this.#changedIncarnations) this.#overlay.set(contextAt(changed), contextRecord(this.context, changed));
     this.#overlay.set(META, this.#invalid ? undefined : encodeMeta(metaOf(this.tally, this.#stamps.latest, this.options.digestKey)));
+    this.history?.writeRows();
     this.#changedIncarnations.clear();
     this.#changed = false;
     this.#written = this.#totals();
@@ -367,6 +398,7 @@ export class Store {
 
   /** Returns the new record of the key. */
   #apply(key: EntryKey, before: Siblings, siblings: Siblings, by: readonly Dot[], received?: Uint8Array): Uint8Array {
+    this.history?.beforeChange(key, before);
     const record = this.#live.replace(key, before, siblings, by, received);
     this.quarantine.onChange(key, siblings.length > 0);
     this.collections.onChange(key, before, siblings);

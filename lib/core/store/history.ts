@@ -1,0 +1,222 @@
+/**
+ * Where a voter's copy stands in the history of the primaries, and the way back to that point (lib/cluster/primary/VOTERS.md).
+ *
+ * A copy is whole while its digests equal those of its point, and otherwise torn: a cut push or a repair has brought a part of a later
+ * state. The batch that leaves it torn also stores the old entries and the old context, so that it can always undo.
+ */
+import { ByteReader, bytesOfChars, ByteWriter, charsOfBytes } from "../data/bytes.ts";
+import { encodeSiblings, NO_RECORD, readContext, siblingsIn, writeContext } from "../data/codec.ts";
+import { Context } from "../data/context.ts";
+import { dotsOf, type Siblings } from "../data/entry.ts";
+import { HISTORY, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
+import type { Overlay } from "../rows/overlay.ts";
+import { readPastDamage, valueAt } from "../rows/walk.ts";
+import type { Summary } from "../wire/message.ts";
+import { comparePoints, DIGEST_BYTES, readPoint, writePoint, type Point } from "../wire/point.ts";
+import type { MergeOutcome } from "./change.ts";
+import type { Quarantine } from "./quarantine.ts";
+
+/** The part of the store that the history needs. */
+export interface HistoryStore {
+  readonly context: Context;
+  readonly quarantine: Quarantine;
+  losses: number;
+  summary(): Summary;
+  restore(key: EntryKey, siblings: Siblings): MergeOutcome;
+  forgetDots(dots: Context): void;
+  joinContext(context: Context): void;
+}
+
+type Standing =
+  /** The copy is new or damaged, so it vouches for nothing. */
+  | { readonly is: "without-point" }
+  /** `context`: as it was at the point. */
+  | { readonly is: "following"; readonly point: Point; readonly context: Context }
+  /** Each state between two writes is a point. */
+  | { readonly is: "leading"; readonly end: () => Pick<Point, "term" | "id" | "position"> };
+
+/** Void undo rows that one call removes: a few milliseconds. */
+const SWEEP_ROWS = 4_096;
+
+export class History {
+  readonly #store: HistoryStore;
+  readonly #overlay: Overlay;
+  readonly #touch: () => void;
+  #standing: Standing;
+  #id: string | undefined;
+  /** The entries that the open batch has changed, as they were before it. */
+  readonly #old = new Map<EntryKey, Siblings | Uint8Array>();
+  #mayHaveUndoRows = true;
+
+  /** `touch` makes the store write a batch. */
+  constructor(store: HistoryStore, overlay: Overlay, touch: () => void) {
+    this.#store = store;
+    this.#overlay = overlay;
+    this.#touch = touch;
+    this.#standing = this.#load();
+    // The id is in two rows, so that it outlasts the damage of one.
+    this.#id = this.#storedId() ?? this.point?.history;
+  }
+
+  /** The history that all writes of this copy come from. Undefined before it has joined one. */
+  get id(): string | undefined {
+    return this.#id;
+  }
+
+  get isLeading(): boolean {
+    return this.#standing.is === "leading";
+  }
+
+  /** While this copy leads, read it only between two writes. */
+  get point(): Point | undefined {
+    const standing = this.#standing;
+    if (standing.is !== "leading") return standing.is === "following" ? standing.point : undefined;
+    return { ...standing.end(), history: this.#id!, digest: this.#digest, lostKeys: this.#store.quarantine.size };
+  }
+
+  get isTorn(): boolean {
+    return this.#standing.is === "following" && this.#standing.point.digest !== this.#digest;
+  }
+
+  get #digest(): string {
+    const { dotRoot, context } = this.#store.summary();
+    return dotRoot + context;
+  }
+
+  join(id: string): void {
+    this.#id = id;
+    this.#touch();
+  }
+
+  /** The copy must be whole, or begin a new history. `end`: the claim, and the current end of its log. */
+  lead(end: () => Pick<Point, "term" | "id" | "position">): void {
+    this.#stand({ is: "leading", end });
+  }
+
+  /** The last state that it has had as the primary stays its point. */
+  stopLeading(): void {
+    if (this.isLeading) this.#standAt(this.point!);
+  }
+
+  /** Takes the primary's point if it is later than this copy's, and the copy equals it. */
+  take(point: Point): void {
+    if (comparePoints(point, this.point) <= 0 || point.digest !== this.#digest) return;
+    this.#id = point.history;
+    this.#standAt(point);
+    this.#dropMarks(point);
+  }
+
+  /** After damage the copy may lack what it has confirmed. That is a loss, which suspends the voter. */
+  dropPoint(): void {
+    this.#store.losses++;
+    this.#stand({ is: "without-point" });
+  }
+
+  /** `old`: the key's values, or their record. */
+  beforeChange(key: EntryKey, old: Siblings | Uint8Array): void {
+    if (this.#standing.is === "following" && !this.#old.has(key)) this.#old.set(key, old);
+  }
+
+  /** Call this for each batch. */
+  writeRows(): void {
+    const [standing, point, writer] = [this.#standing, this.point, new ByteWriter(64)];
+    if (point !== undefined) writePoint(writer, point);
+    if (standing.is === "following" && this.isTorn) {
+      writeContext(writer, standing.context);
+      this.#saveOld(standing.point);
+    }
+    this.#overlay.set(POINT, point && writer.view());
+    if (this.#id !== undefined && this.#id !== this.#storedId()) this.#overlay.set(HISTORY, bytesOfChars(this.#id));
+  }
+
+  /**
+   * Takes a torn copy up to `limit` entries back towards its point. Each step leaves a sound store, so the undo may be interrupted. If the
+   * last step does not arrive there, rows were lost, and the point is dropped. Throws if an entry is damaged.
+   */
+  undoSome(limit: number): MergeOutcome[] {
+    const standing = this.#standing;
+    if (standing.is !== "following") return [];
+    const { point, context } = standing;
+    this.#saveOld(point);
+    const { rows, damaged, next } = readPastDamage(this.#overlay, UNDO, prefixEnd(UNDO), limit);
+    const entries = rows.flatMap(({ key, value }) =>
+      isFor(point, value) ? { key: key.slice(UNDO.length), siblings: siblingsIn(Buffer.from(value.subarray(DIGEST_BYTES))) } : [],
+    );
+    const restored = entries.map(({ key, siblings }) => this.#store.restore(key, siblings));
+    this.#old.clear();
+    this.#remove(rows, damaged);
+    // Left in the context, the later values would count as deleted.
+    this.#store.forgetDots(Context.of(restored.flatMap(({ before }) => dotsOf(before))).minus(context));
+    if (next === undefined) this.#endUndo(point, context);
+    return restored;
+  }
+
+  /** Frees some undo rows. A whole copy needs none of them. */
+  sweepSome(): void {
+    if (!this.#mayHaveUndoRows || this.isTorn) return;
+    const { rows, damaged, next } = readPastDamage(this.#overlay, UNDO, prefixEnd(UNDO), SWEEP_ROWS);
+    this.#remove(rows, damaged);
+    this.#mayHaveUndoRows = next !== undefined;
+  }
+
+  #endUndo(point: Point, context: Context): void {
+    const store = this.#store;
+    // With other values than the point's, its context would declare the missing ones deleted.
+    if (!point.digest.startsWith(store.summary().dotRoot)) return this.dropPoint();
+    store.forgetDots(store.context.minus(context));
+    store.joinContext(context);
+    this.#dropMarks(point);
+  }
+
+  /** A copy that equals a sound primary has lost nothing. */
+  #dropMarks({ lostKeys }: Point): void {
+    const { quarantine } = this.#store;
+    if (lostKeys === 0 && quarantine.size > 0) for (const key of quarantine.marks(Infinity)!.keys()) quarantine.giveUp(key);
+  }
+
+  /** An undo row begins with the digest of its point, so a new point voids all rows at once. */
+  #saveOld(point: Point): void {
+    for (const [key, old] of this.#old) {
+      if (isFor(point, valueAt(this.#overlay, UNDO + key))) continue;
+      const record = old instanceof Uint8Array ? old : old.length === 0 ? NO_RECORD : encodeSiblings(old);
+      this.#overlay.set(UNDO + key, Buffer.concat([bytesOfChars(point.digest), record]));
+      this.#mayHaveUndoRows = true;
+    }
+    this.#old.clear();
+  }
+
+  #remove(rows: readonly { readonly key: string }[], damaged: string | undefined): void {
+    const keys = [...rows.map(({ key }) => key), ...(damaged === undefined ? [] : [damaged])];
+    for (const key of keys) this.#overlay.set(key, undefined);
+    if (keys.length > 0) this.#touch();
+  }
+
+  #standAt(point: Point): void {
+    this.#stand({ is: "following", point, context: this.#store.context.clone() });
+  }
+
+  #stand(standing: Standing): void {
+    this.#standing = standing;
+    this.#old.clear();
+    this.#touch();
+  }
+
+  #storedId(): string | undefined {
+    const row = valueAt(this.#overlay, HISTORY);
+    return row instanceof Uint8Array ? charsOfBytes(row, 0, row.length) : undefined;
+  }
+
+  /** A copy that was stored whole and differs now has been changed without undo rows, for example by a rebuild. */
+  #load(): Standing {
+    const row = valueAt(this.#overlay, POINT);
+    if (!(row instanceof Uint8Array)) return { is: "without-point" };
+    const reader = new ByteReader(row);
+    const point = readPoint(reader);
+    if (reader.left > 0) return { is: "following", point, context: readContext(reader) };
+    return point.digest === this.#digest ? { is: "following", point, context: this.#store.context.clone() } : { is: "without-point" };
+  }
+}
+
+function isFor({ digest }: Point, row: Uint8Array | "damaged" | undefined): boolean {
+  return row instanceof Uint8Array && charsOfBytes(row, 0, DIGEST_BYTES) === digest;
+}

@@ -1,0 +1,165 @@
+/** A copy can always return to its point, or knows that it cannot. */
+import test from "ava";
+import { Context } from "../../../lib/core/data/context.ts";
+import { entryAt, HISTORY, POINT, UNDO } from "../../../lib/core/data/layout.ts";
+import type { Change } from "../../../lib/core/store/change.ts";
+import { Scrub } from "../../../lib/core/store/scrub.ts";
+import type { Store } from "../../../lib/core/store/store.ts";
+import { damage, inconsistencies, json, openTestStore, rowsOf, stateOf, textsOf, type TestStore } from "../../support/stores.ts";
+
+const NOW = 1_000_000;
+
+/** A primary with three keys, and a follower at its point. */
+async function createPair() {
+  const [{ store: primary }, follower] = [await openTestStore("a"), await openTestStore("b")];
+  let position = 0;
+  const history = primary.keepHistory();
+  history.join("history1");
+  history.lead(() => ({ term: 1, id: "aaaaaaaa", position }));
+  const write = (key: string, text?: string): Change => {
+    position++;
+    return text === undefined ? primary.remove(key, undefined, NOW)! : primary.put(key, json(text), NOW);
+  };
+  const push = ({ entry }: Change, to = follower.store): void => void to.merge(entry, primary.context, NOW);
+  for (const key of ["k", "l", "m"]) push(write(key, "1"));
+  follower.store.keepHistory().take(history.point!);
+  await follower.persist();
+  return { primary, follower, write, push, point: history.point!, whole: stateOf(follower.store) };
+}
+
+/** The follower has replaced one key twice, deleted one and added one, in two batches. */
+async function createTornPair() {
+  const pair = await createPair();
+  const { follower, write, push } = pair;
+  for (const change of [write("k", "2"), write("l")]) push(change);
+  await follower.persist();
+  for (const change of [write("k", "3"), write("n", "3")]) push(change);
+  await follower.persist();
+  return pair;
+}
+
+async function restart(copy: TestStore): Promise<TestStore> {
+  await copy.persist();
+  const next = await copy.reopen();
+  next.store.keepHistory();
+  return next;
+}
+
+function undo({ history }: Store): void {
+  while (history!.isTorn) history!.undoSome(1);
+}
+
+const undoRowsOf = ({ storage }: TestStore): number => [...rowsOf(storage, UNDO)].length;
+
+test("a store writes no rows of a history unless it keeps one", async (t) => {
+  const { store, persist } = await openTestStore("a");
+  store.put("k", json("1"), NOW);
+  t.deepEqual((await persist()).map((row) => row[0]).sort(), ["c", "e", "i", "m"]);
+});
+
+test("a copy takes a point only if it equals it, and a later claim even for the same data", async (t) => {
+  const { primary, follower, write, point } = await createPair();
+  const history = follower.store.history!;
+  write("k", "2");
+  history.take(primary.history!.point!);
+  t.deepEqual(history.point, point);
+  history.take({ ...point, term: 2, position: 0 });
+  history.take(point);
+  t.deepEqual((await restart(follower)).store.history!.point, { ...point, term: 2, position: 0 });
+});
+
+test("a batch that ends at a point stores no undo rows", async (t) => {
+  const { primary, follower, write, push } = await createPair();
+  push(write("k", "2"));
+  follower.store.history!.take(primary.history!.point!);
+  await follower.persist();
+  t.is(undoRowsOf(follower), 0);
+});
+
+test("a torn copy returns to its point, with a restart after every step", async (t) => {
+  const { follower, point, whole } = await createTornPair();
+  let [copy, steps] = [await restart(follower), 0];
+  for (; copy.store.history!.isTorn; steps++) {
+    copy.store.history!.undoSome(1);
+    copy = await restart(copy);
+    t.deepEqual([copy.rebuilt, inconsistencies(copy.store)], [undefined, []]);
+  }
+  t.deepEqual([steps, copy.store.history!.point, stateOf(copy.store), undoRowsOf(copy)], [3, point, whole, 0]);
+});
+
+test("an undo covers the open batch, and dots that the copy has forgotten", async (t) => {
+  const { follower, write, push, whole } = await createPair();
+  const { store } = follower;
+  const { dot } = store.read("k")[0]!;
+  push(write("k", "2"));
+  store.forgetDots(Context.of([dot]));
+  undo(store);
+  t.deepEqual([stateOf(store), inconsistencies(store)], [whole, []]);
+  t.deepEqual([store.recentRemovals.size, store.recentDeletions.size], [0, 0]);
+});
+
+test("after an interrupted undo, a later value can arrive again", async (t) => {
+  const { primary, follower, whole } = await createTornPair();
+  const { store } = follower;
+  store.history!.undoSome(1);
+  t.deepEqual(textsOf(store, "k"), ["1"]);
+  store.merge(primary.wireEntry("k", []), primary.context, NOW);
+  t.deepEqual(textsOf(store, "k"), ["3"]);
+  undo(store);
+  t.deepEqual(stateOf(store), whole);
+});
+
+test("the next point voids the undo rows, and a sweep frees them only then", async (t) => {
+  const { primary, follower, write, push } = await createTornPair();
+  const history = follower.store.history!;
+  history.sweepSome();
+  await follower.persist();
+  t.is(undoRowsOf(follower), 3);
+  history.take(primary.history!.point!);
+  const whole = stateOf(follower.store);
+  push(write("k", "4"));
+  await follower.persist();
+  history.undoSome(1);
+  t.deepEqual(stateOf(follower.store), whole);
+  history.sweepSome();
+  await follower.persist();
+  t.is(undoRowsOf(follower), 0);
+});
+
+test("a copy with a damaged undo row drops its point, and stays sound", async (t) => {
+  const { follower } = await createTornPair();
+  const { store } = follower;
+  damage(follower.storage, `${UNDO}k`);
+  const copy = await restart(follower);
+  undo(copy.store);
+  t.deepEqual([copy.store.history!.point, copy.store.losses, inconsistencies(copy.store)], [undefined, 1, []]);
+  t.deepEqual(textsOf(copy.store, "k"), textsOf(store, "k"));
+});
+
+test("damage drops the point and keeps the history, whether a scrub or a start finds it", async (t) => {
+  const [running, stopped] = [(await createPair()).follower, (await createPair()).follower];
+  const scrubbed = await restart(running);
+  for (const { storage } of [running, stopped]) damage(storage, entryAt("k"), 40);
+  const finding = new Scrub(scrubbed.store).runToEnd();
+  if (finding.kind === "damaged") scrubbed.store.applyFix(finding.fix);
+  for (const { store } of [scrubbed, await restart(stopped)])
+    t.deepEqual([store.history!.point, store.history!.id], [undefined, "history1"]);
+});
+
+test("the id outlasts the damage of either row", async (t) => {
+  for (const row of [HISTORY, POINT]) {
+    const { follower } = await createPair();
+    damage(follower.storage, row);
+    t.is((await restart(follower)).store.history!.id, "history1");
+  }
+});
+
+test("a point ends the quarantine of keys that the primary lacks, unless the primary has lost keys too", async (t) => {
+  const { follower, point } = await createPair();
+  const { quarantine, history } = follower.store;
+  quarantine.adopt("discarded", { dots: [{ incarnation: "zzzzzzzz", counter: 1 }], isCertain: true });
+  history!.take({ ...point, term: 2, lostKeys: 1 });
+  t.is(quarantine.size, 1);
+  history!.take({ ...point, term: 3 });
+  t.is(quarantine.size, 0);
+});
