@@ -60,11 +60,13 @@ const VOTES = [
   ...["unknown-outcome", "cut-off", "majority-served"],
 ] as const;
 
+const REWINDS = ["killed-in-catch-up", "writes-discarded", "undone"] as const;
+
 /** What kind of cluster a run simulates. */
-export type Mode = "full-copy" | "ring" | "primary" | "voters";
+export type Mode = "full-copy" | "ring" | "primary" | "voters" | "one-history";
 
 export type Covered =
-  | "killed-in-catch-up"
+  | (typeof REWINDS)[number]
   | "zone-outage"
   | "zone-outage-survived"
   | (typeof ROLES)[number]
@@ -87,6 +89,7 @@ const REQUIRED: Readonly<Record<Mode, typeof GROUPS>> = {
   ring: RING_GROUPS,
   primary: { roles: ROLES },
   voters: { votes: VOTES },
+  "one-history": { votes: VOTES.filter((name) => name !== "converted"), rewinds: REWINDS },
 };
 
 export class Coverage {

@@ -51,6 +51,8 @@ export interface PlannedPrimary {
   readonly hasSingleFailures: boolean;
   /** With voters: pushes are cut at this limit, nodes are killed during a catch-up, and all replies must fit one serial order. */
   readonly strict?: { readonly pushEntriesMax: number };
+  /** The voters run with the rules of one history, so they discard writes that no majority has confirmed. */
+  readonly keepsOneHistory?: boolean;
   /** The `--voters` of each node that starts from that time on. Sorted by time. */
   readonly voters?: readonly { readonly names: readonly string[]; readonly fromMs: number }[];
 }

@@ -11,6 +11,7 @@ import { FOUND_MUTANTS } from "./mutants-of-found.ts";
 import { LEAVING_MUTANTS } from "./mutants-of-leaving.ts";
 import { MAINTENANCE_MUTANTS } from "./mutants-of-maintenance.ts";
 import { MOVING_MUTANTS } from "./mutants-of-moving.ts";
+import { ONE_HISTORY_MUTANTS } from "./mutants-of-one-history.ts";
 import { VOTER_MUTANTS } from "./mutants-of-voters.ts";
 import { ZONE_MUTANTS } from "./mutants-of-zones.ts";
 import { PARTS_MUTANTS } from "./mutants-of-parts.ts";
@@ -324,6 +325,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ZONE_MUTANTS,
   ...PRIMARY_MUTANTS,
   ...VOTER_MUTANTS,
+  ...ONE_HISTORY_MUTANTS,
   ...FOUND_MUTANTS,
   ...TOUCH_MUTANTS,
   ...PARTS_MUTANTS,

@@ -1,11 +1,15 @@
 /** The primary's changes of the voters: it puts a new list into effect, and admits the voters that are new or have lost data. */
 import { epochOf } from "../../core/interface/voters.ts";
+import { isUnder } from "../../core/wire/point.ts";
 import type { Admission } from "../../core/wire/voter-state.ts";
 import type { Self } from "../membership/pinger.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import type { LeaderState } from "./leader-state.ts";
 import type { ElectionPeer } from "./peer.ts";
 import type { Voters } from "./voters.ts";
+
+/** `position`: the end of the log when it began. An earlier process under that name may have confirmed all of it. */
+type Begun = Admission & { readonly position: number };
 
 export class Admissions {
   /** The admissions that the heartbeats announce. */
@@ -15,7 +19,7 @@ export class Admissions {
   readonly #leader: LeaderState;
   readonly #pusher: Pusher;
   /** By name. */
-  readonly #begun = new Map<string, Admission>();
+  readonly #begun = new Map<string, Begun>();
 
   constructor(self: Self, voters: Voters, leader: LeaderState, pusher: Pusher) {
     this.#self = self;
@@ -54,14 +58,18 @@ export class Admissions {
     const [peer] = named;
     if (peer === undefined || named.some((one) => voters.isCounted(one))) return undefined;
     const admission = this.#begin(name, peer.state!.instance, peer.voter!.losses, peer);
-    const hasCaughtUp = this.#leader.confirmedBy(peer, nowMs) >= 0;
+    const hasCaughtUp = this.#leader.confirmedBy(peer, nowMs) >= 0 && this.#hasPointFor(peer, admission);
     return hasCaughtUp && this.#isStored(name, followers) ? admission : undefined;
   }
 
-  #begin(name: string, instance: string, losses: number, peer?: ElectionPeer): Admission {
+  #hasPointFor({ point }: ElectionPeer, { position }: Begun): boolean {
+    return !this.#voters.keepsOneHistory || (isUnder(point, this.#leader.claim) && point.position >= position);
+  }
+
+  #begin(name: string, instance: string, losses: number, peer?: ElectionPeer): Begun {
     const begun = this.#begun.get(name);
     if (begun?.instance === instance && begun.losses === losses && begun.epoch === epochOf(this.#voters.list, name)) return begun;
-    const admission = { instance, losses, epoch: this.#voters.raiseEpoch(name) };
+    const admission = { instance, losses, epoch: this.#voters.raiseEpoch(name), position: this.#pusher.position };
     this.#begun.set(name, admission);
     // What it has confirmed so far may be lost.
     if (peer !== undefined) this.#pusher.requireRepair(peer.member.address);

@@ -10,13 +10,15 @@ import type { Output } from "../../core/interface/output.ts";
 import type { PrimaryCause, PrimaryEvent, PrimaryNode, PrimaryOptions, PrimaryRole } from "../../core/interface/primary.ts";
 import type { VoterOptions } from "../../core/interface/voters.ts";
 import type { Now } from "../../core/ports.ts";
+import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { isNearlyFull } from "../../core/rows/disk-space.ts";
+import type { History } from "../../core/store/history.ts";
 import type { Store } from "../../core/store/store.ts";
 import { compareClaims, NOBODY, sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Remembered } from "../../core/wire/member-gossip.ts";
 import type { Admission, VoterState } from "../../core/wire/voter-state.ts";
 import type { Self } from "../membership/pinger.ts";
-import type { Puller } from "../repair/puller.ts";
+import { damageFound, type Puller } from "../repair/puller.ts";
 import type { Pusher } from "../repair/pusher.ts";
 import { Admissions } from "./admissions.ts";
 import { CatchUp } from "./catch-up.ts";
@@ -24,7 +26,18 @@ import { answer, Handover } from "./handover.ts";
 import { LastPrimary } from "./last-primary.ts";
 import { LeaderState } from "./leader-state.ts";
 import { isAnyAwaited, SLOW_FACTOR, type ElectionPeer, type Reached } from "./peer.ts";
-import { bestOf, compareStrength, contenderOf, followerOfUnreached, PRIORITY, strongestClaimant, type Strength } from "./rules.ts";
+import {
+  bestOf,
+  compareStrength,
+  contenderOf,
+  followerOfUnreached,
+  notAhead,
+  PRIORITY,
+  strongestClaimant,
+  wayToWin,
+  type Strength,
+  type WayToWin,
+} from "./rules.ts";
 import { Splits } from "./splits.ts";
 import { leaseMsOf, Vote } from "./vote.ts";
 import { Voters } from "./voters.ts";
@@ -34,6 +47,8 @@ export interface ElectionDeps {
   readonly options: PrimaryOptions;
   readonly voters: VoterOptions | undefined;
   readonly copy: { readonly store: Store; readonly puller: Puller; readonly pusher: Pusher; readonly isFrozen: boolean };
+  /** Entries that one step of an undo or a rewind changes. */
+  readonly stepEntriesMax: number;
   /** The highest claim of this node's earlier runs. */
   readonly stored: Pick<Remembered, "term" | "primary" | "members"> | undefined;
   readonly storeClaim: (term: number, primary: string) => Output[];
@@ -42,10 +57,17 @@ export interface ElectionDeps {
 /** `of`: the node whose claim it has accepted, until that node resigns or falls silent. */
 type Follower = { readonly is: "follower"; readonly of?: ElectionPeer };
 /** `supportedMs`: when it last had the votes that it needs. */
-type Candidate = { readonly is: "candidate"; readonly catchUp: CatchUp; readonly sinceMs: number; supportedMs: number };
+type Candidate = {
+  readonly is: "candidate";
+  readonly way: WayToWin;
+  readonly catchUp: CatchUp;
+  readonly sinceMs: number;
+  supportedMs: number;
+};
 /** `outbidMs`: since when it has known of a higher claim. */
 type Leader = {
   readonly is: "leader";
+  readonly way: WayToWin;
   readonly state: LeaderState;
   readonly admissions: Admissions | undefined;
   outbidMs?: number | undefined;
@@ -112,6 +134,14 @@ export class Election {
 
   get serving(): LeaderState | undefined {
     return this.#role.is === "leader" ? this.#role.state : undefined;
+  }
+
+  get isMerging(): boolean {
+    return this.#role.is === "candidate" && this.#role.way === "by-merging";
+  }
+
+  get hasMerged(): boolean {
+    return this.#role.is === "leader" && this.#role.way === "by-merging";
   }
 
   get admissions(): readonly Admission[] {
@@ -195,6 +225,8 @@ export class Election {
     this.#abstains = this.quorum?.mayClaim(view.reached) === false;
     for (let role: Follower | Candidate | Leader | undefined; role !== this.#role;) {
       role = this.#role;
+      // Behind a live primary, a follower's point lags without harm.
+      if (this.#deps.copy.store.history !== undefined && this.followed === undefined) this.#abstains = this.#wayToWin(view) === "none";
       if (role.is === "leader") this.#asLeader(role, view);
       else if (role.is === "candidate") this.#asCandidate(role, view);
       else if (role.of !== undefined) this.#asFollower(role.of, view);
@@ -215,6 +247,11 @@ export class Election {
     const [recordedMs, ownMs] = [voters.leaseMs ?? 0, leaseMsOf(this.#deps.options.failoverMs, true)];
     if (ownMs > recordedMs && this.current !== undefined) voters.setLease(ownMs);
     if (ownMs < recordedMs && !this.#vote.isBound(nowMs + ownMs)) voters.setLease(ownMs);
+  }
+
+  #wayToWin({ reached }: View): WayToWin {
+    const { history } = this.#deps.copy.store;
+    return history === undefined ? "by-merging" : wayToWin(this.quorum!, history.point, reached);
   }
 
   #priority(nowMs: number): number {
@@ -279,12 +316,35 @@ export class Election {
     const { catchUp } = candidate;
     const isBeaten = this.#beatenBy(view, -1) !== undefined || followerOfUnreached(reached, this.#deps.self.instance) !== undefined;
     if (isBeaten || this.#priority(nowMs) === PRIORITY.never) return this.#becomeFollower();
+    if (candidate.way === "none" || candidate.way !== this.#wayToWin(view)) return this.#becomeFollower();
     if (this.#isOutbid(view)) return this.#becomeCandidate(this.#cause, view);
     const votes = reached.filter(({ state }) => sameClaim(state.claim, this.claim));
+    if (candidate.way === "by-points") return this.#countVotes(candidate, votes, view);
     this.#outputs.push(...catchUp.fetch(votes, peers, now));
-    if (!catchUp.isBlocked(peers, nowMs) && this.#isElected(candidate, votes, view)) return this.#becomeLeader(votes, view);
+    if (!catchUp.isBlocked(peers, nowMs) && this.#isElected(candidate, votes, view)) return this.#becomeLeader(candidate, votes, view);
     const why = this.#whyHopeless(candidate, votes, nowMs);
     if (why !== undefined) this.#giveUp(why, nowMs);
+  }
+
+  /** The candidate fetches nothing. If it is torn, it first returns to the point with which it has won. */
+  #countVotes(candidate: Candidate, votes: readonly Reached[], view: View): void {
+    const history = this.#deps.copy.store.history!;
+    if (this.quorum!.isQuorum(notAhead(votes, history.point))) {
+      candidate.supportedMs = view.nowMs;
+      return history.isTorn ? this.#undoSome(history) : this.#becomeLeader(candidate, votes, view);
+    }
+    if (view.nowMs - candidate.supportedMs >= this.#deps.options.failoverMs) this.#giveUp("no majority has voted for it", view.nowMs);
+  }
+
+  #undoSome(history: History): void {
+    try {
+      this.#outputs.push({ type: "changed", changes: history.undoSome(this.#deps.stepEntriesMax) }, { type: "continue" });
+    } catch (error) {
+      if (!(error instanceof DamagedRecordError)) throw error;
+      history.dropPoint();
+      this.#outputs.push(damageFound(error));
+    }
+    this.checkLosses();
   }
 
   /** With a quorum, a candidate without progress lets another node try. */
@@ -385,18 +445,21 @@ export class Election {
     this.current = undefined;
   }
 
-  #becomeCandidate(cause: PrimaryCause, { peers, reached, nowMs }: View): void {
+  #becomeCandidate(cause: PrimaryCause, view: View): void {
+    const { peers, reached, nowMs } = view;
     const { self, copy } = this.#deps;
     if (this.quorum === undefined) this.#report(...this.lastPrimary.onClaim(this.claim, peers, reached));
-    const term = 1 + Math.max(this.claim.term, this.voters?.list?.term ?? 0, ...reached.map(({ state }) => state.claim.term));
+    // A point may have outlasted the record of its claim.
+    const points = [copy.store.history?.point, ...reached.map(({ point }) => point)].map((point) => point?.term ?? 0);
+    const term = 1 + Math.max(this.claim.term, this.voters?.list?.term ?? 0, ...points, ...reached.map(({ state }) => state.claim.term));
     this.#accept({ term, id: self.id, instance: self.instance });
     this.#cause = cause;
     const catchUp = new CatchUp(copy.store, copy.puller, this.quorum !== undefined);
-    this.#role = { is: "candidate", catchUp, sinceMs: nowMs, supportedMs: nowMs };
+    this.#role = { is: "candidate", way: this.#wayToWin(view), catchUp, sinceMs: nowMs, supportedMs: nowMs };
     this.current = { name: self.name, address: self.address, term, id: self.id, isSelf: true };
   }
 
-  #becomeLeader(votes: readonly Reached[], { now, nowMs }: View): void {
+  #becomeLeader({ way }: Candidate, votes: readonly Reached[], { now, nowMs }: View): void {
     const { self, copy, options } = this.#deps;
     const { store, pusher } = copy;
     // To a node that looks for a split, a renewed claim continues the last one.
@@ -406,7 +469,7 @@ export class Election {
     // A follower with equal data needs no repair before it counts.
     for (const peer of votes) if (peer.isEqualTo(store.summary())) pusher.onCompared(peer.member, true);
     this.leaderStates = [...this.leaderStates.slice(-1), state];
-    this.#role = { is: "leader", state, admissions: this.voters && new Admissions(self, this.voters, state, pusher) };
+    this.#role = { is: "leader", way, state, admissions: this.voters && new Admissions(self, this.voters, state, pusher) };
     this.#isCurrent = true;
     this.#demotedUntilMs = -Infinity;
     this.splits.servedUntilMs = undefined;

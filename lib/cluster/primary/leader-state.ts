@@ -47,7 +47,7 @@ export class LeaderState {
   #supportedMs: number;
   /** When this node could last expect a lease: at its start, or after a pause. */
   #awakeMs: number;
-  /** When a follower last fetched entries by a repair. */
+  /** When a follower last fetched entries by a repair, or took a push that ends at no point. */
   #repairedMs = -Infinity;
   #hadSecondCopy = false;
 
@@ -143,7 +143,7 @@ export class LeaderState {
     this.#commit(nowMs);
   }
 
-  onRepairAnswered(nowMs: number): void {
+  onCatchingUp(nowMs: number): void {
     this.#repairedMs = nowMs;
   }
 

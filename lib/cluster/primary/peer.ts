@@ -2,6 +2,7 @@
 import type { NamedNode, PrimaryOptions } from "../../core/interface/primary.ts";
 import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import { sameSummary, type Heartbeat, type Summary } from "../../core/wire/message.ts";
+import type { Point } from "../../core/wire/point.ts";
 import type { VoterState } from "../../core/wire/voter-state.ts";
 import type { ClusterMember } from "../membership/member.ts";
 
@@ -28,6 +29,8 @@ export class ElectionPeer {
   state: ElectionState | undefined;
   /** From the same message as `state`. Undefined if it runs without voters. */
   voter: VoterState | undefined;
+  /** Also from that message. Only with one history. */
+  point: Point | undefined;
   /** Its address refuses connections, so its process has ended. */
   isRefusing = false;
   /** When this node last sent it a heartbeat or a ping. */
@@ -137,6 +140,7 @@ export class ElectionPeer {
     if (state.number < (this.state?.number ?? 0)) return;
     this.state = state;
     this.voter = extras?.voter;
+    this.point = extras?.point;
     this.#summary = summary;
   }
 

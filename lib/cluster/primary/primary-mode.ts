@@ -4,16 +4,18 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { PrimaryOptions, PrimaryRoute, PrimaryStatus } from "../../core/interface/primary.ts";
 import type { VoterRecord } from "../../core/interface/voters.ts";
-import type { Now } from "../../core/ports.ts";
+import type { Now, Random } from "../../core/ports.ts";
 import { diskFull, isNearlyFull } from "../../core/rows/disk-space.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck, Summary } from "../../core/wire/message.ts";
+import { isUnder, type Point } from "../../core/wire/point.ts";
 import type { VoterState } from "../../core/wire/voter-state.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Election, type ElectionDeps } from "./election.ts";
 import { answer } from "./handover.ts";
+import { OneHistory } from "./one-history.ts";
 import { isAnyAwaited, ElectionPeer } from "./peer.ts";
 import { TimestampFence } from "./timestamp-fence.ts";
 import { leaseMsOf } from "./vote.ts";
@@ -23,6 +25,7 @@ import type { Voters } from "./voters.ts";
 export interface PrimaryModeDeps extends ElectionDeps {
   readonly membership: Membership;
   readonly nextExchange: () => number;
+  readonly random: Random;
   /** Pings a member that is not up. */
   readonly probe: (member: ClusterMember, now: Now) => Output[];
   /** A large write is partly applied. */
@@ -56,6 +59,8 @@ interface News {
 export class PrimaryMode {
   readonly options: PrimaryOptions;
   readonly election: Election;
+  /** Undefined without the option. */
+  readonly oneHistory: OneHistory | undefined;
   /** See `Primary`. */
   whyCutOff: string | undefined;
   readonly #deps: PrimaryModeDeps;
@@ -70,8 +75,9 @@ export class PrimaryMode {
   /** This node's state when it built its last heartbeat. It is durable once the batch of that time is. */
   #latest: Stored | undefined;
   #durable: Stored | undefined;
+  #durablePoint: Point | undefined;
   /** The batch that the storage is writing. */
-  #writing: { readonly sinceMs: number; readonly stored: Stored | undefined } | undefined;
+  #writing: { readonly sinceMs: number; readonly stored: Stored | undefined; readonly point: Point | undefined } | undefined;
   #recorded: Saved;
   readonly #fence: TimestampFence;
   /** When this node last had a claim or followed one. */
@@ -87,6 +93,7 @@ export class PrimaryMode {
     this.options = deps.options;
     this.election = new Election(deps, monotonicMs);
     this.#deps = deps;
+    this.oneHistory = deps.voters?.keepsOneHistory === true ? new OneHistory(this.election, deps, deps.random) : undefined;
     this.#beatMs = Math.min(BEAT_MS_MAX, leaseMsOf(deps.options.failoverMs, deps.voters !== undefined) / BEATS_PER_LEASE);
     this.#recorded = this.#toSave;
     this.#fence = new TimestampFence(deps.copy.store, leaseMsOf(deps.options.failoverMs, true));
@@ -120,6 +127,7 @@ export class PrimaryMode {
   /** The batch that ended last is durable. */
   onDurable(): void {
     this.#durable = this.#writing?.stored;
+    this.#durablePoint = this.#writing?.point;
     this.#writing = undefined;
   }
 
@@ -179,7 +187,7 @@ export class PrimaryMode {
       const sent = peer?.onAnswer(heartbeat, nowMs);
       const leader = this.election.serving;
       if (sent !== undefined && leader !== undefined && state.role === "follower" && sameClaim(state.claim, leader.claim))
-        leader.onPromise(peer!, sent, nowMs);
+        leader.onPromise(peer!, { ...sent, held: this.#pointHeld(extras, leader.claim) ?? sent.held }, nowMs);
       return [];
     }
     if (peer?.state?.instance === state.instance) peer.update(heartbeat);
@@ -198,12 +206,22 @@ export class PrimaryMode {
     const { pusher } = this.#deps.copy;
     const before = pusher.confirmedBy(from);
     const outputs = deliver();
-    const [leader, peer, held] = [this.election.serving, this.#peerAt(from, monotonicMs), pusher.confirmedBy(from)];
-    if (leader === undefined || peer === undefined || held <= before) return outputs;
+    const [leader, peer, pushed] = [this.election.serving, this.#peerAt(from, monotonicMs), pusher.confirmedBy(from)];
+    if (leader === undefined || peer === undefined) return outputs;
+    const held = this.#pointHeld(extras, leader.claim) ?? (pushed > before ? pushed : -1);
+    // A long backlog confirms only with its last push.
+    if (pushed > Math.max(before, held)) leader.onCatchingUp(monotonicMs);
+    if (held < 0) return outputs;
     // A process that has not answered a heartbeat yet may not be the voter that counts.
     if (this.election.quorum !== undefined && extras?.instance !== peer.state?.instance) return outputs;
     if (extras?.claim !== undefined && sameClaim(extras.claim, leader.claim)) leader.onConfirmed(peer, held, monotonicMs);
     return outputs;
+  }
+
+  /** With one history, only a stored point under this claim confirms: its position, or else -1. Undefined without one history. */
+  #pointHeld(extras: Extras | undefined, claim: Claim): number | undefined {
+    if (this.#deps.copy.store.history === undefined) return undefined;
+    return isUnder(extras?.point, claim) ? extras.point.position : -1;
   }
 
   /** Call this after the pings have handled the failure, because the member may have another address. */
@@ -235,7 +253,8 @@ export class PrimaryMode {
   observe(outputs: Output[], now: Now): Output[] {
     const { claim, serving } = this.election;
     const events = serving === undefined ? [] : outputs.flatMap((output) => this.#passOn(output, now));
-    return [...this.election.observe(outputs), ...events].map((output) => {
+    return [...this.election.observe(outputs), ...events].map((plain) => {
+      const output = this.oneHistory?.withPoint(plain) ?? plain;
       if (output.type !== "reply" || output.message.kind !== "push-ack") return output;
       return { ...output, message: { ...output.message, extras: { ...output.message.extras, claim } } };
     });
@@ -245,7 +264,7 @@ export class PrimaryMode {
   #passOn(output: Output, { wallMs, monotonicMs }: Now): Output[] {
     const { pusher, store } = this.#deps.copy;
     const events: Output[] = [];
-    if (output.type === "event" && output.event.kind === "repair-answered") this.election.serving?.onRepairAnswered(monotonicMs);
+    if (output.type === "event" && output.event.kind === "repair-answered") this.election.serving?.onCatchingUp(monotonicMs);
     if (output.type === "arrived") {
       for (const key of output.keys) pusher.add(key, [], events);
       store.foreignRows.rewind();
@@ -288,7 +307,7 @@ export class PrimaryMode {
     const wasPaused = this.#isPaused(nowMs);
     if (wasPaused) this.#restartTimers(nowMs);
     this.#activeMs = nowMs;
-    this.#writing = { sinceMs: nowMs, stored: this.#latest };
+    this.#writing = { sinceMs: nowMs, stored: this.#latest, point: this.#deps.copy.store.history?.point };
     leader?.hurry(now);
     const outputs = flush();
     leader?.endBatch(nowMs);
@@ -298,7 +317,8 @@ export class PrimaryMode {
   #elect(peers: readonly ElectionPeer[], now: Now): Output[] {
     const { election } = this;
     const before = election.serving;
-    const outputs = election.decide(peers, now);
+    const review = (): Output[] => this.oneHistory?.review(now) ?? [];
+    const outputs = [...review(), ...election.decide(peers, now), ...review()];
     const { quorum, serving } = election;
     if (quorum === undefined) return outputs;
     if (serving !== undefined && serving !== before) this.#fence.pass(peers, now);
@@ -378,7 +398,9 @@ export class PrimaryMode {
     this.#latest = { ...this.#toSave, summary: this.#deps.copy.store.summary() };
     // An equal summary counts as a copy, so one that overtakes the batches must be durable already.
     const { summary } = this.mayOvertake(now.monotonicMs) ? this.#durable! : this.#latest;
-    const extras = voter && { voter: { ...voter, clockMs: this.#fence.clockMs(now) } };
+    // The same holds for a point, and the middle of a write is none.
+    const point = this.mayOvertake(now.monotonicMs) || this.#deps.isWriting() ? this.#durablePoint : this.#deps.copy.store.history?.point;
+    const extras = voter && { voter: { ...voter, clockMs: this.#fence.clockMs(now) }, ...(point && { point }) };
     return { kind, exchange, state: { ...state, number: ++this.#number }, summary, ...(extras && { extras }) };
   }
 

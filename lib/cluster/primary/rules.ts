@@ -1,6 +1,8 @@
 /** The fixed rules by which nodes choose among each other. Nodes that see the same states come to the same result. */
 import { compareClaims, type Claim } from "../../core/wire/heartbeat.ts";
+import { comparePoints, type Point } from "../../core/wire/point.ts";
 import { isClaimant, type Reached } from "./peer.ts";
+import type { Voters } from "./voters.ts";
 
 /**
  * How well a node is suited to take over. Any node can, because it repairs first, but that takes longer the more it lacks.
@@ -23,6 +25,24 @@ export function bestOf<T extends Contender>(contenders: readonly T[], successors
   const isNamed = ({ instance }: Contender): number => Number(successors.includes(instance));
   const able = contenders.filter(({ priority }) => priority > PRIORITY.never);
   return able.sort((a, b) => isNamed(b) - isNamed(a) || b.priority - a.priority || (a.id + a.instance < b.id + b.instance ? -1 : 1))[0];
+}
+
+/** `by-points`: with the data that it has. `by-merging`: when it has fetched that of its voters. */
+export type WayToWin = "by-points" | "by-merging" | "none";
+
+/** Raft's election restriction: a vote counts only if the voter's point is not later than the candidate's. */
+export function notAhead(peers: readonly Reached[], own: Point | undefined): Reached[] {
+  return peers.filter(({ point }) => comparePoints(point, own) <= 0);
+}
+
+/**
+ * How a node with one history can win. Without a majority that counts, it needs all voters. If one of them has no point, no point
+ * proves that it covers all acknowledged writes, so nothing may be discarded.
+ */
+export function wayToWin(voters: Voters, own: Point | undefined, reached: readonly Reached[]): WayToWin {
+  const lacksPoint = own === undefined || reached.some(({ point, voter }) => point === undefined && voters.names.includes(voter!.name));
+  if (lacksPoint && !voters.isMajority(reached)) return voters.mayClaim(reached) ? "by-merging" : "none";
+  return own !== undefined && voters.isQuorum(notAhead(reached, own)) ? "by-points" : "none";
 }
 
 /** What counts when two claims meet. A candidate has -1 followers, so that it loses to any primary. */

@@ -8,6 +8,7 @@ import type { ElectionPeer } from "./peer.ts";
 export class Voters {
   /** The list that this node was started with, sorted. */
   readonly wanted: readonly string[];
+  readonly keepsOneHistory: boolean;
   /** Undefined while this node still works without a majority. */
   list: VoterList | undefined;
   /** Whether this node's own vote counts. */
@@ -21,9 +22,10 @@ export class Voters {
   readonly #self: Self;
   readonly #events: VoterEvent[] = [];
 
-  constructor(self: Self, { names, record }: VoterOptions) {
+  constructor(self: Self, { names, record, keepsOneHistory = false }: VoterOptions) {
     this.#self = self;
     this.wanted = names.toSorted();
+    this.keepsOneHistory = keepsOneHistory;
     this.list = record?.list.term === 0 ? listOf(names, 0) : record?.list;
     this.counts = record?.admittedAs === self.name;
     this.leaseMs = record?.leaseMs;
@@ -100,6 +102,12 @@ export class Voters {
     return this.agreedValue(withSelf ? 1 : 0, peers, () => 1) === 1;
   }
 
+  /** Whether the voters that count among these peers and this node are a majority. */
+  isMajority(peers: readonly ElectionPeer[]): boolean {
+    const counted = peers.flatMap((peer) => (this.isCounted(peer) ? peer.voter!.name : []));
+    return this.names.filter((name) => counted.includes(name) || (name === this.#self.name && this.counts)).length >= this.majority;
+  }
+
   /** A voter that does not count may have all data to fetch, so it leaves the role to those that do. */
   mayClaim(reached: readonly ElectionPeer[]): boolean {
     return this.isQuorum(reached) && (this.counts || !reached.some((peer) => this.isCounted(peer)));
@@ -139,8 +147,14 @@ export class Voters {
   onLosses(losses: number): boolean {
     if (losses === this.losses) return false;
     this.losses = losses;
-    this.#suspend("its disk has damaged some writes");
+    this.suspend("its disk has damaged some writes");
     return true;
+  }
+
+  suspend(why: string): void {
+    if (this.counts) this.#events.push({ kind: "voter-suspended", why });
+    this.counts = false;
+    this.revision++;
   }
 
   #replace(list: VoterList): void {
@@ -154,13 +168,7 @@ export class Voters {
     const { term, seats } = this.list!;
     this.list = { term, seats: seats.map((seat) => (seat.name === name ? { name, epoch } : seat)) };
     this.revision++;
-    if (name === this.#self.name) this.#suspend("another process has run under its name");
-  }
-
-  #suspend(why: string): void {
-    if (this.counts) this.#events.push({ kind: "voter-suspended", why });
-    this.counts = false;
-    this.revision++;
+    if (name === this.#self.name) this.suspend("another process has run under its name");
   }
 }
 

@@ -29,7 +29,7 @@ import type { Sketches } from "./sketches.ts";
 
 /**
  * How a repair ended. `joined`: this node holds everything that the peer held. `behind`: verification has to wait until the peer has
- * received this node's writes.
+ * received this node's writes, or a rewind has made another repair necessary.
  */
 export type PullResult = "joined" | "behind" | "differs" | "too-many-drops";
 
@@ -48,6 +48,18 @@ const PEER_LAG_DOTS_MAX = 65_536;
 /** These faults reject only the affected entry. The remaining entries are still merged. */
 const NON_FATAL_FAULTS: ReadonlySet<FaultReason> = new Set(["no-room", "dot"]);
 
+/** Makes a repair end with a copy that equals the peer's, instead of their merge (../primary/rewind.ts). */
+export interface Mirror {
+  /** Throws PeerFault if the page must not be merged. */
+  checkPage(answer: RepairAnswer, theirs: Context): void;
+  /** `onlyTheirs`: the values that the peer holds and this node has removed. Returns undefined if nothing has diverged. */
+  plan(theirs: Context, onlyTheirs: readonly Dot[]): RewindSteps | undefined;
+  stop(): void;
+}
+
+/** Yields the changes of each step. */
+export type RewindSteps = Generator<readonly MergeOutcome[], void, void>;
+
 /** A received page, and how many of its entries are merged. */
 interface Page {
   readonly answer: RepairAnswer;
@@ -62,6 +74,7 @@ export class Pull {
   refused: ConcordError | undefined;
   /** An operator has overridden the removal guard: values that the peer no longer holds are dropped here too. */
   acceptsRemovals = false;
+  mirror: Mirror | undefined;
   readonly #store: Store;
   readonly #options: PullOptions;
   readonly #canWait: boolean;
@@ -80,6 +93,7 @@ export class Pull {
   #shown: SketchResult | undefined;
   #verification: Verification | undefined;
   #finish: Finish | undefined;
+  #rewind: RewindSteps | undefined;
   /** How many entries the next step merges. */
   #stepEntries = 0;
 
@@ -135,7 +149,9 @@ export class Pull {
    */
   onAnswer(answer: RepairAnswer, nowMs: number, merged: MergeOutcome[]): PullResult | undefined {
     this.#counts.onAnswer(answer);
-    this.#pages.push({ answer, theirs: this.#requests.contextOf(answer), nowMs, merged: 0 });
+    const theirs = this.#requests.contextOf(answer);
+    this.mirror?.checkPage(answer, theirs);
+    this.#pages.push({ answer, theirs, nowMs, merged: 0 });
     if (answer.more && answer.found === undefined) this.#requests.cover(answer);
     return this.#mergeSlice(this.#pages[0]!, merged);
   }
@@ -188,19 +204,31 @@ export class Pull {
   /** Runs the next slice of local work. Returns a result when the repair has ended. */
   advance(merged: MergeOutcome[]): PullResult | undefined {
     if (this.#pages.length > 0) return this.#mergeSlice(this.#pages[0]!, merged);
+    if (this.#rewind !== undefined) return this.#rewindSome(this.#rewind, merged);
     if (this.#finish !== undefined) return this.#finish.step(this.#counts, merged) ? "joined" : undefined;
     if (this.#cells !== undefined || this.#requests.waitsForTable) return this.#decode();
     if (this.#verification === undefined) return this.#last && this.#verify(this.#last);
     const checked = this.#verification.step();
     if (checked === undefined) return undefined;
+    const { onlyTheirs } = this.#verification;
     this.#verification = undefined;
     if (!checked.verified) return this.#onDiffers(checked.peerBehind, checked.differences);
+    this.#rewind = this.mirror?.plan(this.#last!.theirs, onlyTheirs);
+    if (this.#rewind !== undefined) return undefined;
     if (!this.acceptsRemovals && !mayRemove(checked.drops, this.#last!, this.#store)) {
       this.#counts.kept = checked.drops.length;
       return "too-many-drops";
     }
     this.#counts.onVerified(checked);
     this.#beginFinish(checked.drops);
+    return undefined;
+  }
+
+  #rewindSome(steps: RewindSteps, merged: MergeOutcome[]): PullResult | undefined {
+    const step = steps.next();
+    if (step.done === true) return "behind";
+    this.#counts.dropped += step.value.length;
+    merged.push(...step.value);
     return undefined;
   }
 
@@ -213,6 +241,7 @@ export class Pull {
   /** Releases listeners when the repair ends or is aborted. */
   stop(): void {
     this.#sketches?.release();
+    this.mirror?.stop();
     this.#received.stop();
     this.#decoding?.stop();
     this.#verification?.stop();

@@ -15,7 +15,7 @@ import type { Now, Random } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import { Receipts } from "./handoff.ts";
 import { hintOf } from "./strategy.ts";
-import { Pull, type PullOptions, type PullResult } from "./pull.ts";
+import { Pull, type Mirror, type PullOptions, type PullResult } from "./pull.ts";
 import { NO_FIGURES } from "./pull-counts.ts";
 import type { Sketches } from "./sketches.ts";
 import { Stalls } from "./stalls.ts";
@@ -47,6 +47,13 @@ const BACKOFF_MAX_MS = 60_000;
 export interface PullerStep {
   readonly outputs: Output[];
   readonly merged: readonly MergeOutcome[];
+}
+
+/** Limits the repairs of a node whose data flows one way (../primary/one-history.ts). */
+export interface RepairSources {
+  mayRepairFrom(peer: string): boolean;
+  /** Returns undefined for a repair that merges. */
+  beginRepair(): Mirror | undefined;
 }
 
 interface Scheduled {
@@ -99,6 +106,7 @@ export class Puller {
   readonly #gaps = new Receipts();
   /** When a repair last got a part of a response, or did local work. */
   advancedMs = -Infinity;
+  sources: RepairSources | undefined;
   #isPaused = false;
   readonly #pageSize = new PageSize();
   #endedCount = 0;
@@ -140,12 +148,13 @@ export class Puller {
 
   /** Whether a repair from this peer is running or can be expected soon. */
   willRepairFrom(peer: string): boolean {
-    if (this.#isPaused) return false;
+    if (this.#isPaused || this.sources?.mayRepairFrom(peer) === false) return false;
     return this.activePeer === peer || !this.#failures.has(peer);
   }
 
   /** Schedules a repair because the peer may hold data that this node lacks. If `atOnce` is true, skip the jitter, as on first contact. */
   schedule(peer: string, atOnce: boolean, now: Now, summary?: Summary): void {
+    if (this.sources?.mayRepairFrom(peer) === false) return;
     this.stalls.onDiffers(peer, now);
     if (this.#session?.peer === peer) return;
     const wanted = this.#scheduled.get(peer);
@@ -314,12 +323,16 @@ export class Puller {
       if (notBeforeMs > now.monotonicMs || (!isUrgent && (this.#served.get(peer) ?? 0) > now.monotonicMs)) continue;
       this.#scheduled.delete(peer);
       this.#postponed.delete(peer);
+      if (this.sources?.mayRepairFrom(peer) === false) return [...(isManual ? [this.#notASource(peer, now)] : []), ...this.#startDue(now)];
       // A repair from another peer has already brought this node to the same state.
       if (!isManual && summary !== undefined && sameSummary(summary, this.#store.summary())) continue;
       const doubted = this.#behind.has(peer) || this.#failures.has(peer);
-      const canWait = !isUrgent && (this.#behind.get(peer) ?? 0) < BEHIND_MAX;
+      const mirror = this.sources?.beginRepair();
+      // A primary never repairs itself, and its history is the proof for any removal.
+      const canWait = !isUrgent && mirror === undefined && (this.#behind.get(peer) ?? 0) < BEHIND_MAX;
       const pull = new Pull(this.#store, "delta", this.#options, canWait, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
-      pull.acceptsRemovals = acceptsRemovals;
+      pull.acceptsRemovals = acceptsRemovals || mirror !== undefined;
+      pull.mirror = mirror;
       const expected = (summary?.count ?? 0) - this.#store.count;
       const mark = this.receipts.awaitedBy(peer);
       this.#session = {
@@ -337,6 +350,11 @@ export class Puller {
       return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#proceed(this.#session, now)];
     }
     return [];
+  }
+
+  #notASource(peer: string, { wallMs }: Now): Output {
+    const why = "this node takes data only from its primary";
+    return this.#ended({ peer, ...NEVER_STARTED, why, result: "interrupted", tookMs: 0, endedMs: wallMs });
   }
 
   #proceed(session: Session, now: Now): Output[] {
@@ -369,6 +387,7 @@ export class Puller {
     else this.#behind.delete(peer);
     if (result === "joined" || result === "behind") this.#failures.delete(peer);
     else this.#failures.set(peer, (this.#failures.get(peer) ?? 0) + 1);
+    if (result === "behind" && pull.mirror !== undefined) this.schedule(peer, true, now);
     this.stalls.onEnded(peer, result, why ?? pull.refused?.message);
     return [...refused, this.#ended({ peer, ...pull.counts, result, tookMs: now.monotonicMs - startedMs, endedMs: now.wallMs })];
   }

@@ -10,6 +10,7 @@
 import type { Dot, Incarnation } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
+import type { Extras } from "../../core/wire/extras.ts";
 import type { PushAck } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
@@ -47,6 +48,13 @@ export interface PusherOptions {
   readonly waitingWritesMax: number;
 }
 
+/** Limits the pushes of a node whose data flows one way (../primary/one-history.ts). */
+export interface PushRights {
+  readonly mayPush: boolean;
+  /** `isComplete`: the push reaches the end of the log. */
+  extrasOf(isComplete: boolean): Extras;
+}
+
 interface WaitingWrite {
   readonly dots: readonly (Dot | readonly Dot[] | undefined)[];
   readonly needed: number;
@@ -58,6 +66,7 @@ interface WaitingWrite {
 }
 
 export class Pusher {
+  rights: PushRights | undefined;
   readonly #store: Store;
   readonly #peers: PushPeers;
   readonly #options: PusherOptions;
@@ -202,6 +211,7 @@ export class Pusher {
     const members = this.#peers.members();
     this.#recentMax = members.length + 2;
     for (const peer of this.#streams.keys()) if (!members.some(({ address, isUp }) => isUp && address === peer)) this.onPeerDown(peer);
+    if (this.rights?.mayPush === false) this.#streams.clear();
     const built = new Map<string, Batch>();
     let nextMs = Infinity;
     for (const peer of members) {
@@ -313,10 +323,9 @@ export class Pusher {
     }
     const exchange = this.#nextExchange();
     stream.onSent(exchange, batch, this.position, monotonicMs);
-    return [
-      ...outputs,
-      { type: "send", to, message: { kind: "push", exchange, entries, context, ...(gap !== undefined && { extras: { gap } }) } },
-    ];
+    const own = this.rights?.extrasOf(end === this.position);
+    const extras = gap === undefined ? own : { ...own, gap };
+    return [...outputs, { type: "send", to, message: { kind: "push", exchange, entries, context, ...(extras && { extras }) } }];
   }
 
   /** The number of other peers that are expected to confirm a push sooner. Ties go by address. */

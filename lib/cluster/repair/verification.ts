@@ -96,6 +96,10 @@ export class Verification {
     });
   }
 
+  get onlyTheirs(): readonly Dot[] {
+    return this.#onlyTheirs;
+  }
+
   get dotsToScan(): number {
     return this.#segments.reduce((sum, { from, to }) => sum + to - from + 1, 0);
   }

@@ -155,7 +155,7 @@ export class Copy {
       case "read-request":
         return this.reads.answer(message);
       case "read-answer": {
-        const { outputs, merged } = this.reads.onAnswer(from, message, now, this.isFrozen);
+        const { outputs, merged } = this.reads.onAnswer(from, message, now, this.isFrozen || this.store.history !== undefined);
         return [...this.#reports.describe(from, merged), ...outputs];
       }
     }

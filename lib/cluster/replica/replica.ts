@@ -106,7 +106,8 @@ export class Replica {
     const claims = { voters: options.voters, stored: options.remembered, storeClaim: members.saveClaim.bind(members) };
     const probe = this.#peers.probe.bind(this.#peers);
     const isWriting = () => this.#writing !== undefined;
-    this.primary = new PrimaryMode({ self, membership, options: primary, copy, nextExchange, probe, isWriting, ...claims }, now);
+    const work = { copy, nextExchange, probe, isWriting, random, stepEntriesMax: options.stepEntriesMax };
+    this.primary = new PrimaryMode({ self, membership, options: primary, ...work, ...claims }, now);
   }
 
   /** The only copy of an unpartitioned node. */
@@ -190,7 +191,11 @@ export class Replica {
       const refusal = isNew ? primary.refusalOf(addedBytes(input.operations), now.monotonicMs) : undefined;
       return refusal === undefined ? this.#dispatch(input, sender, now) : rejectClient(input.ticket, refusal);
     }
-    const outputs = primary.observe(this.#dispatch(input, sender, now), now);
+    // With one history the primary has everything, so a read of several copies needs no peer.
+    const isComplete = input.type === "read" && this.store.history?.isLeading === true;
+    const own = this.#dispatch(isComplete ? { ...input, copies: 1, seen: [] } : input, sender, now);
+    own.push(...(primary.oneHistory?.afterStep(sender, input.type === "message" ? input.message : undefined, now) ?? []));
+    const outputs = primary.observe(own, now);
     const isPush = input.type === "message" && (input.message.kind === "push" || input.message.kind === "push-ack");
     if (isPush && primary.election.serving?.isHolding !== true) return outputs;
     return withPingExtras([...outputs, ...primary.decide(now)], () => primary.pingExtras);
@@ -259,6 +264,9 @@ export class Replica {
       case "heartbeat":
       case "heartbeat-ack":
         return this.primary?.onHeartbeat(sender, message, now) ?? [];
+      case "push":
+      case "repair-answer":
+        return this.primary?.oneHistory?.refuse(sender, message, now) ?? this.placement.onMessage(message, sender, now);
       case "push-ack": {
         const deliver = () => this.placement.onMessage(message, sender, now);
         return this.primary?.onPushAck(sender, message, now, deliver) ?? deliver();

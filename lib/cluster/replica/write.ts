@@ -32,11 +32,18 @@ export function checkQuorum({ peers }: Copy, { operations, copies }: WriteInput)
 }
 
 export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validated: Validated, now: Now): Steps<Output[]> {
-  const { ticket, operations, copies, local = false } = input;
+  const { ticket, operations, copies } = input;
+  // With one history, each state of the primary needs its own position in the log.
+  const local = input.local === true && store.history === undefined;
   const dots: (Applied["dots"] | undefined)[] = [];
   const changes: Applied[] = [];
   const outputs: Output[] = [];
   const start = pusher.position;
+  const reject = (error: ConcordError): Output[] => {
+    // Half a write must not become a point.
+    if (error instanceof DamagedRecordError && pusher.position > start) store.history?.dropPoint();
+    return [...outputs, ...rejectClient(ticket, error, dots.length)];
+  };
   try {
     for (const operation of operations) {
       if (isNewStep(dots.length)) yield;
@@ -44,7 +51,7 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
         validated === undefined
           ? yield* applySingleOperation(store, operation, now.wallMs)
           : yield* applyOperation(store, operation, now.wallMs, validated[dots.length]);
-      if (applied instanceof ConcordError) return [...outputs, ...rejectClient(ticket, applied, dots.length)];
+      if (applied instanceof ConcordError) return reject(applied);
       dots.push(applied?.dots);
       if (applied === undefined) continue;
       if (local) pusher.requireRepair();
@@ -54,7 +61,7 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
     input.onApplied?.(store, operations, now.wallMs);
   } catch (error) {
     if (!(error instanceof DamagedRecordError)) throw error;
-    return [...outputs, ...rejectClient(ticket, error, dots.length)];
+    return reject(error);
   }
   // No peer can confirm a write that is not pushed.
   const from = local && dots.some((dot) => dot !== undefined) ? -1 : start;

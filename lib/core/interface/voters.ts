@@ -35,6 +35,8 @@ export interface VoterOptions {
   readonly names: readonly string[];
   /** Undefined for a folder that has run without voters. Such a node works as before until the list takes effect. */
   readonly record: VoterRecord | undefined;
+  /** Turns on the rules of one history. Only the simulator and tests set it. */
+  readonly keepsOneHistory?: boolean | undefined;
 }
 
 /** For a folder that is new or has lost its record. The node may have been a voter, so it must not serve alone. */
@@ -70,5 +72,7 @@ export type VoterEvent =
   | { readonly kind: "voter-admitted" }
   /** It no longer counts, until it has caught up again. */
   | { readonly kind: "voter-suspended"; readonly why: string }
+  /** This node has discarded writes that no majority had confirmed. `keys`: a few of those that they had set. */
+  | { readonly kind: "writes-discarded"; readonly writes: number; readonly keys: readonly string[] }
   /** This node was the primary, or was taking over, and has given up. */
   | { readonly kind: "primary-resigned"; readonly why: string };

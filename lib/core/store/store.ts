@@ -176,7 +176,7 @@ export class Store {
   /** Applies a client's write. `before`: the key's siblings, if the caller has already read them. */
   put(key: EntryKey, input: LocalWrite, nowMs: number, before = this.read(key)): Change {
     const planned = this.planWrite(key, input, nowMs, before);
-    const observed = replacedBy(planned);
+    const observed = this.#known(replacedBy(planned));
     const dot = this.#issueDot(observed, nowMs);
     const stamp = writtenAt(input.writtenMs, this.#stamps.latest);
     const { contentType, value } = contentOf(planned, dot, stamp);
@@ -196,7 +196,7 @@ export class Store {
     isReplaced = false,
     before = this.read(key),
   ): Change | undefined {
-    const observed = observedByCaller ?? [...dotsOf(before), ...this.quarantine.lostDots(key)];
+    const observed = this.#known(observedByCaller ?? [...dotsOf(before), ...this.quarantine.lostDots(key)]);
     const unseen = observed.some((dot) => !this.context.has(dot));
     const siblings = remove(before, observed);
     if (siblings.length === before.length && !unseen) return undefined;
@@ -230,7 +230,9 @@ export class Store {
     // Most entries in a repair are new keys, whose received record can be stored without encoding it again.
     const isNew = before.length === 0 && after.length === theirs.length;
     this.#apply(entry.key, before, after, isNew ? entry.gone : [...dotsOf(theirs), ...entry.gone], isNew ? entry.record : undefined);
-    return resolveTouches({ key: entry.key, before, after, theirs, farAhead, arrived: undefined }, touches, this, nowMs);
+    const outcome = { key: entry.key, before, after, theirs, farAhead, arrived: undefined };
+    // One history has no concurrent writes to resolve, and a follower must not write.
+    return this.history === undefined ? resolveTouches(outcome, touches, this, nowMs) : outcome;
   }
 
   #addArrival({ arrival, stamp, digest }: ArrivalParts, nowMs: number): Arrival {
@@ -367,6 +369,11 @@ export class Store {
   markDurable(): void {
     this.#overlay.markDurable();
     this.durable = this.#written;
+  }
+
+  /** With one history, an unseen dot in a version token names a discarded write, which must stay out of the context. */
+  #known(observed: readonly Dot[]): readonly Dot[] {
+    return this.history === undefined ? observed : observed.filter((dot) => this.context.has(dot));
   }
 
   /** Issues a dot, and adds it and the dots that it replaces to the context. */

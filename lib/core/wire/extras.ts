@@ -16,6 +16,7 @@ import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
+import { readPoint, writePoint, type Point } from "./point.ts";
 import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
 import { readVoterState, writeVoterState, type VoterState } from "./voter-state.ts";
 
@@ -68,7 +69,7 @@ export interface Extras {
   readonly isIdle?: boolean | undefined;
   /** In a ping: the sender runs with a primary, with these settings. */
   readonly primary?: PrimaryOptions | undefined;
-  /** In its acknowledgement of a push: the highest claim that it had accepted then. */
+  /** In its acknowledgement of a push, and with one history in a push: the highest claim that it had accepted then. */
   readonly claim?: Claim | undefined;
   /** In a request or a pong: the sender runs with voters. */
   readonly hasVoters?: boolean | undefined;
@@ -76,6 +77,10 @@ export interface Extras {
   readonly needsVoters?: boolean | undefined;
   /** In its heartbeats and their answers. */
   readonly voter?: VoterState | undefined;
+  /** With one history, in a push: its id. */
+  readonly history?: string | undefined;
+  /** With one history: the point of the sender's copy. A push has it only if it reaches that point. */
+  readonly point?: Point | undefined;
   /** In a publish message: the channels whose subscribers the receiver is to count. */
   readonly channels?: readonly Uint8Array[] | undefined;
   /** In its acknowledgement: the number of subscribers of each of those channels. */
@@ -181,6 +186,8 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   hasVoters: { number: 98, write: (writer, has) => writer.uint8(has ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   voter: { number: 99, write: writeVoterState, read: readVoterState },
   needsVoters: { number: 100, write: (writer, needs) => writer.uint8(needs ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  history: { number: 101, write: (writer, id) => writer.fixedChars(id), read: (reader) => reader.fixedChars(8) },
+  point: { number: 102, write: writePoint, read: readPoint },
   report: {
     number: 80,
     write(writer, { version, text }) {

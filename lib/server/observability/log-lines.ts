@@ -38,6 +38,7 @@ export function lineOf(event: ReplicaEvent): Line | undefined {
     case "voters-changed":
     case "voter-admitted":
     case "voter-suspended":
+    case "writes-discarded":
       return lineOfPrimary(event);
     case "members-changed":
     case "ring-routes":

@@ -109,6 +109,10 @@ export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; 
       return { level: "info", text: "This node counts as a voter" };
     case "voter-suspended":
       return { level: "warn", text: `This node does not count as a voter until it has caught up: ${event.why}` };
+    case "writes-discarded": {
+      const keys = event.keys.length === 0 ? "" : `, for example to ${event.keys.map((key) => JSON.stringify(key)).join(", ")}`;
+      return { level: "warn", text: `This node has discarded writes that no majority had confirmed: ${event.writes}${keys}` };
+    }
   }
 }
 

@@ -23,8 +23,8 @@ export interface WriteRecord {
   readonly observed: readonly Dot[];
   /** True for a client's write or delete; false for touches, sweeps and conflict resolution. */
   readonly isClients: boolean;
-  /** `void`: the batch was lost in a crash, so no node may ever see the write. */
-  state: "volatile" | "durable" | "void";
+  /** `void`: the batch was lost in a crash, so no node may ever see the write. `discarded`: it is not in the voters' one history. */
+  state: "volatile" | "durable" | "void" | "discarded";
   /** The expected state after convergence. */
   fate: "unknown" | "live" | "gone";
   /** Data loss changed the fate, and frames in flight may change it back. */
@@ -99,6 +99,13 @@ export class Ledger {
       record.uncertain = true;
     }
     return { lost, returned };
+  }
+
+  /** With one history: sets the fates as if the writes that may be discarded, and that this disk lacks, had never been made. */
+  discardOutside(holding: Holding, mayDiscard: (dot: Dot) => boolean): void {
+    const durable = this.records.filter(({ state }) => state === "durable");
+    for (const record of durable) if (!holding.knows(record.dot) && mayDiscard(record.dot)) record.state = "discarded";
+    for (const record of durable) record.fate = record.sibling === undefined || this.isSuperseded(record.dot, undefined) ? "gone" : "live";
   }
 
   /** `n2.3:17`: the seventeenth write of the third incarnation of n2. */

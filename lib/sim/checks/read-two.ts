@@ -15,9 +15,9 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
   const others = [...machines.values()].filter((machine) => machine !== here && machine.mayAnswer(key));
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
-  // A node rejects a read from more nodes than it knows.
-  const requested = Math.min(copies, here.quorumMax);
-  running.kv.refresh(key, { copies: requested }).then(
+  // A node rejects a read from more nodes than it knows. With one history, the primary answers alone.
+  const requested = Math.min(world.plan.primary?.keepsOneHistory === true ? 1 : copies, here.quorumMax);
+  running.kv.refresh(key, { copies: Math.min(copies, here.quorumMax) }).then(
     (answered) => {
       if (answered < requested) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${requested}`);
       if (here.running !== running || Math.max(world.lastLossMs, world.lastMoveMs) >= startedMs) return;

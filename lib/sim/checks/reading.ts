@@ -56,12 +56,14 @@ export function seenIn(siblings: readonly Sibling[]): Dot[] {
 /** A key that the disk has lost must be rejected as damaged until it is restored. No other read may be rejected. */
 function checkedGet(
   world: World,
-  { name, disk }: Machine,
+  { name, disk, store }: Machine,
   kv: Pick<Kv, "get">,
   key: string,
 ): { readonly shown: KvValue | undefined } | "refused" {
   const bytes = keyToBytes(key);
-  const isLost = disk.damage.lostOf(bytes).some((dot) => !disk.knows(dot));
+  // A copy that has a point again may have learnt that the lost write is discarded.
+  const isDiscarded = (dot: Dot): boolean => world.mayDiscard(dot) && store?.history?.point !== undefined;
+  const isLost = disk.damage.lostOf(bytes).some((dot) => !disk.knows(dot) && !isDiscarded(dot));
   try {
     const shown = kv.get(key);
     if (shown === undefined && isLost)

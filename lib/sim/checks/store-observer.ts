@@ -145,7 +145,7 @@ export class StoreObserver {
   /** Call this when the write batch is closed and submitted to the disk. */
   endBatch(): BatchFate {
     for (const { dot, key } of this.#ended) {
-      if (this.#world.ledger.isSuperseded(dot, this)) continue;
+      if (this.#world.ledger.isSuperseded(dot, this) || this.#world.mayDiscard(dot)) continue;
       this.#fail("value-lost", `${this.#name(dot)} of ${key} is gone, but no write replaced or deleted it`);
     }
     for (const begun of this.#begun) this.#checkBegun(begun.dot, begun.key, begun.sibling);
@@ -181,7 +181,9 @@ export class StoreObserver {
   #checkBegun(dot: Dot, key: EntryKey, sibling: Sibling): void {
     const record = this.#world.ledger.find(dot);
     const name = `${this.#name(dot)} of ${key}`;
-    if (this.#seen.has(dot)) return this.#fail("value-returned", `${name} was seen before and is live again`);
+    // With one history, a value returns when the write that replaced it is discarded.
+    if (this.#seen.has(dot) && this.#store.history === undefined)
+      return this.#fail("value-returned", `${name} was seen before and is live again`);
     if (record === undefined) return this.#fail("value-from-nowhere", `${name} was never written`);
     if (record.key !== key || record.sibling?.digest !== sibling.digest)
       return this.#fail("value-changed", `${name} is not what was written`);

@@ -23,6 +23,7 @@ interface World {
   readonly disks: ReadonlyMap<string, Disk>;
   readonly lastLossMs: number;
   readonly lastMoveMs: number;
+  mayDiscard(dot: Dot): boolean;
   fail(check: string, detail: string): void;
 }
 
@@ -120,6 +121,7 @@ export class StreamChecks {
   #isMissing({ record, atMs }: Logged, peer: string, knows: (dot: Dot) => boolean): boolean {
     const { ledger, disks, lastLossMs, lastMoveMs } = this.#world;
     if (Math.max(lastLossMs, lastMoveMs) >= atMs || knows(record.dot) || ledger.isSuperseded(record.dot, undefined)) return false;
+    if (this.#world.mayDiscard(record.dot)) return false;
     return [record.node, peer].every((name) => !disks.get(name)!.damage.happened);
   }
 

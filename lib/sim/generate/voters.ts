@@ -61,6 +61,10 @@ export function asStrict(plan: Plan): Plan {
   return { ...plan, primary: { ...plan.primary!, voters, strict: { pushEntriesMax } } };
 }
 
+export function withOneHistory(plan: Plan): Plan {
+  return { ...plan, primary: { ...asStrict(plan).primary!, keepsOneHistory: true } };
+}
+
 function refusingAtTimes(fault: PlannedFault, prng: Prng): PlannedFault {
   return fault.kind === "cut" ? { ...fault, refuses: prng.chance(0.3) } : fault;
 }

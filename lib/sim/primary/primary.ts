@@ -30,6 +30,7 @@ export function playPrimary(world: World, network: Network, machines: ReadonlyMa
       failures.onEvent(machine, event);
     if (kind === "primary-resigned" || kind === "voter-admitted" || kind === "voter-suspended" || kind === "voters-changed")
       world.coverage.count(kind);
+    if (kind === "writes-discarded") world.coverage.count(kind);
     if (kind === "voter-admitted") states?.onAdmitted();
     if (kind === "voters-changed") voters?.onListChanged();
   };

@@ -4,6 +4,8 @@
  *
  *   late-merge   no message changes the data of a primary
  *   torn-state   a primary begins with a state that an earlier one has had
+ *   no-point     with one history, a voter that counts has a point
+ *   undo-failed  with one history, a torn candidate returns to its point, unless a disk is damaged
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { Prng } from "../prng.ts";
@@ -37,7 +39,10 @@ export class WholeStates {
     replica.step = (input, now) => {
       const before = election.serving;
       const held = before !== undefined && input.type === "message" ? stateOf(replica) : undefined;
+      const isUndoing = election.role(now.monotonicMs) === "candidate" && replica.store.history?.isTorn === true;
       const outputs = step(input, now);
+      this.#checkVoter(replica);
+      if (isUndoing && !replica.store.history!.isTorn) this.#checkUndone(replica);
       if (replica.unfinishedWrite !== undefined || (before ?? election.serving) === undefined) return outputs;
       if (election.serving !== undefined && election.serving !== before) this.#checkTakeover(replica);
       else if (this.#isFounded && held !== undefined && held !== stateOf(replica))
@@ -54,6 +59,18 @@ export class WholeStates {
   onAdmitted(): void {
     const counting = [...this.#machines.values()].filter(({ voterRecord }) => voterRecord?.admittedAs !== undefined);
     this.#isFounded ||= 2 * counting.length > this.#world.plan.primary!.voters![0]!.names.length;
+  }
+
+  /** The election learns of a loss with its next decision. */
+  #checkVoter({ self, store, primary }: Replica): void {
+    const { counts, losses } = primary!.election.voters!;
+    if (counts && losses === store.losses && store.history?.isLeading === false && store.history.point === undefined)
+      this.#world.fail("no-point", `${self.name} counts without a point`);
+  }
+
+  #checkUndone({ self, store }: Replica): void {
+    if (store.history!.point !== undefined) this.#world.coverage.count("undone");
+    else if (!this.#world.hasDamage) this.#world.fail("undo-failed", `${self.name} cannot return to its point`);
   }
 
   #checkTakeover(replica: Replica): void {

@@ -4,6 +4,7 @@
  */
 import { ConcordError } from "../../core/errors.ts";
 import type { KvOperation, KvReceipt } from "../../core/interface/kv.ts";
+import type { Primary } from "../../core/interface/primary.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import { atPrimary } from "../primary/routing.ts";
@@ -83,8 +84,12 @@ export class Clients {
     const copies = Math.min(operation.copies, machine.quorumMax);
     // Another write in the same batch may remove the quarantine mark before this one gets its result.
     const wasMarked = submitted.some(({ key }) => machine.disk.isMarked(key));
+    const term = running.node.primary?.current?.term ?? 0;
     running.kv.write(operations, { copies }).then(
-      (receipt) => this.#onReceipt({ ...operation, copies }, machine, submitted, receipt, startedMs),
+      (receipt) => {
+        this.#onReceipt({ ...operation, copies }, machine, submitted, receipt, startedMs);
+        this.#acknowledge(operation, running.node.primary, term);
+      },
       (error: unknown) => this.#onError(operation, machine, submitted, wasMarked, error),
     );
     this.#count(operation);
@@ -119,6 +124,14 @@ export class Clients {
     return Buffer.from(text, "utf8");
   }
 
+  /** With one history, a write may be discarded until a majority has confirmed it. */
+  #acknowledge({ id, parts }: PlannedOperation, primary: Primary | undefined, term: number): void {
+    const acknowledge = (): void => parts.forEach((part) => this.#world.merging.acknowledge(part, id));
+    const confirmed = this.#world.plan.primary?.keepsOneHistory === true ? primary!.confirmed(term) : undefined;
+    if (confirmed === undefined) acknowledge();
+    else confirmed.then(acknowledge, () => this.#world.coverage.count("unknown-outcome"));
+  }
+
   #onReceipt(operation: PlannedOperation, machine: Machine, submitted: readonly Submitted[], receipt: KvReceipt, startedMs: number): void {
     const { ledger, disks } = this.#world;
     const records = submitted.flatMap((part) => part.records);
@@ -129,7 +142,6 @@ export class Clients {
       if (own.length > 0 && operation.id % 3 === 0) this.#tokens.set(key, { token: receipt.tokens[i]!, dots });
       if (receipt.changed[i] !== own.length > 0) this.#fail("wrong-receipt", operation, machine);
       if (kind === "delete" && own.length === 0) this.#world.coverage.count("delete-nothing");
-      this.#world.merging.acknowledge(operation.parts[i]!, operation.id);
       if (isTouch === true) this.#world.coverage.count(own.length > 0 ? "touch" : "touch-nothing");
       if (demand !== undefined) this.#world.coverage.count("demand-met");
     });

@@ -165,6 +165,7 @@ export class Machine implements Receiver {
   start(): void {
     if (this.disk.isRetired) return;
     const generation = ++this.#generation;
+    if (this.#replacesTooSoon) return this.#world.events.after(1_000, () => generation === this.#generation && this.start());
     const fate = this.#fate;
     this.#fate = "kept";
     this.#openFailed = false;
@@ -194,6 +195,12 @@ export class Machine implements Receiver {
         this.#onFailure(error);
       },
     );
+  }
+
+  /** A replacement is a lost disk. Unless the other voters are a majority that counts, they would merge, and refuse the old machine. */
+  get #replacesTooSoon(): boolean {
+    const isNew = this.#planned.replaces !== undefined && this.id === undefined;
+    return isNew && this.#world.plan.primary?.keepsOneHistory === true && !this.#world.mayLoseData(this.name);
   }
 
   /** Kills the node without a shutdown. */
@@ -464,7 +471,7 @@ export class Machine implements Receiver {
   #voterOptions(): VoterOptions | undefined {
     const names = this.#world.plan.primary?.voters?.findLast(({ fromMs }) => fromMs <= this.#world.events.nowMs)?.names;
     if (names !== undefined && this.remembered === undefined) this.voterRecord ??= blankRecord(names);
-    return names && { names, record: this.voterRecord };
+    return names && { names, record: this.voterRecord, keepsOneHistory: this.#world.plan.primary?.keepsOneHistory };
   }
 
   #saveVoterRecord(record: VoterRecord): Promise<void> {

@@ -1,5 +1,6 @@
 /** The shared state of a simulation: virtual time, randomness, the ledger, coverage, the first failure and the transcript. */
 import type { Replica } from "../../cluster/replica/replica.ts";
+import type { Dot } from "../../core/data/dot.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import { Coverage } from "../coverage.ts";
 import type { Disk } from "./disk.ts";
@@ -56,6 +57,8 @@ export class World {
   onEvent: ((node: string, event: ReplicaEvent) => void) | undefined;
   /** Whether the disk of this node may lose data now. */
   mayLoseData = (_node: string): boolean => true;
+  /** Whether a node may give up this write. Only voters with one history do, and only if no client knows of it. */
+  mayDiscard = (_dot: Dot): boolean => false;
   failure: Failure | undefined;
   /** A promise was resolved, and its continuations must run before the next event. */
   hasPromisesToRun = false;

@@ -21,6 +21,9 @@ export interface Machine {
   voters: readonly string[] | undefined;
   clockAheadMs: number;
   failoverMs: number;
+  keepsOneHistory?: boolean;
+  /** Lowers the entries of a push, and of a step. */
+  limits?: { readonly pushEntriesMax: number; readonly stepEntriesMax: number };
   storage: MemoryStorage;
   record: VoterRecord | undefined;
   hasRun: boolean;
@@ -61,7 +64,7 @@ export class ScenarioCluster {
   }
 
   async start(machine: Machine): Promise<void> {
-    const { address, name, voters, failoverMs } = machine;
+    const { address, name, voters, failoverMs, keepsOneHistory, limits } = machine;
     if (voters !== undefined && !machine.hasRun) machine.record ??= blankRecord(voters);
     machine.hasRun = true;
     const later = (afterMs: number, task: () => void): void => this.events.after(afterMs, () => machine.process?.node === node && task());
@@ -72,8 +75,11 @@ export class ScenarioCluster {
     const { store } = await openTestStore(address, { storage, random });
     const clock = { now: () => ({ wallMs: START_MS + machine.clockAheadMs + this.events.nowMs, monotonicMs: this.events.nowMs }) };
     const own = { name, address, id: address.padEnd(8), peers: [...this.machines.keys()], cluster: "scenario", jitterMs: 0 };
-    const modes = { primary: { name: "mymaster", failoverMs }, voters: voters && { names: voters, record: machine.record } };
-    const replica = new Replica(store, { ...REPLICA_DEFAULTS, ...own, ...modes }, random, clock.now());
+    const modes = {
+      primary: { name: "mymaster", failoverMs },
+      voters: voters && { names: voters, record: machine.record, keepsOneHistory },
+    };
+    const replica = new Replica(store, { ...REPLICA_DEFAULTS, ...limits, ...own, ...modes }, random, clock.now());
     const transport = { send: (to: string, message: Message) => this.#send(address, to, message, true) };
     const saveVoterRecord = (record: VoterRecord) => synced().then(() => void (machine.record = record));
     const onFailure = (error: Error): never => {

@@ -4,12 +4,13 @@ import { join } from "node:path";
 import type { Node } from "../../../lib/cluster/node/node.ts";
 import { entryAt } from "../../../lib/core/data/layout.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
+import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
 import type { Claim } from "../../../lib/core/wire/heartbeat.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { drain } from "../../../lib/sim/simulate.ts";
 import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { damage } from "../../support/stores.ts";
+import { damage, textsOf } from "../../support/stores.ts";
 import { ScenarioCluster, type Machine } from "./scenario-cluster.ts";
 
 const FOLDER = "test/cluster/primary/scenarios";
@@ -74,7 +75,9 @@ class Player {
         return names[0] === "until" ? this.#pass(WAIT_MS_MAX, names.slice(1).join(" ")) : this.#pass(1_000 * Number(names[0]));
       case "write":
       case "read":
-        return void this.#request(first(), names[1]!, names[2]);
+        return void this.#request(first(), names[1]!, names[2], names.slice(3));
+      case "holds":
+        return this.#checkCopy(first(), names.slice(1));
       case "refuses":
         if (first().process!.node.primary!.route === "here") this.violation = "begins-requests";
         return;
@@ -99,6 +102,8 @@ class Player {
     if (event.kind === "primary-changed" && event.primary.isSelf) this.#say(`${address} is the primary of term ${event.primary.term}`);
     if (event.kind === "primary-resigned") this.#say(`${address} resigns: ${event.why}`);
     if (event.kind === "voters-changed") this.#say(`${address} stores the voters ${event.names.join()}`);
+    if (event.kind === "writes-discarded") this.#say(`${address} discards ${event.writes} of its writes: ${event.keys.join(", ")}`);
+    if (event.kind === "refused" && this.#isNews(`${address} refuses`, event.why)) this.#say(`${address} refuses data: ${event.why}`);
     if (event.kind === "voter-admitted") this.#say(`${address} counts`);
     if (event.kind === "voter-suspended") this.#say(`${address} no longer counts: ${event.why}`);
   }
@@ -107,6 +112,8 @@ class Player {
     machine.voters = flags.get("voters")?.split(",") ?? machine.voters;
     machine.name = flags.get("id") ?? machine.name;
     if (flags.has("failover")) machine.failoverMs = 1_000 * Number(flags.get("failover"));
+    if (flags.has("one-history")) machine.keepsOneHistory = true;
+    if (flags.has("limit")) machine.limits = { pushEntriesMax: Number(flags.get("limit")), stepEntriesMax: Number(flags.get("limit")) };
     machine.clockAheadMs = 1_000 * Number(flags.get("clock") ?? 0);
     return this.#cluster.start(machine);
   }
@@ -120,15 +127,20 @@ class Player {
     else this.#cluster.cuts = this.#cluster.cuts.filter((cut) => names.length > 0 && cut.sides.join("|") !== sides.join("|"));
   }
 
-  /** Goes to this node only, and is not forwarded. */
-  async #request({ address, process, record }: Machine, key: string, value: string | undefined): Promise<void> {
+  #checkCopy({ process }: Machine, expected: readonly string[]): void {
+    for (const [key, value] of expected.map((pair) => pair.split("=")))
+      if ((textsOf(process!.node.replica.store, key!).join() || "nothing") !== value) this.violation = "wrong-data";
+  }
+
+  /** Goes to this node only, and is not forwarded. `others`: more keys that the same transaction sets or deletes. */
+  async #request({ address, process, record }: Machine, key: string, value: string | undefined, others: readonly string[]): Promise<void> {
     const [{ kv }, primary] = [process!, process!.node.primary!];
     const what = value === undefined ? `the read of ${key}` : `${key}=${value}`;
     if (primary.route !== "here") return this.#say(`${address} does not begin ${what}`);
     const [{ term }, expected] = [primary.current!, this.#acknowledged.get(key)];
     try {
       const found = value ?? Buffer.from(kv.get(key)?.value ?? Buffer.from("nothing")).toString();
-      if (value !== undefined) await kv.write([{ key, value: Buffer.from(value) }]);
+      if (value !== undefined) await kv.write([key, ...others].map((one) => operationOf(one, value)));
       await primary.confirmed(term);
       this.#say(`${address} ${value === undefined ? "reads" : "acknowledges"} ${key}=${found}`);
       if (value !== undefined && record !== undefined) this.#acknowledged.set(key, value);
@@ -175,6 +187,10 @@ class Player {
   }
 }
 
+function operationOf(key: string, value: string): KvOperation {
+  return key.startsWith("-") ? { key: key.slice(1), value: undefined } : { key, value: Buffer.from(value) };
+}
+
 function isMissing({ replica: { store, scrubber } }: Node, key: string): boolean {
   return !scrubber.isRunning && store.reader.get(entryAt(key)) === undefined;
 }
@@ -184,6 +200,7 @@ function statusOf({ address, process }: Machine): string {
   const primary = process.node.primary!;
   const { role, term, voters } = primary.status();
   const notes = [
+    process.node.replica.store.history?.isTorn === true ? "torn" : [],
     primary.whyCutOff ?? [],
     voters?.isInEffect === true && voters.pending ? `its list waits: ${voters.pending.why}` : [],
   ].flat();
@@ -204,7 +221,7 @@ function describe(message: Message): string | undefined {
     case "push":
       return message.entries.length === 0 ? undefined : `push of ${message.entries.map(({ key }) => key).join(", ")}`;
     case "push-ack":
-      return `push confirmed under ${claimOf(message.extras!.claim!)}`;
+      return `push ${message.accepted ? "confirmed" : "refused"} under ${claimOf(message.extras!.claim!)}`;
     case "repair-request":
       return "repair request";
     case "repair-answer":

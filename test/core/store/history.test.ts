@@ -109,6 +109,14 @@ test("after an interrupted undo, a later value can arrive again", async (t) => {
   t.deepEqual(stateOf(store), whole);
 });
 
+test("a primary keeps the discarded writes in a version token out of its context", async (t) => {
+  const { primary } = await createPair();
+  const discarded = { incarnation: "zzzzzzzz", counter: 1 };
+  primary.put("k", json("2", { observed: [discarded, primary.read("k")[0]!.dot] }), NOW);
+  t.is(primary.remove("l", [discarded], NOW), undefined);
+  t.deepEqual([textsOf(primary, "k"), primary.context.has(discarded)], [["2"], false]);
+});
+
 test("the next point voids the undo rows, and a sweep frees them only then", async (t) => {
   const { primary, follower, write, push } = await createTornPair();
   const history = follower.store.history!;

@@ -1,0 +1,79 @@
+/**
+ * The end of a follower's repair from its primary. Where Raft truncates the log, this discards the writes that the primary lacks, and
+ * forgets that they had replaced other values. The next repair fetches those values again.
+ */
+import { Context } from "../../core/data/context.ts";
+import { dotOfKey, type Dot, type Incarnation } from "../../core/data/dot.ts";
+import { dotAtEnd, indexAt, type EntryKey } from "../../core/data/layout.ts";
+import { nameOfEntry } from "../../core/data/reserved-keys.ts";
+import type { VoterEvent } from "../../core/interface/voters.ts";
+import type { MergeOutcome } from "../../core/store/change.ts";
+import type { Store } from "../../core/store/store.ts";
+import { PeerFault } from "../../core/wire/fault.ts";
+import type { RepairAnswer } from "../../core/wire/message.ts";
+import type { Mirror, RewindSteps } from "../repair/pull.ts";
+
+const KEYS_NAMED_MAX = 5;
+
+export class Rewind implements Mirror {
+  readonly stop: () => void;
+  readonly #store: Store;
+  readonly #stepEntries: number;
+  readonly #report: (event: VoterEvent) => void;
+  /** Pushes go on during a repair and overtake it, so only what the copy had before can have diverged. */
+  readonly #before: Context;
+  readonly #removedSince = new Context();
+
+  constructor(store: Store, stepEntries: number, report: (event: VoterEvent) => void) {
+    this.#store = store;
+    this.#stepEntries = stepEntries;
+    this.#report = report;
+    this.#before = store.context.clone();
+    this.stop = store.listen((dot, live) => void (live || this.#removedSince.add(dot)));
+  }
+
+  /** Writes from outside the primary's history may have been acknowledged, so a copy that has any is left as it is. */
+  checkPage({ extras }: RepairAnswer, theirs: Context): void {
+    const [history, { history: id }] = [this.#store.history!, extras!.point!];
+    if (history.id === id) return;
+    if (!theirs.covers(this.#store.context))
+      throw new PeerFault("context", "this node holds writes from outside the primary's history; export them, and then empty its folder");
+    history.join(id);
+  }
+
+  plan(theirs: Context, onlyTheirs: readonly Dot[]): RewindSteps | undefined {
+    const discarded = this.#before.minus(theirs);
+    const replaced = Context.of(onlyTheirs.filter((dot) => this.#before.has(dot) && !this.#removedSince.has(dot)));
+    return discarded.isEmpty && replaced.isEmpty ? undefined : this.#steps(discarded, replaced);
+  }
+
+  *#steps(discarded: Context, replaced: Context): RewindSteps {
+    const named = new Set<EntryKey>();
+    this.#store.forgetDots(replaced);
+    for (const dots of this.#liveDotsIn(discarded)) {
+      const dropped = dots.flatMap((dot): MergeOutcome | [] => this.#store.drop(dot) ?? []);
+      // Left in the context, they would count as deleted.
+      this.#store.forgetDots(Context.of(dots));
+      for (const { key } of dropped) if (named.size < KEYS_NAMED_MAX) named.add(nameOfEntry(key));
+      yield dropped;
+    }
+    this.#store.forgetDots(discarded);
+    if (!discarded.isEmpty) this.#report({ kind: "writes-discarded", writes: discarded.dotCount(), keys: [...named] });
+  }
+
+  *#liveDotsIn(dots: Context): Generator<Dot[]> {
+    for (const incarnation of dots.incarnations()) {
+      const ranges = dots.rangesOf(incarnation);
+      for (let at = 0; at < ranges.length; at += 2) yield* this.#liveDotsBetween(incarnation, ranges[at]!, ranges[at + 1]!);
+    }
+  }
+
+  /** The caller drops each page before it asks for the next. */
+  *#liveDotsBetween(incarnation: Incarnation, first: number, last: number): Generator<Dot[]> {
+    while (true) {
+      const { rows, more } = this.#store.reader.range(indexAt(incarnation, first), `${indexAt(incarnation, last)}\0`, this.#stepEntries);
+      yield rows.map(({ key }) => dotOfKey(dotAtEnd(key)));
+      if (!more) return;
+    }
+  }
+}

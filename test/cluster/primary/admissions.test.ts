@@ -1,0 +1,33 @@
+/** With one history, a repair alone does not admit a voter: pushes may overtake it, and leave the copy without a point. */
+import test from "ava";
+import type { Self } from "../../../lib/cluster/membership/pinger.ts";
+import { Admissions } from "../../../lib/cluster/primary/admissions.ts";
+import type { LeaderState } from "../../../lib/cluster/primary/leader-state.ts";
+import type { ElectionPeer } from "../../../lib/cluster/primary/peer.ts";
+import { Voters } from "../../../lib/cluster/primary/voters.ts";
+import type { Pusher } from "../../../lib/cluster/repair/pusher.ts";
+import { blankRecord, listOf } from "../../../lib/core/interface/voters.ts";
+
+const NAMES = ["a", "b", "c"];
+
+test("a voter is admitted with a point of this claim, at or after the position where its admission began", (t) => {
+  const self = { name: "a", instance: "a" } as Self;
+  const voters = new Voters(self, {
+    names: NAMES,
+    record: { ...blankRecord(NAMES), list: listOf(NAMES, 1), admittedAs: "a" },
+    keepsOneHistory: true,
+  });
+  const leader = { claim: { term: 2, id: "a" }, isFollowing: () => true, confirmedBy: () => 5 } as unknown as LeaderState;
+  const pusher = { position: 7, requireRepair: () => undefined };
+  const admissions = new Admissions(self, voters, leader, pusher as unknown as Pusher);
+  const peerOf = (name: string, point: object | undefined) =>
+    ({ member: {}, state: { instance: name }, voter: { name, list: voters.list, counts: name === "b", losses: 0 }, point }) as ElectionPeer;
+  const admits = (point: object | undefined): boolean => {
+    admissions.review([peerOf("b", undefined), peerOf("c", point)], 0);
+    return admissions.granted.length > 0;
+  };
+  admits(undefined);
+  pusher.position = 9;
+  const points = [undefined, { term: 1, id: "a", position: 8 }, { term: 2, id: "a", position: 6 }, { term: 2, id: "a", position: 7 }];
+  t.deepEqual(points.map(admits), [false, false, false, true]);
+});

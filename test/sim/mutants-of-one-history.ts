@@ -1,0 +1,80 @@
+/** The planted bugs of one history. Each skips a rule of lib/cluster/primary/VOTERS.md, and a scenario or a seed must then end in a violation. */
+import type { Mutant } from "./mutants-of-repair.ts";
+
+const ELECTION = "lib/cluster/primary/election.ts";
+const FLOW = "lib/cluster/primary/one-history.ts";
+const MODE = "lib/cluster/primary/primary-mode.ts";
+const REWIND = "lib/cluster/primary/rewind.ts";
+const RULES = "lib/cluster/primary/rules.ts";
+const HISTORY = "lib/core/store/history.ts";
+const STORE = "lib/core/store/store.ts";
+
+/** The bug, its scenario, its file, the text, and its replacement. */
+const bugs: readonly (readonly [string, string, string, string, string])[] = [
+  ["repairs merge", "the-old-primary-is-rewound", ELECTION, 'this.#role.is === "candidate" && this.#role.way === "by-merging"', "true"],
+  ["a push of any claim is taken", "a-deposed-primary-is-refused", FLOW, "isFromPrimary && extras.history ===", "extras.history ==="],
+  ["a cut push confirms", "a-cut-push-confirms-nothing", MODE, "this.#deps.copy.store.history === undefined", "true"],
+  ["a point is taken unchecked", "a-cut-push-confirms-nothing", HISTORY, " || point.digest !== this.#digest", ""],
+  [
+    "equal data keeps its old claim",
+    "equal-data-stores-the-new-claim",
+    HISTORY,
+    "comparePoints(point, this.point) <= 0",
+    "point.digest === this.point?.digest",
+  ],
+  ["any vote counts", "a-later-claim-beats-a-longer-log", RULES, "comparePoints(point, own) <= 0", "true"],
+  ["the longest log wins", "a-later-claim-beats-a-longer-log", RULES, "comparePoints(point, own) <= 0", "point.position <= own.position"],
+  ["a torn node leads", "a-torn-winner-undoes", ELECTION, "history.isTorn ?", "false ?"],
+  ["undo rows are not stored", "a-torn-winner-undoes", HISTORY, "this.#saveOld(standing.point);", ""],
+  [
+    "an undo leaves the restored dots unseen",
+    "a-rewind-keeps-the-point",
+    STORE,
+    "for (const { dot } of siblings) this.#see(dot);",
+    "if (siblings.some(({ dot }) => !this.context.has(dot))) siblings = [];",
+  ],
+  [
+    "a rewind drops the point",
+    "a-rewind-keeps-the-point",
+    REWIND,
+    "const named = new Set<EntryKey>();",
+    "const named = new Set(); this.#store.history.dropPoint();",
+  ],
+  ["a rewind leaves replaced values deleted", "the-old-primary-is-rewound", REWIND, "this.#store.forgetDots(replaced);", ""],
+  ["a rewind discards nothing", "a-member-without-a-vote-is-rewound", REWIND, "this.#before.minus(theirs)", "new Context()"],
+  [
+    "the only point beats a damaged majority",
+    "a-damaged-majority-is-merged",
+    RULES,
+    "lacksPoint && !voters",
+    "voters.names.length === reached.filter(({ point }) => !point).length + Number(!own) && !voters",
+  ],
+  ["damage keeps the point", "a-damaged-primary-is-refilled", STORE, "this.history?.dropPoint();", ";"],
+  ["half a write becomes a point", "half-a-write-is-no-point", "lib/cluster/replica/write.ts", "pusher.position > start", "false"],
+  ["a voter counts without a point", "voters-without-points-are-merged", FLOW, "history.point === undefined", "false"],
+  ["writes from outside are rewound", "writes-from-outside-are-kept", REWIND, "!theirs.covers(this.#store.context)", "false"],
+  ["a merge continues the history", "a-merge-begins-a-new-history", FLOW, "this.#election.hasMerged", "history.id === undefined"],
+];
+
+/** These need messages that overtake each other, or show that the simulator's checks work. */
+const simulated: readonly Mutant[] = [
+  { name: "a torn node leads in the simulator", file: ELECTION, find: "history.isTorn ?", replace: "false ?" },
+  {
+    name: "a rewind discards what came during its repair",
+    file: REWIND,
+    find: "this.#before.minus(theirs)",
+    replace: "this.#store.context.minus(theirs)",
+  },
+];
+
+const scripted = bugs.map(([name, scenario, file, find, replace]): Mutant => ({
+  name,
+  scenario: `one-history-${scenario}`,
+  file,
+  find,
+  replace,
+}));
+
+export const ONE_HISTORY_MUTANTS = [...scripted, ...simulated.map((bug): Mutant => ({ ...bug, primary: "one-history" }))].map(
+  (bug): Mutant => ({ ...bug, name: `one history: ${bug.name}` }),
+);
