@@ -84,6 +84,18 @@ test("the client and the adapters load with require() and have types", async (t)
   }
 });
 
+test("a clone's command bundles the sources again after an edit, and only then", async (t) => {
+  const help = async (): Promise<string> => (await run(process.execPath, [join(copy, "cmd/concord"), "--help"])).stdout;
+  const bundledMs = (): number => statSync(join(copy, "dist/cmd/main.js")).mtimeMs;
+  t.notRegex(await help(), /an edited line/);
+  const before = bundledMs();
+  await help();
+  t.is(bundledMs(), before);
+  const source = join(copy, "cmd/main.ts");
+  writeFileSync(source, readFileSync(source, "utf8").replace("print the version", "an edited line"));
+  t.regex(await help(), /an edited line/);
+});
+
 test("the shipped notices cover the Lua engine's modules, interpreter and runtime", (t) => {
   const notices = readFileSync(join(copy, "dist/cmd/redis_lua.THIRD_PARTY_NOTICES.md"), "utf8");
   for (const name of ["lua_cjson.c", "Lua 5.1", "Emscripten", "musl libc"])
