@@ -43,6 +43,16 @@ export async function startCluster(t: Teardown, count: number, options: Partial<
   return Promise.all(ports.map((port, at) => startTestNode(t, { port, peers, ...optionsOf(at) })));
 }
 
+/** Two nodes that have met and then stop pinging. A ping in flight could start a repair, and so deliver a `local` write. */
+export async function startQuietPair(t: Teardown, more: ServeOptions["tuning"] = {}): Promise<[TestNode, TestNode]> {
+  const tuning = { pingEveryMs: 3_600_000, jitterMs: 0, ...more };
+  const first = await startTestNode(t, { tuning });
+  const second = await startTestNode(t, { tuning, peers: [first.url] });
+  const hasMet = ({ kv }: TestNode): boolean => kv.status().peers.some(({ status, inSync }) => status === "alive" && inSync !== undefined);
+  await until("the nodes have met", () => hasMet(first) && hasMet(second), [first, second]);
+  return [first, second];
+}
+
 /** Like `startCluster`, but the nodes reach each other only through the proxies that `open` puts in front of their ports. */
 export async function startProxiedCluster<Proxy extends { readonly url: string }>(
   t: Teardown,

@@ -1,21 +1,9 @@
 /** Session guarantees: read-your-writes and monotonic reads, on any node. */
-import test, { type ExecutionContext } from "ava";
+import test from "ava";
 import { ClientError, type Session } from "../../../lib/client/sdk/connect.ts";
-import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { startQuietPair, startTestNode, until } from "../../support/nodes.ts";
 import { connect } from "../../support/patience.ts";
 import { bodyOf, problem, startStub } from "./support.ts";
-
-/** Starts two nodes that have exchanged pings. */
-async function startPair(t: ExecutionContext): Promise<[TestNode, TestNode]> {
-  const first = await startTestNode(t, { tuning: { pingEveryMs: 1, jitterMs: 0 } });
-  const second = await startTestNode(t, { peers: [first.url], tuning: { pingEveryMs: 1, jitterMs: 0 } });
-  const knowsPeer = ({ kv }: TestNode): boolean => {
-    const peer = kv.status().peers[0];
-    return peer?.status === "alive" && peer.inSync !== undefined;
-  };
-  await until("the nodes have exchanged pings", () => knowsPeer(first) && knowsPeer(second), [first, second]);
-  return [first, second];
-}
 
 /** Resumes the session with a client for another node. */
 function resumeAt<S extends Session>(session: S, url: string): Session {
@@ -23,7 +11,7 @@ function resumeAt<S extends Session>(session: S, url: string): Session {
 }
 
 test("a session reads its write on a node that has not received it yet", async (t) => {
-  const [first, second] = await startPair(t);
+  const [first, second] = await startQuietPair(t);
   // Stored on the first node and not pushed.
   await first.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
   const here = connect(first.url).session();
@@ -36,9 +24,8 @@ test("a session reads its write on a node that has not received it yet", async (
 });
 
 test("a session's delete stays visible on a node that still has the value", async (t) => {
-  const [first, second] = await startPair(t);
-  await first.kv.write([{ key: "k", value: Buffer.from("1") }]);
-  await until("both hold it", () => second.kv.get("k") !== undefined, [first, second]);
+  const [first, second] = await startQuietPair(t);
+  await first.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 2 });
   const { token } = first.kv.get("k")!;
   await first.kv.write([{ key: "k", value: undefined, token }], { local: true });
   const receipt = await first.kv.write([{ key: "k2", value: Buffer.from("1") }], { local: true });
@@ -154,7 +141,7 @@ test("a failed call does not block the calls queued behind it", async (t) => {
 });
 
 test("keys that cannot appear in a URL have the same guarantees, in single-key and multi-key calls", async (t) => {
-  const [first, second] = await startPair(t);
+  const [first, second] = await startQuietPair(t);
   for (const key of ["a\nb", "."]) {
     // Stored on the first node and not pushed.
     await first.kv.write([{ key, value: Buffer.from("1") }], { local: true });

@@ -1,14 +1,10 @@
 /** Multi-node reads of a key that one node has deleted. The deletion is sent with its proof, so it applies on both sides at once. */
 import test, { type ExecutionContext } from "ava";
-import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
+import { startQuietPair, until, type TestNode } from "../../support/nodes.ts";
 
 /** Two nodes that hold one key, remove nothing without proof, and do not replicate to each other for now. */
 async function startPair(t: ExecutionContext): Promise<readonly [TestNode, TestNode]> {
-  const tuning = { pingEveryMs: 3_600_000, jitterMs: 0, dropShareMax: 0, dropsAllowed: 0 };
-  const first = await startTestNode(t, { tuning });
-  const second = await startTestNode(t, { tuning, peers: [first.url] });
-  const hasHeard = ({ kv }: TestNode): boolean => kv.status().peers[0]?.inSync !== undefined;
-  await until("each has heard of the other", () => hasHeard(first) && hasHeard(second), [first, second]);
+  const [first, second] = await startQuietPair(t, { dropShareMax: 0, dropsAllowed: 0 });
   await first.kv.write([{ key: "k", value: Buffer.from("1") }], { copies: 2 });
   return [first, second];
 }

@@ -1,7 +1,7 @@
 /** GET, HEAD, PUT, DELETE and touch under /v1/kv, over real sockets. */
 import test from "ava";
 import { send, type TestResponse, type TestRequestOptions } from "../../../support/http.ts";
-import { startCluster, startTestNode, until } from "../../../support/nodes.ts";
+import { startCluster, startQuietPair, startTestNode, until } from "../../../support/nodes.ts";
 
 const JSON_TYPE = { "content-type": "application/json" };
 type Ask = (method: string, path: string, sent?: TestRequestOptions) => Promise<TestResponse>;
@@ -230,9 +230,7 @@ test("deleting: once, and 404 after that", async (t) => {
 });
 
 test("r=2 merges and repairs two nodes; w and r above the cluster size are rejected", async (t) => {
-  const nodes = await startCluster(t, 2);
-  const [a, b] = nodes as [(typeof nodes)[0], (typeof nodes)[0]];
-  await until("both are up", () => nodes.every(({ kv }) => kv.status().peers[0]?.status === "alive"), nodes);
+  const [a, b] = await startQuietPair(t);
   const { tokens } = await b.kv.write([{ key: "k", value: Buffer.from("1") }], { local: true });
   await b.kv.write([{ key: "l", value: Buffer.from("2") }], { local: true });
   t.is((await send(a.url, "GET", "/v1/kv/l")).status, 404);

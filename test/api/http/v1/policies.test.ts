@@ -142,10 +142,8 @@ test("why reports the writes, what they replaced, the policy and the holders, al
   await one.kv.write([{ key: "k", value: undefined }]);
   const gone = await why("k");
   t.deepEqual([gone.rule, gone.writes, gone.gone.length, gone.because], [undefined, [], 3, "the key holds nothing"]);
-  await one.kv.write([{ key: "turns", value: Buffer.from("1") }]);
-  await until("the other has it", () => two.kv.get("turns") !== undefined, [one, two]);
-  await two.kv.write([{ key: "turns", value: Buffer.from("2") }]);
-  await until("it is back", async () => (await why("turns")).value === 2, [one, two]);
+  await one.kv.write([{ key: "turns", value: Buffer.from("1") }], { copies: 2 });
+  await two.kv.write([{ key: "turns", value: Buffer.from("2") }], { copies: 2 });
   const turns = await why("turns");
   t.deepEqual(turns.gone[0]!.by, [turns.writes[0]!.dot], "a write does not replace itself, even when a peer sends it");
   // Querying the holders must not replicate anything.
