@@ -17,9 +17,9 @@ interface Pair {
 
 const HOUR_MS = 3_600_000;
 
-async function put(node: RunningNode, prefix: string, count: number): Promise<void> {
+async function put(node: RunningNode, prefix: string, count: number, how: object = { local: true }): Promise<void> {
   const operations = Array.from({ length: count }, (_, i) => ({ key: `${prefix}${i}`, value: Buffer.from(`"${prefix}"`) }));
-  await node.kv.write(operations, { local: true });
+  await node.kv.write(operations, how);
 }
 
 /** Starts two connected nodes with equal data and no background pings. */
@@ -31,11 +31,10 @@ async function createPair(t: ExecutionContext): Promise<Pair> {
     return startTimedNode(t, { name, port, peers: [address], log: { silent: true }, ...options });
   };
   const a = await start("a", portA, portB);
-  await put(a, "shared", 20);
   const b = await start("b", portB, portA);
-  await until("both hold the same", () => a.kv.hash() === b.kv.hash());
-  await until("a sees b", () => a.kv.status().peers[0]?.status === "alive");
-  await until("b is done", () => b.kv.status().repairingWith === undefined);
+  // They meet while empty, because a repair that is still running would deliver the test's writes.
+  await until("the nodes have met", () => [a, b].every(({ kv }) => kv.status().peers.some((one) => one.status === "alive" && one.inSync)));
+  await put(a, "shared", 20, { copies: 2 });
   return { a, b, run: (...argv) => runCommand(repair, [`--node=${a.url}`, ...argv], { env: {} }) };
 }
 
