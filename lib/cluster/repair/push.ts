@@ -3,7 +3,7 @@
  *
  * The log holds keys, not values. A push covers the log from a position to its end, and carries the values as they are between two write
  * batches. So ten writes to one key are sent once, and the receiver moves from one state of the sender to a later one, never into the middle
- * of a transaction. Only a backlog that exceeds the limits of one push is sent in parts.
+ * of a transaction. Only a backlog that exceeds the limits of one push is sent in parts, and cut between two writes if possible.
  *
  * A push carries only a part of the sender's context, because the whole has an incarnation for every restart in the cluster's history. A
  * smaller context is always safe: the receiver may keep a replaced value until the next repair, but never drops a live one.
@@ -15,12 +15,9 @@ import { CounterDeltas } from "../../core/policy/counter-delta.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { WireEntry } from "../../core/wire/message.ts";
+import { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX } from "../../core/wire/push-limits.ts";
 
-/** Bytes of entries in one push: half of a frame. */
-export const PUSH_BYTES_MAX = 8 * 1024 * 1024;
-
-/** Entries in one push. The receiver merges them without a pause, in about a tenth of a second. */
-export const PUSH_ENTRIES_MAX = 8_192;
+export { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX };
 
 /** Replaced dots in one push: as many as a frame allows for one entry. */
 export const PUSH_GONE_MAX = 65_536;
@@ -34,6 +31,8 @@ export interface LoggedChange {
   readonly key: EntryKey;
   /** The writes that were replaced or deleted. */
   readonly gone: readonly Dot[];
+  /** For a change of a client's write: the position of that write's first change. */
+  readonly writeStart?: number | undefined;
   /** Set if only some peers need the change. */
   readonly isFor?: (peer: string) => boolean;
 }
@@ -86,15 +85,18 @@ export class PushLog {
   }
 
   /** Call this between write batches only. */
-  batchFrom(position: number, peer: string, { recent, takesDeltas }: PushOptions): Batch {
+  batchFrom(position: number, peer: string, options: PushOptions, until = this.end): Batch {
+    const { recent, takesDeltas } = options;
     const collected = new Collected(this.#store, this.#entriesMax);
     let isShared = true;
     let end = position;
-    for (; end < this.end; end++) {
+    for (; end < until; end++) {
       const change = this.#changes[end - this.#start]!;
       isShared &&= change.isFor === undefined;
       if (change.isFor?.(peer) !== false && !collected.add(change)) break;
     }
+    const writeStart = this.#changes[end - this.#start]?.writeStart ?? end;
+    if (position < writeStart && writeStart < end) return this.batchFrom(position, peer, options, writeStart);
     const whole = [...collected.entries.values()];
     const context = contextFor(this.#store, whole, recent);
     const entries = takesDeltas ? withDeltas(whole, context) : whole;

@@ -140,8 +140,8 @@ export class Pusher {
   }
 
   /** Logs a local change for the peers that hold the key. Appends any events to `outputs`. */
-  add(key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
-    this.#append({ key, gone }, outputs);
+  add(key: EntryKey, gone: readonly Dot[], outputs: Output[], writeStart?: number): void {
+    this.#append({ key, gone, writeStart }, outputs);
     this.#changedMs = Infinity;
   }
 

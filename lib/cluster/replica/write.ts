@@ -55,7 +55,7 @@ export function* applyWrite({ store, pusher }: Copy, input: WriteInput, validate
       dots.push(applied?.dots);
       if (applied === undefined) continue;
       if (local) pusher.requireRepair();
-      else for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, outputs);
+      else for (const { key, gone } of applied.entries ?? [applied]) pusher.add(key, gone, outputs, start);
       if (applied.isSilent !== true && changes.push(applied) === 1) outputs.push({ type: "changed", changes });
     }
     input.onApplied?.(store, operations, now.wallMs);
