@@ -161,6 +161,7 @@ export function createKv(deps: KvDeps): NodeKv {
     },
 
     track: () => node.changes.track(),
+    hasSpace: (bytes) => node.hasSpace(bytes),
 
     siblings(key) {
       const bytes = checkKey(key);

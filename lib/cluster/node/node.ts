@@ -20,6 +20,7 @@ import type { Primary } from "../../core/interface/primary.ts";
 import type { VoterRecord } from "../../core/interface/voters.ts";
 import type { Clock, Now, Storage, StorageBatch } from "../../core/ports.ts";
 import { rebuildNeeded } from "../../core/rows/damaged.ts";
+import { hasDiskSpace } from "../../core/rows/disk-space.ts";
 import type { Changed } from "../../core/store/change.ts";
 import { carriedEntries, type Message, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
@@ -124,6 +125,12 @@ export class Node {
   /** The number of queued inputs, and of client requests that wait for a result. */
   get backlog(): { readonly inbox: number; readonly writes: number; readonly isFull: boolean } {
     return { inbox: this.#inbox.length, writes: this.#pending.size, isFull: this.#inbox.length >= INBOX_MAX };
+  }
+
+  /** Whether new values of this size fit on this node, and on enough voters. */
+  hasSpace(bytes: number): boolean {
+    const refusal = this.replica.primary?.refusalOf(bytes, this.#deps.clock.now().monotonicMs);
+    return refusal?.code !== "disk-full" && hasDiskSpace(this.replica.placement.reader, bytes);
   }
 
   /** Resolves when the operations are durable on `copies` nodes, including this one, or when they are rejected. */

@@ -1,11 +1,11 @@
 /** The inputs of the replica state machine: client requests, peer messages, transport events and timers. */
-import { bytesOfChange } from "../../core/collections/changes.ts";
 import type { KeyState } from "../../core/collections/state.ts";
 import type { ChangedEntry } from "../../core/collections/writer.ts";
 import type { Siblings } from "../../core/data/entry.ts";
 import type { CollectionResult, CollectionWrite } from "../../core/interface/collections.ts";
 import type { Condition } from "../../core/data/condition.ts";
 import type { LocalWrite } from "../../core/store/change.ts";
+import { bytesAddedBy, ENTRY_OVERHEAD_BYTES } from "../../core/rows/disk-space.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
@@ -136,15 +136,12 @@ export type Input =
   /** The timer requested by a `wake` output has fired. */
   | { readonly type: "wake" };
 
-/** Estimated overhead of one value: three copies of its key, and its metadata. */
-const OVERHEAD_BYTES = 512;
-
 /** Deletions count as zero. */
 export function addedBytes(operations: readonly Operation[]): number {
   let bytes = 0;
   for (const { write, touch, collection } of operations) {
-    if (write !== undefined || touch !== undefined) bytes += OVERHEAD_BYTES + (write?.value.length ?? 0);
-    for (const change of collection?.write?.changes ?? []) if (change.kind !== "remove") bytes += OVERHEAD_BYTES + bytesOfChange(change);
+    if (write !== undefined || touch !== undefined) bytes += ENTRY_OVERHEAD_BYTES + (write?.value.length ?? 0);
+    if (collection?.write !== undefined) bytes += bytesAddedBy(collection.write);
   }
   return bytes;
 }

@@ -72,6 +72,8 @@ export interface LocalKv extends Kv {
   /** Like `get`, but judges expiry by this cluster time. */
   readonly getAt: (key: string, nowMs: number) => KvValue | undefined;
   readonly track: () => ChangeTracker;
+  /** Whether new values of this size would be accepted. */
+  readonly hasSpace: (bytes: number) => boolean;
   /** `only`: the keys of interest, which may change at any time. No event is built for a collection that nobody wants. */
   watch(prefix: string, listener: (event: KvEvent) => void, only?: Pick<ReadonlySet<string>, "has">): () => void;
 }

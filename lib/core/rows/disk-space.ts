@@ -2,9 +2,21 @@
  * Checks free disk space before a write. A batch that fails on a full disk stops the node, because its outcome is unknown. New values are
  * therefore rejected early. Deletions are always accepted.
  */
+import { bytesOfChange } from "../collections/changes.ts";
 import { ConcordError } from "../errors.ts";
+import type { CollectionWrite } from "../interface/collections.ts";
 import type { WireEntry } from "../wire/message.ts";
 import type { StorageReader } from "../ports.ts";
+
+/** Estimated overhead of one value: three copies of its key, and its metadata. */
+export const ENTRY_OVERHEAD_BYTES = 512;
+
+/** Removals count as zero. */
+export function bytesAddedBy({ changes }: CollectionWrite): number {
+  let bytes = 0;
+  for (const change of changes) if (change.kind !== "remove") bytes += ENTRY_OVERHEAD_BYTES + bytesOfChange(change);
+  return bytes;
+}
 
 /** A storage with limited capacity. */
 export interface Bounded {

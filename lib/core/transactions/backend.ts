@@ -21,6 +21,7 @@ export interface Backend extends DraftOptions {
   readonly openReadSet?: (pinned: ReadonlySet<string>) => ReadSet;
   /** Without it, a retry holds back no other writer. */
   readonly reserve?: Reserve | undefined;
+  readonly hasSpace?: LocalKv["hasSpace"];
   /** Called when a transaction starts. The result says whether it gets another attempt after this many conflicts. */
   retryLimit(): (conflicts: number) => boolean;
 }
@@ -52,7 +53,12 @@ export function localBackend(keys: KeyAccess, { nowMs, random, policyOf, pause, 
 
 export function nodeBackend(kv: LocalKv, options: DraftOptions, reserve: Reserve | undefined): Backend {
   const keys: KeyAccess = { get: (key) => kv.get(key), write: kv.apply };
-  return { ...localBackend(keys, options), reserve, openReadSet: (pinned) => new ReadSet(kv, options.nowMs, pinned) };
+  return {
+    ...localBackend(keys, options),
+    reserve,
+    hasSpace: kv.hasSpace,
+    openReadSet: (pinned) => new ReadSet(kv, options.nowMs, pinned),
+  };
 }
 
 export function remoteRetryLimit(monotonicMs: () => number): Backend["retryLimit"] {

@@ -1,11 +1,14 @@
 /**
  * Gives the jobs on one key turns, and runs those that wait for the same turn as one batch. One at a time, each job would wait for its own
  * disk sync or round of consensus.
+ *
+ * Jobs share a commit, but no failure: a batch that fails without having written is split, until each job has the result that it would have
+ * alone. The parts run in order, within the batch's turn.
  */
 import { ConcordError, type ErrorCode } from "../errors.ts";
 import { KeyQueue } from "../key-queue.ts";
 
-/** Resolves with one result for each job. */
+/** Resolves with the results of the first jobs, at least one. The others have not run. */
 type RunBatch<Job, Result> = (keys: readonly string[], jobs: readonly Job[]) => Promise<readonly Result[]>;
 
 interface Waiting<Job, Result> {
@@ -17,8 +20,18 @@ interface Waiting<Job, Result> {
 /** A full batch takes no more jobs, which bounds the time that it holds its keys. */
 export const BATCH_JOBS_MAX = 256;
 
-/** One job may have caused the error, and nothing was written. After any other error the batch may have been stored. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set(["invalid", "too-large", "elsewhere"]);
+/** Nothing was written, and fewer jobs may succeed. After any other error the batch may have been stored. */
+const REFUSALS: ReadonlySet<ErrorCode> = new Set(["invalid", "too-large", "elsewhere", "disk-full", "condition-failed"]);
+
+/** The job at this position has ended its batch, and nothing was written. The `cause` is its own only if no job ran before it. */
+export class JobFailure extends Error {
+  readonly at: number;
+
+  constructor(at: number, cause?: unknown) {
+    super("a job has ended its batch", { cause });
+    this.at = at;
+  }
+}
 
 export class Batcher<Job, Result> {
   readonly #run: RunBatch<Job, Result>;
@@ -41,7 +54,7 @@ export class Batcher<Job, Result> {
     return this.#queue.has(key);
   }
 
-  /** The jobs run in order, in one batch. It starts before this returns, unless one of the keys is busy. */
+  /** The jobs run in order, in one turn. It starts before this returns, unless one of the keys is busy. */
   add(keys: readonly string[], jobs: readonly Job[], isShared = true): Promise<Result>[] {
     const joined = isShared ? this.#batchToJoin(keys) : undefined;
     const batch = joined ?? [];
@@ -63,23 +76,36 @@ export class Batcher<Job, Result> {
     void this.#queue.run(keys, async () => {
       // A job that joined after the batch's read could miss a write that was acknowledged before the job arrived.
       for (const key of keys) if (this.#open.get(key) === batch) this.#open.delete(key);
+      const parts: (readonly Waiting<Job, Result>[])[] = [batch];
       // Jobs that were waiting when the store became unreachable fail at once, instead of each after its own timeout.
-      if (this.#lastOutage === earlierOutage) await this.#settle(keys, batch);
-      else for (const { reject } of batch) reject(this.#lastOutage);
+      while (parts.length > 0 && this.#lastOutage === earlierOutage) {
+        const left = await this.#settle(keys, parts.shift()!);
+        parts.unshift(...left.filter((part) => part.length > 0));
+        if (parts.length > 0) await this.#pause();
+      }
+      for (const { reject } of parts.flat()) reject(this.#lastOutage);
     });
   }
 
-  /** A refused batch is repeated job by job, so that only the culprit fails. */
-  async #settle(keys: readonly string[], batch: readonly Waiting<Job, Result>[]): Promise<void> {
-    const jobs = batch.map(({ job }) => job);
+  /** Runs the jobs once. Resolves with those that have no result yet, in the parts in which they run next. */
+  async #settle(keys: readonly string[], part: readonly Waiting<Job, Result>[]): Promise<Waiting<Job, Result>[][]> {
+    const splitAt = (at: number) => [part.slice(0, at), part.slice(at)];
+    const jobs = part.map(({ job }) => job);
     try {
       const results = await this.#run(keys, jobs);
-      batch.forEach(({ resolve }, at) => resolve(results[at]!));
+      results.forEach((result, at) => part[at]!.resolve(result));
+      return [part.slice(results.length)];
     } catch (error) {
-      if (error instanceof ConcordError && error.code === "unavailable") this.#lastOutage = error;
-      const isRefused = error instanceof ConcordError && REFUSALS.has(error.code);
-      if (isRefused && batch.length > 1) for (const one of batch) await this.#pause().then(() => this.#settle(keys, [one]));
-      else for (const { reject } of batch) reject(error);
+      if (error instanceof JobFailure) {
+        if (error.at > 0) return splitAt(error.at);
+        part[0]!.reject(error.cause);
+        return [part.slice(1)];
+      }
+      const code = error instanceof ConcordError ? error.code : undefined;
+      if (code !== undefined && REFUSALS.has(code) && part.length > 1) return splitAt(part.length >> 1);
+      if (code === "unavailable") this.#lastOutage = error as ConcordError;
+      for (const { reject } of part) reject(error);
+      return [];
     }
   }
 }

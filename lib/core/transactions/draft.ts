@@ -9,6 +9,7 @@ import { ConcordError } from "../errors.ts";
 import { MEMBER_CHANGES_MAX, type CollectionResult } from "../interface/collections.ts";
 import type { KvReceipt, KvValue, KvWriteOptions } from "../interface/kv.ts";
 import type { KeyOperation, Members, Touch } from "../interface/operation.ts";
+import { bytesAddedBy, ENTRY_OVERHEAD_BYTES } from "../rows/disk-space.ts";
 import { ElsewhereError } from "../routing/spread.ts";
 import { isNewStep, withPauses, type Steps } from "../steps.ts";
 import { asWholeValue, DraftedCollection, isIdle, planMembers } from "./draft-collection.ts";
@@ -50,6 +51,9 @@ export class Draft implements KeyAccess {
   changes = 0;
   /** The stored keys whose first change was their deletion. */
   deletedKeys = 0;
+  /** Upper estimates of the commit's size. What a later change has undone still counts. */
+  changedEntries = 0;
+  addedBytes = 0;
   /** A read or a write was refused at a limit. */
   isFull = false;
   readonly #snapshot: Snapshot | undefined;
@@ -145,6 +149,8 @@ export class Draft implements KeyAccess {
     const nowMs = this.options.nowMs();
     const after = valueAfter(entry.current, operation, { at, nowMs, tag: this.#nextTag() });
     this.#grow(bytesHeld(after) - (entry.current === entry.base ? 0 : bytesHeld(entry.current)));
+    this.changedEntries += 1 + (operation.kind === "touch" ? 0 : (entry.current?.collection?.count ?? 0));
+    if (after !== undefined) this.addedBytes += ENTRY_OVERHEAD_BYTES + operation.key.length + bytesHeld(after);
     entry.current = after;
     entry.members = undefined;
     entry.operation = combine(entry, operation, nowMs, this.options.storesWholeValues === true);
@@ -154,6 +160,8 @@ export class Draft implements KeyAccess {
   #touch(entry: Entry, touch: Touch, at: number): true {
     if (entry.members === undefined) return this.#changeValue(entry, touch, at);
     entry.members.setTtl(touch.ttlMs, this.options.nowMs());
+    this.changedEntries++;
+    this.addedBytes += ENTRY_OVERHEAD_BYTES;
     this.#showMembers(entry, entry.members, touch.key);
     return true;
   }
@@ -171,6 +179,8 @@ export class Draft implements KeyAccess {
       this.#count(entry);
       this.#countMemberChanges(collection.changes.length);
       this.#grow(collection.changes.reduce((sum, change) => sum + bytesOfChange(change), 0));
+      this.changedEntries += collection.changes.length + (plan.held === undefined ? (entry.current?.collection?.count ?? 0) : 0);
+      this.addedBytes += bytesAddedBy(collection);
       const continued = plan.held === undefined ? undefined : entry.members;
       const members = continued ?? new DraftedCollection(plan, entry, nowMs);
       members.add(plan, operation, nowMs);

@@ -12,6 +12,7 @@ import { snapshotOf, type Backend, type Conflict } from "./backend.ts";
 import { Batcher } from "./batcher.ts";
 import { Draft, type Snapshot } from "./draft.ts";
 import type { ReadSet } from "./read-set.ts";
+import { runOnOneDraft } from "./shared-draft.ts";
 
 /** May be called several times, each time with a new draft. If it rejects, nothing is written. */
 export type Body<T> = (draft: Draft) => Promise<T>;
@@ -31,20 +32,13 @@ export interface TransactingSource extends Source {
   readonly transact?: Transact;
 }
 
-/** A body that takes a turn throws this to end with `result`, but without its writes. The others on its draft run again. */
-export class Withdrawal extends Error {
-  readonly result: unknown;
-
-  constructor(result: unknown) {
-    super("a transaction has withdrawn its writes");
-    this.result = result;
-  }
-}
-
 interface Job<T> {
   readonly body: (draft: Draft, reads: ReadSet | undefined) => Promise<T>;
-  /** `long-read` runs only the node's own steps, which always end, so its reservation has no time limit. */
-  readonly kind: "write" | "read" | "long-read";
+  /**
+   * - `shared` has the bodies of several transactions, and is split instead of getting a third attempt.
+   * - `long-read` runs only the node's own steps, which always end, so its reservation has no time limit.
+   */
+  readonly kind: "write" | "shared" | "read" | "long-read";
 }
 
 /** What an attempt starts with. */
@@ -68,10 +62,10 @@ export class Transactions {
   readonly #batcher: Batcher<Body<unknown>, unknown>;
   #reservations = 0;
 
-  /** `pause` lets other work run while a refused batch is repeated body by body. */
+  /** `pause` lets other work run between the parts of a batch. */
   constructor(backend: Backend, pause?: () => Promise<void>) {
     this.#backend = backend;
-    this.#batcher = new Batcher((keys, bodies) => this.#runBatch(keys, [...bodies]), pause, backend.get !== undefined);
+    this.#batcher = new Batcher((keys, bodies) => this.#runBatch(keys, bodies), pause, backend.get !== undefined);
   }
 
   /** A retry has reserved keys, so a write may be delayed, and overtaken by a later write of another key. */
@@ -100,14 +94,11 @@ export class Transactions {
     return this.#batcher.add(keys, bodies) as Promise<T>[];
   }
 
-  async #runBatch(keys: readonly string[], bodies: Body<unknown>[]): Promise<unknown[]> {
-    for (;;) {
-      try {
-        return await this.#repeat(keys, { body: (draft) => runInOrder(draft, bodies), kind: "write" });
-      } catch (error) {
-        if (!(error instanceof Withdrawal)) throw error;
-      }
-    }
+  #runBatch(keys: readonly string[], bodies: readonly Body<unknown>[]): Promise<unknown[]> {
+    const { hasSpace, openReadSet } = this.#backend;
+    // A remote store's conflicts come from other nodes, and smaller batches would only lose more often.
+    const kind = bodies.length > 1 && openReadSet !== undefined ? "shared" : "write";
+    return this.#repeat(keys, { body: (draft) => runOnOneDraft(draft, bodies, hasSpace), kind });
   }
 
   /** A reader of a few values retries on a snapshot, and any other job with its keys reserved. */
@@ -117,7 +108,7 @@ export class Transactions {
     let start: Start = {
       fetched: this.#backend.get === undefined ? declared : [],
       known: NO_SNAPSHOT,
-      pinned: job.kind === "write" ? [] : declared,
+      pinned: job.kind === "write" || job.kind === "shared" ? [] : declared,
     };
     let extraMs = 0;
     for (let conflicts = 0; mayRetry(conflicts); conflicts++) {
@@ -125,6 +116,7 @@ export class Transactions {
       const options = { extraMs, delaysSweeps: conflicts > 1 };
       const outcome = await this.#reserving(reserved, options, (exempt) => this.#attempt(job, start, exempt));
       if ("result" in outcome) return outcome.result;
+      if (job.kind === "shared" && conflicts > 0) throw new ConcordError("condition-failed", "the keys of a shared commit keep changing");
       const { keys, fitsSnapshot, tookMs, current = NO_SNAPSHOT } = outcome;
       if (!fitsSnapshot) for (const key of keys) reserved.add(key);
       start = { fetched: fitsSnapshot ? keys : start.fetched, known: current, pinned: keys };
@@ -174,25 +166,4 @@ export class Transactions {
 /** Members are read on demand, so a snapshot cannot hold a collection. */
 function readsOnlyValues(draft: Draft): boolean {
   return !draft.hasWrites && [...draft.reads().values()].every((read) => read?.collection === undefined);
-}
-
-/** Replaces a body that withdraws by its result. */
-async function runInOrder(draft: Draft, bodies: Body<unknown>[]): Promise<unknown[]> {
-  const results: unknown[] = [];
-  for (const [at, body] of bodies.entries()) {
-    let withdrawal: Withdrawal | undefined;
-    try {
-      results.push(await body(draft));
-    } catch (error) {
-      if (!(error instanceof Withdrawal)) throw error;
-      withdrawal = error;
-    }
-    // The body may have taken that for its own failure. Alone it gets the whole limit.
-    if (draft.isFull && bodies.length > 1) throw new ConcordError("too-large", "the shared draft is full");
-    if (withdrawal === undefined) continue;
-    const { result } = withdrawal;
-    bodies[at] = () => Promise.resolve(result);
-    throw withdrawal;
-  }
-  return results;
 }

@@ -16,7 +16,7 @@ import { argumentsIn, clientKey, parseDatabase } from "../databases.ts";
 import { OK, CommandError, toCommandError, unlessError, Status, type Reply } from "../reply.ts";
 import { runAtomically } from "../transactions/atomic.ts";
 import { unknownCommandMessage } from "../unsupported.ts";
-import { aborted, type Budget } from "./lua-thread.ts";
+import { aborted, StoppedError, type Budget } from "./lua-thread.ts";
 import { MESSAGE_BYTES_MAX, sizeOf, type Value } from "./messages.ts";
 import { toReply, toValue } from "./replies.ts";
 import { HELD_BYTES_MAX } from "./scripts.ts";
@@ -97,14 +97,12 @@ async function evaluate(
 
   const thread = store.scripts.threads[role];
   const budget = store.scripts.budgetFor(store.values);
-  const { bytes } = budget;
+  const unspent = { ...budget };
   const runOnce = async (draft: CommandContext): Promise<Reply> => {
     // Only now, because the script before it in a pipeline may be the one that loads it.
     const script = by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!);
     if (script === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
     if (role === "ro" && script.writes === true) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
-    // A retry gets back the memory budget of the previous attempt, but not its time.
-    budget.bytes = bytes;
     const context: CallContext = { draft, commands, mayWrite: role === "rw" && script.writes !== false, budget };
     const job = ["run", script.sha1, words.slice(0, keyCount), words.slice(keyCount)] as const;
     const value = await thread.run(job, script.code, budget, (call) => runCall(context, call));
@@ -112,12 +110,13 @@ async function evaluate(
     charge(budget, value);
     return toReply(value);
   };
-  let failure: CommandError | undefined;
+  let stopped: StoppedError | undefined;
   const body = async (shared: CommandContext): Promise<Reply> => {
-    // A script may be repeated. One that was killed must not start again, but one that found the draft full may fit alone.
-    if (failure !== undefined) throw failure;
+    if (stopped !== undefined) throw stopped;
+    // Only the last run counts, because others may have caused the repeat.
+    Object.assign(budget, unspent);
     return runOnce(shared).catch((error: unknown) => {
-      if (error instanceof CommandError && !shared.drafts![0]!.isFull) failure = error;
+      if (error instanceof StoppedError) stopped = error;
       throw error;
     });
   };

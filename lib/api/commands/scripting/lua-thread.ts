@@ -76,7 +76,7 @@ export class LuaThread {
 
   /** Stops the earliest running job. */
   kill(): void {
-    this.#running.keys().next().value?.stop(aborted("Script killed by user with SCRIPT KILL"));
+    this.#running.keys().next().value?.stop(aborted("Script killed by user with SCRIPT KILL", StoppedError));
   }
 
   async #execute(job: Job, text: string, budget: Budget, onCall: CallHandler, endTurn: () => void): Promise<Value> {
@@ -100,7 +100,9 @@ export class LuaThread {
       if (!isLate && instance.runningMs <= Math.max(0, budget.timeMs)) return;
       budget.timeMs = 0;
       instance.stop(
-        isLate ? aborted(`the script did not end within ${Math.round(elapsedMsMax / 1000)} seconds on this busy node`) : timedOut(),
+        isLate
+          ? aborted(`the script did not end within ${Math.round(elapsedMsMax / 1000)} seconds on this busy node`, StoppedError)
+          : timedOut(),
       );
     }, CHECK_EVERY_MS);
     try {
@@ -143,12 +145,15 @@ export class LuaThread {
   }
 }
 
-export function aborted(reason: string): CommandError {
-  return new CommandError(`ERR ${reason}; it has written nothing`);
+/** The script was killed, or its time is up. Its transaction may be repeated, but it must not start again. */
+export class StoppedError extends CommandError {}
+
+export function aborted(reason: string, Kind = CommandError): CommandError {
+  return new Kind(`ERR ${reason}; it has written nothing`);
 }
 
 function timedOut(): CommandError {
-  return aborted(`the script ran for more than ${TIME_MS_MAX / 1000} seconds`);
+  return aborted(`the script ran for more than ${TIME_MS_MAX / 1000} seconds`, StoppedError);
 }
 
 /** One worker, from start to termination. It sends exactly one message for each message that it receives. */

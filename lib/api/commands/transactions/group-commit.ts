@@ -2,10 +2,11 @@
  * Group commit for commands that read before they write, such as LPOP, EVAL and EXEC. The commands that a client has pipelined form a group, which takes
  * one shared turn: it runs on one draft with those of other clients that wait for the same keys, and all are committed as one write.
  */
+import { ConcordError } from "../../../core/errors.ts";
 import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
+import { isElsewhere } from "../../../core/routing/spread.ts";
 import { BATCH_JOBS_MAX } from "../../../core/transactions/batcher.ts";
 import type { Draft } from "../../../core/transactions/draft.ts";
-import { Withdrawal } from "../../../core/transactions/transactions.ts";
 import type { Body, Groups, CommandContext } from "../command.ts";
 import { CommandError, sizeOfReply, unlessError, type Reply } from "../reply.ts";
 import { takeTurns } from "../turns.ts";
@@ -16,6 +17,8 @@ interface Group {
   readonly bodies: ((draft: Draft) => Promise<AttemptOutcome>)[];
   /** Resolves when the group is submitted, with a promise for each body. */
   readonly outcomes: Promise<Promise<AttemptOutcome>[]>;
+  /** Set when a command has to follow its keys to another node. The later ones must not overtake it. */
+  moved?: ConcordError;
 }
 
 export class ClientGroups implements Groups {
@@ -27,10 +30,18 @@ export class ClientGroups implements Groups {
 
   async run(store: CommandContext, keys: readonly Buffer[], body: Body): Promise<Reply> {
     const group = this.isOpen ? this.#last! : this.#begin(store);
-    for (const key of keys) group.keys.add(String(key));
-    const at = group.bodies.push((draft) => attemptShared(store, draft, body)) - 1;
+    const names = keys.map(String);
+    for (const name of names) group.keys.add(name);
+    const at = group.bodies.push((draft) => (group.moved ? Promise.reject(group.moved) : attemptShared(store, draft, body))) - 1;
     const outcomes = await group.outcomes;
-    return unlessError(publish(store, await outcomes[at]!));
+    try {
+      return unlessError(publish(store, await outcomes[at]!));
+    } catch (error) {
+      // A script's undeclared key may never have been here.
+      if (isElsewhere(error) && names.some((name) => !store.keyspace.isLocal(name)))
+        group.moved ??= new ConcordError("elsewhere", error.message);
+      throw error;
+    }
   }
 
   forClient(): Groups {
@@ -51,16 +62,14 @@ export class ClientGroups implements Groups {
 /** The commands on one draft hold their replies together, so they share a budget. */
 const budgets = new WeakMap<Draft, ReplyBudget>();
 
-/** Runs a command on a draft that others share. A CommandError becomes its reply and discards its writes, and the others go on. */
+/** Runs a command on a draft that others share. A CommandError becomes its reply, unless the command has written: that spoils the draft. */
 export async function attemptShared(store: CommandContext, draft: Draft, body: Body): Promise<AttemptOutcome> {
   if (budgets.has(draft)) await takeTurns();
   else budgets.set(draft, new ReplyBudget());
   const { changes } = draft;
   const outcome = await attempt(store, draft, body).catch((error: unknown): AttemptOutcome => {
-    if (!(error instanceof CommandError)) throw error;
-    const failed = { reply: error, published: [] };
-    if (draft.changes !== changes) throw new Withdrawal(failed);
-    return failed;
+    if (!(error instanceof CommandError) || draft.changes !== changes) throw error;
+    return { reply: error, published: [] };
   });
   budgets.get(draft)!.spend(0, sizeOfReply(outcome.reply));
   return outcome;
