@@ -21,7 +21,7 @@ const GROW_BYTES_MAX = 2 * 1024 * 1024;
 export function growBallast(folder: string, targetBytes: number, keepFreeBytes: number): void {
   const path = join(folder, BALLAST_FILE);
   try {
-    const missing = targetBytes - sizeOf(path);
+    const missing = targetBytes - ballastSize(folder);
     if (missing <= 0) return;
     const bytes = Math.min(missing, GROW_BYTES_MAX, diskSpace(folder).freeBytes - keepFreeBytes);
     // Zeros would take no space on a file system that compresses.
@@ -35,7 +35,7 @@ export function growBallast(folder: string, targetBytes: number, keepFreeBytes: 
 export function shrinkBallastUntil(folder: string, fits: () => boolean): boolean {
   const path = join(folder, BALLAST_FILE);
   while (!fits()) {
-    const size = sizeOf(path);
+    const size = ballastSize(folder);
     if (size === 0) return false;
     const file = openSync(path, "r+");
     try {
@@ -49,6 +49,6 @@ export function shrinkBallastUntil(folder: string, fits: () => boolean): boolean
   return true;
 }
 
-function sizeOf(path: string): number {
-  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+export function ballastSize(folder: string): number {
+  return statSync(join(folder, BALLAST_FILE), { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -6,7 +6,7 @@ import { ConcordError } from "../core/errors.ts";
 import { META } from "../core/data/layout.ts";
 import type { CompactableStorage, Compaction } from "./lmdb/compaction.ts";
 import { storageError, recoveryAdvice } from "./failure.ts";
-import { growBallast } from "./ballast.ts";
+import { ballastSize, growBallast } from "./ballast.ts";
 import { featuresOf, setFeatures } from "./folder.ts";
 import { hasNewKindRow } from "./new-kinds.ts";
 import { createAdmission, freeBytes, hasFreeSpace } from "./lmdb/free-space.ts";
@@ -15,7 +15,7 @@ import { WAL_LIMITS } from "./wal/wal-segment.ts";
 import { openWalStorage, type WalStorage } from "./wal/wal-storage.ts";
 import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
-import { ballastBytes, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
+import { ballastBytes, keptForDeletions, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
 import { suspendVoter } from "./voter-record.ts";
 
 export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage" | "searches"> {
@@ -36,13 +36,16 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
     growBallast(folder, ballastBytes(folder), reserve);
     return freeBytes(file);
   };
+  const admitNew = createAdmission(file, reserve, pollFree);
+  // A checkpoint takes what it needs from the ballast, so this also works when another program has filled the disk.
+  const admitFromReserve = createAdmission(file, keptForDeletions(folder), () => freeBytes(file) + ballastSize(folder));
   try {
     let { hasNewKinds } = await featuresOf(folder);
     const storage = await openWalStorage({
       below,
       medium,
       hasSpace: (changes, valueBytes) => hasFreeSpace(file, changes, valueBytes),
-      hasSpaceFor: createAdmission(file, reserve, pollFree),
+      hasSpaceFor: (bytes, waitingBytes, usesReserve) => (usesReserve ? admitFromReserve : admitNew)(bytes, waitingBytes),
       limits: { ...WAL_LIMITS, segmentBytes: walSegmentBytes(folder) },
       prepare: (batches) =>
         !hasNewKinds && (hasNewKinds = batches.some(hasNewKindRow)) ? setFeatures(folder, { hasNewKinds }) : undefined,

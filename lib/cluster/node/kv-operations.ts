@@ -21,6 +21,7 @@ export interface TranslatorDeps {
   readonly collections: KvCollections;
   readonly valueBytesMax: number;
   readonly keepsValuesWhole: boolean;
+  readonly storedBytesOf: (key: EntryKey) => number;
 }
 
 const NO_BYTES = new Uint8Array(0);
@@ -50,8 +51,10 @@ export class Translator {
         return this.#put(key, operation, at, nowMs);
       case "delete":
         return this.#delete(key, operation, onlyHides);
-      case "touch":
-        return { key, write: undefined, touch: { expiresAtMs: expiryOf(operation.ttlMs, nowMs) }, condition, collection: this.#request() };
+      case "touch": {
+        const touch = { expiresAtMs: expiryOf(operation.ttlMs, nowMs), copiedBytes: this.#deps.storedBytesOf(key) };
+        return { key, write: undefined, touch, condition, collection: this.#request() };
+      }
       case "increment":
         return this.#increment(key, operation, nowMs);
       case "members":

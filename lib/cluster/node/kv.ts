@@ -27,6 +27,7 @@ import type { MemberView } from "../../core/interface/status.ts";
 import type { Totals } from "../../core/data/tally.ts";
 import { decodeToken } from "../../core/data/token.ts";
 import { valueAt } from "../../core/rows/walk.ts";
+import { worksOff } from "../../core/rows/work-off.ts";
 import { clientKeys, isCoveredBy } from "./collection-keys.ts";
 import { KvCollections, rejectIfDamaged } from "./collection-kv.ts";
 import { Deletions } from "./deletions.ts";
@@ -108,7 +109,7 @@ export function createKv(deps: KvDeps): NodeKv {
     report: ({ key, own }) => notifyWatchers(key, { kind: "expire", value: undefined, token: tokenOf(digestKey, key, own) }),
   });
   const needsEvents = (): boolean => watchers.size > 0 || expiries.hasReported;
-  const translator = new Translator({ digestKey, policies, collections, valueBytesMax, keepsValuesWhole });
+  const translator = new Translator({ digestKey, policies, collections, valueBytesMax, keepsValuesWhole, storedBytesOf });
   const withMembers: KvCollections["show"] = (key, own, shown, nowMs) =>
     shown !== undefined && shown.rule === "latest" && policies.rules.length === 0 && !collections.mayHide(key)
       ? shown
@@ -271,7 +272,7 @@ export function createKv(deps: KvDeps): NodeKv {
     const deletions = new Deletions(node, stores, translated);
     try {
       const written = options.withValues === true ? new WrittenValues() : undefined;
-      const result = await node.write(translated, options.copies ?? 1, options.local, written?.onApplied);
+      const result = await node.write(translated, options.copies ?? 1, options.local, written?.onApplied, worksOff(operations));
       if (!result.ok) throw writeErrorOf(result, digestKey, keys);
       const clearing = deletions.unfinished();
       if (clearing.length > 0) await deletions.finish(clearing, options.copies ?? 1);
@@ -280,6 +281,11 @@ export function createKv(deps: KvDeps): NodeKv {
       waitingBytes -= bytes;
       deletions.release();
     }
+  }
+
+  function storedBytesOf(key: EntryKey): number {
+    const record = stores.isHere(key) ? valueAt(stores.readerOf(key), entryAt(key)) : undefined;
+    return typeof record === "object" ? record.length : 0;
   }
 
   /** The key's own values; none if they are damaged. */

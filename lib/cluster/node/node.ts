@@ -134,8 +134,8 @@ export class Node {
   }
 
   /** Resolves when the operations are durable on `copies` nodes, including this one, or when they are rejected. */
-  write(operations: readonly Operation[], copies: number, local = false, onApplied?: OnApplied): Promise<WriteResult> {
-    const submit = () => this.#request((ticket) => ({ type: "write", ticket, operations, copies, local, onApplied }));
+  write(operations: readonly Operation[], copies: number, local = false, onApplied?: OnApplied, worksOff = false): Promise<WriteResult> {
+    const submit = () => this.#request((ticket) => ({ type: "write", ticket, operations, copies, local, onApplied, worksOff }));
     return this.reservations.delay(operations, submit) ?? submit();
   }
 

@@ -21,7 +21,7 @@ export interface Operation {
   /** If the condition fails, no operation of the request is applied. */
   readonly condition?: Condition | undefined;
   /** Keeps the values and only changes their expiry time (0 means never). Used instead of a write or a deletion. */
-  readonly touch?: { readonly expiresAtMs: number } | undefined;
+  readonly touch?: { readonly expiresAtMs: number; readonly copiedBytes?: number } | undefined;
   /** Set if the operation may create member entries, or carries a collection's token. */
   readonly collection?: CollectionRequest | undefined;
   /** Set if the operation might write a consumer group, and must be refused if it does. */
@@ -84,6 +84,8 @@ export type Input =
       readonly copies: number;
       readonly local?: boolean;
       readonly onApplied?: OnApplied | undefined;
+      /** It may use the reserve of a full disk (core/rows/work-off.ts). */
+      readonly worksOff?: boolean;
     }
   /** A quorum read of `copies` nodes, including this one. The result must reflect at least the writes in `seen`. */
   | { readonly type: "read"; readonly ticket: number; readonly key: EntryKey; readonly copies: number; readonly seen: readonly Dot[] }
@@ -140,7 +142,7 @@ export type Input =
 export function addedBytes(operations: readonly Operation[]): number {
   let bytes = 0;
   for (const { write, touch, collection } of operations) {
-    if (write !== undefined || touch !== undefined) bytes += ENTRY_OVERHEAD_BYTES + (write?.value.length ?? 0);
+    if (write !== undefined || touch !== undefined) bytes += ENTRY_OVERHEAD_BYTES + (write?.value.length ?? touch?.copiedBytes ?? 0);
     if (collection?.write !== undefined) bytes += bytesAddedBy(collection.write);
   }
   return bytes;

@@ -7,6 +7,7 @@ import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
+import { pushWorksOff } from "../../core/rows/work-off.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { faultOf, PeerFault } from "../../core/wire/fault.ts";
 import type { Push, WireEntry } from "../../core/wire/message.ts";
@@ -39,10 +40,11 @@ export function receivePush({ store, ownDots, reports, hides }: PushDeps, from: 
   if (entries instanceof ConcordError) return { outputs: [refusedOf(from, entries)], accepted: false };
   const outputs: Output[] = [];
   const merged: MergeOutcome[] = [];
+  const usesReserve = pushWorksOff(entries);
   let accepted = true;
   for (const entry of entries) {
     try {
-      checkDiskSpace(store.reader, entry);
+      checkDiskSpace(store.reader, entry, usesReserve);
       merged.push(store.merge(entry, push.context, nowMs));
     } catch (error) {
       if (!(error instanceof ConcordError)) throw error;

@@ -188,7 +188,7 @@ export class Replica {
     if (input.type === "write") {
       // A write or a deletion that has begun must not be reported as not done.
       const isNew = this.#writing === undefined && input.operations.some(({ collection }) => collection?.continuesClearing !== true);
-      const refusal = isNew ? primary.refusalOf(addedBytes(input.operations), now.monotonicMs) : undefined;
+      const refusal = isNew ? primary.refusalOf(input.worksOff === true ? 0 : addedBytes(input.operations), now.monotonicMs) : undefined;
       return refusal === undefined ? this.#dispatch(input, sender, now) : rejectClient(input.ticket, refusal);
     }
     // With one history the primary has everything, so a read of several copies needs no peer.

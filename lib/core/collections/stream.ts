@@ -44,6 +44,10 @@ export function changeOfHead(head: StreamHead): MemberChange {
   return { kind: "set", name: HEAD, value: encodeHead(head) };
 }
 
+export function isChangeOfHead(change: MemberChange): boolean {
+  return change.kind === "set" && HEAD.equals(change.name);
+}
+
 /** A view, like its collection: use it before the next write. */
 export class Stream {
   readonly #collection: Collection;

@@ -95,7 +95,7 @@ export class PartitionStores {
     this.reader = {
       get: (key) => storage.get(key),
       range: (from, to, limit) => storage.range(from, to, limit),
-      hasSpace: (valueBytes) => hasDiskSpace(storage, valueBytes, this.#pendingBytes),
+      hasSpace: (valueBytes, _, usesReserve) => hasDiskSpace(storage, valueBytes, this.#pendingBytes, usesReserve),
     };
     this.#partitions = partitions;
     this.#table = table;

@@ -50,8 +50,8 @@ export class PrefixedStorage implements Storage {
     return this.#page(() => this.#below.range(this.#prefix + from, this.#prefix + to, limit));
   }
 
-  hasSpace(valueBytes: number, pendingBytes?: number): boolean {
-    return hasDiskSpace(this.#below, valueBytes, pendingBytes);
+  hasSpace(valueBytes: number, pendingBytes?: number, usesReserve?: boolean): boolean {
+    return hasDiskSpace(this.#below, valueBytes, pendingBytes, usesReserve);
   }
 
   write(batch: StorageBatch): Promise<void> {

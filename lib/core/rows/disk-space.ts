@@ -1,8 +1,9 @@
 /**
  * Checks free disk space before a write. A batch that fails on a full disk stops the node, because its outcome is unknown. New values are
- * therefore rejected early. Deletions are always accepted.
+ * therefore rejected early. Deletions are always accepted, and writes that work off a backlog may use a reserve.
  */
 import { bytesOfChange } from "../collections/changes.ts";
+import { isChangeOfHead } from "../collections/stream.ts";
 import { ConcordError } from "../errors.ts";
 import type { CollectionWrite } from "../interface/collections.ts";
 import type { WireEntry } from "../wire/message.ts";
@@ -11,10 +12,12 @@ import type { StorageReader } from "../ports.ts";
 /** Estimated overhead of one value: three copies of its key, and its metadata. */
 export const ENTRY_OVERHEAD_BYTES = 512;
 
-/** Removals count as zero. */
-export function bytesAddedBy({ changes }: CollectionWrite): number {
+/** Removals count as zero. So does a stream's head beside them, which records what was removed. */
+export function bytesAddedBy({ type, changes }: CollectionWrite): number {
+  const hasFreeHead = type === "stream" && changes.some(({ kind }) => kind === "remove");
   let bytes = 0;
-  for (const change of changes) if (change.kind !== "remove") bytes += ENTRY_OVERHEAD_BYTES + bytesOfChange(change);
+  for (const change of changes)
+    if (change.kind !== "remove" && !(hasFreeHead && isChangeOfHead(change))) bytes += ENTRY_OVERHEAD_BYTES + bytesOfChange(change);
   return bytes;
 }
 
@@ -22,13 +25,19 @@ export function bytesAddedBy({ changes }: CollectionWrite): number {
 export interface Bounded {
   /**
    * Whether a new value fits, leaving a reserve for later deletions. `pendingBytes` were admitted before and are not written yet. They are
-   * passed apart, because the storage reads the free space again after a certain amount of new bytes.
+   * passed apart, because the storage reads the free space again after a certain amount of new bytes. With `usesReserve`, only
+   * the space that deletions need is left.
    */
-  hasSpace(valueBytes: number, pendingBytes?: number): boolean;
+  hasSpace(valueBytes: number, pendingBytes?: number, usesReserve?: boolean): boolean;
 }
 
-export function hasDiskSpace(storage: StorageReader | (StorageReader & Bounded), valueBytes: number, pendingBytes = 0): boolean {
-  return "hasSpace" in storage ? storage.hasSpace(valueBytes, pendingBytes) : true;
+export function hasDiskSpace(
+  storage: StorageReader | (StorageReader & Bounded),
+  valueBytes: number,
+  pendingBytes = 0,
+  usesReserve = false,
+): boolean {
+  return "hasSpace" in storage ? storage.hasSpace(valueBytes, pendingBytes, usesReserve) : true;
 }
 
 /** Whether a value of the largest size would not fit. Other nodes then do not rely on this one. */
@@ -37,8 +46,8 @@ export function isNearlyFull(storage: StorageReader): boolean {
 }
 
 /** Throws `overloaded` if a peer's value does not fit. Deletions are always accepted. */
-export function checkDiskSpace(storage: StorageReader, { key, record }: WireEntry): void {
-  if (record.length === 0 || hasDiskSpace(storage, key.length + record.length)) return;
+export function checkDiskSpace(storage: StorageReader, { key, record }: WireEntry, usesReserve = false): void {
+  if (record.length === 0 || hasDiskSpace(storage, key.length + record.length, 0, usesReserve)) return;
   throw new ConcordError("overloaded", "this node's disk is full: it accepts only deletions until space is freed");
 }
 

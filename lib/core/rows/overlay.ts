@@ -41,8 +41,8 @@ export class Overlay implements StorageReader {
   }
 
   /** Whether this many bytes fit on disk in addition to the pending changes. */
-  hasSpace(valueBytes: number, pendingBytes = 0): boolean {
-    return hasDiskSpace(this.#below, valueBytes, this.#pending.bytes + pendingBytes);
+  hasSpace(valueBytes: number, pendingBytes = 0, usesReserve = false): boolean {
+    return hasDiskSpace(this.#below, valueBytes, this.#pending.bytes + pendingBytes, usesReserve);
   }
 
   get(key: StorageKey): Uint8Array | undefined {

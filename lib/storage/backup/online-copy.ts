@@ -171,7 +171,7 @@ export function withCopies(storage: Storage): CopiedStorage {
     range: (from, to, limit) => storage.range(from, to, limit),
     ...(storage.rangeBack !== undefined && { rangeBack: storage.rangeBack.bind(storage) }),
     ...(storage.count !== undefined && { count: storage.count.bind(storage) }),
-    hasSpace: (valueBytes, pendingBytes) => hasDiskSpace(storage, valueBytes, pendingBytes),
+    hasSpace: (...request) => hasDiskSpace(storage, ...request),
     async write(batch) {
       const written = { batch };
       inFlight.add(written);

@@ -30,7 +30,12 @@ export function reserveLeft(folder: string): number {
 
 /** The target size of the ballast (ballast.ts): enough to checkpoint the WAL and then delete, with no other free space. */
 export function ballastBytes(folder: string): number {
-  return 2 * deletionBytes(folder) + Math.min(walBytes(folder), SHORT_WAL_BYTES);
+  return keptForDeletions(folder) + Math.min(walBytes(folder), SHORT_WAL_BYTES);
+}
+
+/** What a write from the reserve must leave, in free space and ballast together. */
+export function keptForDeletions(folder: string): number {
+  return 2 * deletionBytes(folder);
 }
 
 function deletionBytes(folder: string): number {

@@ -19,7 +19,7 @@ export interface CheckpointTarget {
   /** Whether a batch of this size fits on the disk. Default: always. */
   readonly hasSpace?: (changes: number, valueBytes: number) => boolean;
   /** Whether a new value fits beside the bytes that await a checkpoint, and leaves space for deletions. Default: always. */
-  readonly hasSpaceFor?: (valueBytes: number, waitingBytes: number) => boolean;
+  readonly hasSpaceFor?: (valueBytes: number, waitingBytes: number, usesReserve: boolean) => boolean;
   /** The row whose absence makes the store rebuild itself when it opens. */
   readonly keystone?: StorageKey;
   /** Rows per part on a nearly full disk. Default: 64. */

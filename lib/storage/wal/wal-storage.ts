@@ -159,9 +159,9 @@ class LoggedStorage implements WalStorage {
   }
 
   /** If the value does not fit, starts a checkpoint, because pending deletions may free space. The caller may ask again after the next write. */
-  hasSpace(valueBytes: number, pendingBytes = 0): boolean {
+  hasSpace(valueBytes: number, pendingBytes = 0, usesReserve = false): boolean {
     const waitingBytes = this.#segment.bytes + this.#olderBytes + this.#waitingBytes + pendingBytes;
-    const hasSpace = this.#target.hasSpaceFor?.(valueBytes, waitingBytes) ?? true;
+    const hasSpace = this.#target.hasSpaceFor?.(valueBytes, waitingBytes, usesReserve) ?? true;
     if (!hasSpace) this.#request(() => (this.#mustReclaim = true));
     return hasSpace;
   }
