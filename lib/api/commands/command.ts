@@ -51,6 +51,7 @@ export interface CommandContext {
   readonly database: number;
   readonly client: Requester;
   readonly valueBytesMax: number;
+  readonly isInScript?: boolean;
   /** Commands about the node that scripts may call. The Redis server adds them, because it has the figures. */
   readonly nodeCommands: Map<string, Command>;
   /** Within a transaction: its draft, after those of the transactions around it. */

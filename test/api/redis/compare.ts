@@ -104,7 +104,7 @@ export async function findMismatches(redis: Send, node: Send, program: readonly 
   });
 }
 
-function isSame(name: string, redis: Resp, node: Resp): boolean {
+export function isSame(name: string, redis: Resp, node: Resp): boolean {
   const isTime = (reply: Resp): reply is string => typeof reply === "string" && /^:\d/.test(reply);
   if ((name === "TTL" || name === "EXPIRETIME") && isTime(redis) && isTime(node))
     return Math.abs(Number(redis.slice(1)) - Number(node.slice(1))) < TIME_STEP_S / 2;

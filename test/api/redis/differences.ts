@@ -2,7 +2,7 @@
  * The test's side of "What differs from Redis" in lib/api/redis/COMPATIBILITY.md: one entry for each row, by its name. The differential test accepts a mismatch only
  * if an entry explains it, and checks that each example still differs.
  */
-import type { Mismatch } from "./compare.ts";
+import { isSame, type Mismatch } from "./compare.ts";
 import type { Words } from "./random-commands.ts";
 import { itemsOf, type Resp } from "./resp-client.ts";
 
@@ -109,6 +109,18 @@ export const DIFFERENCES: Readonly<Record<string, Difference>> = {
     example: "XADD x 9 f 1; XDEL x 9; XSETID x 5",
     explains: ({ redis, node }) => redis === "+OK" && matches(node, /smaller than current max_deleted_entry_id/),
     changesState: true,
+  },
+  "group lag": {
+    example:
+      "XADD x 1 f 1; XADD x 2 f 2; XGROUP CREATE x g 1 ENTRIESREAD 1; XADD x MAXLEN 1 3 f 3; XREADGROUP GROUP g c STREAMS x >; XINFO GROUPS x",
+    explains: ({ words, redis, node, earlier }) => {
+      const withoutCounts = (reply: Resp): Resp =>
+        JSON.parse(JSON.stringify(reply).replace(/("\$(?:entries-read|lag)"),"[^"]*"/g, '$1,""'));
+      const mayHaveSkipped = earlier.some(([command]) =>
+        command.some((word) => /^(?:XDEL|XTRIM|MAXLEN|MINID|ENTRIESREAD|XSETID|LASTID)$/.test(word)),
+      );
+      return words[0] === "XINFO" && mayHaveSkipped && isSame("XINFO", withoutCounts(redis), withoutCounts(node));
+    },
   },
   encodings: { example: "SET a 1; OBJECT ENCODING a" },
   "cached counts": { example: "PFADD p a; PFCOUNT p; GET p" },

@@ -113,6 +113,8 @@ const CORNER_CASES = [
   "XGROUP; XGROUP x; XGROUP CREATE x; XINFO GROUPS; XINFO x y; XREAD NOACK STREAMS x 0; XREADGROUP COUNT 1 NOACK STREAMS x >; XGROUP toString x",
   "BITFIELD a SET u63 0 -1 GET i64 0; EVAL return{redis.call('BITFIELD','a','GET','u63',0)[1]/2^60} 0",
   "MSET a 1 b 2; MULTI; DEL a; SADD s 1; MOVE b 1; KEYS *; SCAN 0 TYPE set; EVAL redis.call('DEL','s')return(redis.call('KEYS','*')) 0; SELECT 1; KEYS *; EXEC",
+  "RPUSH l x; LPOS l x RANK -9223372036854775807; LPOS l x RANK 9223372036854775808; LRANGE l -9223372036854775808 9223372036854775808",
+  "SADD s c a b; SORT s BY nosort STORE l; LRANGE l 0 -1",
   "SET a 1; BITCOUNT a -1 -2 x",
   "MSET u\xc3\xbc 1 u\xc3 2 u\xff\xfe 3 v\xff 4; KEYS u*; KEYS u\xc3*; KEYS u\xc3\xbc*; KEYS u\xff?; KEYS *[\xf0-\xff]; SCAN 0 MATCH v*; DBSIZE",
   "SELECT 1; RPUSH \xff x y z; EVAL return{KEYS[1],redis.call('LPOP',KEYS[1]),redis.call('KEYS','*')} 1 \xff; BLPOP \xfe \xff 0; RANDOMKEY; SCAN 0",

@@ -1,6 +1,11 @@
 /** Consumer groups over real sockets: waiting, late records, JSON, and large groups. differential.test.ts compares the replies with Redis. */
 import test, { type ExecutionContext } from "ava";
+import { sizeOfReply, type Reply } from "../../../lib/api/commands/reply.ts";
+import { createCommandRunner } from "../../../lib/api/commands/runner.ts";
 import { connect } from "../../../lib/client/sdk/connect.ts";
+import type { LocalKv } from "../../../lib/core/interface/operation.ts";
+import { THIS_PROCESS } from "../../../lib/core/interface/requester.ts";
+import { Policies } from "../../../lib/core/policy/names.ts";
 import { createCronTicker } from "../../../lib/runtime/cron.ts";
 import { formatOf } from "../../../lib/storage/folder.ts";
 import { PRIMARY, primaryFirst } from "../../server/primary/support.ts";
@@ -153,4 +158,36 @@ longTest("the counts of a large group are right while its stream is deleted in s
   await Promise.all(["MULTI", "DEL s", ...READ_TWO, "EXEC"].map(send));
   t.deepEqual([await send("XLEN s"), await send("XPENDING s g")], [":3", "[:2 $1-0 $2-0 [[$ann $2]]]"]);
   t.is(await send("XGROUP DELCONSUMER copy g ann"), ":3000");
+});
+
+test("a group that has read to the end has no lag, although records were removed unread", async (t) => {
+  for (const removal of ["XTRIM s MAXLEN 1", "XDEL s 2"]) {
+    const read = "XREADGROUP GROUP g ann COUNT 1 STREAMS s >";
+    const [, send] = await start(t, "XGROUP CREATE s g 0 MKSTREAM", "XADD s 1 f a", read, "XADD s 2 f b", "XADD s 3 f c", removal, read);
+    t.regex(await send("XINFO GROUPS s"), /entries-read :3 \$lag :0/, removal);
+  }
+});
+
+longTest("reads that may return less end at the limit in bytes, and the next one goes on", async (t) => {
+  const kv = (await start(t))[0].kv as LocalKv;
+  const runner = createCommandRunner({ kv, policies: new Policies([]), nowMs: Date.now, toPeers: () => undefined });
+  const call = async (line: string, ...more: Buffer[]) =>
+    runner.run(line.split(" ")[0]!, [...line.split(" ").slice(1), ...more], THIS_PROCESS);
+  const megabyte = Buffer.alloc(1e6, "x");
+  await call("XGROUP CREATE s g 0 MKSTREAM");
+  for (let id = 1; id <= 72; id++) await Promise.all([call(`XADD s ${id} f`, megabyte), call("RPUSH l", megabyte)]);
+  const countIn = async (line: string): Promise<number> => Math.floor(sizeOfReply(await call(line)) / 1e6);
+  const ids = Array.from({ length: 72 }, (_, at) => at + 1).join(" ");
+  for (const [line, count] of [
+    ["XREAD STREAMS s 0", 66],
+    ["XREADGROUP GROUP g ann STREAMS s >", 66],
+    ["XREADGROUP GROUP g ann STREAMS s >", 6],
+    ["XREADGROUP GROUP g ann STREAMS s 0", 66],
+    [`XCLAIM s g bob 0 ${ids}`, 66],
+    ["XREADGROUP GROUP g ann STREAMS s 0", 6],
+    ["LPOP l 100", 66],
+  ] as const)
+    t.is(await countIn(line), count, line);
+  t.is(((await call("XAUTOCLAIM s g cy 0 0")) as Reply[])[0], "67-0");
+  t.deepEqual([await call("LLEN l"), await call("EVAL return#redis.call('XREAD','STREAMS','s',0)[1][2] 0")], [6, 16]);
 });

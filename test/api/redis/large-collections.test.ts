@@ -39,7 +39,6 @@ test.serial("a long list is read, searched and trimmed while others are served",
   await t.throwsAsync(client.multi().lrange("k", 0, -1).del("k").exec(), OVER_BUDGET);
   await t.throwsAsync(client.eval("return #redis.call('LRANGE', 'k', 0, -1)", 0), OVER_BUDGET);
   await t.throwsAsync(client.sort("k", "ALPHA", "LIMIT", 0, 1), OVER_BUDGET);
-  await t.throwsAsync(client.lpop("k", COUNT), OVER_BUDGET);
   await t.throwsAsync(grpcClient(t, port, "kvstore.proto", "kvstore.KvStore").call("Get", { key: "k" }), OVER_BUDGET);
 
   t.is(await paused(client.lrem("k", 0, NAMES.at(-1)!)), 1);

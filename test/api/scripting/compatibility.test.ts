@@ -25,6 +25,9 @@ const SCRIPTS = String.raw`
   return {2^53, 2^62, -2^62, -2^63}
   return {{double = 1.5}, {map = {a = 1}}, {set = {a = true}}, {ok = 'fine'}, {err = 'WRONG thing'}, {{{}}}, type}
   return 1, 2
+  local a = {} for i = 1, 7999 do a[i] = i + 0.5 end redis.call('RPUSH', 'long', unpack(a)) return {redis.call('LPUSH', 'long', unpack(a)), redis.call('LRANGE', 'long', 3990, 4010), redis.call('DEL', 'long')}
+  redis.call('SADD', 'unsorted', 'c', 'b', 10, 9, 'a') return {redis.call('SORT', 'unsorted', 'BY', 'nosort'), redis.call('SORT', 'unsorted', 'BY', 'nosort', 'DESC')}
+  local function read() return undefined end return {select(2, pcall(read)), select(2, xpcall(read, tostring))}
   return {redis.call('INFO', 'server'):match('redis_version:7'), redis.call('INFO'):match('role:%a+')}
   for i = 1, 30 do redis.call('SET', 'many:' .. i, i) end redis.call('DEL', 'many:7') return #redis.call('KEYS', 'many:*')
   local at, n = '0', 0 repeat local page = redis.call('SCAN', at, 'MATCH', 'many:*') at = page[1] for _, key in ipairs(page[2]) do n = n + redis.call('DEL', key) end until at == '0' return {n, redis.call('KEYS', 'many:*')}

@@ -147,6 +147,12 @@ test.serial("a script leaves nothing to the next one, and batches of 7,000 argum
   t.deepEqual([itemsOf(list!).length, itemsOf(list!).at(-1), last], [7_000, "$7000", ":1"]);
 });
 
+test.serial("as in Valkey, `server` is another name for `redis`, and a rank must have a negative", async (t) => {
+  const send = await connectResp(t, (await startTestNode(t)).port);
+  t.is(await send("EVAL", "server.call('RPUSH', 'l', 'x') return server.call('LLEN', 'l')", "0"), ":1");
+  t.regex((await send("LPOS", "l", "x", "RANK", "-9223372036854775808")) as string, /^-ERR value is out of range/);
+});
+
 const MEGABYTE = "local s = ('x'):rep(1e3):rep(1e3)";
 
 test.serial("memory, stack, replies and writes are bounded, and a script that exceeds a bound writes nothing", async (t) => {

@@ -111,6 +111,8 @@ function* findIndexes(list: BoundedCollection, [value, ...options]: Args): Steps
       throw new CommandError(
         "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative to start from the end of the list",
       );
+    if (word === "RANK" && String(options[at + 1]) === "-9223372036854775808")
+      throw new CommandError("ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807");
     if (word !== "RANK" && number < 0) throw new CommandError(`ERR ${word} can't be negative`);
     given.set(word, number);
   }

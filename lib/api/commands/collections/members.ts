@@ -177,7 +177,9 @@ export function removeCommand(type: CollectionType, head: Head): Command {
 /** An index or a count. Redis accepts 64 bits, and any such number is beyond the end of a collection. */
 export function parseIndex(arg: Buffer): number {
   const [large, sign] = /^(-?)[1-9]\d{15,18}$/.exec(arg.toString("latin1")) ?? [];
-  return large === undefined ? parseInteger(arg) : (sign === "-" ? -1 : 1) * Number.MAX_SAFE_INTEGER;
+  return large === undefined || BigInt.asIntN(64, BigInt(large)) !== BigInt(large)
+    ? parseInteger(arg)
+    : (sign === "-" ? -1 : 1) * Number.MAX_SAFE_INTEGER;
 }
 
 export function parseCount(arg: Buffer): number {

@@ -2,7 +2,7 @@
  * Pops from lists and sorted sets, with and without blocking. A pop is a transaction, so on one node each element goes to one client. Two
  * nodes may pop the same element before either has received the other's removal.
  */
-import type { CollectionMember } from "../../../core/interface/collections.ts";
+import { MEMBER_CHANGES_MAX, type CollectionMember } from "../../../core/interface/collections.ts";
 import {
   MANY,
   NO_KEYS,
@@ -20,8 +20,10 @@ import { clientKey } from "../databases.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { inTurns } from "../turns.ts";
 import { popFirst } from "./blocking.ts";
+import { byRank, visit } from "./bounded.ts";
 import { pushesOf, type End } from "./lists.ts";
 import { describe, parseCount, parseIndex, readCollection, removalsOf, splitKeys, writeMembers, type Args, type Head } from "./members.ts";
+import { ReplyRoom } from "./reply-room.ts";
 import { additionsOf, doubleIn, replyWith, scoreOf } from "./sorted-sets.ts";
 
 type Type = "list" | "zset";
@@ -63,7 +65,7 @@ function parseTimeout(arg: Buffer): number {
   return ms || Infinity;
 }
 
-/** Removes up to `count` members from one end. */
+/** Removes up to `count` members from one end, or as many as one reply and one write can hold. */
 function popFrom(
   type: Type,
   keys: Args,
@@ -73,7 +75,10 @@ function popFrom(
 ): Pop {
   const take = async (draft: CommandContext, key: Buffer): Promise<Taken> => {
     draft.pops.note(key);
-    const members = count === 0 ? [] : await inTurns(readCollection(draft, type, key).sliceInSteps(0, count - 1, end === "right"));
+    const [room, members]: [ReplyRoom, CollectionMember[]] = [new ReplyRoom(draft), []];
+    const walk = byRank(0, -1, end === "right").walk(readCollection(draft, type, key).unbounded);
+    const add = (member: CollectionMember): boolean => room.admits(wordsOf(type, member)) && members.push(member) > 0;
+    await inTurns(visit({ ...walk, count: Math.min(count, MEMBER_CHANGES_MAX) }, add));
     if (members.length > 0) await writeMembers(draft, type, key, removalsOf(members));
     const putBack = (store: CommandContext): Promise<unknown> =>
       writeMembers(store, type, key, type === "zset" ? additionsOf(members) : pushesOf(end, members.map(({ value }) => value).reverse()));

@@ -86,6 +86,9 @@ function* sort(store: CommandContext, args: Args): Steps<(Buffer | null)[]> {
   let elements = yield* collect(readCollection(store, type, key, budget).all(), (member) => (type === "list" ? member.value : member.name));
   const isSorted = by?.includes("*") !== false;
   if (isSorted) elements = yield* ordered(elements, names.includes("ALPHA"), (one) => (by === undefined ? one : lookUp(place, by, one)));
+  // As in Redis, what a script sees or what is stored must not depend on a set's order.
+  else if (type === "set" && (store.isInScript === true || names.includes("STORE")))
+    elements = yield* ordered(elements, true, (one) => one);
   if (names.lastIndexOf("DESC") > names.lastIndexOf("ASC")) elements.reverse();
   const page = elements.slice(offset, count < 0 ? undefined : offset + count);
   const gets = valuesOf(args, "GET");

@@ -3,7 +3,6 @@ import { decodeFields, formatStreamId, ID_PART_MAX, STREAM_ID_MAX, type StreamId
 import { idOfRecord, recordRange, Stream } from "../../../core/collections/stream.ts";
 import { takeInSteps } from "../../../core/collections/view.ts";
 import type { Collection, CollectionMember, MemberRange } from "../../../core/interface/collections.ts";
-import { ReplyBudget } from "../../../core/interface/reply-budget.ts";
 import { collect, type Steps } from "../../../core/steps.ts";
 import { MANY, NO_KEYS, optionName, syntaxError, type Command, type CommandContext, type Effect, type Pop } from "../command.ts";
 import { clientKey } from "../databases.ts";
@@ -12,6 +11,7 @@ import { readInTurns } from "../transactions/long-read.ts";
 import { inTurns } from "../turns.ts";
 import type { Selection } from "./bounded.ts";
 import { describe, listingCommand, parseIndex, readCollection, readCommand, type Args, type Listing } from "./members.ts";
+import { ReplyRoom } from "./reply-room.ts";
 import { parseId } from "./streams.ts";
 
 const READ_USAGE = "[COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]";
@@ -158,6 +158,17 @@ export function recordsAfter(collection: Collection, id: StreamId, count: number
   return id === STREAM_ID_MAX ? [] : firstRecords(collection, recordRange(id + 1n, STREAM_ID_MAX), count);
 }
 
+/** The first of the records that fit into the reply. Those with one id stay together, as in `firstRecords`. */
+export function* fitting(records: Iterable<CollectionMember>, room: ReplyRoom): Iterable<readonly [id: StreamId, reply: Reply]> {
+  let lastId = -1n;
+  for (const record of records) {
+    const [id, reply] = [idOfRecord(record), replyOfRecord(record)];
+    if (!room.admits(reply) && id !== lastId) return;
+    lastId = id;
+    yield [id, reply];
+  }
+}
+
 function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
   const { keys, ids, count, timeoutMs } = parseReading("XREAD", args);
   let positions: readonly StreamId[] = [];
@@ -166,12 +177,13 @@ function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
     return yield* readAll(context);
   }
   function* readAll(context: CommandContext): Steps<Reply> {
-    const [reply, budget] = [new NestedMap(), new ReplyBudget()];
+    const [reply, room] = [new NestedMap(), new ReplyRoom(context)];
     for (const [index, key] of keys.entries()) {
       if (index > 0) yield;
       // A key may have got another type while the client waited.
       if (context.values.get(key)?.collection?.type !== "stream") continue;
-      const records = yield* collect(recordsAfter(readCollection(context, "stream", key, budget), positions[index]!, count), replyOfRecord);
+      const unread = recordsAfter(readCollection(context, "stream", key).unbounded, positions[index]!, count);
+      const records = yield* collect(fitting(unread, room), ([, record]) => record);
       if (records.length > 0) reply.set(clientKey(key), records);
     }
     return reply.size > 0 ? reply : NULL_ARRAY;

@@ -103,7 +103,8 @@ async function evaluate(
     const script = by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!);
     if (script === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
     if (role === "ro" && script.writes === true) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
-    const context: CallContext = { draft, commands, mayWrite: role === "rw" && script.writes !== false, budget };
+    const mayWrite = role === "rw" && script.writes !== false;
+    const context: CallContext = { draft: { ...draft, isInScript: true }, commands, mayWrite, budget };
     const job = ["run", script.sha1, words.slice(0, keyCount), words.slice(keyCount)] as const;
     const value = await thread.run(job, script.code, budget, (call) => runCall(context, call));
     if (context.elsewhere !== undefined) throw context.elsewhere;

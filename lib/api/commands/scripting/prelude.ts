@@ -9,7 +9,7 @@ import { WIDE_LIBRARIES } from "./libraries.ts";
 import { FAILED_EARLIER, MESSAGE_BYTES_MAX } from "./messages.ts";
 
 /** The locals that the prelude passes to a script, in order. */
-export const LOCALS = "redis, string, struct, cjson, cmsgpack, tonumber, pcall, __receiver, __ignored";
+export const LOCALS = "redis, server, string, struct, cjson, cmsgpack, tonumber, pcall, xpcall, __receiver, __ignored";
 
 const DEPTH_MAX = 32;
 
@@ -111,7 +111,12 @@ local function invoke(host, ...)
     if type(words[i]) == "number" then words[i] = numberText(words[i]) end
     if type(words[i]) ~= "string" then return { err = "ERR Lua redis lib command arguments must be strings or integers" } end
   end
-  local reply = host(unpack(words))
+  local first = 1
+  while #words - first >= ${WORDS_PER_CALL} do
+    redis.pcall(secret, "words", unpack(words, first, first + ${WORDS_PER_CALL - 1}))
+    first, host = first + ${WORDS_PER_CALL}, redis.pcall
+  end
+  local reply = host(unpack(words, first))
   if type(reply) == "table" and reply.ok == ${JSON.stringify(FAILED_EARLIER)} then error({ err = "ERR" }) end
   return reply
 end
@@ -150,11 +155,19 @@ local api = extend(redis, {
   REPL_NONE = 0, REPL_AOF = 1, REPL_SLAVE = 2, REPL_REPLICA = 2, REPL_ALL = 3,
 })
 
+-- The engine raises a code for an undefined global.
+local function readable(problem)
+  if type(problem) ~= "string" then return problem end
+  return (problem:gsub("__RLUA_E__:global%-read:(.*)", "Script attempted to access nonexistent global variable '%1'"))
+end
+
 -- As in Redis 7, pcall gives the message of a failed command and not its table.
 local function unwrapError(ok, ...)
-  if not ok and errorIn((...)) then return false, errorIn((...)) end
-  return ok, ...
+  if ok then return ok, ... end
+  return false, errorIn((...)) or readable((...))
 end
+
+local function handledCall(body, handler) return xpcall(body, function(problem) return handler(readable(problem)) end) end
 `;
 
 /** A reply goes to the worker as pairs of words: a tag of `ReplyBuilder` (worker.ts) and a text. */
@@ -219,7 +232,8 @@ local function run(id, code, seed, keys, args)
   local strings = extend(string, { format = wideFormat })
   local json, msgpack = extend(cjson, { encode = encodeJson }), extend(cmsgpack, { pack = packMessage })
   local structs = { pack = packStruct, unpack = unpackStruct, size = sizeOfStruct }
-  local ok, result = pcall(compiled[id], extend(api, {}), strings, structs, json, msgpack, wideTonumber, protectedCall, receiver, ignored)
+  local own = extend(api, {})
+  local ok, result = pcall(compiled[id], own, own, strings, structs, json, msgpack, wideTonumber, protectedCall, handledCall, receiver, ignored)
   refill(KEYS, {})
   refill(ARGV, {})
   return ok, result

@@ -73,6 +73,8 @@ let session = newSession();
 let stopwatch = startStopwatch();
 /** The commands since the last message, and their size. */
 let [unsent, unsentBytes]: [Words[], number] = [[], 0];
+/** The first words of a command that has too many for one call. */
+let leadingWords: Words = [];
 /** The text that the current job checks the syntax of. */
 let source = "";
 let job = exchange("done") as Job;
@@ -133,8 +135,10 @@ function nextJob(): Value {
 }
 
 function call(command: Buffer[]): ReplyValue {
-  const words = wordsOf(command);
-  if (words[0] === SECRET) return toEngine(callOfPrelude(words[1]!, words.slice(2)));
+  const given = wordsOf(command);
+  if (given[0] === SECRET) return toEngine(callOfPrelude(given[1]!, given.slice(2)));
+  const words = leadingWords.concat(given);
+  leadingWords = [];
   if (sizeOf(words) > MESSAGE_BYTES_MAX) return toEngine({ err: `ERR a command in a script is limited to ${MESSAGE_BYTES_MAX} bytes` });
   unsent.push(words);
   return toEngine(exchange("call"));
@@ -153,7 +157,8 @@ function wordsOf(command: readonly Buffer[]): Words {
 
 function callOfPrelude(name: string, words: readonly string[]): Value {
   if (name === "next") return nextJob();
-  reply.add(words);
+  if (name === "words") leadingWords = leadingWords.concat(words);
+  else reply.add(words);
   if (name === "done") finish(reply.take());
   return null;
 }

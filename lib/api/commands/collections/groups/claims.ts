@@ -4,14 +4,15 @@ import { removalOf, writeOf, type Pending } from "../../../../core/collections/g
 import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import { formatStreamId, parseStreamId, type StreamId } from "../../../../core/collections/stream-records.ts";
 import type { Collection, MemberChange } from "../../../../core/interface/collections.ts";
-import { collect, isNewStep, type Steps } from "../../../../core/steps.ts";
+import { isNewStep, type Steps } from "../../../../core/steps.ts";
 import { MANY, ONE_KEY, optionName, syntaxError, type Command, type CommandContext } from "../../command.ts";
 import { CommandError, type Reply } from "../../reply.ts";
 import { inTurns } from "../../turns.ts";
 import { changeMembers, describe, type Args, type ChangeOutcome } from "../members.ts";
+import { ReplyRoom } from "../reply-room.ts";
 import { parseStart, replyOfRecord } from "../stream-reads.ts";
 import { parseId } from "../streams.ts";
-import { parseNumber, recordsAt, requireGroup, visitOf } from "./lookup.ts";
+import { parseNumber, recordsAt, requireGroup, storableCount, visitOf } from "./lookup.ts";
 
 const CLAIM_USAGE =
   "key group consumer milliseconds id [id ...] [IDLE milliseconds] [TIME milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]";
@@ -22,7 +23,7 @@ export const CLAIM_COMMANDS: readonly Command[] = [
     ...describe(["XCLAIM", CLAIM_USAGE, [5, MANY], "Gives these pending records to a consumer, if they have been idle for that long"]),
     effect: "grouped",
     keys: ONE_KEY,
-    run: (store, args) => changeMembers(store, "stream", args, async (stream, _, { nowMs }) => inTurns(claim(stream, args, nowMs()))),
+    run: (store, args) => changeMembers(store, "stream", args, async ({ unbounded }, _, draft) => inTurns(claim(unbounded, args, draft))),
   },
   {
     ...describe(["XAUTOCLAIM", AUTO_USAGE, [5, MANY], "Like XCLAIM, for the pending records from an id on"]),
@@ -37,6 +38,7 @@ interface Terms {
   readonly nowMs: number;
   readonly idleMsMin: number;
   readonly isJustId: boolean;
+  readonly room: ReplyRoom;
   /** What a claimed record gets instead of the present time, and of one more delivery. */
   readonly deliveredMs?: number | undefined;
   readonly deliveries?: number | undefined;
@@ -64,21 +66,25 @@ class Claims {
     return [...this.#changes, ...visitOf(this.#group, this.#terms.consumer, this.#terms.nowMs, this.replies.length > 0)];
   }
 
-  /** Without `stored`, the record becomes pending. */
-  add(id: StreamId, stored: Pending | undefined): void {
-    const { consumer, nowMs, idleMsMin, isJustId, deliveredMs = nowMs } = this.#terms;
+  /** Without `stored`, the record becomes pending. Returns false, having changed nothing, if the reply is full. */
+  add(id: StreamId, stored: Pending | undefined): boolean {
+    const { consumer, nowMs, idleMsMin, isJustId, room, deliveredMs = nowMs } = this.#terms;
     const text = formatStreamId(id);
     const [pending, records] = [this.#claimed.get(text) ?? stored, recordsAt(this.#stream, id)];
     if (records.length === 0) {
       if (pending !== undefined) this.#changes.push(removalOf(pending));
-      return void this.dropped.push(text);
+      this.dropped.push(text);
+      return true;
     }
-    if (pending !== undefined && idleMsMin > 0 && nowMs - pending.deliveredMs < idleMsMin) return;
+    if (pending !== undefined && idleMsMin > 0 && nowMs - pending.deliveredMs < idleMsMin) return true;
+    const replies = isJustId ? [text] : records.map(replyOfRecord);
+    if (!room.admits(replies)) return false;
     const deliveries = this.#terms.deliveries ?? Math.min((pending?.deliveries ?? 1) + Number(!isJustId), Number.MAX_SAFE_INTEGER);
     const claimed: Pending = { kind: "pending", group: this.#group.state.group, id, consumer, deliveredMs, deliveries };
     this.#claimed.set(text, claimed);
     this.#changes.push(writeOf(claimed));
-    this.replies.push(...(isJustId ? [text] : records.map(replyOfRecord)));
+    this.replies.push(...replies);
+    return true;
   }
 }
 
@@ -104,17 +110,18 @@ function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
   return { isForced, isJustId, lastId, deliveredMs, deliveries: deliveries < 0 ? undefined : deliveries };
 }
 
-function* claim(stream: Collection, [key, name, consumer, idle, ...rest]: Args, exactMs: number): Steps<ChangeOutcome> {
-  const [group, nowMs] = [requireGroup(stream, key!, name!), Math.floor(exactMs)];
+function* claim(stream: Collection, [key, name, consumer, idle, ...rest]: Args, store: CommandContext): Steps<ChangeOutcome> {
+  const [group, nowMs] = [requireGroup(stream, key!, name!), Math.floor(store.nowMs())];
   const idleMsMin = parseNumber(idle!, "Invalid min-idle-time argument for XCLAIM");
   const parsed = rest.map((arg) => parseStreamId(arg.toString("latin1"), 0n));
   const ids = parsed.slice(0, [...parsed, undefined].indexOf(undefined)) as StreamId[];
   const { isForced, lastId, ...options } = parseClaimOptions(rest.slice(ids.length), nowMs);
-  const claims = new Claims(stream, group, { consumer: textOfBytes(consumer!), nowMs, idleMsMin, ...options });
-  yield* collect(ids, (id) => {
+  const claims = new Claims(stream, group, { consumer: textOfBytes(consumer!), nowMs, idleMsMin, room: new ReplyRoom(store), ...options });
+  for (const [at, id] of ids.entries()) {
+    if (isNewStep(at)) yield;
     const pending = group.pendingAt(id);
-    if (pending !== undefined || isForced) claims.add(id, pending);
-  });
+    if ((pending !== undefined || isForced) && !claims.add(id, pending)) break;
+  }
   const moved = lastId > group.state.position ? [writeOf({ ...group.state, position: lastId, start: lastId })] : [];
   return { changes: [...claims.changes, ...moved], reply: claims.replies };
 }
@@ -122,7 +129,7 @@ function* claim(stream: Collection, [key, name, consumer, idle, ...rest]: Args, 
 /** Redis's default, and how many pending records it examines for each one that is asked for. */
 const [AUTO_COUNT, EXAMINED_FOR_EACH] = [100, 10];
 
-/** Keeps one command within the budget of a read. The reply's cursor leads to the rest. */
+/** Keeps one command within the size of a write. The reply's cursor leads to the rest. */
 const EXAMINED_MAX = 100_000;
 
 function autoClaim(store: CommandContext, [key, name, consumer, idle, start, ...options]: Args): Promise<Reply> {
@@ -136,20 +143,21 @@ function autoClaim(store: CommandContext, [key, name, consumer, idle, start, ...
     else throw syntaxError("XAUTOCLAIM takes COUNT count and JUSTID");
     if (count < 1 || count === Number.MAX_SAFE_INTEGER) throw new CommandError("ERR COUNT must be > 0");
   }
-  function* decide(stream: Collection, nowMs: number): Steps<ChangeOutcome> {
-    const group = requireGroup(stream, key!, name!);
-    const claims = new Claims(stream, group, { consumer: textOfBytes(consumer!), nowMs, idleMsMin, isJustId });
+  function* decide(stream: Collection, draft: CommandContext): Steps<ChangeOutcome> {
+    const [group, nowMs] = [requireGroup(stream, key!, name!), Math.floor(draft.nowMs())];
+    const claims = new Claims(stream, group, { consumer: textOfBytes(consumer!), nowMs, idleMsMin, isJustId, room: new ReplyRoom(draft) });
+    const wanted = storableCount(draft, stream, Math.min(count, EXAMINED_MAX));
     const examinedMax = Math.min(EXAMINED_FOR_EACH * count, EXAMINED_MAX);
     let [examined, next] = [0, 0n];
     for (const pending of group.pending(undefined, first)) {
-      if (examined === examinedMax || claims.replies.length + claims.dropped.length >= count) {
+      const isDone = examined === examinedMax || claims.replies.length + claims.dropped.length >= wanted;
+      if (isDone || !claims.add(pending.id, pending)) {
         next = pending.id;
         break;
       }
-      claims.add(pending.id, pending);
       if (isNewStep(++examined)) yield;
     }
     return { changes: claims.changes, reply: [formatStreamId(next), claims.replies, claims.dropped] };
   }
-  return changeMembers(store, "stream", [key!], async (stream, _, { nowMs }) => inTurns(decide(stream, Math.floor(nowMs()))));
+  return changeMembers(store, "stream", [key!], async ({ unbounded }, _, draft) => inTurns(decide(unbounded, draft)));
 }

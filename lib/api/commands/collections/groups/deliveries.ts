@@ -5,16 +5,16 @@ import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import { formatStreamId, type StreamId } from "../../../../core/collections/stream-records.ts";
 import { idOfRecord, Stream } from "../../../../core/collections/stream.ts";
 import type { Collection, CollectionMember, MemberChange } from "../../../../core/interface/collections.ts";
-import { ReplyBudget } from "../../../../core/interface/reply-budget.ts";
 import { collect, isNewStep, type Steps } from "../../../../core/steps.ts";
 import { MANY, type Command, type CommandContext, type Pop } from "../../command.ts";
 import { clientKey } from "../../databases.ts";
 import { CommandError, NestedMap, NULL_ARRAY, type Reply } from "../../reply.ts";
 import { inTurns } from "../../turns.ts";
 import { changeCommand, describe, readCollection, writeMembers, type Args, type ChangeOutcome } from "../members.ts";
-import { parseReading, readerTraits, recordsAfter, replyOfRecord, type Reading } from "../stream-reads.ts";
+import { ReplyRoom } from "../reply-room.ts";
+import { fitting, parseReading, readerTraits, recordsAfter, replyOfRecord, type Reading } from "../stream-reads.ts";
 import { parseId } from "../streams.ts";
-import { recordsAt, requireGroup, visitOf } from "./lookup.ts";
+import { recordsAt, requireGroup, storableCount, visitOf } from "./lookup.ts";
 import { Progress } from "./progress.ts";
 
 const USAGE = "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]";
@@ -51,9 +51,9 @@ function* undelivered(stream: Collection, group: Group | undefined): Iterator<un
 }
 
 async function readAll(draft: CommandContext, { keys, ids, count, names, needsAck }: Reading): Promise<Reply> {
-  const budget = new ReplyBudget();
+  const room = new ReplyRoom(draft);
   const open = (key: Buffer): Pick<Visit, "stream" | "group"> => {
-    const stream = readCollection(draft, "stream", key, budget);
+    const stream = readCollection(draft, "stream", key).unbounded;
     return { stream, group: requireGroup(stream, key, names[0]!, " in XREADGROUP with GROUP option") };
   };
   // A script sees the writes of a command that has failed, so everything is checked first.
@@ -62,7 +62,8 @@ async function readAll(draft: CommandContext, { keys, ids, count, names, needsAc
   const reply = new NestedMap();
   const share = Math.min(count, Math.ceil(DELIVERED_MAX / keys.length));
   for (const [at, key] of keys.entries()) {
-    const [visit, after] = [{ ...open(key), consumer, nowMs, count: share }, positions[at]];
+    const { stream, group } = open(key);
+    const [visit, after] = [{ stream, group, consumer, nowMs, room, count: storableCount(draft, stream, share) }, positions[at]];
     const { changes, records } = await inTurns(after === undefined ? deliverNew(visit, needsAck) : deliverAgain(visit, after));
     if (changes.length > 0) await writeMembers(draft, "stream", key, changes);
     if (after !== undefined || records.length > 0) reply.set(clientKey(key), records);
@@ -83,6 +84,7 @@ interface Visit {
   readonly consumer: string;
   readonly nowMs: number;
   readonly count: number;
+  readonly room: ReplyRoom;
 }
 
 interface Delivery {
@@ -106,12 +108,11 @@ function lateRecords(stream: Collection, group: Group, { id }: Late): Collection
   return records.length > 1 ? undefined : [];
 }
 
-function* deliverNew({ stream, group, consumer, nowMs, count }: Visit, needsAck: boolean): Steps<Delivery> {
+function* deliverNew({ stream, group, consumer, nowMs, count, room }: Visit, needsAck: boolean): Steps<Delivery> {
   const [changes, records]: [MemberChange[], Reply[]] = [[], []];
   let [{ state }, progress]: [Group, Progress | undefined] = [group, undefined];
-  const deliver = (record: CollectionMember): void => {
-    const id = idOfRecord(record);
-    records.push(replyOfRecord(record));
+  const deliver = ([id, record]: readonly [StreamId, Reply]): void => {
+    records.push(record);
     state = (progress ??= new Progress(new Stream(stream))).after(state, id);
     if (needsAck) changes.push(writeOf({ kind: "pending", group: state.group, id, consumer, deliveredMs: nowMs, deliveries: 1 }));
   };
@@ -119,28 +120,32 @@ function* deliverNew({ stream, group, consumer, nowMs, count }: Visit, needsAck:
   for (const late of group.late) {
     if (records.length >= count || examined === LATE_MAX) break;
     const found = lateRecords(stream, group, late);
-    found?.forEach(deliver);
+    const delivered = [...fitting(found ?? [], room)];
+    if (delivered.length < (found?.length ?? 0)) break;
+    delivered.forEach(deliver);
     if (found !== undefined) changes.push(removalOf(late));
     if (isNewStep(++examined)) yield;
   }
-  yield* collect(recordsAfter(stream, state.position, count - records.length), deliver);
+  yield* collect(fitting(recordsAfter(stream, state.position, count - records.length), room), deliver);
   if (state !== group.state) changes.push(writeOf(state));
   return { changes: [...changes, ...visitOf(group, consumer, nowMs, needsAck && records.length > 0)], records };
 }
 
-function* deliverAgain({ stream, group, consumer, nowMs, count }: Visit, after: StreamId): Steps<Delivery> {
+function* deliverAgain({ stream, group, consumer, nowMs, count, room }: Visit, after: StreamId): Steps<Delivery> {
   const changes = visitOf(group, consumer, nowMs, false);
-  const replies = yield* collect(
-    group.pending(consumer, after + 1n),
-    (pending): Reply[] => {
-      const records = recordsAt(stream, pending.id);
-      if (records.length === 0) return [[formatStreamId(pending.id), NULL_ARRAY]];
-      changes.push(writeOf({ ...pending, deliveredMs: nowMs, deliveries: Math.min(pending.deliveries + 1, Number.MAX_SAFE_INTEGER) }));
-      return records.map(replyOfRecord);
-    },
-    count,
-  );
-  return { changes, records: replies.flat() };
+  const replies: Reply[] = [];
+  let examined = 0;
+  for (const pending of group.pending(consumer, after + 1n)) {
+    const records = recordsAt(stream, pending.id).map(replyOfRecord);
+    const found = records.length > 0 ? records : [[formatStreamId(pending.id), NULL_ARRAY]];
+    if (!room.admits(found)) break;
+    replies.push(...found);
+    const deliveries = Math.min(pending.deliveries + 1, Number.MAX_SAFE_INTEGER);
+    if (records.length > 0) changes.push(writeOf({ ...pending, deliveredMs: nowMs, deliveries }));
+    if (++examined >= count) break;
+    if (isNewStep(examined)) yield;
+  }
+  return { changes, records: replies };
 }
 
 async function acknowledge(stream: Collection, [name, ...args]: Args): Promise<ChangeOutcome> {

@@ -5,6 +5,8 @@ import { textOfBytes } from "../../../../core/collections/member-json.ts";
 import type { StreamId } from "../../../../core/collections/stream-records.ts";
 import { recordRange } from "../../../../core/collections/stream.ts";
 import type { Collection, CollectionMember, MemberChange } from "../../../../core/interface/collections.ts";
+import { ENTRY_OVERHEAD_BYTES } from "../../../../core/rows/disk-space.ts";
+import type { CommandContext } from "../../command.ts";
 import { clientKey } from "../../databases.ts";
 import { CommandError } from "../../reply.ts";
 import { parseIndex } from "../members.ts";
@@ -26,6 +28,15 @@ export function requireGroupOfKey(stream: Collection, key: Buffer, name: Buffer)
 /** More than one if several nodes have used the id concurrently. */
 export function recordsAt(stream: Collection, id: StreamId): CollectionMember[] {
   return [...stream.members(recordRange(id, id))];
+}
+
+/** The pending entries of this many records fit into the reserve of a full disk. */
+const FULL_DISK_COUNT = 250;
+
+/** How many records a command may make pending, of the `count` that it wants. */
+export function storableCount({ keyspace }: CommandContext, stream: Collection, count: number): number {
+  const entries = Math.min(count, stream.count);
+  return entries <= FULL_DISK_COUNT || keyspace.kv.hasSpace(2 * entries * ENTRY_OVERHEAD_BYTES) ? count : FULL_DISK_COUNT;
 }
 
 /** A consumer that polls in vain would otherwise cause a write each time. */

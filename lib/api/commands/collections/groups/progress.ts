@@ -1,4 +1,4 @@
-/** A group's `entries-read` and `lag`. Like Redis, it counts while it can, and gives up if deleted records lie in the way. */
+/** A group's `entries-read` and `lag`. Like Valkey, it counts while it can, and gives up if deleted records lie in the way. */
 import type { GroupState } from "../../../../core/collections/groups/members.ts";
 import type { StreamId } from "../../../../core/collections/stream-records.ts";
 import { idOfRecord, type Stream } from "../../../../core/collections/stream.ts";
@@ -17,7 +17,8 @@ export class Progress {
   after(state: GroupState, id: StreamId): GroupState {
     const { position, entriesRead } = state;
     if (id <= position) return entriesRead === null || entriesRead >= this.#added ? state : { ...state, entriesRead: entriesRead + 1 };
-    const counted = entriesRead === null || this.#hasGapFrom(id) ? this.#addedUpTo(id) : Math.min(entriesRead + 1, Number.MAX_SAFE_INTEGER);
+    const counted =
+      entriesRead === null || this.#hasSkippedFrom(position) ? this.#addedUpTo(id) : Math.min(entriesRead + 1, Number.MAX_SAFE_INTEGER);
     return { ...state, position: id, entriesRead: counted };
   }
 
@@ -32,10 +33,15 @@ export class Progress {
     return (this.#firstId ??= idOfRecord(this.#stream.first!));
   }
 
+  /** Whether records after this position may have been removed unread, so that counting the deliveries would fall short. */
+  #hasSkippedFrom(position: StreamId): boolean {
+    return position < this.#first || this.#hasGapFrom(position);
+  }
+
   /** Whether XDEL has left a gap among the records from this id on. */
   #hasGapFrom(id: StreamId): boolean {
     const { maxDeletedId } = this.#stream.head;
-    return maxDeletedId > 0n && maxDeletedId >= id && this.#stream.length > 0 && maxDeletedId >= this.#first;
+    return maxDeletedId > 0n && maxDeletedId >= id && this.#stream.length > 0;
   }
 
   /** Known only at the ends of the stream. */
@@ -43,6 +49,7 @@ export class Progress {
     const { lastId, length, head } = this.#stream;
     if (id > lastId) return null;
     if (id === lastId || length === 0) return this.#added;
-    return id > this.#first || this.#hasGapFrom(0n) ? null : head.removed + Number(id === this.#first);
+    const hasGap = head.maxDeletedId >= this.#first || (id > 0n && id < head.maxDeletedId);
+    return id > this.#first || hasGap ? null : head.removed + Number(id === this.#first);
   }
 }
