@@ -117,7 +117,7 @@ async function probeAccess(node: string, ca: string | undefined): Promise<Access
 
 /** Whether the node runs, although the node at `queried` reports it as down. */
 function isCutOff({ state, why = "", address }: ClusterNode, { reads }: AccessProbe, queried: string): boolean {
-  const isRefused = /^it belongs to cluster|^it led to this node itself|^it runs without --voters/.test(why);
+  const isRefused = /^it belongs to cluster|^it led to this node itself|^it runs without --voters|^it runs version/.test(why);
   // From here, another machine's localhost leads to some other node.
   const isElsewhere = isOwnMachine(address) && !isOwnMachine(queried);
   return state === "down" && reads !== "not reached" && !isRefused && !isElsewhere;

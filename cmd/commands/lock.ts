@@ -30,7 +30,7 @@ function withCommand(words: readonly string[]): Command {
     summary: "runs a command while holding a lock",
     details: [
       "Write the command after --. It starts once the lock is acquired, with the fencing number in CONCORD_FENCE. The lock is renewed " +
-        "while the command runs and released when it ends. On a cluster the name must be under an agreed prefix (concord serve " +
+        "while the command runs and released when it ends. On a cluster without --voters the name must be under an agreed prefix (concord serve " +
         "--agree --merge='lock:=agreed').",
       `If the lock is lost, the command gets SIGTERM, and SIGKILL after ${KILL_AFTER_MS / 1_000} s.`,
       `The exit code is the command's, ${EXIT.lockBusy} if the lock was not acquired in time, ${EXIT.lockLost} if it was lost, ` +

@@ -16,7 +16,7 @@ import { judgeRule, SCHEDULES } from "./simulate-rule.ts";
 import type { Output } from "../cli/terminal.ts";
 
 /** Runs with at least this many seeds must reach full coverage. */
-const COVERAGE_FROM_SEEDS: Readonly<Record<Mode, number>> = { "full-copy": 400, ring: 400, primary: 60, voters: 60, "one-history": 60 };
+const COVERAGE_FROM_SEEDS: Readonly<Record<Mode, number>> = { "full-copy": 400, ring: 400, primary: 60, voters: 60 };
 
 /** Default for --seeds. */
 const SEEDS = 200;
@@ -43,7 +43,6 @@ export const simulateCommand = createCommand({
     zones: { type: "boolean", description: "Simulates rings whose nodes have zones, with outages of whole zones." },
     primary: { type: "boolean", description: "Simulates clusters with a primary, which fails or hands over while clients work." },
     voters: { type: "boolean", description: "Simulates clusters with three or five voters, under any number of faults." },
-    "one-history": { type: "boolean", description: "With --voters: tries rules that real nodes do not use yet, under stricter checks." },
     nodes: { type: "string", description: "Nodes per cluster, 1 to 9, or to 20 with --ring. Default: chosen by the seed.", valueHint: "3" },
     ops: { type: "string", description: "Client operations per run. Default: chosen by the seed.", valueHint: "100" },
     faults: { type: "string", description: "Comma-separated faults to inject, or none.", valueHint: "loss,crash" },
@@ -85,12 +84,10 @@ export const simulateCommand = createCommand({
       const [from, count] = values.seed === undefined ? [values.from, values.seeds ?? String(SCHEDULES)] : [values.seed, "1"];
       return judgeRule(values.rule, integer("from", from, 0, SEED_MAX), integer("seeds", count, 1, 1_000_000), stdout);
     }
-    if (values["one-history"] === true && values.voters !== true) throw usageFailure("--one-history needs --voters");
-    const voters = values["one-history"] === true ? "one-history" : "voters";
     const isRing = values.ring === true || values.zones === true;
     const limits: PlanLimits = {
       ring: values.zones === true ? "zones" : isRing,
-      primary: values.voters === true ? voters : values.primary,
+      primary: values.voters === true ? "voters" : values.primary,
       nodes: values.nodes === undefined ? undefined : integer("nodes", values.nodes, 1, isRing ? 20 : 9),
       operations: values.ops === undefined ? undefined : integer("ops", values.ops, 0, 10_000),
       faults:
@@ -124,7 +121,6 @@ function showProgress(count: number, stderr: Output): (done: number) => void {
 
 function modeOf({ ring, primary }: Plan | PlanLimits): Mode {
   if (ring !== undefined && ring !== false) return "ring";
-  if (primary === "one-history" || (typeof primary === "object" && primary.keepsOneHistory === true)) return "one-history";
   if (primary === "voters" || (typeof primary === "object" && primary.voters !== undefined)) return "voters";
   return primary !== undefined && primary !== false ? "primary" : "full-copy";
 }
@@ -151,9 +147,7 @@ async function showFailure(plan: Plan, outcome: Outcome, shrinks: boolean, stdou
   stdout.write(`${["", ...linesOf(smallest), "", ...transcript, ""].join("\n")}\n`);
   stdout.write(`seed ${plan.seed} violates a guarantee: ${failure?.check}: ${failure?.detail}\n`);
   const mode = plan.ring?.zonesAfterMs === undefined ? modeOf(plan) : "zones";
-  stdout.write(
-    `full transcript: ${mode === "one-history" ? "--voters " : ""}${mode === "full-copy" ? "" : `--${mode} `}--seed ${plan.seed}\n`,
-  );
+  stdout.write(`full transcript: ${mode === "full-copy" ? "" : `--${mode} `}--seed ${plan.seed}\n`);
   return EXIT.checkFailed;
 }
 

@@ -56,14 +56,23 @@ const ROLES = [
 
 const VOTES = [
   ...["isolate-of-primary", "isolate-of-follower", "firewall-of-primary", "firewall-of-follower", "lose-disk-of-primary", "handover"],
-  ...["primary-resigned", "voter-admitted", "voter-suspended", "voters-changed", "voters-replaced", "converted", "machine-replaced"],
+  ...[
+    "primary-resigned",
+    "voter-admitted",
+    "voter-suspended",
+    "voters-changed",
+    "voters-replaced",
+    "converted",
+    "upgraded",
+    "machine-replaced",
+  ],
   ...["unknown-outcome", "cut-off", "majority-served"],
 ] as const;
 
 const REWINDS = ["killed-in-catch-up", "writes-discarded", "undone"] as const;
 
 /** What kind of cluster a run simulates. */
-export type Mode = "full-copy" | "ring" | "primary" | "voters" | "one-history";
+export type Mode = "full-copy" | "ring" | "primary" | "voters";
 
 export type Covered =
   | (typeof REWINDS)[number]
@@ -88,8 +97,7 @@ const REQUIRED: Readonly<Record<Mode, typeof GROUPS>> = {
   "full-copy": GROUPS,
   ring: RING_GROUPS,
   primary: { roles: ROLES },
-  voters: { votes: VOTES },
-  "one-history": { votes: VOTES.filter((name) => name !== "converted"), rewinds: REWINDS },
+  voters: { votes: VOTES, rewinds: REWINDS },
 };
 
 export class Coverage {

@@ -49,10 +49,10 @@ export interface PlannedPrimary {
   readonly failoverMs: number;
   /** The plan has no faults but failures, and they happen one at a time. */
   readonly hasSingleFailures: boolean;
-  /** With voters: pushes are cut at this limit, nodes are killed during a catch-up, and all replies must fit one serial order. */
-  readonly strict?: { readonly pushEntriesMax: number };
-  /** The voters run with the rules of one history, so they discard writes that no majority has confirmed. */
-  readonly keepsOneHistory?: boolean;
+  /** With voters: pushes are cut at this limit, so that followers are often between two states of their primary. */
+  readonly pushEntriesMax?: number;
+  /** A voter that starts before this time behaves like version 0.6.0. */
+  readonly olderUntilMs?: number;
   /** The `--voters` of each node that starts from that time on. Sorted by time. */
   readonly voters?: readonly { readonly names: readonly string[]; readonly fromMs: number }[];
 }

@@ -20,15 +20,16 @@ import { DATA_FILE } from "./lmdb/probe.ts";
 /** The format that this program writes. It reads all older ones (README.md). */
 export const STORAGE_FORMAT = 5;
 
-/** What makes older releases reject a folder. They would serve one with voters without a majority, and misread the new kinds of entries. */
+/** What makes older releases reject a folder. They would serve without a majority, misread new kinds of entries, or merge discarded writes. */
 export interface Features {
   readonly hasVoters: boolean;
   readonly hasNewKinds: boolean;
+  readonly hasOneHistory: boolean;
 }
 
 /** What each feature adds to the format's number. */
-const [VOTERS, NEW_KINDS] = [1, 2];
-const FORMAT_MAX = STORAGE_FORMAT + VOTERS + NEW_KINDS;
+const [VOTERS, NEW_KINDS, ONE_HISTORY] = [1, 2, 4];
+const FORMAT_MAX = STORAGE_FORMAT + VOTERS + NEW_KINDS + ONE_HISTORY;
 
 export const MARKER_FILE = "concord-format.json";
 /** Lists the agreed prefixes (lib/server/agreed/folder.ts). */
@@ -91,17 +92,17 @@ export async function formatOf(folder: string): Promise<number | undefined> {
 
 export async function featuresOf(folder: string): Promise<Features> {
   const added = Math.max(0, ((await formatOf(folder)) ?? 0) - STORAGE_FORMAT);
-  return { hasVoters: (added & VOTERS) !== 0, hasNewKinds: (added & NEW_KINDS) !== 0 };
+  return { hasVoters: (added & VOTERS) !== 0, hasNewKinds: (added & NEW_KINDS) !== 0, hasOneHistory: (added & ONE_HISTORY) !== 0 };
 }
 
 /** The last change of each folder's features. The voters and the storage may both ask for one at the same time. */
 const changing = new Map<string, Promise<void>>();
 
-/** Resolves when the marker is durable. The other feature stays as it is. */
+/** Resolves when the marker is durable. The other features stay as they are. */
 export function setFeatures(folder: string, features: Partial<Features>): Promise<void> {
   const change = async (): Promise<void> => {
-    const { hasVoters, hasNewKinds } = { ...(await featuresOf(folder)), ...features };
-    await setFormat(folder, STORAGE_FORMAT + (hasVoters ? VOTERS : 0) + (hasNewKinds ? NEW_KINDS : 0));
+    const { hasVoters, hasNewKinds, hasOneHistory } = { ...(await featuresOf(folder)), ...features };
+    await setFormat(folder, STORAGE_FORMAT + (hasVoters ? VOTERS : 0) + (hasNewKinds ? NEW_KINDS : 0) + (hasOneHistory ? ONE_HISTORY : 0));
   };
   const path = resolve(folder);
   const done = (changing.get(path)?.then(change, change) ?? change()).finally(() => changing.get(path) === done && changing.delete(path));

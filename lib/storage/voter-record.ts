@@ -26,7 +26,7 @@ export async function readVoterRecord(folder: string): Promise<VoterRecord | "lo
 /** Resolves when the record survives a power loss. Calls must not overlap. Rejects with ConcordError. */
 export async function writeVoterRecord(folder: string, record: VoterRecord): Promise<void> {
   try {
-    await setFeatures(folder, { hasVoters: true });
+    await setFeatures(folder, { hasVoters: true, ...(record.list.hasOneHistory && { hasOneHistory: true }) });
     makeRoomForSmallFile(folder);
     await replaceFileDurably(join(folder, VOTERS_FILE), encode(record), join(folder, DRAFT));
   } catch (error) {
@@ -43,7 +43,7 @@ export async function suspendVoter(folder: string): Promise<void> {
 /** Rejects with ConcordError. */
 export async function removeVoterRecord(folder: string): Promise<void> {
   try {
-    await setFeatures(folder, { hasVoters: false });
+    await setFeatures(folder, { hasVoters: false, hasOneHistory: false });
     await rm(join(folder, VOTERS_FILE), { force: true });
     await syncFolder(folder);
   } catch (error) {

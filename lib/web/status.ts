@@ -50,6 +50,9 @@ export interface VotersReport {
   readonly needed: number;
   /** How many more voters may fail. Negative without a majority. */
   readonly spare: number;
+  /** These two are missing in 0.6.0. */
+  readonly hasOneHistory?: boolean;
+  readonly discardedWrites?: number;
   readonly pending?: { readonly names: readonly string[]; readonly why: string } | undefined;
 }
 

@@ -75,6 +75,7 @@ const scripted = bugs.map(([name, scenario, file, find, replace]): Mutant => ({
   replace,
 }));
 
-export const ONE_HISTORY_MUTANTS = [...scripted, ...simulated.map((bug): Mutant => ({ ...bug, primary: "one-history" }))].map(
-  (bug): Mutant => ({ ...bug, name: `one history: ${bug.name}` }),
-);
+export const ONE_HISTORY_MUTANTS = [...scripted, ...simulated.map((bug): Mutant => ({ ...bug, primary: "voters" }))].map((bug): Mutant => ({
+  ...bug,
+  name: `one history: ${bug.name}`,
+}));

@@ -10,8 +10,8 @@ export interface Mutant {
   readonly faults?: readonly FaultName[];
   /** The bug shows only in rings, or only in those with zones. */
   readonly ring?: true | "zones";
-  /** The bug shows only with a primary, or only with one history. */
-  readonly primary?: boolean | "one-history";
+  /** The bug shows only with a primary, or only with voters. */
+  readonly primary?: boolean | "voters";
   /** The bug is sought with the laws of test/core/collections/schedule-laws.ts instead of the simulator. */
   readonly laws?: boolean;
   /** The bug is sought with this scenario of test/cluster/primary/ instead. */

@@ -1,10 +1,6 @@
-/** The check of one serial order must reject each anomaly, and must find one in voters that merge. */
+/** The check of one serial order must reject each anomaly. */
 import test from "ava";
-import { generatePlan } from "../../lib/sim/generate/generate.ts";
-import { asStrict, withOneHistory } from "../../lib/sim/generate/voters.ts";
 import { CELLS, SerialOrder } from "../../lib/sim/primary/serial-order.ts";
-import { simulate } from "../../lib/sim/simulate.ts";
-import { longTest } from "../support/long.ts";
 
 type Write = (head: string, after: string | undefined, ...cells: number[]) => () => void;
 type Read = (head: string | undefined, ...cells: (string | undefined)[]) => () => void;
@@ -57,11 +53,4 @@ test("a request must see what was shown before it began", (t) => {
     read(undefined)();
   });
   t.deepEqual(failures, ["stale-state"]);
-});
-
-longTest("voters that merge pass the usual checks of a seed, and pass the strict ones only with one history", async (t) => {
-  const plan = generatePlan(3, { primary: "voters" });
-  t.is((await simulate(plan)).failure, undefined);
-  t.regex((await simulate(asStrict(plan))).failure?.check ?? "", /^(late-merge|torn-state|mixed-state)$/);
-  t.is((await simulate(withOneHistory(plan))).failure, undefined);
 });

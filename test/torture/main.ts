@@ -52,7 +52,7 @@ const kinds: Readonly<Record<string, Torture>> = {
   },
   voters: {
     count: 24,
-    what: "three and five voters under overlapping kills, pauses, cuts and lost disks; counts the late merges",
+    what: "three and five voters under overlapping kills, pauses, cuts and lost disks, checked for linearizability",
     load: () => import("./primary/voters.ts"),
   },
   ring: {

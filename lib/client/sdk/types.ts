@@ -496,7 +496,7 @@ export interface Connection<S = Record<string, unknown>>
   mirror<const P extends string, K extends KeysWith<S, P>, T = S[K]>(options?: Prefixed<MirrorOptions, P>): Mirror<T, K>;
   mirror<T>(options?: MirrorOptions): Mirror<T, Key<S>>;
   /**
-   * Waits for the lock, and renews it until it is released. On a cluster the name must be under an agreed prefix. Rejects with
+   * Waits for the lock, and renews it until it is released. A cluster needs voters, or the name an agreed prefix. Rejects with
    * `condition-failed` if another client still holds it after `waitMs`.
    */
   lock(name: string, options?: LockOptions): Promise<Lock>;

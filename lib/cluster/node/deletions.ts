@@ -1,8 +1,11 @@
 /**
  * Removes the entries of the collections that one write has hidden. Each step is a write of its own, so the deletion is acknowledged only
  * when all steps have their copies. The sweep leaves these keys alone meanwhile, because it keeps no order and does not wait for followers.
+ *
+ * With one history the write has replicated its intent, so the steps end with the role, and the next primary's sweep does the rest.
  */
 import type { EntryKey } from "../../core/data/layout.ts";
+import { ConcordError } from "../../core/errors.ts";
 import { isOnlyCheck, type Operation } from "../replica/input.ts";
 import type { KvStores } from "./kv-stores.ts";
 import type { Node } from "./node.ts";
@@ -33,10 +36,16 @@ export class Deletions {
 
   async finish(keys: readonly EntryKey[], copies: number): Promise<void> {
     for (const key of keys) this.#claim(key);
+    const { primary } = this.#node;
     for (let at = 0; at < keys.length; at += STEP_KEYS) {
       let left = keys.slice(at, at + STEP_KEYS);
-      while ((left = left.filter((key) => this.#isClearing(key))).length > 0) await this.#step(left, copies);
+      while ((left = left.filter((key) => this.#isClearing(key))).length > 0) if (!(await this.#step(left, copies))) return;
     }
+    if (primary === undefined || primary.current?.isSelf === true || this.#node.replica.store.history !== undefined) return;
+    throw new ConcordError(
+      "unknown-outcome",
+      "the primary has changed during this deletion, so its last steps are not confirmed; repeat it",
+    );
   }
 
   /** Leaves whatever is unfinished to the sweep. */
@@ -53,12 +62,15 @@ export class Deletions {
     return collections?.mayBeClearing === true && collections.clearingOf(key) !== undefined;
   }
 
-  async #step(keys: readonly EntryKey[], copies: number): Promise<void> {
+  /** Returns false if the rest is left to the primary. */
+  async #step(keys: readonly EntryKey[], copies: number): Promise<boolean> {
     const steps = keys.map((key): Operation => ({ key, write: undefined, collection: { peers: "ready", continuesClearing: true } }));
     const result = await this.#node.write(steps, copies);
+    if (!result.ok && result.error.code === "elsewhere" && this.#node.primary !== undefined) return false;
     if (!result.ok) throw result.error;
     // Otherwise the steps would outrun the followers, and all other replies would wait behind them. The caller reports a lost role.
     const { primary } = this.#node;
     if (primary?.current?.isSelf === true) await primary.confirmed(primary.current.term)?.catch(() => undefined);
+    return true;
   }
 }

@@ -30,19 +30,25 @@ export class Admissions {
 
   review(peers: readonly ElectionPeer[], nowMs: number): void {
     const followers = peers.filter((peer) => this.#leader.isFollowing(peer, nowMs));
-    if (this.#voters.isPending) this.#changeList(followers, nowMs);
+    if (this.#voters.isPending && this.areVotersReady(peers, nowMs)) this.#changeList(nowMs);
     this.granted = this.#voters.isInEffect ? this.#voters.names.flatMap((name) => this.#admit(name, followers, nowMs) ?? []) : [];
   }
 
-  /** All voters of the new list must follow. They include a quorum of the old list, so no later quorum of that list can miss the change. */
-  #changeList(followers: readonly ElectionPeer[], nowMs: number): void {
+  /**
+   * Whether all voters of this node's list follow, and have caught up. They include a quorum of the list in effect, so no later quorum of
+   * that list can miss a change.
+   */
+  areVotersReady(peers: readonly ElectionPeer[], nowMs: number): boolean {
     const [voters, leader, own] = [this.#voters, this.#leader, this.#self.name];
     const isListed = (peer: ElectionPeer): boolean => voters.hasSameList(peer) && voters.wanted.includes(peer.voter!.name);
-    const ready = followers.filter((peer) => isListed(peer) && leader.confirmedBy(peer, nowMs) >= 0);
-    if (!voters.wanted.every((name) => name === own || ready.some(({ voter }) => voter!.name === name))) return;
-    if (voters.isInEffect && !voters.isQuorum(ready, voters.wanted.includes(own))) return;
-    voters.establish(leader.claim.term);
-    leader.requireQuorum(voters, nowMs);
+    const ready = peers.filter((peer) => isListed(peer) && leader.confirmedBy(peer, nowMs) >= 0);
+    if (!voters.wanted.every((name) => name === own || ready.some(({ voter }) => voter!.name === name))) return false;
+    return !voters.isInEffect || voters.isQuorum(ready, voters.wanted.includes(own));
+  }
+
+  #changeList(nowMs: number): void {
+    this.#voters.establish(this.#leader.claim.term);
+    this.#leader.requireQuorum(this.#voters, nowMs);
     this.#begun.clear();
   }
 
@@ -63,7 +69,7 @@ export class Admissions {
   }
 
   #hasPointFor({ point }: ElectionPeer, { position }: Begun): boolean {
-    return !this.#voters.keepsOneHistory || (isUnder(point, this.#leader.claim) && point.position >= position);
+    return !this.#voters.hasOneHistory || (isUnder(point, this.#leader.claim) && point.position >= position);
   }
 
   #begin(name: string, instance: string, losses: number, peer?: ElectionPeer): Begun {

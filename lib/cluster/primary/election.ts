@@ -23,6 +23,7 @@ import type { Pusher } from "../repair/pusher.ts";
 import { Admissions } from "./admissions.ts";
 import { CatchUp } from "./catch-up.ts";
 import { answer, Handover } from "./handover.ts";
+import { HistoryStart, type StartStep } from "./history-start.ts";
 import { LastPrimary } from "./last-primary.ts";
 import { LeaderState } from "./leader-state.ts";
 import { isAnyAwaited, SLOW_FACTOR, type ElectionPeer, type Reached } from "./peer.ts";
@@ -70,6 +71,7 @@ type Leader = {
   readonly way: WayToWin;
   readonly state: LeaderState;
   readonly admissions: Admissions | undefined;
+  readonly historyStart: HistoryStart;
   outbidMs?: number | undefined;
 };
 
@@ -152,6 +154,10 @@ export class Election {
     return leaseMsOf(this.#deps.options.failoverMs, this.quorum !== undefined);
   }
 
+  get #mayStartHistory(): boolean {
+    return this.voters?.hasOneHistory === false && this.#deps.voters!.isOlder !== true;
+  }
+
   role(nowMs: number): PrimaryRole {
     if (this.#role.is !== "follower") return this.#role.is === "leader" ? "primary" : "candidate";
     return this.followed?.isHeard(nowMs) === true ? "follower" : "searching";
@@ -170,10 +176,13 @@ export class Election {
     };
   }
 
-  /** Once a list is in effect, a node without one takes no part. */
+  /** Once a list is in effect, a node without one takes no part. Nor does 0.6.0 in a history. */
   reachedOf(peers: readonly ElectionPeer[], nowMs: number): Reached[] {
-    const needsList = this.voters?.isInEffect === true;
-    return peers.filter((peer): peer is Reached => peer.isReached(nowMs) && (!needsList || peer.voter?.list !== undefined));
+    return peers.filter((peer): peer is Reached => peer.isReached(nowMs) && this.#takesPart(peer));
+  }
+
+  #takesPart({ voter, knowsHistory }: ElectionPeer): boolean {
+    return this.voters?.isInEffect !== true || (voter?.list !== undefined && (knowsHistory || !this.voters.hasOneHistory));
   }
 
   /** This node answers a heartbeat of that process. As its follower, it thereby promises to accept no other claim for one lease. */
@@ -184,11 +193,12 @@ export class Election {
   }
 
   /** A claim does not outlast the list under which it was made. */
-  onVoterState(theirs: VoterState): void {
+  onVoterState(theirs: VoterState, hasOneHistory: boolean | undefined): void {
     const { voters } = this;
-    const before = voters?.list?.term;
-    voters?.merge(theirs);
-    if (voters?.list?.term !== before) this.#stepDown("the voters have changed");
+    if (voters === undefined) return;
+    const [term, hadOneHistory] = [voters.list?.term, voters.hasOneHistory];
+    voters.merge(theirs, hasOneHistory === true && this.#deps.voters!.isOlder !== true);
+    if (voters.list?.term !== term || voters.hasOneHistory !== hadOneHistory) this.#stepDown("the voters have changed");
   }
 
   /** Nor does it outlast a loss of data. */
@@ -270,7 +280,7 @@ export class Election {
       this.#report({ kind: "primary-lost", primary: leader.named, why });
       return this.#becomeFollower();
     }
-    if (!leader.holds(this.claim) || (this.voters?.isInEffect === true && leader.voter?.list === undefined)) return this.#becomeFollower();
+    if (!leader.holds(this.claim) || !this.#takesPart(leader)) return this.#becomeFollower();
     // After a pause of this node, the leader may be long gone.
     if (!leader.isReached(nowMs)) return this.#followStrongest(view);
     const { report, cause } = leader.state;
@@ -376,11 +386,27 @@ export class Election {
     if (this.quorum !== undefined || (!hasRival && leader.outbidMs === undefined)) this.#report(...state.review(peers, now));
     const why = state.whyUnsupported(nowMs);
     if (why !== undefined) return this.#giveUp(why, nowMs);
+    const start = hasRival || leader.outbidMs !== undefined ? "not-now" : this.#reviewHistoryStart(leader, view);
+    if (start !== "not-now") return this.#startHistory(start, state, view);
     if (!hasRival) leader.admissions?.review(peers, nowMs);
     const successor = this.#successor(state, view);
     state.isHolding = successor !== undefined || leader.outbidMs !== undefined;
     if (leader.outbidMs !== undefined) this.#renew(state, leader.outbidMs, view);
     else if (successor !== undefined) this.#transferTo(successor, state, view);
+  }
+
+  #reviewHistoryStart({ admissions, historyStart }: Leader, { peers, nowMs }: View): StartStep {
+    const isDue = this.#mayStartHistory && this.#handover === undefined && admissions!.areVotersReady(peers, nowMs);
+    return isDue ? historyStart.review(peers, nowMs) : "not-now";
+  }
+
+  /** Nobody counts under the new list, and nobody has a point, so the next election merges all voters. */
+  #startHistory(step: "hold" | "begin", state: LeaderState, view: View): void {
+    state.isHolding = true;
+    if (step === "hold") return this.#deps.copy.pusher.hurry(view.peers.length, view.now);
+    state.end = "drained";
+    this.voters!.establish(this.claim.term, true);
+    this.#becomeCandidate("election", view);
   }
 
   /** Keeps the role under a new term, after the running requests have their replies. */
@@ -453,6 +479,8 @@ export class Election {
     const points = [copy.store.history?.point, ...reached.map(({ point }) => point)].map((point) => point?.term ?? 0);
     const term = 1 + Math.max(this.claim.term, this.voters?.list?.term ?? 0, ...points, ...reached.map(({ state }) => state.claim.term));
     this.#accept({ term, id: self.id, instance: self.instance });
+    // The first election merges all voters anyway, so a new cluster never serves without one history.
+    if (this.#mayStartHistory && this.voters!.areAllNew(reached)) this.voters!.establish(term, true);
     this.#cause = cause;
     const catchUp = new CatchUp(copy.store, copy.puller, this.quorum !== undefined);
     this.#role = { is: "candidate", way: this.#wayToWin(view), catchUp, sinceMs: nowMs, supportedMs: nowMs };
@@ -469,7 +497,8 @@ export class Election {
     // A follower with equal data needs no repair before it counts.
     for (const peer of votes) if (peer.isEqualTo(store.summary())) pusher.onCompared(peer.member, true);
     this.leaderStates = [...this.leaderStates.slice(-1), state];
-    this.#role = { is: "leader", way, state, admissions: this.voters && new Admissions(self, this.voters, state, pusher) };
+    const admissions = this.voters && new Admissions(self, this.voters, state, pusher);
+    this.#role = { is: "leader", way, state, admissions, historyStart: new HistoryStart(store, state, options.failoverMs, nowMs) };
     this.#isCurrent = true;
     this.#demotedUntilMs = -Infinity;
     this.splits.servedUntilMs = undefined;

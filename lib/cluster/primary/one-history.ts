@@ -1,7 +1,8 @@
 /**
  * Lets data flow one way, as Raft's AppendEntries does: from the primary whose claim this node has accepted. The primary's messages carry
- * its points, and a follower confirms by storing them. VOTERS.md gives the rules. They apply once a list of voters is in effect.
+ * its points, and a follower confirms by storing them. VOTERS.md gives the rules. They apply once the list of voters says so.
  */
+import { clearingKeysIn, CollectionWriter } from "../../core/collections/writer.ts";
 import { newIncarnation } from "../../core/data/dot.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
@@ -18,6 +19,7 @@ import type { LeaderState } from "./leader-state.ts";
 import { Rewind } from "./rewind.ts";
 
 export class OneHistory implements RepairSources, PushRights {
+  discardedWrites = 0;
   readonly #election: Election;
   readonly #deps: ElectionDeps;
   readonly #random: Random;
@@ -33,7 +35,7 @@ export class OneHistory implements RepairSources, PushRights {
     this.#election = election;
     this.#deps = deps;
     this.#random = random;
-    if (election.voters?.isInEffect !== true) return;
+    if (election.voters?.hasOneHistory !== true) return;
     const history = this.#begin();
     if (election.voters.counts && history.point === undefined) election.voters.suspend("its data has no point");
   }
@@ -64,15 +66,19 @@ export class OneHistory implements RepairSources, PushRights {
     const { copy, stepEntriesMax } = this.#deps;
     this.#repairClaim = this.#election.claim;
     if (this.#election.isMerging) return undefined;
-    return new Rewind(copy.store, stepEntriesMax, (event) => this.#events.push({ type: "event", event }));
+    return new Rewind(copy.store, stepEntriesMax, (event) => {
+      this.discardedWrites += event.writes;
+      this.#events.push({ type: "event", event });
+    });
   }
 
   /** Brings the store and the repairs in line with the role. Call this around each decision of the election. */
   review(now: Now): Output[] {
     const { serving, voters, claim } = this.#election;
     const { puller } = this.#deps.copy;
-    if (voters?.isInEffect !== true) return [];
+    if (voters?.hasOneHistory !== true) return [];
     const history = this.#history ?? this.#begin();
+    history.isMerging = this.#election.isMerging;
     if (serving !== this.#leader) this.#changeLeader(history, serving);
     const isOutdated = puller.activePeer !== undefined && (claim !== this.#repairClaim || !this.mayRepairFrom(puller.activePeer));
     return isOutdated ? this.#election.observe(puller.abandon(now)) : [];
@@ -110,7 +116,11 @@ export class OneHistory implements RepairSources, PushRights {
   #begin(): History {
     const { store, puller, pusher } = this.#deps.copy;
     puller.sources = pusher.rights = this;
-    return store.keepHistory();
+    const history = store.keepHistory();
+    // This comes before the node's next vote, so the merge of all voters includes it.
+    if (history.id === undefined)
+      for (const key of clearingKeysIn(store)) new CollectionWriter(store, key, store.latestMs).announceClearing();
+    return history;
   }
 
   #changeLeader(history: History, leader: LeaderState | undefined): void {

@@ -31,6 +31,8 @@ export class ElectionPeer {
   voter: VoterState | undefined;
   /** Also from that message. Only with one history. */
   point: Point | undefined;
+  /** It runs with voters, and a later version than 0.6.0. */
+  knowsHistory = false;
   /** Its address refuses connections, so its process has ended. */
   isRefusing = false;
   /** When this node last sent it a heartbeat or a ping. */
@@ -141,6 +143,7 @@ export class ElectionPeer {
     this.state = state;
     this.voter = extras?.voter;
     this.point = extras?.point;
+    this.knowsHistory = extras?.hasOneHistory !== undefined;
     this.#summary = summary;
   }
 

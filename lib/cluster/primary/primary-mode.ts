@@ -6,7 +6,7 @@ import type { PrimaryOptions, PrimaryRoute, PrimaryStatus } from "../../core/int
 import type { VoterRecord } from "../../core/interface/voters.ts";
 import type { Now, Random } from "../../core/ports.ts";
 import { diskFull, isNearlyFull } from "../../core/rows/disk-space.ts";
-import type { Extras } from "../../core/wire/extras.ts";
+import type { Extras, VoterExtras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck, Summary } from "../../core/wire/message.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
@@ -59,7 +59,7 @@ interface News {
 export class PrimaryMode {
   readonly options: PrimaryOptions;
   readonly election: Election;
-  /** Undefined without the option. */
+  /** Undefined without voters. */
   readonly oneHistory: OneHistory | undefined;
   /** See `Primary`. */
   whyCutOff: string | undefined;
@@ -93,7 +93,8 @@ export class PrimaryMode {
     this.options = deps.options;
     this.election = new Election(deps, monotonicMs);
     this.#deps = deps;
-    this.oneHistory = deps.voters?.keepsOneHistory === true ? new OneHistory(this.election, deps, deps.random) : undefined;
+    this.oneHistory =
+      deps.voters === undefined || deps.voters.isOlder === true ? undefined : new OneHistory(this.election, deps, deps.random);
     this.#beatMs = Math.min(BEAT_MS_MAX, leaseMsOf(deps.options.failoverMs, deps.voters !== undefined) / BEATS_PER_LEASE);
     this.#recorded = this.#toSave;
     this.#fence = new TimestampFence(deps.copy.store, leaseMsOf(deps.options.failoverMs, true));
@@ -103,8 +104,13 @@ export class PrimaryMode {
   }
 
   get pingExtras(): Extras {
+    return { primary: this.options, ...this.voterExtras };
+  }
+
+  get voterExtras(): VoterExtras | undefined {
     const { voters } = this.election;
-    return { primary: this.options, ...(voters && { hasVoters: true, needsVoters: voters.isInEffect }) };
+    const keepsHistory = this.oneHistory && this.#deps.copy.store.history !== undefined;
+    return voters && { hasVoters: true, needsVoters: voters.isInEffect, keepsHistory };
   }
 
   /** Whether replies may be sent. */
@@ -182,7 +188,7 @@ export class PrimaryMode {
     const { kind, exchange, state, extras } = heartbeat;
     const nowMs = now.monotonicMs;
     const peer = this.#peerAt(from, nowMs);
-    if (peer !== undefined && extras?.voter !== undefined) this.election.onVoterState(extras.voter);
+    if (peer !== undefined && extras?.voter !== undefined) this.election.onVoterState(extras.voter, extras.hasOneHistory);
     if (kind === "heartbeat-ack") {
       const sent = peer?.onAnswer(heartbeat, nowMs);
       const leader = this.election.serving;
@@ -340,7 +346,8 @@ export class PrimaryMode {
 
   #viewOf(voters: Voters, peers: readonly ElectionPeer[], nowMs: number): VotersView {
     const { election } = this;
-    return { voters, ownName: this.#deps.self.name, peers, reached: election.reachedOf(peers, nowMs), primaryName: election.current?.name };
+    const own = { ownName: this.#deps.self.name, discardedWrites: this.oneHistory?.discardedWrites ?? 0 };
+    return { ...own, voters, peers, reached: election.reachedOf(peers, nowMs), primaryName: election.current?.name };
   }
 
   get #toSave(): Saved {
@@ -400,7 +407,8 @@ export class PrimaryMode {
     const { summary } = this.mayOvertake(now.monotonicMs) ? this.#durable! : this.#latest;
     // The same holds for a point, and the middle of a write is none.
     const point = this.mayOvertake(now.monotonicMs) || this.#deps.isWriting() ? this.#durablePoint : this.#deps.copy.store.history?.point;
-    const extras = voter && { voter: { ...voter, clockMs: this.#fence.clockMs(now) }, ...(point && { point }) };
+    const hasOneHistory = this.oneHistory && voter?.list?.hasOneHistory === true;
+    const extras = voter && { voter: { ...voter, clockMs: this.#fence.clockMs(now) }, hasOneHistory, point };
     return { kind, exchange, state: { ...state, number: ++this.#number }, summary, ...(extras && { extras }) };
   }
 

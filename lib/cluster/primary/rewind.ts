@@ -15,16 +15,18 @@ import type { Mirror, RewindSteps } from "../repair/pull.ts";
 
 const KEYS_NAMED_MAX = 5;
 
+type Discarded = Extract<VoterEvent, { readonly kind: "writes-discarded" }>;
+
 export class Rewind implements Mirror {
   readonly stop: () => void;
   readonly #store: Store;
   readonly #stepEntries: number;
-  readonly #report: (event: VoterEvent) => void;
+  readonly #report: (event: Discarded) => void;
   /** Pushes go on during a repair and overtake it, so only what the copy had before can have diverged. */
   readonly #before: Context;
   readonly #removedSince = new Context();
 
-  constructor(store: Store, stepEntries: number, report: (event: VoterEvent) => void) {
+  constructor(store: Store, stepEntries: number, report: (event: Discarded) => void) {
     this.#store = store;
     this.#stepEntries = stepEntries;
     this.#report = report;
@@ -49,12 +51,14 @@ export class Rewind implements Mirror {
 
   *#steps(discarded: Context, replaced: Context): RewindSteps {
     const named = new Set<EntryKey>();
+    const name = (key: EntryKey): void => void (named.size < KEYS_NAMED_MAX && named.add(nameOfEntry(key)));
+    for (const { dot, key } of this.#store.recentDeletions) if (discarded.has(dot)) name(key);
     this.#store.forgetDots(replaced);
     for (const dots of this.#liveDotsIn(discarded)) {
       const dropped = dots.flatMap((dot): MergeOutcome | [] => this.#store.drop(dot) ?? []);
       // Left in the context, they would count as deleted.
       this.#store.forgetDots(Context.of(dots));
-      for (const { key } of dropped) if (named.size < KEYS_NAMED_MAX) named.add(nameOfEntry(key));
+      for (const { key } of dropped) name(key);
       yield dropped;
     }
     this.#store.forgetDots(discarded);

@@ -36,11 +36,12 @@ export function notAhead(peers: readonly Reached[], own: Point | undefined): Rea
 }
 
 /**
- * How a node with one history can win. Without a majority that counts, it needs all voters. If one of them has no point, no point
- * proves that it covers all acknowledged writes, so nothing may be discarded.
+ * How a node with one history can win. Without a majority that counts, it needs all voters. If one of them has no point in its
+ * history, no point proves that it covers all acknowledged writes, so nothing may be discarded.
  */
 export function wayToWin(voters: Voters, own: Point | undefined, reached: readonly Reached[]): WayToWin {
-  const lacksPoint = own === undefined || reached.some(({ point, voter }) => point === undefined && voters.names.includes(voter!.name));
+  const lacksPoint =
+    own === undefined || reached.some(({ point, voter }) => point?.history !== own.history && voters.names.includes(voter!.name));
   if (lacksPoint && !voters.isMajority(reached)) return voters.mayClaim(reached) ? "by-merging" : "none";
   return own !== undefined && voters.isQuorum(notAhead(reached, own)) ? "by-points" : "none";
 }

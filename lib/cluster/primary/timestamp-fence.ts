@@ -1,6 +1,6 @@
 /**
- * Makes a new primary's timestamps later than any that its predecessor can have given, even if their clocks differ. Otherwise an unanswered
- * write that merges late could hide a value that was written after it.
+ * Makes a new primary's timestamps later than any that its predecessor can have given, even if their clocks differ. Without one history, an
+ * unanswered write that merges late could hide a value that was written after it.
  */
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";

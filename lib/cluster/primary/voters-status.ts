@@ -6,13 +6,14 @@ import type { Voters } from "./voters.ts";
 export interface VotersView {
   readonly voters: Voters;
   readonly ownName: string;
+  readonly discardedWrites: number;
   readonly peers: readonly ElectionPeer[];
   readonly reached: readonly ElectionPeer[];
   readonly primaryName: string | undefined;
 }
 
 export function votersStatusOf(view: VotersView): VotersStatus {
-  const { voters, ownName, reached } = view;
+  const { voters, ownName, reached, discardedWrites } = view;
   const members = voters.names.map((name): VotersStatus["members"][number] => {
     if (name === ownName) return { name, state: voters.counts ? "counts" : "joining" };
     const named = reached.filter(({ member }) => member.name === name);
@@ -24,6 +25,8 @@ export function votersStatusOf(view: VotersView): VotersStatus {
     members,
     needed: voters.majority,
     spare,
+    hasOneHistory: voters.hasOneHistory,
+    discardedWrites,
     pending: voters.isPending ? { names: voters.wanted, why: whyNoRestart(view, members, spare) ?? whyPending(view) } : undefined,
   };
 }

@@ -8,7 +8,6 @@ import type { ElectionPeer } from "./peer.ts";
 export class Voters {
   /** The list that this node was started with, sorted. */
   readonly wanted: readonly string[];
-  readonly keepsOneHistory: boolean;
   /** Undefined while this node still works without a majority. */
   list: VoterList | undefined;
   /** Whether this node's own vote counts. */
@@ -22,10 +21,9 @@ export class Voters {
   readonly #self: Self;
   readonly #events: VoterEvent[] = [];
 
-  constructor(self: Self, { names, record, keepsOneHistory = false }: VoterOptions) {
+  constructor(self: Self, { names, record }: VoterOptions) {
     this.#self = self;
     this.wanted = names.toSorted();
-    this.keepsOneHistory = keepsOneHistory;
     this.list = record?.list.term === 0 ? listOf(names, 0) : record?.list;
     this.counts = record?.admittedAs === self.name;
     this.leaseMs = record?.leaseMs;
@@ -33,6 +31,10 @@ export class Voters {
 
   get isInEffect(): boolean {
     return (this.list?.term ?? 0) > 0;
+  }
+
+  get hasOneHistory(): boolean {
+    return this.list?.hasOneHistory === true;
   }
 
   get names(): readonly string[] {
@@ -108,25 +110,31 @@ export class Voters {
     return this.names.filter((name) => counted.includes(name) || (name === this.#self.name && this.counts)).length >= this.majority;
   }
 
+  /** Whether this node and all other voters have new or restored folders, and know one history. */
+  areAllNew(reached: readonly ElectionPeer[]): boolean {
+    return this.list?.term === 0 && this.isQuorum(reached.filter(({ voter, knowsHistory }) => knowsHistory && voter?.list?.term === 0));
+  }
+
   /** A voter that does not count may have all data to fetch, so it leaves the role to those that do. */
   mayClaim(reached: readonly ElectionPeer[]): boolean {
     return this.isQuorum(reached) && (this.counts || !reached.some((peer) => this.isCounted(peer)));
   }
 
-  /** Takes over a newer list, higher epochs, and this node's admission. */
-  merge({ list: theirs, admissions }: VoterState): void {
+  /** Takes over a newer list, one history, higher epochs, and this node's admission. */
+  merge({ list: theirs, admissions }: VoterState, hasOneHistory = false): void {
     if (theirs === undefined || theirs.term === 0) return;
     const order = this.list === undefined ? 1 : compareLists(theirs, this.list);
+    // A primary that crashed as it began the history may have missed a later list.
+    if (order > 0 || (hasOneHistory && !this.hasOneHistory)) this.#replace(order > 0 ? theirs : this.list!, hasOneHistory);
     if (order < 0) return;
-    if (order > 0) this.#replace(theirs);
     for (const { name, epoch } of theirs.seats) if (epoch > epochOf(this.list, name)!) this.#setEpoch(name, epoch);
     const own = admissions.find(({ instance, losses }) => instance === this.#self.instance && losses === this.losses);
     if (own !== undefined) this.admit(own.epoch);
   }
 
   /** The primary puts its own list into effect. */
-  establish(term: number): void {
-    this.#replace(listOf(this.wanted, term));
+  establish(term: number, beginsHistory = false): void {
+    this.#replace(listOf(this.wanted, Math.max(term, (this.list?.term ?? 0) + 1)), beginsHistory);
   }
 
   /** The primary voids the votes that were given under this name so far. Returns the new epoch. */
@@ -157,16 +165,17 @@ export class Voters {
     this.revision++;
   }
 
-  #replace(list: VoterList): void {
-    this.list = list;
+  #replace({ term, seats }: VoterList, beginsHistory: boolean): void {
+    const hasOneHistory = beginsHistory || this.hasOneHistory;
+    this.list = { term, seats, ...(hasOneHistory && { hasOneHistory }) };
     this.counts = false;
     this.revision++;
-    this.#events.push({ kind: "voters-changed", names: namesOf(list) });
+    this.#events.push({ kind: "voters-changed", names: this.names, hasOneHistory });
   }
 
   #setEpoch(name: string, epoch: number): void {
-    const { term, seats } = this.list!;
-    this.list = { term, seats: seats.map((seat) => (seat.name === name ? { name, epoch } : seat)) };
+    const list = this.list!;
+    this.list = { ...list, seats: list.seats.map((seat) => (seat.name === name ? { name, epoch } : seat)) };
     this.revision++;
     if (name === this.#self.name) this.suspend("another process has run under its name");
   }

@@ -111,9 +111,15 @@ export class PushStream {
     this.onInstance(extras?.instance, this.#sentMs);
     this.needsFullValues = !accepted && push.hasDeltas;
     if (this.needsFullValues) this.#pauseMs = 0;
-    else if (!accepted) this.skipTo(push.end, this.#sentMs);
+    else if (!accepted) this.#onRefused(push);
     else this.acknowledged = Math.max(this.acknowledged, push.end);
     if (extras?.gap === this.gap) this.gap = undefined;
+  }
+
+  /** A peer may refuse for hours, so it gets the longest pause. */
+  #onRefused({ end }: InFlight): void {
+    this.skipTo(end, this.#sentMs);
+    this.#pauseMs = Infinity;
   }
 
   onProgress(exchange: number, monotonicMs: number): void {

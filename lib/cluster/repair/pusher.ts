@@ -37,7 +37,7 @@ export interface PusherOptions {
   /** A peer that lags by this many changes is left to repair. */
   readonly pushKeysMax: number;
   /** Lowers `PUSH_ENTRIES_MAX`, so that small stores have cut pushes too. */
-  readonly pushEntriesMax?: number;
+  readonly pushEntriesMax?: number | undefined;
   /** The longest delay between pushes that no client is waiting for. The first is sent immediately. */
   readonly pushEveryMs: number;
   /** An unacknowledged push counts as lost after this long without progress. */

@@ -83,9 +83,8 @@ export class Sweeper {
   #slice(now: Now, limit: number): Output[] {
     // If a damaged record aborts this slice, sweeping resumes with the next tick.
     this.#isBehind = false;
-    if (!hasIncarnationCapacity(this.#store)) return [];
-    // With one history, the role that the last tick found is not enough.
-    if (this.#store.history?.isLeading === false) this.#mayExpire = false;
+    // With one history, only the primary writes.
+    if (!hasIncarnationCapacity(this.#store) || this.#store.history?.isLeading === false) return [];
     const changes = this.#mayExpire ? this.#store.sweep(now.wallMs, limit, now.wallMs, this.#isKept) : [];
     // A full slice may remove fewer than `limit` values, because some were replaced before they expired.
     const outputs: Output[] = [];

@@ -155,7 +155,7 @@ export class Copy {
       case "read-request":
         return this.reads.answer(message);
       case "read-answer": {
-        const { outputs, merged } = this.reads.onAnswer(from, message, now, this.isFrozen || this.store.history !== undefined);
+        const { outputs, merged } = this.reads.onAnswer(from, message, now, this.isFrozen);
         return [...this.#reports.describe(from, merged), ...outputs];
       }
     }

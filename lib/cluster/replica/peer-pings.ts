@@ -6,6 +6,7 @@
  * mapped from address to name, and outgoing ones from name to address.
  */
 import { sameSummary, type Message, type Ping, type Summary } from "../../core/wire/message.ts";
+import type { VoterExtras } from "../../core/wire/extras.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { ClusterMember } from "../membership/member.ts";
@@ -36,7 +37,7 @@ export interface PeerPingsDeps {
   readonly membership: Membership;
   readonly members: MemberExchange;
   readonly older: OlderPeers;
-  readonly hasVoters: boolean;
+  readonly voterExtras: () => VoterExtras | undefined;
   readonly data: () => DataListener;
   readonly options: PingerOptions;
   readonly nextExchange: () => number;
@@ -71,10 +72,11 @@ export class PeerPings {
       const { id } = this.#deps.self;
       const member = this.#deps.membership.find(output.to);
       const to = member?.route ?? output.to;
+      const { hasVoters, keepsHistory } = this.#deps.voterExtras() ?? {};
       const extras = { ...output.message.extras, id };
       if (member !== undefined && member.id !== "") extras.to = member.id;
       if (output.message.kind === "repair-request") extras.storesStreams = extras.storesGroups = true;
-      if (this.#deps.hasVoters) extras.hasVoters = true;
+      if (hasVoters === true) Object.assign(extras, { hasVoters, keepsHistory });
       return { ...output, to, message: { ...output.message, extras } };
     });
   }

@@ -4,6 +4,8 @@
  *
  * Peers are queried nearest first. Their responses are merged like any other peer data before the client gets its reply. If a peer fails or
  * is silent for a second, the next one is queried. A peer whose response is out of date is sent the current entry.
+ *
+ * A copy that mirrors a history merges nothing. It waits until the primary has sent it the writes that the token and the responses name.
  */
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { Context } from "../../core/data/context.ts";
@@ -48,6 +50,7 @@ type ReadInput = Extract<Input, { readonly type: "read" }>;
 type HoldersInput = Extract<Input, { readonly type: "holders" }>;
 
 interface WaitingRead extends ReadInput {
+  seen: readonly Dot[];
   /** Peers not queried yet, the nearest last. */
   readonly others: string[];
   /** Peers with a pending request, each with its exchange number. */
@@ -113,7 +116,7 @@ export class Reads {
     };
     // Any peer may hold the writes in the client's token, so all are queried if this node lacks some.
     const outputs: Output[] = [];
-    const wanted = this.#hasSeen(read) ? read.copies - 1 : others.length;
+    const wanted = this.#hasSeen(read) || this.#store.history !== undefined ? read.copies - 1 : others.length;
     for (let i = 0; i < wanted; i++) this.#queryNext(read, outputs);
     this.#waiting.set(input.ticket, read);
     return [...outputs, ...this.#replyIfDone(read)];
@@ -168,6 +171,7 @@ export class Reads {
       const read = this.#waiting.get(this.#tickets.get(exchange) ?? -1);
       if (read?.pending.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
       if (isFrozen) return { outputs: this.onPeerFailed(from), merged: [] };
+      if (this.#store.history !== undefined) return { outputs: this.#awaitWrites(read, from, entry), merged: [] };
       const differs = answer.extras?.memberSum !== memberSumOf(this.#store, read.key);
       const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");
       this.#readRepair(from, outcome, outputs);
@@ -184,6 +188,18 @@ export class Reads {
       outputs.push(refusedOf(from, error));
       return { outputs: [...outputs, ...this.onPeerFailed(from)], merged: [] };
     }
+  }
+
+  #awaitWrites(read: WaitingRead, peer: string, { record, gone }: ReadAnswer["entry"]): Output[] {
+    read.seen = [...read.seen, ...dotsOf(siblingsIn(record)), ...gone];
+    this.#close(read, peer);
+    read.answered++;
+    return this.#replyIfDone(read);
+  }
+
+  /** Call this when a mirror may have got writes from its primary. */
+  onCaughtUp(): Output[] {
+    return this.#waiting.size === 0 ? [] : [...this.#waiting.values()].flatMap((read) => this.#replyIfDone(read));
   }
 
   /** Moves the reads that wait for this peer on to the next one. */
@@ -232,7 +248,8 @@ export class Reads {
         { type: "answer-client", ticket, result: { ok: true, dots: [], copies: 1 + answered, ...(differing.length > 0 && { differing }) } },
       ];
     }
-    return read.pending.size === 0 && read.others.length === 0 ? [this.#fail(read)] : [];
+    const mayCatchUp = this.#store.history !== undefined && 1 + read.answered >= read.copies;
+    return read.pending.size === 0 && read.others.length === 0 && !mayCatchUp ? [this.#fail(read)] : [];
   }
 
   #fail(read: WaitingRead): Output {
@@ -247,7 +264,7 @@ export class Reads {
   }
 
   #hasSeen({ seen }: ReadInput): boolean {
-    return seen.every((dot: Dot) => this.#store.context.has(dot));
+    return this.#store.history?.isTorn !== true && seen.every((dot: Dot) => this.#store.context.has(dot));
   }
 
   #close(read: WaitingRead, peer: string): void {

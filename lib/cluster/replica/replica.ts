@@ -93,13 +93,9 @@ export class Replica {
     this.members = members;
     this.time = new TimeExchange(time, membership, instance, (at) => (this.primary?.route(at.monotonicMs) ?? "here") === "here");
     const shared = { self, membership, members, options, nextExchange };
-    this.#older = new OlderPeers(
-      membership,
-      () => this.placement.copies,
-      () => this.primary?.election.voters?.isInEffect === true,
-    );
-    const hasVoters = primary !== undefined && options.voters !== undefined;
-    this.#peers = new PeerPings({ ...shared, hasVoters, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
+    const voterExtras = () => this.primary?.voterExtras;
+    this.#older = new OlderPeers(membership, () => this.placement.copies, voterExtras);
+    this.#peers = new PeerPings({ ...shared, voterExtras, older: this.#older, isCompared: peering.isCompared, data: () => this.placement });
     this.placement = plan.create({ ...shared, time: this.time, pings: this.#peers, unswept: this.unswept, random }, now);
     if (primary === undefined) return;
     const { copy } = this;
@@ -186,15 +182,19 @@ export class Replica {
   /** With a primary, a write needs the role, and any other input may change it. */
   #dispatchWith(primary: PrimaryMode, input: Input, sender: string, now: Now): Output[] {
     if (input.type === "write") {
-      // A write or a deletion that has begun must not be reported as not done.
-      const isNew = this.#writing === undefined && input.operations.some(({ collection }) => collection?.continuesClearing !== true);
-      const refusal = isNew ? primary.refusalOf(addedBytes(input.operations), now.monotonicMs) : undefined;
+      // A write that has begun goes on, and so does a deletion that no other node knows of.
+      const isOwnStep = input.operations.every(
+        ({ collection }) => collection?.continuesClearing === true && this.store.history === undefined,
+      );
+      const refusal =
+        this.#writing !== undefined || isOwnStep ? undefined : primary.refusalOf(addedBytes(input.operations), now.monotonicMs);
       return refusal === undefined ? this.#dispatch(input, sender, now) : rejectClient(input.ticket, refusal);
     }
     // With one history the primary has everything, so a read of several copies needs no peer.
     const isComplete = input.type === "read" && this.store.history?.isLeading === true;
     const own = this.#dispatch(isComplete ? { ...input, copies: 1, seen: [] } : input, sender, now);
     own.push(...(primary.oneHistory?.afterStep(sender, input.type === "message" ? input.message : undefined, now) ?? []));
+    if (this.store.history !== undefined) own.push(...this.copy.reads.onCaughtUp());
     const outputs = primary.observe(own, now);
     const isPush = input.type === "message" && (input.message.kind === "push" || input.message.kind === "push-ack");
     if (isPush && primary.election.serving?.isHolding !== true) return outputs;

@@ -11,10 +11,11 @@ import { hasRows, readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Arrival } from "../store/arrival.ts";
 import { SWEEP_FOREIGN_AFTER_MS } from "../store/expiry.ts";
 import { deadlineIn } from "./deadline.ts";
-import { additionsIn, memberIn, placeOf, type Place } from "./entries.ts";
+import { additionsIn, intentKey, memberIn, placeOf, type Place } from "./entries.ts";
 import { LateRecords } from "./groups/late.ts";
 import { decodeGroupMember, isGroupMember, kindOf, talliesOf, type GroupState } from "./groups/members.ts";
 import { endsWith, NO_ENDS, scoreChars } from "./ids.ts";
+import { intentIn } from "./intent.ts";
 import {
   CLEARING,
   COLLECTION_ROWS,
@@ -36,6 +37,7 @@ import {
   tallyAt,
   TOTALS,
   typeCount,
+  valueCount,
   type Clearing,
   type Summary,
 } from "./rows.ts";
@@ -74,6 +76,10 @@ export class DerivedRows {
   readonly lateRecords: LateRecords;
   /** Tells the store that it has rows to write. */
   readonly touch: () => void;
+  /** Whether the store has joined a history of voters, so that all its changes come from a primary. */
+  readonly #isMirror: () => boolean;
+  /** How many stored values each intent hides, where that is known without reading them. */
+  readonly #hidden = new Map<EntryKey, number>();
   readonly #ownName: string;
   readonly #hasher: DotHasher;
   /** Undefined until somebody asks, and after a binary key has changed. */
@@ -88,11 +94,12 @@ export class DerivedRows {
     overlay: Overlay,
     { name, digestKey }: { name: string; digestKey: DigestKey },
     dotRoot: Hash128 | undefined,
-    touch: () => void,
+    { touch, isMirror }: { touch: () => void; isMirror: () => boolean },
   ) {
     this.touch = touch;
+    this.#isMirror = isMirror;
     this.overlay = overlay;
-    this.lateRecords = new LateRecords(overlay);
+    this.lateRecords = new LateRecords(overlay, isMirror);
     this.#ownName = name;
     this.#hasher = new DotHasher(digestKey);
     if (dotRoot === undefined) return;
@@ -181,15 +188,51 @@ export class DerivedRows {
     this.entries += Math.sign(after.length) - Math.sign(before.length);
     this.values += after.length - before.length;
     const place = placeOf(entryKey);
+    if (place.part === "intent") return this.#onIntent(place.key, after);
     if (place.part === "stream") this.#onStreamChange(place, before, after);
     const [oldRow, newRow] = [orderRowOf(place, before), orderRowOf(place, after)];
     if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);
     if (newRow !== undefined && oldRow !== newRow) this.overlay.set(newRow, PRESENT);
     this.#update(place.key, (summary) => {
       const seen = summary.isClearing ? this.clearingOf(place.key)?.seen : undefined;
-      this.count(summary, place, unlessCleared(before, seen), -1);
-      this.count(summary, place, unlessCleared(after, seen), 1);
+      const [old, shown] = [unlessCleared(before, seen), unlessCleared(after, seen)];
+      this.count(summary, place, old, -1);
+      this.count(summary, place, shown, 1);
+      if (seen !== undefined) this.#onHidden(place.key, seen, after.length - shown.length - (before.length - old.length));
     });
+  }
+
+  #onHidden(key: EntryKey, seen: Context, added: number): void {
+    if (this.#hidden.has(key)) this.#hidden.set(key, this.#hidden.get(key)! + added);
+    // A rewind brings back members that this node's steps had passed.
+    if (added > 0) this.#beginClearing(key, seen);
+  }
+
+  /** A large collection takes long to read, so that is left to the cases in which a repair or a rewind has changed the usual order. */
+  #onIntent(key: EntryKey, after: Siblings): void {
+    const [old, seen] = [this.clearingOf(key)?.seen, intentIn(after)];
+    const hidden = old === undefined ? 0 : this.#hidden.get(key);
+    this.#hidden.delete(key);
+    this.#beginClearing(key, seen);
+    this.#update(key, (summary) => {
+      if (seen === undefined && hidden === 0) summary.isClearing = false;
+      else if (seen !== undefined && hidesAll(seen, summary) && seen.covers(old ?? seen)) {
+        if (hidden !== undefined) this.#hidden.set(key, hidden + valueCount(summary));
+        Object.assign(summary, emptySummary(), { isClearing: true });
+      } else Object.assign(summary, this.summarise(key));
+    });
+  }
+
+  #beginClearing(key: EntryKey, seen: Context | undefined): void {
+    this.mayBeClearing = true;
+    this.overlay.set(CLEARING + key, seen && encodeClearing({ seen, next: membersPrefix(key) }));
+  }
+
+  /** Damage may have hit the intent, or the row that follows from it. */
+  restoreClearing(key: EntryKey): void {
+    const record = valueAt(this.overlay, entryAt(intentKey(key)));
+    const seen = record === "damaged" ? undefined : intentIn(siblingsIn(record));
+    if (seen !== undefined || (this.#isMirror() && this.clearingOf(key) !== undefined)) this.#beginClearing(key, seen);
   }
 
   #onStreamChange(place: Place, before: Siblings, after: Siblings): void {
@@ -274,7 +317,7 @@ export class DerivedRows {
     }
     summary.sum = sum.toHash();
     if (part === "deadline") summary.deadline = sign === 1 ? deadlineIn(siblings) : undefined;
-    if (part === "deadline" || part === "unknown" || additionsIn(siblings).length === 0) return;
+    if (part === "deadline" || part === "intent" || part === "unknown" || additionsIn(siblings).length === 0) return;
     summary.counts[part] = Math.max(0, summary.counts[part] + sign);
     if (part === "stream" && isGroupMember(id)) summary.grouped = Math.max(0, summary.grouped + sign);
     if (sign === 1) for (const { stamp } of siblings) summary.latestMs = Math.max(summary.latestMs, stamp.ms);
@@ -351,6 +394,13 @@ function flagKindsOf(shape: Shape, hasOwnEntry: boolean): string[] {
   if (shape === "empty") return [];
   const kinds = hasOwnEntry ? [] : [shape > 0 ? LISTED : LEFTOVER];
   return shape + Number(hasOwnEntry) > 1 ? [...kinds, MIXED] : kinds;
+}
+
+function hidesAll(seen: Context, { writers }: Summary): boolean {
+  return [...writers].every(([incarnation, { highest }]) => {
+    const [first, last = 0] = seen.rangesOf(incarnation);
+    return first === 1 && last >= highest;
+  });
 }
 
 /** No siblings if a deletion under way has seen them all. */

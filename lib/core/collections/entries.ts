@@ -24,6 +24,7 @@ import { decodeHead, encodeHead, HEAD_NAME, joinHeads } from "./stream-records.t
 
 const LETTERS = { hash: "h", set: "s", zset: "z", list: "l", stream: STREAM_PART } as const;
 const DEADLINE_LETTER = "t";
+const INTENT_LETTER = "c";
 
 /** Any bytes are stored as this type, because a counter can start from it. */
 const BYTES_TYPE = "text/plain";
@@ -39,10 +40,15 @@ export function deadlineKey(key: EntryKey): EntryKey {
   return membersPrefix(key) + DEADLINE_LETTER;
 }
 
+/** See intent.ts. */
+export function intentKey(key: EntryKey): EntryKey {
+  return membersPrefix(key) + INTENT_LETTER;
+}
+
 export interface Place {
   readonly key: EntryKey;
   /** `unknown`: a part that this version does not write. */
-  readonly part: CollectionType | "deadline" | "unknown";
+  readonly part: CollectionType | "deadline" | "intent" | "unknown";
   readonly id: string;
 }
 
@@ -50,8 +56,13 @@ export function placeOf(entryKey: EntryKey): Place {
   const key = ownerOf(entryKey);
   const at = membersPrefix(key).length;
   const rest = entryKey.slice(at);
-  const part = rest === DEADLINE_LETTER ? "deadline" : (COLLECTION_TYPES.find((type) => LETTERS[type] === rest[0]) ?? "unknown");
-  return { key, part, id: keyFromBytes(rest.slice(1)) };
+  return { key, part: partOf(rest), id: keyFromBytes(rest.slice(1)) };
+}
+
+function partOf(name: string): Place["part"] {
+  if (name === DEADLINE_LETTER) return "deadline";
+  if (name === INTENT_LETTER) return "intent";
+  return COLLECTION_TYPES.find((type) => LETTERS[type] === name[0]) ?? "unknown";
 }
 
 function isRemovalMark({ contentType }: Sibling): boolean {

@@ -61,6 +61,7 @@ function* addMissingRows(derived: DerivedRows, tallies: Tallies): Generator<void
     const place = placeOf(entryKey);
     if (current?.key !== place.key) {
       if (current !== undefined) writeSummary(derived, current.key, current.summary);
+      derived.restoreClearing(place.key);
       const clearing = derived.clearingOf(place.key);
       current = { key: place.key, summary: { ...emptySummary(), isClearing: clearing !== undefined }, clearing };
     }

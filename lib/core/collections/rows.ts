@@ -9,7 +9,7 @@
  *   kt <time> <key>                when this node removes the expired collection
  *   kz <key>                       no member is left, but a deadline or a removal mark is
  *   km                             totals, and the digest of the store that the rows describe
- *   kx <key>                       a deletion that is under way: the context that it had seen
+ *   kx <key>                       a deletion that is under way: the context that it had seen. With one history it follows intent.ts
  *   kp <key>                       how far this node has advanced each consumer group (groups/late.ts)
  *   kb <member's key>              a record that has arrived behind that position
  *

@@ -66,7 +66,7 @@ export class SinceRead {
   /** The type that the client has read, if its members have been removed since. */
   get removedType(): CollectionType | undefined {
     const parts = this.#found.ofRead.map(({ key }) => placeOf(key).part);
-    return parts.find((part) => part !== "deadline" && part !== "unknown");
+    return parts.find((part) => part !== "deadline" && part !== "intent" && part !== "unknown");
   }
 
   /** Whether `removed` lists all members that the client has read and that are gone. */

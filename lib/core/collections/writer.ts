@@ -1,8 +1,9 @@
 /** Writes a collection's entries. Each change is an ordinary write or deletion of one entry, and replicates like any other. */
 import { siblingsIn } from "../data/codec.ts";
+import type { Context } from "../data/context.ts";
 import type { Dot } from "../data/dot.ts";
 import { dotsOf, isExpired, NO_SIBLINGS, type Sibling, type Siblings } from "../data/entry.ts";
-import { ENTRY, entryAt, MARK, type EntryKey } from "../data/layout.ts";
+import { ENTRY, entryAt, MARK, prefixEnd, type EntryKey } from "../data/layout.ts";
 import { membersPrefix } from "../data/reserved-keys.ts";
 import type { Stamp } from "../data/time.ts";
 import type { Ttl } from "../data/ttl-version.ts";
@@ -10,15 +11,17 @@ import { COLLECTION_TYPES, type CollectionType } from "../interface/collections.
 import type { PolicyName } from "../policy/names.ts";
 import { asMergeable } from "../policy/policy.ts";
 import { policyOf } from "../policy/stored.ts";
+import { readPastDamage } from "../rows/walk.ts";
 import { collect, type Steps } from "../steps.ts";
 import type { Change, LocalWrite } from "../store/change.ts";
 import type { Store } from "../store/store.ts";
 import { byOriginal } from "../store/touches.ts";
 import type { Step } from "./changes.ts";
 import { coverageOf, CREATION, deadlineContent, deadlineIn, endedIn } from "./deadline.ts";
-import { additionsIn, contentAfter, deadlineKey, holdsCounter, memberKey, REMOVAL_MARK } from "./entries.ts";
+import { additionsIn, contentAfter, deadlineKey, holdsCounter, intentKey, memberKey, REMOVAL_MARK } from "./entries.ts";
 import { decodeGroupMember, kindOf, type GroupState } from "./groups/members.ts";
-import { valueCount } from "./rows.ts";
+import { intentContent } from "./intent.ts";
+import { CLEARING, valueCount } from "./rows.ts";
 import type { MemberSource } from "./source.ts";
 import { KeyState } from "./state.ts";
 import { firstPageRows, rowsIn, SMALL_ROWS } from "./stored-members.ts";
@@ -43,6 +46,15 @@ export interface ChangedEntry {
 export function pendingState(store: Store, key: EntryKey, nowMs: number, policy?: PolicyName): KeyState {
   const reading = { reader: store.reader, digestKey: store.options.digestKey, policies: store.policies, nowMs };
   return new KeyState(reading, key, store.read(key), store.collections.summaryOf(key), policy);
+}
+
+/** The keys with a deletion under way. */
+export function* clearingKeysIn({ reader }: Store): Iterable<EntryKey> {
+  for (let from: string | undefined = CLEARING; from !== undefined;) {
+    const { rows, next } = readPastDamage(reader, from, prefixEnd(CLEARING), CLEAR_STEP_ENTRIES);
+    yield* rows.map(({ key }) => key.slice(CLEARING.length));
+    from = next;
+  }
 }
 
 export class CollectionWriter {
@@ -138,7 +150,7 @@ export class CollectionWriter {
 
   /** Deletes all member entries. Of a large collection or in a large write they are only hidden, and `continueClearing` removes them. */
   clear(onlyHides = false): void {
-    const { collections, context, quarantine } = this.#store;
+    const { collections, context, quarantine, history } = this.#store;
     const prefix = membersPrefix(this.#key);
     // Members that the disk has lost would otherwise be restored from a peer.
     if (quarantine.isUsed)
@@ -149,9 +161,25 @@ export class CollectionWriter {
     const isPutOff = onlyHides || this.#isBatchFull;
     if (isPutOff || summary.isClearing || valueCount(summary) > CLEAR_STEP_ENTRIES || summary.bytes > CLEAR_STEP_BYTES) {
       this.hasHidden = true;
-      collections.setClearing(this.#key, { seen: context, next: prefix }, true);
+      if (history === undefined) collections.setClearing(this.#key, { seen: context, next: prefix }, true);
+      else this.#putIntent(context);
       if (!isPutOff) this.continueClearing(firstPageRows(summary));
     } else this.removeSeen(() => true);
+  }
+
+  /** Gives a deletion that this node has begun by itself an intent, so that any primary can finish it. */
+  announceClearing(): void {
+    const clearing = this.#store.collections.clearingOf(this.#key);
+    if (clearing !== undefined && this.#store.read(intentKey(this.#key)).length === 0) this.#putIntent(clearing.seen);
+  }
+
+  #putIntent(seen: Context): void {
+    const content = (own: Dot) => {
+      const withOwn = seen.clone();
+      withOwn.add(own);
+      return intentContent(withOwn);
+    };
+    this.#put(intentKey(this.#key), { ...REMOVAL_MARK, content, expiresAtMs: 0 });
   }
 
   /** Removes the deadline and what has expired with it (`KeyState.hasPartlyExpired`), in one step. */
@@ -199,6 +227,7 @@ export class CollectionWriter {
     // A collection whose first step was put off is one of many, and most likely small.
     firstRows ??= clearing.next === membersPrefix(this.#key) ? SMALL_ROWS : 1;
     const next = this.#removeSlice(clearing.next, ({ dot }) => clearing.seen.has(dot), firstRows);
+    if (next === undefined) this.#remove(intentKey(this.#key));
     collections.setClearing(this.#key, next === undefined ? undefined : { ...clearing, next });
     return true;
   }
@@ -209,7 +238,7 @@ export class CollectionWriter {
 
   /** Returns where to continue. The deadline goes last: without it, peers would show the rest of an expired collection again. */
   #removeSlice(from: EntryKey, isSeen: (value: Sibling) => boolean, firstRows: number): EntryKey | undefined {
-    const deadline = deadlineKey(this.#key);
+    const [deadline, intent] = [deadlineKey(this.#key), intentKey(this.#key)];
     const found: [EntryKey, Siblings][] = [];
     let [bytes, next]: [number, EntryKey | undefined] = [0, undefined];
     for (const row of rowsIn(this.#store.reader, entryAt(from), `${entryAt(membersPrefix(this.#key))}\xff`, false, firstRows)) {
@@ -219,7 +248,7 @@ export class CollectionWriter {
         break;
       }
       bytes += row.value.length;
-      if (key !== deadline) found.push([key, siblingsIn(row.value)]);
+      if (key !== deadline && key !== intent) found.push([key, siblingsIn(row.value)]);
     }
     if (next === undefined) found.push([deadline, this.#store.read(deadline)]);
     for (const [key, siblings] of found) this.#remove(key, dotsOf(siblings.filter(isSeen)), siblings);

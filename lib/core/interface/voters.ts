@@ -5,6 +5,9 @@ export const VOTERS_MAX = 9;
 /** With voters, only time ends a promise after a crash, so the lease is this much shorter than the failover time. */
 export const LEASES_PER_FAILOVER = 3;
 
+/** Why a member counts as down. */
+export const LACKS_VOTERS = "it runs without --voters, and this cluster has voters; restart it with the same list";
+
 /** A name on the list of voters. Each process that is admitted under the name gets a higher epoch, which voids the earlier ones. */
 export interface Seat {
   readonly name: string;
@@ -16,6 +19,8 @@ export interface VoterList {
   readonly term: number;
   /** Sorted by name. */
   readonly seats: readonly Seat[];
+  /** The copies mirror the primary's history, instead of merging. Every later list has it too. */
+  readonly hasOneHistory?: true;
 }
 
 /** It is synced before any message announces it. A node that has one never serves without a majority. */
@@ -35,8 +40,8 @@ export interface VoterOptions {
   readonly names: readonly string[];
   /** Undefined for a folder that has run without voters. Such a node works as before until the list takes effect. */
   readonly record: VoterRecord | undefined;
-  /** Turns on the rules of one history. Only the simulator and tests set it. */
-  readonly keepsOneHistory?: boolean | undefined;
+  /** The node behaves like version 0.6.0, which knows no history. The simulator tests upgrades this way. */
+  readonly isOlder?: boolean | undefined;
 }
 
 /** For a folder that is new or has lost its record. The node may have been a voter, so it must not serve alone. */
@@ -61,18 +66,22 @@ export interface VotersStatus {
   readonly needed: number;
   /** How many more voters may fail. Negative if fewer than a majority count. */
   readonly spare: number;
+  /** Whether a write that no majority has confirmed is discarded. Otherwise it may merge late, as long as a member runs 0.6.0. */
+  readonly hasOneHistory: boolean;
+  /** How many such writes this node has discarded since it started. */
+  readonly discardedWrites: number;
   /** This node's list, while it has not taken effect, and what it waits for. */
   readonly pending?: { readonly names: readonly string[]; readonly why: string } | undefined;
 }
 
 export type VoterEvent =
   /** A list has taken effect. Every node reports it. */
-  | { readonly kind: "voters-changed"; readonly names: readonly string[] }
+  | { readonly kind: "voters-changed"; readonly names: readonly string[]; readonly hasOneHistory: boolean }
   /** This node's vote counts from now on. */
   | { readonly kind: "voter-admitted" }
   /** It no longer counts, until it has caught up again. */
   | { readonly kind: "voter-suspended"; readonly why: string }
-  /** This node has discarded writes that no majority had confirmed. `keys`: a few of those that they had set. */
+  /** This node has discarded writes that no majority had confirmed. `keys`: a few of those that they had changed. */
   | { readonly kind: "writes-discarded"; readonly writes: number; readonly keys: readonly string[] }
   /** This node was the primary, or was taking over, and has given up. */
   | { readonly kind: "primary-resigned"; readonly why: string };

@@ -14,12 +14,14 @@ import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Summary } from "../wire/message.ts";
 import { comparePoints, DIGEST_BYTES, readPoint, writePoint, type Point } from "../wire/point.ts";
 import type { MergeOutcome } from "./change.ts";
+import type { Stamps } from "./dots-and-stamps.ts";
 import type { Quarantine } from "./quarantine.ts";
 
 /** The part of the store that the history needs. */
 export interface HistoryStore {
   readonly context: Context;
   readonly quarantine: Quarantine;
+  readonly stamps: Stamps;
   losses: number;
   summary(): Summary;
   restore(key: EntryKey, siblings: Siblings): MergeOutcome;
@@ -39,6 +41,8 @@ type Standing =
 const SWEEP_ROWS = 4_096;
 
 export class History {
+  /** This copy is merging those of all voters, so it meets concurrent writes. */
+  isMerging = false;
   readonly #store: HistoryStore;
   readonly #overlay: Overlay;
   readonly #touch: () => void;
@@ -71,7 +75,9 @@ export class History {
   get point(): Point | undefined {
     const standing = this.#standing;
     if (standing.is !== "leading") return standing.is === "following" ? standing.point : undefined;
-    return { ...standing.end(), history: this.#id!, digest: this.#digest, lostKeys: this.#store.quarantine.size };
+    const { term, id, position } = standing.end();
+    const { quarantine, stamps } = this.#store;
+    return { history: this.#id!, term, id, position, digest: this.#digest, lostKeys: quarantine.size, stampMs: stamps.latest.ms };
   }
 
   get isTorn(): boolean {
@@ -90,6 +96,7 @@ export class History {
 
   /** The copy must be whole, or begin a new history. `end`: the claim, and the current end of its log. */
   lead(end: () => Pick<Point, "term" | "id" | "position">): void {
+    this.#store.stamps.continueAfter(this.point?.stampMs ?? 0);
     this.#stand({ is: "leading", end });
   }
 
@@ -109,6 +116,10 @@ export class History {
   /** After damage the copy may lack what it has confirmed. That is a loss, which suspends the voter. */
   dropPoint(): void {
     this.#store.losses++;
+    this.forgetPoint();
+  }
+
+  forgetPoint(): void {
     this.#stand({ is: "without-point" });
   }
 
@@ -122,6 +133,7 @@ export class History {
     const [standing, point, writer] = [this.#standing, this.point, new ByteWriter(64)];
     if (point !== undefined) writePoint(writer, point);
     if (standing.is === "following" && this.isTorn) {
+      writer.fixedChars(this.#digest);
       writeContext(writer, standing.context);
       this.#saveOld(standing.point);
     }
@@ -151,12 +163,12 @@ export class History {
     return restored;
   }
 
-  /** Frees some undo rows. A whole copy needs none of them. */
-  sweepSome(): void {
-    if (!this.#mayHaveUndoRows || this.isTorn) return;
+  /** Frees some undo rows, and returns whether more remain to be freed. A whole copy needs none of them. */
+  sweepSome(): boolean {
+    if (!this.#mayHaveUndoRows || this.isTorn) return false;
     const { rows, damaged, next } = readPastDamage(this.#overlay, UNDO, prefixEnd(UNDO), SWEEP_ROWS);
     this.#remove(rows, damaged);
-    this.#mayHaveUndoRows = next !== undefined;
+    return (this.#mayHaveUndoRows = next !== undefined);
   }
 
   #endUndo(point: Point, context: Context): void {
@@ -206,14 +218,15 @@ export class History {
     return row instanceof Uint8Array ? charsOfBytes(row, 0, row.length) : undefined;
   }
 
-  /** A copy that was stored whole and differs now has been changed without undo rows, for example by a rebuild. */
+  /** A copy that differs from what was stored has been changed without undo rows: by a rebuild, or by an older version. */
   #load(): Standing {
     const row = valueAt(this.#overlay, POINT);
     if (!(row instanceof Uint8Array)) return { is: "without-point" };
     const reader = new ByteReader(row);
     const point = readPoint(reader);
-    if (reader.left > 0) return { is: "following", point, context: readContext(reader) };
-    return point.digest === this.#digest ? { is: "following", point, context: this.#store.context.clone() } : { is: "without-point" };
+    const isTorn = reader.left > 0;
+    if ((isTorn ? reader.fixedChars(DIGEST_BYTES) : point.digest) !== this.#digest) return { is: "without-point" };
+    return { is: "following", point, context: isTorn ? readContext(reader) : this.#store.context.clone() };
   }
 }
 

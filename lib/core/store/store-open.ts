@@ -10,6 +10,7 @@
 import { rebuildDerived } from "../collections/rebuild.ts";
 import { TOTALS } from "../collections/rows.ts";
 import { shareOf } from "./budget.ts";
+import { hasHistoryRows, leaveHistory } from "./leave-history.ts";
 import { Scrub } from "./scrub.ts";
 import { decodeSiblings, encodeSiblings } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
@@ -77,18 +78,20 @@ export async function openStore(storage: Storage, options: StoreOptions): Promis
   }
   if (loaded.problem !== undefined) throw new ConcordError("damaged", `the store cannot be rebuilt: ${loaded.problem}`);
   if (isRescued) await storage.write([{ key: UNCHECKED, value: undefined }]);
-  return { store: await withDerivedRows(storage, loaded.store), rebuilt, healed: loaded.healed };
+  const { store, healed } = loaded;
+  // An older version, or a rebuild, may have changed member entries without the rows that are derived from them.
+  if (store.collections.isStale) await writeSteps(storage, store, rebuildDerived(store.collections));
+  if (options.history !== "keep" && hasHistoryRows(storage))
+    await writeSteps(storage, store, leaveHistory(store, options.history === "keep-id"));
+  return { store, rebuilt, healed };
 }
 
-/** An older version, or a rebuild, may have changed member entries without the rows that are derived from them. */
-async function withDerivedRows(storage: Storage, store: Store): Promise<Store> {
-  if (!store.collections.isStale) return store;
-  for (let steps = rebuildDerived(store.collections), isDone = false; !isDone;) {
+async function writeSteps(storage: Storage, store: Store, steps: Generator<void>): Promise<void> {
+  for (let isDone = false; !isDone;) {
     isDone = steps.next().done === true;
     await storage.write(store.takeChanges());
     store.markDurable();
   }
-  return store;
 }
 
 type Loaded =

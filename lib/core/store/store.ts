@@ -28,7 +28,19 @@ import { dotOfKey, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
 import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
-import { contextAt, dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
+import {
+  contextAt,
+  dotAtEnd,
+  entryAt,
+  EXPIRY,
+  expiryAfter,
+  HISTORY,
+  indexAt,
+  keyOfRow,
+  META,
+  POINT,
+  type EntryKey,
+} from "../data/layout.ts";
 import { History } from "./history.ts";
 import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
@@ -53,6 +65,7 @@ export class Store {
   readonly quarantine: Quarantine;
   readonly recentDeletions: RecentDeletions;
   readonly recentRemovals: RecentRemovals;
+  readonly stamps: Stamps;
   readonly touches: TouchState;
   readonly foreignRows: ForeignRows;
   readonly collections: DerivedRows;
@@ -66,7 +79,6 @@ export class Store {
   onFirstChange: (() => void) | undefined;
   readonly #overlay: Overlay;
   readonly #live: LiveSet;
-  readonly #stamps: Stamps;
   readonly #dots: DotSource;
   #changed = false;
   #invalid = false;
@@ -85,14 +97,18 @@ export class Store {
     this.quarantine = new Quarantine(this.#overlay, context, () => this.#touch());
     this.#dots = new DotSource(options.random);
     this.tally = new Tally(options.digestKey, meta);
-    this.collections = new DerivedRows(this.#overlay, options, meta?.dotRoot, () => this.#touch());
+    this.collections = new DerivedRows(this.#overlay, options, meta?.dotRoot, {
+      touch: () => this.#touch(),
+      isMirror: () => this.history?.id !== undefined,
+    });
     this.durable = this.#written = this.#totals();
     this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context, options.budget?.deletions);
-    this.#stamps = new Stamps(meta?.stamp);
+    this.stamps = new Stamps(meta?.stamp);
     this.#live = new LiveSet(this.#overlay, this.tally, options.name, meta === undefined, options.budget);
     this.recentRemovals = this.#live.recentRemovals;
     this.foreignRows = new ForeignRows(this.#overlay);
     this.touches = new TouchState(this.#overlay, options.budget);
+    if (options.history === "keep") this.keepHistory();
   }
 
   /** This node's current incarnation (lib/core/data/dot.ts); undefined before its first write. */
@@ -107,7 +123,7 @@ export class Store {
 
   /** The time of the latest write that this store has made or received. */
   get latestMs(): number {
-    return this.#stamps.latest.ms;
+    return this.stamps.latest.ms;
   }
 
   /** A view of the storage that includes pending changes. */
@@ -178,7 +194,7 @@ export class Store {
     const planned = this.planWrite(key, input, nowMs, before);
     const observed = this.#known(replacedBy(planned));
     const dot = this.#issueDot(observed, nowMs);
-    const stamp = writtenAt(input.writtenMs, this.#stamps.latest);
+    const stamp = writtenAt(input.writtenMs, this.stamps.latest);
     const { contentType, value } = contentOf(planned, dot, stamp);
     const digest = contentHash(this.options.digestKey, key, contentType, value);
     const { expiresAtMs } = input;
@@ -223,7 +239,7 @@ export class Store {
     const merged = remove(merge(before, this.context, theirs, theirContext), entry.gone);
     const after = checkEntry(entry, before, theirs, merged, this, why);
     const touches = touchesIn(entry.key, before, after, this);
-    const farAhead = this.#stamps.followSiblings(before, after, nowMs);
+    const farAhead = this.stamps.followSiblings(before, after, nowMs);
     for (const sibling of theirs) this.#see(sibling.dot);
     for (const dot of entry.gone) if (this.#see(dot)) this.recentDeletions.add(dot, entry.key);
     if (sameSiblings(before, after)) return { key: entry.key, before, after: before, theirs, farAhead, arrived: undefined };
@@ -232,11 +248,11 @@ export class Store {
     this.#apply(entry.key, before, after, isNew ? entry.gone : [...dotsOf(theirs), ...entry.gone], isNew ? entry.record : undefined);
     const outcome = { key: entry.key, before, after, theirs, farAhead, arrived: undefined };
     // One history has no concurrent writes to resolve, and a follower must not write.
-    return this.history === undefined ? resolveTouches(outcome, touches, this, nowMs) : outcome;
+    return this.history?.isMerging === false ? outcome : resolveTouches(outcome, touches, this, nowMs);
   }
 
   #addArrival({ arrival, stamp, digest }: ArrivalParts, nowMs: number): Arrival {
-    this.#stamps.follow(stamp, nowMs);
+    this.stamps.follow(stamp, nowMs);
     this.#see(arrival.dot);
     this.history?.beforeChange(arrival.key, arrival.old?.record ?? NO_RECORD);
     this.#live.add(arrival, digest);
@@ -276,6 +292,13 @@ export class Store {
   /** From now on each batch also stores the copy's point, and what it takes to return there. */
   keepHistory(): History {
     return (this.history ??= new History(this, this.#overlay, () => this.#touch()));
+  }
+
+  /** Call this when the copy has no point and no undo rows. */
+  endHistory(keepsId: boolean): void {
+    this.history = undefined;
+    for (const row of keepsId ? [POINT] : [POINT, HISTORY]) this.#overlay.set(row, undefined);
+    this.#touch();
   }
 
   /** Gives the key the values that it had earlier. Call `forgetDots` in the same batch. */
@@ -331,7 +354,7 @@ export class Store {
 
   /** Gives all further writes a timestamp after `ms`. */
   writeAfter(ms: number, nowMs: number): void {
-    this.#stamps.follow({ ms: ms + 1, tick: 0 }, nowMs);
+    this.stamps.follow({ ms: ms + 1, tick: 0 }, nowMs);
   }
 
   /** Marks the store as inconsistent. Its metadata record is removed, which forces a rebuild when it is next opened. */
@@ -356,7 +379,7 @@ export class Store {
   takeChanges(): StorageBatch {
     if (!this.#changed) return [];
     for (const changed of this.#changedIncarnations) this.#overlay.set(contextAt(changed), contextRecord(this.context, changed));
-    this.#overlay.set(META, this.#invalid ? undefined : encodeMeta(metaOf(this.tally, this.#stamps.latest, this.options.digestKey)));
+    this.#overlay.set(META, this.#invalid ? undefined : encodeMeta(metaOf(this.tally, this.stamps.latest, this.options.digestKey)));
     this.history?.writeRows();
     this.#changedIncarnations.clear();
     this.#changed = false;
@@ -379,7 +402,7 @@ export class Store {
   /** Issues a dot, and adds it and the dots that it replaces to the context. */
   #issueDot(observed: readonly Dot[], nowMs: number): Dot {
     const dot = this.#dots.next(this.context);
-    this.#stamps.next(nowMs);
+    this.stamps.next(nowMs);
     this.#see(dot);
     for (const seen of observed) this.#see(seen);
     return dot;
@@ -425,6 +448,8 @@ export interface StoreOptions {
   readonly policies?: Policies | undefined;
   /** Set if this store is one of many on its node. */
   readonly budget?: StoreBudget | undefined;
+  /** What becomes of a stored history (history.ts). By default the opening ends it. `keep-id`: it ends, but the store may join it again. */
+  readonly history?: "keep" | "keep-id" | undefined;
   /** Awaited before the opening corrects damage on disk, after which nothing may show that writes were lost. */
   readonly beforeCorrection?: (() => Promise<void>) | undefined;
 }

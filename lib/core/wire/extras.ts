@@ -75,6 +75,10 @@ export interface Extras {
   readonly hasVoters?: boolean | undefined;
   /** In its pings: whether a list of voters is in effect. 0.6.0 does not say. */
   readonly needsVoters?: boolean | undefined;
+  /** In its requests and pongs: whether its store keeps one history. 0.6.0 does not say. */
+  readonly keepsHistory?: boolean | undefined;
+  /** Beside `voter`: that flag of its list. 0.6.0 does not say. */
+  readonly hasOneHistory?: boolean | undefined;
   /** In its heartbeats and their answers. */
   readonly voter?: VoterState | undefined;
   /** With one history, in a push: its id. */
@@ -88,6 +92,9 @@ export interface Extras {
   /** In a read-answer, if the key has member entries: the sum of the hashes of their dots. */
   readonly memberSum?: string | undefined;
 }
+
+/** What a node with voters says about itself. */
+export type VoterExtras = Pick<Extras, "hasVoters" | "needsVoters" | "keepsHistory">;
 
 /** Encoded by position. An unknown position reads as the first. */
 const UNFIT = ["leaving", "full", "damaged", "memory"] as const;
@@ -188,6 +195,8 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   needsVoters: { number: 100, write: (writer, needs) => writer.uint8(needs ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   history: { number: 101, write: (writer, id) => writer.fixedChars(id), read: (reader) => reader.fixedChars(8) },
   point: { number: 102, write: writePoint, read: readPoint },
+  keepsHistory: { number: 103, write: (writer, keeps) => writer.uint8(keeps ? 1 : 0), read: (reader) => reader.uint8() === 1 },
+  hasOneHistory: { number: 104, write: (writer, has) => writer.uint8(has ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   report: {
     number: 80,
     write(writer, { version, text }) {

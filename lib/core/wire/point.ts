@@ -1,5 +1,6 @@
 /** A state that a primary has had between two writes. It does the job of the term and the index of an entry in Raft's log. */
 import type { ByteReader, ByteWriter } from "../data/bytes.ts";
+import { STAMP_MS_MAX } from "../data/time.ts";
 import { readNumber, TERM_MAX } from "./heartbeat.ts";
 
 export interface Point {
@@ -14,6 +15,8 @@ export interface Point {
   readonly digest: string;
   /** How many keys it has in quarantine. */
   readonly lostKeys: number;
+  /** None of its writes has a later timestamp. */
+  readonly stampMs: number;
 }
 
 export const DIGEST_BYTES = 16 + 8;
@@ -28,13 +31,14 @@ export function comparePoints(a: Point | undefined, b: Point | undefined): numbe
   return a.term - b.term || Number(a.id > b.id) - Number(a.id < b.id) || a.position - b.position;
 }
 
-export function writePoint(writer: ByteWriter, { history, term, id, position, digest, lostKeys }: Point): void {
+export function writePoint(writer: ByteWriter, { history, term, id, position, digest, lostKeys, stampMs }: Point): void {
   writer.fixedChars(history);
   writer.varint(term);
   writer.fixedChars(id);
   writer.varint(position);
   writer.fixedChars(digest);
   writer.varint(lostKeys);
+  writer.varint(stampMs);
 }
 
 export function readPoint(reader: ByteReader): Point {
@@ -45,5 +49,6 @@ export function readPoint(reader: ByteReader): Point {
     position: readNumber(reader),
     digest: reader.fixedChars(DIGEST_BYTES),
     lostKeys: readNumber(reader),
+    stampMs: reader.varint(STAMP_MS_MAX),
   };
 }

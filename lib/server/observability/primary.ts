@@ -54,6 +54,17 @@ function voterFamilies(primary: Pick<Primary, "status" | "whyCutOff">): Family[]
     gauge("concord_voters_spare", "How many more voters may fail. Negative without a majority.", ({ isInEffect, spare }) =>
       isInEffect ? spare : undefined,
     ),
+    gauge(
+      "concord_voters_one_history",
+      "1 if unconfirmed writes are discarded, 0 if they may merge late.",
+      (voters) => voters.hasOneHistory,
+    ),
+    {
+      kind: "counter",
+      name: "concord_discarded_writes_total",
+      help: "Writes that this node has discarded, because no majority had confirmed them.",
+      read: () => [{ value: primary.status().voters!.discardedWrites }],
+    },
     gauge("concord_voters_pending", "1 while this node's --voters has not taken effect.", ({ pending }) => pending !== undefined),
     gauge(
       "concord_voters_cut_off",
@@ -104,7 +115,7 @@ export function lineOfPrimary(event: PrimaryEvent): { readonly level: LogLevel; 
     case "primary-resigned":
       return { level: "warn", text: `This node gives up the role of primary: ${event.why}` };
     case "voters-changed":
-      return { level: "info", text: `The voters are now ${event.names.join(", ")}` };
+      return { level: "info", text: `The voters are now ${event.names.join(", ")}${event.hasOneHistory ? ", with one history" : ""}` };
     case "voter-admitted":
       return { level: "info", text: "This node counts as a voter" };
     case "voter-suspended":

@@ -4,6 +4,8 @@ import { FAILOVER_MS } from "../../core/interface/primary.ts";
 import { blankRecord, LEASES_PER_FAILOVER, listOf, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
 import { isPartitioned } from "../../core/partitions/detect.ts";
 import type { Log, Storage } from "../../core/ports.ts";
+import type { StoreOptions } from "../../core/store/store.ts";
+import { featuresOf } from "../../storage/folder.ts";
 import { readVoterRecord, removeVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../storage/voter-record.ts";
 import { readMembersFile } from "../members-file.ts";
 import type { NodeOptions } from "../options.ts";
@@ -26,8 +28,14 @@ export class StoredVoters implements VoterOptions {
     return (this.#saved = this.#saved.then(() => writeVoterRecord(this.#folder, record)));
   };
 
+  /** A folder that has lost its record stays a copy of the same history, so it can still be rewound. */
+  async storeOptions(): Promise<Pick<StoreOptions, "history" | "beforeCorrection">> {
+    const outside = (await featuresOf(this.#folder)).hasOneHistory ? "keep-id" : undefined;
+    return { history: this.record?.list.hasOneHistory === true ? "keep" : outside, beforeCorrection: this.#suspend };
+  }
+
   /** Call before damage is corrected. Afterwards nothing shows that the folder may lack writes which this voter has confirmed. */
-  readonly suspend = async (): Promise<void> => {
+  readonly #suspend = async (): Promise<void> => {
     if (this.record?.admittedAs !== undefined) await this.save({ ...this.record, admittedAs: undefined });
   };
 }

@@ -20,7 +20,7 @@ export function areEqual(machines: readonly Pick<Machine, "disk" | "store">[]): 
 }
 
 export function checkConvergence(world: World, machines: readonly Machine[]): void {
-  if (world.plan.primary?.keepsOneHistory === true) world.ledger.discardOutside(machines[0]!.disk, world.mayDiscard);
+  if (world.plan.primary?.voters !== undefined) world.ledger.discardOutside(machines[0]!.disk, world.mayDiscard);
   checkHolders(world, [machines], () => 0);
 }
 

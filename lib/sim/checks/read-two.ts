@@ -16,7 +16,7 @@ export function readTwo(world: World, machines: ReadonlyMap<string, Machine>, he
   const held = others.map(({ disk }) => records.filter(({ dot }) => disk.isLive(dot)));
   const lacked = held.some((list) => list.some(({ dot }) => !here.disk.isLive(dot)));
   // A node rejects a read from more nodes than it knows. With one history, the primary answers alone.
-  const requested = Math.min(world.plan.primary?.keepsOneHistory === true ? 1 : copies, here.quorumMax);
+  const requested = Math.min(world.plan.primary?.voters !== undefined ? 1 : copies, here.quorumMax);
   running.kv.refresh(key, { copies: Math.min(copies, here.quorumMax) }).then(
     (answered) => {
       if (answered < requested) return world.fail("too-few-read", `${here.name} read ${answered} nodes of ${requested}`);

@@ -20,7 +20,9 @@ export function watchReadiness(world: World, name: string, replica: Replica, mar
     if (isChecked || world.lastLossMs > startMs) return;
     if (filling?.notReady() !== undefined) return void (hasWaited = true);
     const ring = ringOf(replica);
-    const share = earlier.filter((record) => record.fate === "live" && isOwed(replica, record, mark.isSet));
+    const share = earlier.filter(
+      (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(replica, record, mark.isSet),
+    );
     // From then on it stays ready, also when a peer gets ahead or a ring gives it more.
     isChecked = ring === undefined ? replica.membership.members().some((peer) => hasMore(peer, 0)) : (ring.table?.nodes.length ?? 0) > 1;
     if (isChecked && hasWaited) coverage.count("ready-after-filling");

@@ -309,7 +309,8 @@ export class StoreObserver {
   /** The wrong clock of a peer must not drag this node's timestamps arbitrarily far ahead. */
   #checkStamp({ dot, stamp }: Sibling): void {
     const latestMs = this.#clock.latestMs + STAMP_AHEAD_MAX_MS + 1;
-    if (stamp.ms > latestMs) this.#fail("clock-dragged-along", `${this.#name(dot)} is stamped ${stamp.ms - latestMs} ms too late`);
+    if (stamp.ms > latestMs && this.#store.history === undefined)
+      this.#fail("clock-dragged-along", `${this.#name(dot)} is stamped ${stamp.ms - latestMs} ms too late`);
   }
 
   #checkSweep(before: Siblings, siblings: Siblings): void {

@@ -85,7 +85,7 @@ export class StreamChecks {
     for (const { partition, message } of partsOf(sent)) {
       const copy = copyOf(replica, partition);
       // A push that is cut at its limit promises no order.
-      if (message?.kind === "push" && message.entries.length === this.#world.plan.primary?.strict?.pushEntriesMax) continue;
+      if (message?.kind === "push" && message.entries.length === this.#world.plan.primary?.pushEntriesMax) continue;
       if (message?.kind === "push" && copy!.pusher.confirmedBy(peer) >= 0) this.#promised.set(message.exchange, logs.get(copy!) ?? []);
     }
   }

@@ -12,7 +12,7 @@ import { generateFaults } from "./faults.ts";
 import { generateLeaves, hasLeaves } from "./leaves.ts";
 import { generateFailures } from "./primary.ts";
 import { chooseRingFaults, duringMoves, generateChanges, generateRing } from "./ring.ts";
-import { generateVotersPlan, withOneHistory } from "./voters.ts";
+import { generateVotersPlan } from "./voters.ts";
 import { withPlannedZones } from "./zones.ts";
 import { Prng } from "../prng.ts";
 
@@ -25,15 +25,14 @@ export interface PlanLimits {
   readonly faults?: readonly FaultName[] | undefined;
   /** The nodes run with `--copies`. With "zones" they also have `--zone`, and whole zones fail. */
   readonly ring?: boolean | "zones" | undefined;
-  /** The nodes run with `--primary`, or with `--voters`. "one-history": voters with those rules, in a strict plan. */
-  readonly primary?: boolean | "voters" | "one-history" | undefined;
+  /** The nodes run with `--primary`, or with `--voters`. */
+  readonly primary?: boolean | "voters" | undefined;
 }
 
 export function generatePlan(seed: number, limits: PlanLimits = {}): Plan {
   if (limits.ring === "zones") return withPlannedZones(generateRingPlan(seed, limits));
   if (limits.ring === true) return generateRingPlan(seed, limits);
   if (limits.primary === true) return generatePrimaryPlan(seed, limits);
-  if (limits.primary === "one-history") return withOneHistory(generatePlan(seed, { ...limits, primary: "voters" }));
   if (limits.primary === "voters") return generateVotersPlan(seed, limits, (own) => generatePrimaryPlan(seed, own));
   const prng = new Prng(`plan ${seed}`);
   const chosen = chooseFaults(prng.fork("faults chosen"), limits.faults);

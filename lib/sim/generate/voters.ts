@@ -41,28 +41,19 @@ export function generateVotersPlan(seed: number, limits: Limits, generateBase: (
   // As in the other modes, wrong addresses happen only on request.
   const faults = limits.faults ?? (seed % 4 === 1 ? [] : VOTER_FAULT_NAMES.filter((name) => name !== "wrong-address"));
   const isFree = faults.length > 0 && limits.nodes === undefined;
-  const kind = isFree ? prng.pick(["plain", "plain", "plain", "follower", "replaced", "converted", "changed"] as const) : "plain";
+  const kind = isFree ? prng.pick(["plain", "plain", "upgraded", "follower", "replaced", "converted", "changed"] as const) : "plain";
   const count = limits.nodes ?? (kind === "changed" ? 5 : prng.pick([3, 3, 5]));
   const base = generateBase({ ...limits, faults, nodes: kind === "follower" || kind === "replaced" ? count + 1 : count });
   const names = base.nodes.slice(0, count).map(({ name }) => name);
   const { failoverMs } = base.primary!;
   const failures = Array.from({ length: faults.length === 0 ? 1 : 3 }, () => generateFailuresOf(WAYS, prng, base.endMs, failoverMs)).flat();
   const others = base.faults.flatMap((fault) => (fault.kind === "failure" ? [] : refusingAtTimes(fault, prng)));
-  const plan = { ...base, faults: [...others, ...failures], primary: { ...base.primary!, voters: [{ names, fromMs: 0 }] } };
+  // Without one history, a cut push confirms half a transaction.
+  const pushEntriesMax = kind === "upgraded" || kind === "converted" ? 8_192 : prng.fork("pushes").pick([2, 3, 5, 8, 8_192]);
+  const plan = { ...base, faults: [...others, ...failures], primary: { ...base.primary!, pushEntriesMax, voters: [{ names, fromMs: 0 }] } };
   const varied =
-    kind === "replaced" ? withReplacement(plan, prng) : kind === "converted" || kind === "changed" ? withChange(plan, prng, kind) : plan;
+    kind === "plain" || kind === "follower" ? plan : kind === "replaced" ? withReplacement(plan, prng) : withChange(plan, prng, kind);
   return { ...varied, faults: varied.faults.toSorted((a, b) => a.atMs - b.atMs) };
-}
-
-/** Adds the faults and the checks that only voters with one history can pass. The promise does not cover a conversion yet. */
-export function asStrict(plan: Plan): Plan {
-  const pushEntriesMax = new Prng(`strict ${plan.seed}`).pick([2, 3, 5, 8, 8_192]);
-  const voters = plan.primary!.voters!.map((list, at) => (at === 0 ? { ...list, fromMs: 0 } : list));
-  return { ...plan, primary: { ...plan.primary!, voters, strict: { pushEntriesMax } } };
-}
-
-export function withOneHistory(plan: Plan): Plan {
-  return { ...plan, primary: { ...asStrict(plan).primary!, keepsOneHistory: true } };
 }
 
 function refusingAtTimes(fault: PlannedFault, prng: Prng): PlannedFault {
@@ -84,8 +75,8 @@ function withReplacement(plan: Plan, prng: Prng): Plan {
   return { ...plan, nodes, faults: [...plan.faults, cut([old], atMs, backMs), cut(side, backMs, Math.min(plan.endMs, backMs + 15_000))] };
 }
 
-/** A rolling restart gives the nodes their first list, or a list of another size. */
-function withChange(plan: Plan, prng: Prng, kind: "converted" | "changed"): Plan {
+/** A rolling restart upgrades the nodes, or gives them their first list or a list of another size. */
+function withChange(plan: Plan, prng: Prng, kind: "upgraded" | "converted" | "changed"): Plan {
   const all = plan.nodes.map(({ name }) => name);
   const [before, after] = kind === "changed" && prng.chance(0.5) ? [all, all.slice(0, 3)] : [all.slice(0, 3), all];
   const fromMs = prng.between(5_000, plan.endMs / 3);
@@ -98,5 +89,6 @@ function withChange(plan: Plan, prng: Prng, kind: "converted" | "changed"): Plan
     disk: "kept",
   }));
   const voters = [...(kind === "changed" ? [{ names: before, fromMs: 0 }] : []), { names: after, fromMs }];
-  return { ...plan, faults: [...plan.faults, ...restarts], primary: { ...plan.primary!, voters } };
+  const change = kind === "upgraded" ? { olderUntilMs: fromMs } : { voters };
+  return { ...plan, faults: [...plan.faults, ...restarts], primary: { ...plan.primary!, ...change } };
 }

@@ -14,8 +14,8 @@ export function playPrimary(world: World, network: Network, machines: ReadonlyMa
   const failures = new Failures(world, machines, faults);
   const copies = new SecondCopies(world, [...machines.values()]);
   const voters = world.plan.primary!.voters && new VoterChecks(world, network, [...machines.values()]);
-  const states = world.plan.primary!.strict && new WholeStates(world, machines, faults);
-  new Workers({ world, machines, copies, failures, voters }).start();
+  const states = voters && new WholeStates(world, machines, faults);
+  new Workers({ world, machines, copies, failures, voters, states }).start();
   for (const fault of world.plan.faults) if (fault.kind === "failure") world.events.at(fault.atMs, () => failures.aim(fault));
   world.onStarted = (replica) => {
     watchConfirmations(world, replica);

@@ -25,6 +25,8 @@ export class VoterChecks {
   readonly #machines: readonly Machine[];
   /** The writes that clients were told of, or have read. */
   readonly #shown = new Context();
+  /** Also those from before a conversion. They may be missing for a while, but are never discarded. */
+  readonly #everShown = new Context();
   #isPromised: boolean;
   /** For each healthy majority: since when nobody has served. */
   #unserved = new Map<string, number>();
@@ -35,7 +37,7 @@ export class VoterChecks {
     this.#machines = machines;
     this.#isPromised = world.plan.primary!.voters![0]!.fromMs === 0;
     world.mayLoseData = (node) => this.#mayLoseData(node);
-    if (world.plan.primary!.keepsOneHistory === true) world.mayDiscard = (dot) => !this.#shown.has(dot);
+    world.mayDiscard = (dot) => !this.#everShown.has(dot);
     const { linkMs, diskMs } = world.plan.settings;
     // A round trip of up to 800 ms leaves next to nothing of a lease.
     if (linkMs <= 50 && diskMs <= 20) this.#checkService();
@@ -51,6 +53,7 @@ export class VoterChecks {
   }
 
   onReply(dots: readonly Dot[]): void {
+    for (const dot of dots) this.#everShown.add(dot);
     for (const dot of this.#isPromised ? dots : []) this.#shown.add(dot);
   }
 
@@ -63,10 +66,11 @@ export class VoterChecks {
     this.#isPromised = true;
   }
 
-  /** Once the faults are over, the last list is in effect, and all its voters count. */
+  /** Once the faults are over, the last list is in effect with one history, and all its voters count. */
   checkSettled(): void {
     for (const { name, running } of this.#machines) {
-      const { members, pending } = running!.node.primary!.status().voters!;
+      const { members, pending, hasOneHistory } = running!.node.primary!.status().voters!;
+      if (!hasOneHistory) this.#world.fail("voter-missing", `${name} keeps no history`);
       const late = members.find(({ name: voter, state }) => state !== "counts" && !this.#isReplaced(voter));
       if (pending !== undefined || late !== undefined)
         this.#world.fail("voter-missing", `at ${name}: ${pending?.why ?? `${late!.name} is ${late!.state}`}`);

@@ -4,8 +4,8 @@
  *
  *   late-merge   no message changes the data of a primary
  *   torn-state   a primary begins with a state that an earlier one has had
- *   no-point     with one history, a voter that counts has a point
- *   undo-failed  with one history, a torn candidate returns to its point, unless a disk is damaged
+ *   no-point     a voter that counts has a point
+ *   undo-failed  a torn candidate returns to its point, unless a disk is damaged
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { Prng } from "../prng.ts";
@@ -17,13 +17,13 @@ import type { World } from "../world/world.ts";
 const QUIET_END_MS = 5_000;
 
 export class WholeStates {
+  /** The history begins with a merge of the voters, so the checks begin when a majority of them counts in it. */
+  isFounded = false;
   readonly #world: World;
   readonly #machines: ReadonlyMap<string, Machine>;
   readonly #faults: Faults;
   readonly #prng: Prng;
   readonly #states = new Set<string>();
-  /** The first election merges the voters, so the checks begin when a majority of them counts. */
-  #isFounded = false;
   #nextKillMs = 3_000;
 
   constructor(world: World, machines: ReadonlyMap<string, Machine>, faults: Faults) {
@@ -45,7 +45,7 @@ export class WholeStates {
       if (isUndoing && !replica.store.history!.isTorn) this.#checkUndone(replica);
       if (replica.unfinishedWrite !== undefined || (before ?? election.serving) === undefined) return outputs;
       if (election.serving !== undefined && election.serving !== before) this.#checkTakeover(replica);
-      else if (this.#isFounded && held !== undefined && held !== stateOf(replica))
+      else if (this.isFounded && held !== undefined && held !== stateOf(replica))
         this.#world.fail("late-merge", `a message changes the data of the primary ${replica.self.name}`);
       this.#states.add(stateOf(replica));
       return outputs;
@@ -57,13 +57,15 @@ export class WholeStates {
   }
 
   onAdmitted(): void {
-    const counting = [...this.#machines.values()].filter(({ voterRecord }) => voterRecord?.admittedAs !== undefined);
-    this.#isFounded ||= 2 * counting.length > this.#world.plan.primary!.voters![0]!.names.length;
+    const counting = [...this.#machines.values()].filter(({ voterRecord: one }) => one?.admittedAs !== undefined && one.list.hasOneHistory);
+    const { voters, olderUntilMs } = this.#world.plan.primary!;
+    this.isFounded ||= 2 * counting.length > voters![0]!.names.length;
+    if (this.isFounded && olderUntilMs !== undefined) this.#world.coverage.count("upgraded");
   }
 
   /** The election learns of a loss with its next decision. */
   #checkVoter({ self, store, primary }: Replica): void {
-    const { counts, losses } = primary!.election.voters!;
+    const { counts = false, losses } = primary!.election.voters ?? {};
     if (counts && losses === store.losses && store.history?.isLeading === false && store.history.point === undefined)
       this.#world.fail("no-point", `${self.name} counts without a point`);
   }
@@ -74,7 +76,7 @@ export class WholeStates {
   }
 
   #checkTakeover(replica: Replica): void {
-    if (!this.#isFounded || this.#states.has(stateOf(replica))) return;
+    if (!this.isFounded || this.#states.has(stateOf(replica))) return;
     this.#world.fail("torn-state", `${replica.self.name} begins with a state that no primary has had`);
   }
 

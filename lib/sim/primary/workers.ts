@@ -16,6 +16,7 @@ import { atPrimary } from "./routing.ts";
 import type { SecondCopies } from "./second-copy.ts";
 import { CELLS, HEAD, SerialOrder } from "./serial-order.ts";
 import type { VoterChecks } from "./voters.ts";
+import type { WholeStates } from "./whole-states.ts";
 
 const WORKERS = 3;
 const PAIR = ["pair/a", "pair/b"];
@@ -41,6 +42,7 @@ export interface WorkersDeps {
   readonly copies: SecondCopies;
   readonly failures: Pick<Failures, "onReply" | "onUnknownOutcome">;
   readonly voters: Pick<VoterChecks, "onReply"> | undefined;
+  readonly states: Pick<WholeStates, "isFounded"> | undefined;
 }
 
 export class Workers {
@@ -99,7 +101,7 @@ export class Workers {
   }
 
   #run(machine: Machine): Result | Promise<Result> {
-    switch (this.#prng.pick(this.#deps.world.plan.primary!.strict === undefined ? REQUESTS : STRICT_REQUESTS)) {
+    switch (this.#prng.pick(this.#deps.states?.isFounded === true ? STRICT_REQUESTS : REQUESTS)) {
       case "write":
         return this.#writePair(machine, String(++this.#written));
       case "delete":
@@ -152,9 +154,10 @@ export class Workers {
   async #writePair(machine: Machine, text: string | undefined): Promise<Result> {
     const records: WriteRecord[] = [];
     // After several faults, a repair that has brought half of it may not go on.
-    const { hasSingleFailures, strict } = this.#deps.world.plan.primary!;
+    const { hasSingleFailures } = this.#deps.world.plan.primary!;
     const isOnItsWay = () => machine.isAwake && records.some(({ dot }) => machine.disk.knows(dot));
-    const mayArriveLate = () => strict === undefined && (!hasSingleFailures || isOnItsWay());
+    const isStrict = this.#deps.states?.isFounded === true;
+    const mayArriveLate = () => !isStrict && (!hasSingleFailures || isOnItsWay());
     const acknowledge = this.#history?.beginWrite(text, mayArriveLate);
     const operations = PAIR.map((key) => ({ key, value: text === undefined ? undefined : Buffer.from(text) }));
     await write(machine, operations, records);

@@ -124,10 +124,10 @@ export class Clients {
     return Buffer.from(text, "utf8");
   }
 
-  /** With one history, a write may be discarded until a majority has confirmed it. */
+  /** With voters, a write may be discarded until a majority has confirmed it. */
   #acknowledge({ id, parts }: PlannedOperation, primary: Primary | undefined, term: number): void {
     const acknowledge = (): void => parts.forEach((part) => this.#world.merging.acknowledge(part, id));
-    const confirmed = this.#world.plan.primary?.keepsOneHistory === true ? primary!.confirmed(term) : undefined;
+    const confirmed = this.#world.plan.primary?.voters !== undefined ? primary!.confirmed(term) : undefined;
     if (confirmed === undefined) acknowledge();
     else confirmed.then(acknowledge, () => this.#world.coverage.count("unknown-outcome"));
   }

@@ -180,6 +180,7 @@ export class Machine implements Receiver {
       random,
       recentDeletionsMax: this.#world.plan.settings.recentDeletionsMax,
       policies: SIM_POLICIES,
+      history: this.voterRecord?.list.hasOneHistory === true ? ("keep" as const) : ("keep-id" as const),
       beforeCorrection: async () => void (this.voterRecord &&= { ...this.voterRecord, admittedAs: undefined }),
     };
     this.#world.hasPromisesToRun = true;
@@ -200,7 +201,7 @@ export class Machine implements Receiver {
   /** A replacement is a lost disk. Unless the other voters are a majority that counts, they would merge, and refuse the old machine. */
   get #replacesTooSoon(): boolean {
     const isNew = this.#planned.replaces !== undefined && this.id === undefined;
-    return isNew && this.#world.plan.primary?.keepsOneHistory === true && !this.#world.mayLoseData(this.name);
+    return isNew && !this.#world.mayLoseData(this.name);
   }
 
   /** Kills the node without a shutdown. */
@@ -413,7 +414,7 @@ export class Machine implements Receiver {
       remembered: this.remembered,
       cluster: this.#world.clusterName,
       isInMemory: isInMemory(this.#world, name),
-      ...this.#world.plan.primary?.strict,
+      pushEntriesMax: this.#world.plan.primary?.pushEntriesMax,
       primary: this.#world.plan.primary && { name: "sim", failoverMs: this.#world.plan.primary.failoverMs },
     };
     const options = { ...replicaLimits(this.#world.plan.settings), ...own };
@@ -471,7 +472,7 @@ export class Machine implements Receiver {
   #voterOptions(): VoterOptions | undefined {
     const names = this.#world.plan.primary?.voters?.findLast(({ fromMs }) => fromMs <= this.#world.events.nowMs)?.names;
     if (names !== undefined && this.remembered === undefined) this.voterRecord ??= blankRecord(names);
-    return names && { names, record: this.voterRecord, keepsOneHistory: this.#world.plan.primary?.keepsOneHistory };
+    return names && { names, record: this.voterRecord, isOlder: this.#world.events.nowMs < (this.#world.plan.primary?.olderUntilMs ?? 0) };
   }
 
   #saveVoterRecord(record: VoterRecord): Promise<void> {

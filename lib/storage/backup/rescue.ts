@@ -197,7 +197,7 @@ async function reviewStore(store: Storage, isWhole: boolean, rescued: Rescued, s
 /** The node keeps its list, but may lack writes that it has confirmed, so its vote must not count. Resolves with the files written. */
 async function copyVoters(from: string, folder: string): Promise<string[]> {
   const record = await readVoterRecord(from).catch(() => "lost" as const);
-  if (record === "lost") await setFeatures(folder, { hasVoters: true });
+  if (record === "lost") await setFeatures(folder, { hasVoters: true, hasOneHistory: (await featuresOf(from)).hasOneHistory });
   if (typeof record === "string") return [];
   await writeVoterRecord(folder, { ...record, admittedAs: undefined });
   return [VOTERS_FILE];

@@ -33,7 +33,15 @@ export function pendingText({ names, why }: NonNullable<VotersReport["pending"]>
 /** `report`: that of the primary, if there is one. */
 export function voterFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
   const voters = votersInEffect(report);
-  return [...cutOffNodes(cluster), ...(voters === undefined ? [] : marginFindings(voters)), ...pendingLists(cluster, report)];
+  const ofList = voters === undefined ? [] : [...marginFindings(voters), ...lateMerges(voters)];
+  return [...cutOffNodes(cluster), ...ofList, ...pendingLists(cluster, report)];
+}
+
+export const NO_HISTORY_YET = "One history begins when all members run 0.7.0 or later with --voters, and hold the same data.";
+
+function lateMerges({ hasOneHistory }: VotersReport): Finding[] {
+  const text = `${NO_HISTORY_YET} This is expected during a rolling restart.`;
+  return hasOneHistory === true ? [] : [{ what: "A write without an answer may still merge late", isBad: false, text }];
 }
 
 function cutOffNodes({ nodes }: Cluster): Finding[] {

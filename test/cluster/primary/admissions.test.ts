@@ -14,8 +14,7 @@ test("a voter is admitted with a point of this claim, at or after the position w
   const self = { name: "a", instance: "a" } as Self;
   const voters = new Voters(self, {
     names: NAMES,
-    record: { ...blankRecord(NAMES), list: listOf(NAMES, 1), admittedAs: "a" },
-    keepsOneHistory: true,
+    record: { ...blankRecord(NAMES), list: { ...listOf(NAMES, 1), hasOneHistory: true }, admittedAs: "a" },
   });
   const leader = { claim: { term: 2, id: "a" }, isFollowing: () => true, confirmedBy: () => 5 } as unknown as LeaderState;
   const pusher = { position: 7, requireRepair: () => undefined };

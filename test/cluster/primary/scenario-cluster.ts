@@ -21,7 +21,8 @@ export interface Machine {
   voters: readonly string[] | undefined;
   clockAheadMs: number;
   failoverMs: number;
-  keepsOneHistory?: boolean;
+  /** It behaves like 0.6.0. */
+  isOlder?: boolean;
   /** Lowers the entries of a push, and of a step. */
   limits?: { readonly pushEntriesMax: number; readonly stepEntriesMax: number };
   storage: MemoryStorage;
@@ -64,20 +65,23 @@ export class ScenarioCluster {
   }
 
   async start(machine: Machine): Promise<void> {
-    const { address, name, voters, failoverMs, keepsOneHistory, limits } = machine;
+    const { address, name, voters, failoverMs, isOlder, limits } = machine;
     if (voters !== undefined && !machine.hasRun) machine.record ??= blankRecord(voters);
     machine.hasRun = true;
     const later = (afterMs: number, task: () => void): void => this.events.after(afterMs, () => machine.process?.node === node && task());
     const synced = (): Promise<void> => new Promise((resolve) => later(machine.diskMs, resolve));
     const below = machine.storage;
-    const storage = { ...below, hasSpace: () => !machine.isFull, write: (batch: StorageBatch) => synced().then(() => below.write(batch)) };
+    machine.process = undefined;
+    // No time passes while the store is opened.
+    const write = (batch: StorageBatch) => (machine.process === undefined ? below.write(batch) : synced().then(() => below.write(batch)));
+    const storage = { ...below, hasSpace: () => !machine.isFull, write };
     const random = createRandom(++this.#starts);
-    const { store } = await openTestStore(address, { storage, random });
+    const { store } = await openTestStore(address, { storage, random, history: machine.record?.list.hasOneHistory && "keep" });
     const clock = { now: () => ({ wallMs: START_MS + machine.clockAheadMs + this.events.nowMs, monotonicMs: this.events.nowMs }) };
     const own = { name, address, id: address.padEnd(8), peers: [...this.machines.keys()], cluster: "scenario", jitterMs: 0 };
     const modes = {
       primary: { name: "mymaster", failoverMs },
-      voters: voters && { names: voters, record: machine.record, keepsOneHistory },
+      voters: voters && { names: voters, record: machine.record, isOlder },
     };
     const replica = new Replica(store, { ...REPLICA_DEFAULTS, ...limits, ...own, ...modes }, random, clock.now());
     const transport = { send: (to: string, message: Message) => this.#send(address, to, message, true) };

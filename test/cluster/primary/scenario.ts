@@ -6,11 +6,12 @@ import { entryAt } from "../../../lib/core/data/layout.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
+import type { Store } from "../../../lib/core/store/store.ts";
 import type { Claim } from "../../../lib/core/wire/heartbeat.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { drain } from "../../../lib/sim/simulate.ts";
-import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
-import { damage, textsOf } from "../../support/stores.ts";
+import { createMemoryStorage, type MemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { copyOf, damage, textsOf } from "../../support/stores.ts";
 import { ScenarioCluster, type Machine } from "./scenario-cluster.ts";
 
 const FOLDER = "test/cluster/primary/scenarios";
@@ -41,6 +42,7 @@ class Player {
   readonly #acknowledged = new Map<string, string>();
   /** What was last said of each subject, so that only changes are shown. */
   readonly #said = new Map<string, string>();
+  #backup: MemoryStorage | undefined;
   #isTracing = false;
   #awaited: string | undefined;
 
@@ -60,6 +62,11 @@ class Player {
         return machines().forEach((machine) => (machine.process = undefined));
       case "wipe":
         return void Object.assign(first(), { process: undefined, storage: createMemoryStorage(), record: undefined, hasRun: false });
+      case "back-up":
+        return void (this.#backup = await copyOf(first().storage));
+      case "restore":
+        this.#acknowledged.clear();
+        return void Object.assign(first(), { process: undefined, storage: await copyOf(this.#backup!), record: undefined, hasRun: false });
       case "damage":
         damage(first().storage, entryAt(names[1]!), 40);
         return void first().process!.node.scrub("scheduled");
@@ -75,9 +82,14 @@ class Player {
         return names[0] === "until" ? this.#pass(WAIT_MS_MAX, names.slice(1).join(" ")) : this.#pass(1_000 * Number(names[0]));
       case "write":
       case "read":
-        return void this.#request(first(), names[1]!, names[2], names.slice(3));
+        return void this.#request(first(), names[1]!, command === "read" ? undefined : (names[2] ?? ""), names.slice(3));
+      case "fill":
+        return void this.#fill(first(), names[1]!, Number(names[2]));
       case "holds":
         return this.#checkCopy(first(), names.slice(1));
+      case "stores":
+        if (first().process!.node.replica.store.count !== Number(names[1])) this.violation = "wrong-data";
+        return;
       case "refuses":
         if (first().process!.node.primary!.route === "here") this.violation = "begins-requests";
         return;
@@ -101,7 +113,8 @@ class Player {
   onEvent({ address }: Machine, event: ReplicaEvent): void {
     if (event.kind === "primary-changed" && event.primary.isSelf) this.#say(`${address} is the primary of term ${event.primary.term}`);
     if (event.kind === "primary-resigned") this.#say(`${address} resigns: ${event.why}`);
-    if (event.kind === "voters-changed") this.#say(`${address} stores the voters ${event.names.join()}`);
+    if (event.kind === "voters-changed")
+      this.#say(`${address} stores the voters ${event.names.join()}${event.hasOneHistory ? "" : ", which merge"}`);
     if (event.kind === "writes-discarded") this.#say(`${address} discards ${event.writes} of its writes: ${event.keys.join(", ")}`);
     if (event.kind === "refused" && this.#isNews(`${address} refuses`, event.why)) this.#say(`${address} refuses data: ${event.why}`);
     if (event.kind === "voter-admitted") this.#say(`${address} counts`);
@@ -112,7 +125,7 @@ class Player {
     machine.voters = flags.get("voters")?.split(",") ?? machine.voters;
     machine.name = flags.get("id") ?? machine.name;
     if (flags.has("failover")) machine.failoverMs = 1_000 * Number(flags.get("failover"));
-    if (flags.has("one-history")) machine.keepsOneHistory = true;
+    if (flags.has("version")) machine.isOlder = flags.get("version") === "0.6.0";
     if (flags.has("limit")) machine.limits = { pushEntriesMax: Number(flags.get("limit")), stepEntriesMax: Number(flags.get("limit")) };
     machine.clockAheadMs = 1_000 * Number(flags.get("clock") ?? 0);
     return this.#cluster.start(machine);
@@ -129,21 +142,27 @@ class Player {
 
   #checkCopy({ process }: Machine, expected: readonly string[]): void {
     for (const [key, value] of expected.map((pair) => pair.split("=")))
-      if ((textsOf(process!.node.replica.store, key!).join() || "nothing") !== value) this.violation = "wrong-data";
+      if (contentOf(process!.node.replica.store, key!) !== value) this.violation = "wrong-data";
+  }
+
+  async #fill({ process }: Machine, key: string, count: number): Promise<void> {
+    const changes = Array.from({ length: count }, (_, at) => ({ kind: "set", name: Buffer.from(String(at)) }) as const);
+    await process!.kv.apply([{ kind: "members", key, collection: { type: "set", changes } }]);
   }
 
   /** Goes to this node only, and is not forwarded. `others`: more keys that the same transaction sets or deletes. */
   async #request({ address, process, record }: Machine, key: string, value: string | undefined, others: readonly string[]): Promise<void> {
     const [{ kv }, primary] = [process!, process!.node.primary!];
-    const what = value === undefined ? `the read of ${key}` : `${key}=${value}`;
+    const change = key.startsWith("-") ? `the deletion of ${key.slice(1)}` : `${key}=${value}`;
+    const what = value === undefined ? `the read of ${key}` : change;
     if (primary.route !== "here") return this.#say(`${address} does not begin ${what}`);
     const [{ term }, expected] = [primary.current!, this.#acknowledged.get(key)];
     try {
       const found = value ?? Buffer.from(kv.get(key)?.value ?? Buffer.from("nothing")).toString();
       if (value !== undefined) await kv.write([key, ...others].map((one) => operationOf(one, value)));
       await primary.confirmed(term);
-      this.#say(`${address} ${value === undefined ? "reads" : "acknowledges"} ${key}=${found}`);
-      if (value !== undefined && record !== undefined) this.#acknowledged.set(key, value);
+      this.#say(value === undefined ? `${address} reads ${key}=${found}` : `${address} acknowledges ${change}`);
+      if (value !== undefined && record !== undefined && !key.startsWith("-")) this.#acknowledged.set(key, value);
       if (value === undefined && found !== (expected ?? found)) this.violation = "acknowledged-lost";
     } catch (error) {
       this.#say(`${address} fails ${what}: ${(error as ConcordError).code}`);
@@ -185,6 +204,11 @@ class Player {
     this.lines.push(`  ${(this.#cluster.events.nowMs / 1_000).toFixed(3).padStart(6)}  ${text}`);
     if (this.#awaited !== undefined && text.includes(this.#awaited)) this.#awaited = undefined;
   }
+}
+
+/** A value, or the number of members. */
+function contentOf(store: Store, key: string): string {
+  return textsOf(store, key).join() || String(store.collections.summaryOf(key)?.counts.set || "nothing");
 }
 
 function operationOf(key: string, value: string): KvOperation {

@@ -40,9 +40,7 @@ async function createTornPair() {
 
 async function restart(copy: TestStore): Promise<TestStore> {
   await copy.persist();
-  const next = await copy.reopen();
-  next.store.keepHistory();
-  return next;
+  return openTestStore("b", { storage: copy.storage, history: "keep" });
 }
 
 function undo({ history }: Store): void {
@@ -170,4 +168,17 @@ test("a point ends the quarantine of keys that the primary lacks, unless the pri
   t.is(quarantine.size, 1);
   history!.take({ ...point, term: 3 });
   t.is(quarantine.size, 0);
+});
+
+test("the next primary's fencing numbers are greater, although its clock is hours behind", async (t) => {
+  const { primary, follower, push } = await createPair();
+  const fenceOf = ({ after: [written] }: Change): number => written!.stamp.ms * 1_000 + Math.min(written!.stamp.tick, 999);
+  const last = primary.put("k", json("2"), NOW + 36_000_000);
+  push(last);
+  push(primary.remove("k", undefined, NOW + 36_000_000)!);
+  follower.store.history!.take({ ...primary.history!.point!, position: 9 });
+  const { store } = await restart(follower);
+  store.history!.lead(() => ({ term: 2, id: "bbbbbbbb", position: 0 }));
+  const fences = [fenceOf(last), ...Array.from({ length: 1_100 }, () => fenceOf(store.put("k", json("3"), NOW)))];
+  t.true(fences.every((fence, at) => at === 0 || fence > fences[at - 1]!));
 });

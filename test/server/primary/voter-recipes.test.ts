@@ -95,7 +95,7 @@ for (const [version, commit] of Object.entries({ "0.4.0": "c86a3e5", "0.5.0": FI
     t.is(await ask(t, nodes[1], "GET k"), "$old");
     await old[0]!.launch({ extra: ["--primary"] });
     t.like(await old[0]!.exited, { code: 4 });
-    t.regex(old[0]!.lines.join("\n"), /newer Concord \(storage format 6/);
+    t.regex(old[0]!.lines.join("\n"), /newer Concord \(storage format 10/);
   });
 
 test.serial("a rolling restart converts a cluster without a primary", async (t) => {

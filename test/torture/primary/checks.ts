@@ -36,6 +36,7 @@ export function findContradiction(calls: readonly LateCall[], initial: string, r
       effects: (state) => steps.map((step) => step(state.replace(SIBLING, ""))[0]),
     });
     if (reachOf(call) === "prompt") return [variant([call.step], lateFromMs(call))];
+    if (reachOf(call) === "whole") return [variant([call.step])];
     const { parts, overwrites } = call.merge;
     const sibling: Step[] = calls.some((one) => one.comparesVersions) ? [(state) => [state + SIBLING, ""]] : [];
     const whole = parts.length === 1 ? [call.step] : [];
@@ -99,6 +100,7 @@ export function findQueueContradiction(
     // No reply depends on this push, and trying all its places would be slow.
     if (does === "push" && !seen.has(job)) return [];
     if (reachOf(call) === "prompt") return [{ ...call, step, untilMs: lateFromMs(call) }];
+    if (reachOf(call) === "whole") return [{ ...call, step }];
     // A late job is sorted by the time of its push, and not appended. A late pop removes the job that it took then.
     const insert = (jobs: string[]) => [...jobs, job].map((_, at) => jobs.toSpliced(at, 0, job).join());
     const take = (jobs: string[]) => jobs.flatMap((one, at) => (pushedMs.get(one)! < lateFromMs(call) ? jobs.toSpliced(at, 1).join() : []));

@@ -7,10 +7,10 @@ export interface Recorded extends Pick<Call, "text" | "startMs" | "end"> {
 }
 
 /**
- * What an unanswered write may do. `prompt`: it runs as any other call while its client waits, or never. `late`: it may also merge later.
- * `harmful`: that merge may also undo or hide a later acknowledged change.
+ * What an unanswered write may do. `prompt`: it runs as any other call while its client waits, or never. `whole`: it may run so at any
+ * later time, which is still linearizable. `late`: it may merge later. `harmful`: that merge may undo or hide a later acknowledged change.
  */
-export type Reach = "prompt" | "late" | "harmful";
+export type Reach = "prompt" | "whole" | "late" | "harmful";
 
 export type ReachOf = (call: Recorded) => Reach;
 
@@ -32,6 +32,11 @@ const IN_FLIGHT_MS = 250;
 
 export function lateFromMs({ settledMs }: Recorded): number {
   return settledMs + IN_FLIGHT_MS;
+}
+
+/** With voters, no late merge excuses anything. */
+export function judgeStrictly(history: History): Judgement {
+  return { contradiction: history.findContradiction(() => "prompt") && history.findContradiction(() => "whole"), merges: [] };
 }
 
 export function judge(history: History): Judgement {

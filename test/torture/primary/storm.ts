@@ -49,7 +49,7 @@ const NETWORK_FAULTS: readonly Fault[] = [
 /** A node has one of these at a time. */
 const PROCESS_FAULTS: readonly Fault[] = [KILL, PAUSE, STOP, LOST_DISK];
 
-const STEPS = 7;
+export const STORM_STEPS = 7;
 
 export const STORM: Fault = { what: "and others in a storm", begin: (scene) => new Storm(scene).play() };
 
@@ -71,7 +71,7 @@ class Storm {
   async play(): Promise<() => unknown> {
     const { prng, victim } = this.#scene;
     const running: Promise<unknown>[] = [];
-    for (let step = 0; step < STEPS; step++) {
+    for (let step = 0; step < STORM_STEPS; step++) {
       const primaries = await this.#survey();
       const node = prng.pick(primaries.length > 0 && prng.chance(0.6) ? primaries : this.#nodes);
       const faults = PROCESS_FAULTS.filter((fault) => fault !== LOST_DISK || this.#mayLose(node));

@@ -90,7 +90,7 @@ function commonOf(values: readonly (string | number | null)[]): string {
   return [...new Set(values)].join();
 }
 
-function createObject(
+export function createObject(
   key: string,
   kind: Kind,
   mergeOf = (step: Step, _value: string): Merge => ({ parts: [step], overwrites: false }),

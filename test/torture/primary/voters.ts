@@ -1,16 +1,17 @@
 /**
- * Each seed plays a storm and two single faults on a new cluster with --voters, in network namespaces. Every history is checked, and only
- * the late merge of an unanswered write excuses one. At the end, a cluster with --primary must fail the same check.
+ * Each seed plays a storm and two single faults on a new cluster with --voters, in network namespaces. Every history must be
+ * linearizable. At the end, a cluster with --primary must fail the same check.
  */
+import type { NodeProcess } from "../../support/processes.ts";
 import { withTeardown } from "../../support/teardown.ts";
 import { playSeeds, type Log, type Seeds, type Verdict } from "../seeds.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
 import { startNodes, votersFlag } from "./cluster.ts";
 import * as faults from "./faults.ts";
 import { failedOutcome, playRound, report, type RoundOutcome, type Round } from "./round.ts";
-import { STORM } from "./storm.ts";
+import { STORM, STORM_STEPS } from "./storm.ts";
 
-const PACE = { thinkMs: 20, timeoutMs: 5_000, faultMs: [500, 4_000] } as const;
+const PACE = { thinkMs: 20, timeoutMs: 5_000, faultMs: [500, 4_000], isStrict: true } as const;
 
 /** Seeds cycle through this list. Its length is odd, so each entry meets both three and five voters. */
 const SINGLE_FAULTS: readonly Round["faults"][] = [
@@ -21,10 +22,16 @@ const SINGLE_FAULTS: readonly Round["faults"][] = [
   [faults.HANDOVER, faults.ONE_CUT],
 ];
 
+interface Outcome extends RoundOutcome {
+  readonly faults: number;
+  /** How many writes each rewind has discarded. */
+  readonly rewinds: readonly number[];
+}
+
 export async function run(seeds: Seeds): Promise<Verdict> {
   if (!isInsideNamespace()) return restartInNamespace();
   const { from, log } = seeds;
-  const outcomes: RoundOutcome[] = [];
+  const outcomes: Outcome[] = [];
   const play = async (seed: number): Promise<readonly string[]> => {
     const count = seed % 2 === 1 ? 3 : 5;
     log(`${seed}. ${count} voters`);
@@ -40,14 +47,22 @@ export async function run(seeds: Seeds): Promise<Verdict> {
   return { broken };
 }
 
-function playOn(count: number, flag: string, plan: Pick<Round, "seed" | "faults">, log: Log): Promise<RoundOutcome> {
+function playOn(count: number, flag: string, plan: Pick<Round, "seed" | "faults">, log: Log): Promise<Outcome> {
   return withTeardown(async (t) => {
     const site = await Site.open(t, count);
     const nodes = await startNodes(t, { count, site, flags: [flag] });
     const outcome = await playRound(t, { ...plan, ...PACE, nodes, site }, (line) => log(`  ${line}`)).catch(failedOutcome);
     report(outcome, nodes, log);
-    return outcome;
+    return {
+      ...outcome,
+      faults: plan.faults.reduce((sum, fault) => sum + (fault === STORM ? STORM_STEPS : 1), 0),
+      rewinds: rewindsOf(nodes),
+    };
   });
+}
+
+function rewindsOf(nodes: readonly NodeProcess[]): number[] {
+  return nodes.flatMap(({ lines }) => lines.flatMap((line) => /has discarded writes.*?: (\d+)/.exec(line)?.[1] ?? []).map(Number));
 }
 
 async function failsWithoutVoters(log: Log): Promise<boolean> {
@@ -69,12 +84,12 @@ function logImpacts(outcomes: readonly RoundOutcome[], log: Log): void {
   }
 }
 
-function summaryOf(outcomes: readonly RoundOutcome[]): string {
-  const sum = (of: (outcome: RoundOutcome) => number): number => outcomes.reduce((total, outcome) => total + of(outcome), 0);
-  const merges = outcomes.flatMap(({ findings }) => findings.lateMerges);
+function summaryOf(outcomes: readonly Outcome[]): string {
+  const sum = (of: (outcome: Outcome) => number): number => outcomes.reduce((total, outcome) => total + of(outcome), 0);
+  const rewinds = outcomes.flatMap((outcome) => outcome.rewinds);
   return (
     `${outcomes.length} rounds: ${sum(({ counts }) => counts.replies)} replies, ${sum(({ findings }) => findings.histories)} histories, ` +
-    `${sum(({ findings }) => findings.unanswered)} unanswered writes, ${merges.length} late merges, ` +
-    `${merges.filter(({ isHarmful }) => isHarmful).length} of which undid or hid a later acknowledged change`
+    `${sum(({ findings }) => findings.unanswered)} unanswered writes, ${sum((outcome) => outcome.faults)} faults, ` +
+    `${rewinds.length} rewinds of ${rewinds.reduce((total, writes) => total + writes, 0)} writes`
   );
 }

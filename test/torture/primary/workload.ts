@@ -3,7 +3,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../../lib/sim/prng.ts";
 import { waitFor } from "../../support/wait.ts";
 import { Connection, NotApplied, Unknown } from "../agree/connection.ts";
-import { judge } from "./late-merges.ts";
+import { judge, judgeStrictly } from "./late-merges.ts";
+import { STRICT_SUBJECTS } from "./strict-subjects.ts";
 import { SUBJECTS, type Subject, type Visit } from "./subjects.ts";
 
 interface Target {
@@ -25,6 +26,8 @@ export interface Pace {
   readonly thinkMs: number;
   /** After this time a client gives up a request. */
   readonly timeoutMs: number;
+  /** Adds the requests that only voters can get right, and demands linearizable histories. */
+  readonly isStrict?: boolean;
 }
 
 /** What the histories show. Each text starts with its key. */
@@ -49,11 +52,15 @@ export class Workload {
   readonly #subjects: Subject[] = [];
   readonly #current = new Map<string, Subject>();
   readonly #clients: Promise<void>[] = [];
+  readonly #kinds: typeof SUBJECTS;
+  readonly #judge: typeof judge;
   #values = 0;
   #isStopped = false;
 
   /** Starts the clients. */
   constructor(nodes: readonly Target[], seed: number, pace: Pace) {
+    this.#kinds = pace.isStrict === true ? { ...SUBJECTS, ...STRICT_SUBJECTS } : SUBJECTS;
+    this.#judge = pace.isStrict === true ? judgeStrictly : judge;
     for (const node of nodes) {
       this.#experiences.set(node, { replies: 0, failures: [], lastReplyMs: performance.now(), pauseMs: 0 });
       for (let at = 0; at < CLIENTS_PER_NODE; at++) this.#clients.push(this.#runClient(node, new Prng(`${seed} ${node.name} ${at}`), pace));
@@ -91,7 +98,7 @@ export class Workload {
 
   judge(): Findings {
     const ordered = this.#subjects.filter(({ calls }) => calls.length > 0);
-    const judged = this.#subjects.map((subject) => ({ key: subject.key, ...judge(subject) }));
+    const judged = this.#subjects.map((subject) => ({ key: subject.key, ...this.#judge(subject) }));
     return {
       histories: ordered.length,
       unanswered: ordered.reduce((sum, subject) => sum + unansweredIn(subject), 0),
@@ -105,7 +112,7 @@ export class Workload {
   async #runClient(node: Target, prng: Prng, { thinkMs, timeoutMs }: Pace): Promise<void> {
     const to = new Connection(node.url, timeoutMs);
     while (!this.#isStopped) {
-      const subject = this.#subjectOf(prng.pick(Object.keys(SUBJECTS)));
+      const subject = this.#subjectOf(prng.pick(Object.keys(this.#kinds)));
       const isServed = await this.#survives(node, subject.use(this.#visit(node, to), prng));
       await sleep(prng.between(0, 2 * (isServed ? thinkMs : OUTAGE_PAUSE_MS)));
     }
@@ -137,7 +144,7 @@ export class Workload {
   #subjectOf(kind: string): Subject {
     const current = this.#current.get(kind);
     if (current !== undefined && current.calls.length < CALLS_MAX && unansweredIn(current) < UNANSWERED_MAX) return current;
-    const subject = SUBJECTS[kind]!(`${kind}${this.#subjects.length}`);
+    const subject = this.#kinds[kind]!(`${kind}${this.#subjects.length}`);
     this.#subjects.push(subject);
     this.#current.set(kind, subject);
     return subject;

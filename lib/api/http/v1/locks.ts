@@ -4,6 +4,7 @@
  */
 import * as v from "valibot";
 import { splitDatabase } from "../../../core/data/reserved-keys.ts";
+import { FENCE_TICKS } from "../../../core/data/time.ts";
 import { ConcordError } from "../../../core/errors.ts";
 import type { KvValue } from "../../../core/interface/kv.ts";
 import { isLinearizable, type Source } from "../../../core/interface/remote.ts";
@@ -39,7 +40,7 @@ export function createLocks(deps: OperationDeps): { readonly lock: Operation; re
     lock: createOperation({
       summary: "Acquires or renews a lock",
       description:
-        "412 if the lock has another holder. On a cluster without --primary the key must be under an agreed prefix. Safe to repeat.",
+        "412 if the lock has another holder. On a cluster without --voters or --primary the key must be under an agreed prefix. Safe to repeat.",
       query: { db, holder, ttl: schemas.ttl, fence: v.optional(fence) },
       headers: {},
       responses: {
@@ -81,7 +82,10 @@ function storeOf({ keyspace, members, policies }: OperationDeps, stored: string)
   const agreed = policies.rules.find(({ policy }) => policy === "agreed")?.prefix;
   const flags = `start all nodes with --agree --merge='${/^.*?[:/]/.exec(key)?.[0] ?? key}=agreed'`;
   const remedy = agreed === undefined ? flags : `name it ${JSON.stringify(agreed + key)}, or ${flags}`;
-  throw new HttpError(400, `${JSON.stringify(key)} is not an agreed key, so two nodes could both grant this lock: ${remedy}`);
+  throw new HttpError(
+    400,
+    `${JSON.stringify(key)} is not an agreed key, so two nodes could both grant this lock: ${remedy}. With --voters, any key can be a lock`,
+  );
 }
 
 interface Claim {
@@ -138,8 +142,8 @@ async function retrying<T>(attempt: () => Promise<T>): Promise<T> {
 }
 
 /**
- * The fencing number is the revision of the write that acquired the lock, which a renewal copies into the value. A lone node without etcd
- * has no revisions, and uses the write's timestamp, which also only grows.
+ * The fencing number is the revision of the write that acquired the lock, which a renewal copies into the value. Without etcd it is
+ * the write's timestamp, which only grows on a lone node and with voters.
  */
 function lockIn(held: KvValue): {
   readonly holder: string | undefined;
@@ -148,9 +152,6 @@ function lockIn(held: KvValue): {
   const { dot, token, writtenMs, writtenTick = 0 } = held;
   const head = isLargeCollection(held) ? "" : Buffer.from(held.value.subarray(0, 256)).toString();
   const [, by, kept] = /^\{"holder":"([^"]+)"(?:,"fence":(\d+))?\}$/.exec(head) ?? [];
-  const own = token.startsWith("agreed.") ? Number(dot.split(":")[1]) : writtenMs * TICKS + Math.min(writtenTick, TICKS - 1);
+  const own = token.startsWith("agreed.") ? Number(dot.split(":")[1]) : writtenMs * FENCE_TICKS + Math.min(writtenTick, FENCE_TICKS - 1);
   return { holder: by, fence: kept === undefined ? own : Number(kept) };
 }
-
-/** Keeps the number below 2^53 until the year 2255. */
-const TICKS = 1_000;

@@ -23,14 +23,17 @@ export interface Found {
 
 export class LateRecords {
   readonly #overlay: Overlay;
+  readonly #isMirror: () => boolean;
 
-  constructor(overlay: Overlay) {
+  /** In a mirror of one history, only a rewind can put a record behind a position, and that record was not skipped. */
+  constructor(overlay: Overlay, isMirror: () => boolean) {
     this.#overlay = overlay;
+    this.#isMirror = isMirror;
   }
 
   /** This node has written the group's position. */
   onOwnPosition(key: EntryKey, { group, position, start }: GroupState): void {
-    if (position > start) this.#save(key, this.#advanced(key).set(group, position));
+    if (position > start && !this.#isMirror()) this.#save(key, this.#advanced(key).set(group, position));
   }
 
   /** The position has changed on any node; it is undefined if the group is gone. What lies after it will be delivered anyway. */
@@ -44,6 +47,7 @@ export class LateRecords {
   }
 
   onNewRecord(key: EntryKey, id: StreamId): void {
+    if (this.#isMirror()) return;
     for (const [group, position] of this.#advanced(key)) {
       const late: Late = { kind: "late", group, id };
       if (id <= position) this.#overlay.set(LATE + memberKey(key, "stream", nameOf(late)), encodeGroupMember(late));

@@ -31,6 +31,8 @@ const primaryStatus = v.looseObject({
       members: v.array(v.object({ name: v.string(), state: v.picklist(["counts", "joining", "down"]) })),
       needed: v.pipe(v.number(), v.description("The size of a majority.")),
       spare: v.pipe(v.number(), v.description("How many more voters may fail. Negative without a majority.")),
+      hasOneHistory: v.pipe(v.boolean(), v.description("Whether unconfirmed writes are discarded. Otherwise they may merge late.")),
+      discardedWrites: v.pipe(v.number(), v.description("How many this node has discarded since it started.")),
       pending: v.optional(v.object({ names: v.array(v.string()), why: text("What this list waits for, before it takes effect.") })),
     }),
   ),
