@@ -38,10 +38,11 @@ export async function createSentinel({ node, part, channels, publish, server: { 
     for (const { id, url } of nodes) urls.set(id, url);
   };
 
-  const instances = (id: string, isUp: boolean): Instance[] => {
+  const instances = (id: string, isUp: boolean, whyDown?: string): Instance[] => {
     const url = urls.get(printableId(id));
     if (url === undefined) return [];
-    return [{ ...instanceOf(printableId(id), url), sentinelPort: sentinelPortIn(replica.reportOf({ id })), isUp }];
+    const hasExited = !isUp && whyDown === "connection refused";
+    return [{ ...instanceOf(printableId(id), url), sentinelPort: sentinelPortIn(replica.reportOf({ id })), isUp, hasExited }];
   };
 
   const topologyAfter = (before: Topology | undefined): Topology => {
@@ -49,7 +50,9 @@ export async function createSentinel({ node, part, channels, publish, server: { 
     const current = whyCutOff === undefined ? primary.current : undefined;
     const reached = new Set(primary.status().reached.map(({ address }) => address));
     const self = instances(replica.self.id, true)[0] ?? before!.self;
-    const peers = replica.membership.members().flatMap(({ id, address }) => instances(id, reached.has(address)));
+    const peers = replica.membership
+      .members()
+      .flatMap(({ id, address, isUp, whyDown }) => instances(id, reached.has(address), isUp ? undefined : whyDown));
     const [serving] = current === undefined ? [] : instances(current.id, true);
     // Before the first election, clients are sent here, where their requests wait for it.
     const last = before?.master ?? self;

@@ -94,6 +94,22 @@ for (const [what, fail] of Object.entries(FAULTS)) {
   });
 }
 
+test("ioredis with failoverDetector and no handler, as the manual of 0.5.0 advised, survives a kill of the primary", async (t) => {
+  const { nodes } = await startProcessCluster(t, { count: 3, memory: true, flags: ["--primary"] });
+  const primary = await primaryOf(nodes);
+  const sentinels = nodes.map(({ port }) => ({ host: "127.0.0.1", port }));
+  const clients = Array.from({ length: 9 }, () => new Redis({ name, sentinels, failoverDetector: true }).on("error", () => undefined));
+  t.teardown(() => clients.forEach((client) => client.disconnect()));
+  await Promise.all(clients.map((client) => new Promise((resolve) => client.once("failoverSubscribed", resolve))));
+  const listener = new Redis(nodes.find((node) => node !== primary)!.port, "127.0.0.1");
+  t.teardown(() => listener.disconnect());
+  await listener.subscribe("+switch-master");
+  const switched = new Promise((resolve) => listener.once("message", resolve));
+  await primary.end("SIGKILL");
+  await switched;
+  t.deepEqual(new Set(await Promise.all(clients.map((client) => client.set("k", "v")))), new Set(["OK"]));
+});
+
 test("the manual gives these settings", (t) => {
   const read = (...files: string[]) => files.map((file) => readFileSync(file, "utf8").replace(/[\s,]/g, "")).join();
   const manual = read("lib/server/primary/README.md", "lib/api/redis/APPLICATIONS.md");

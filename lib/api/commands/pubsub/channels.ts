@@ -14,6 +14,7 @@ export interface Subscriber {
   readonly protocol: Protocol;
   /** The address of this machine to which the client has connected. */
   readonly localAddress?: string | undefined;
+  readonly subscriptions?: Pick<Subscriptions, "count">;
   /** `receivers` clients get the same bytes. */
   sendMessage(bytes: Buffer, receivers: number): void;
 }
@@ -33,8 +34,8 @@ export interface Channels {
   /** Keeps these channels for `announce`. Other messages on them are dropped, since a peer with other flags may accept and forward them. */
   reserve(names: readonly string[]): void;
   isReserved(channel: Uint8Array): boolean;
-  /** Sends each local subscriber of a reserved channel a message of its own. */
-  announce(name: string, messageFor: (subscriber: Subscriber) => string): void;
+  /** Sends each local subscriber of a reserved channel a message of its own, if there is one. */
+  announce(name: string, messageFor: (subscriber: Subscriber, byPattern: boolean) => string | undefined): void;
   /** How many local subscribers would receive a message on this channel. */
   countReceivers(channel: Uint8Array): number;
   /** Creates the subscription set of one client. */
@@ -114,7 +115,10 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
 
   const announce: Channels["announce"] = (name, messageFor) => {
     const send = (subscribers: Iterable<Subscriber>, head: readonly Reply[]): void => {
-      for (const subscriber of subscribers) sendToAll(new Set([subscriber]), [...head, name, messageFor(subscriber)]);
+      for (const subscriber of subscribers) {
+        const message = messageFor(subscriber, head.length > 1);
+        if (message !== undefined) sendToAll(new Set([subscriber]), [...head, name, message]);
+      }
     };
     send(channels.get(name) ?? [], ["message"]);
     for (const [pattern, { glob, subscribers }] of patterns)

@@ -1,9 +1,9 @@
 /** Holds the current topology for the SENTINEL commands, and publishes its changes to this node's subscribers. */
 import { EventEmitter, once } from "node:events";
 import type { VotersStatus } from "../../../core/interface/voters.ts";
-import type { Channels } from "../../commands/pubsub/channels.ts";
+import type { Channels, Subscriber } from "../../commands/pubsub/channels.ts";
 import { EVENT_CHANNELS, eventsBetween } from "./events.ts";
-import type { Topology } from "./topology.ts";
+import type { Instance, Topology } from "./topology.ts";
 
 export interface SentinelDeps {
   /** The master's name. */
@@ -19,6 +19,13 @@ export interface SentinelDeps {
 /** About as long as a takeover after a crash. A client that asks meanwhile gets the next primary instead of an error. */
 const MASTER_WAIT_MS = 1_000;
 
+/**
+ * ioredis ends for good if `+switch-master` arrives while it asks a Sentinel. It asks when it has lost its connection, so after a crash the
+ * event waits until such clients have their answers and have dropped their old subscriptions. The delay avoids the usual pauses between
+ * a client's attempts. The clients of a silent primary need the event, so it then only lets the held answers go first.
+ */
+const [AFTER_EXIT_MS, AFTER_SILENCE_MS] = [2_300, 250];
+
 /** A node that is cut off expects no primary, so its clients should ask elsewhere at once. */
 function isUnsettled({ isChanging, whyCutOff }: Topology): boolean {
   return isChanging && whyCutOff === undefined;
@@ -32,6 +39,8 @@ export class Sentinel {
   readonly #channels: SentinelDeps["channels"];
   readonly #changes = new EventEmitter().setMaxListeners(0);
   #topology: Topology;
+  /** Sends the delayed event, if there is one. */
+  #sendDelayed: (() => void) | undefined;
 
   constructor({ name, failoverMs, channels, handOver, voters }: SentinelDeps, topology: Topology) {
     this.name = name;
@@ -60,8 +69,30 @@ export class Sentinel {
     const eventsFor = (localAddress: string | undefined) => eventsBetween(before, after, this.name, localAddress);
     // A subscriber's address changes only the hosts in the messages.
     for (const [at, [channel]] of eventsFor(undefined).entries()) {
-      this.#channels.announce(channel, ({ localAddress }) => eventsFor(localAddress)[at]![1]);
+      const messageFor = ({ localAddress }: Subscriber): string => eventsFor(localAddress)[at]![1];
+      if (channel !== "+switch-master") this.#channels.announce(channel, messageFor);
+      else
+        this.#announceSwitch(
+          messageFor,
+          after.replicas.find(({ id }) => id === before.master.id),
+        );
     }
     if (!isUnsettled(after)) this.#changes.emit("settled");
+  }
+
+  /** Only the subscribers that listen to nothing else, as ioredis does, get it late. */
+  #announceSwitch(messageFor: (subscriber: Subscriber) => string, former: Instance | undefined): void {
+    this.#sendDelayed?.();
+    if (former?.isUp !== false) return this.#channels.announce("+switch-master", messageFor);
+    const late = new Set<Subscriber>();
+    this.#channels.announce("+switch-master", (one, byPattern) =>
+      !byPattern && one.subscriptions?.count === 1 ? void late.add(one) : messageFor(one),
+    );
+    const timer = setTimeout(() => this.#sendDelayed?.(), former.hasExited === true ? AFTER_EXIT_MS : AFTER_SILENCE_MS).unref();
+    this.#sendDelayed = () => {
+      clearTimeout(timer);
+      this.#sendDelayed = undefined;
+      this.#channels.announce("+switch-master", (one) => (late.delete(one) ? messageFor(one) : undefined));
+    };
   }
 }

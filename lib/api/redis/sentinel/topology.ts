@@ -9,6 +9,8 @@ export interface Instance {
   readonly port: number;
   readonly sentinelPort?: number | undefined;
   readonly isUp: boolean;
+  /** It refuses connections, so its clients have lost theirs. */
+  readonly hasExited?: boolean;
 }
 
 export interface Topology {
