@@ -132,11 +132,16 @@ export function createRedisServer(deps: RedisDeps): RedisServer {
 
 /** An idle client stays, and a command in progress has its own deadline. The next activity restarts the timer. */
 function watchStalls(socket: Socket, connection: Connection, stalledMs: number): void {
-  socket.setTimeout(connection.isUnauthenticated ? LOGIN_MS : stalledMs).on("timeout", () => {
+  const onSilence = (): void => {
     if (connection.isUnauthenticated) connection.destroy();
     else if (socket.timeout !== stalledMs) socket.setTimeout(stalledMs);
     else if (socket.writableLength > 0) connection.disconnect(`it has read none of its replies for ${stalledMs / 1000} s`);
     else if (connection.isStalled) connection.disconnect(`it has not completed its command for ${stalledMs / 1000} s`);
+  };
+  socket.setTimeout(connection.isUnauthenticated ? LOGIN_MS : stalledMs).on("timeout", () => {
+    // After a pause of this process, the timer fires before the socket is served.
+    const { bytesRead, writableLength } = socket;
+    setImmediate(() => socket.bytesRead === bytesRead && socket.writableLength >= writableLength && onSilence());
   });
 }
 

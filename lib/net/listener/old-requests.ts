@@ -13,6 +13,9 @@ import { EXPIRED, type Requester, type RequestState } from "../../core/interface
 /** An iteration of the event loop reads up to 2 MiB from a socket, so these empty the kernel's buffers of a client that keeps sending. */
 const READ_ITERATIONS_MAX = 8;
 
+/** Each iteration accepts a connection from every port, and no port's backlog is longer (server.ts). */
+const ACCEPT_ITERATIONS_MAX = 2_001;
+
 /** The time that an expired connection has for the replies that it owes. */
 const LAST_REPLIES_MS = 5_000;
 
@@ -44,10 +47,14 @@ export class OldRequests {
   #accepted = 0;
   /** What happens to new connections until the backlog is empty. */
   #backlog: "mark" | "expire" | undefined;
+  /** Expired connections from the backlog. Closed at once, their clients would reconnect and keep the backlog from emptying. */
+  readonly #held: Socket[] = [];
 
-  /** Call for each connection of the node's own ports. It may be destroyed. */
-  accept(socket: Socket): void {
+  /** Call for each connection of the node's own ports. If it returns false, the connection must not be read, and will be closed. */
+  accept(socket: Socket): boolean {
     this.#add(socket, true);
+    if (this.#backlog === "expire") this.#held.push(socket.on("error", () => undefined));
+    return this.#backlog !== "expire";
   }
 
   clientOf(socket: Socket, { signal, isGone = () => socket.destroyed, position }: RequestState = {}): Requester {
@@ -72,7 +79,10 @@ export class OldRequests {
     for (const input of this.#open) mark(input);
     if (this.#backlog !== undefined) return;
     this.#backlog = "mark";
-    void untilSteady(() => this.#accepted, Infinity).then(() => (this.#backlog = undefined));
+    void untilSteady(() => this.#accepted, ACCEPT_ITERATIONS_MAX).then(() => {
+      this.#backlog = undefined;
+      for (const socket of this.#held.splice(0)) socket.destroy();
+    });
   }
 
   /** No present connection may write again, even if it stays open. */
@@ -94,7 +104,6 @@ export class OldRequests {
     if (socket.destroyed) onClose();
     else socket.once("close", onClose);
     if (this.#backlog !== undefined) mark(input);
-    if (this.#backlog === "expire") expire(input);
     return input;
   }
 

@@ -47,7 +47,12 @@ export function createDetector({ silentMsMax, firstLineMsMax, onDetected, onTooS
     add(socket) {
       let first: Buffer | undefined;
       const close = (): void => void socket.destroy();
-      let timer = setTimeout(close, silentMsMax);
+      // After a pause of this process, timers fire before the waiting input is read.
+      const unlessInput = (giveUp: () => void) => (): void => {
+        const due = timer;
+        setImmediate(() => pending.has(socket) && timer === due && giveUp());
+      };
+      let timer = setTimeout(unlessInput(close), silentMsMax);
       const detach = (): void => {
         pending.delete(socket);
         clearTimeout(timer);
@@ -64,10 +69,11 @@ export function createDetector({ silentMsMax, firstLineMsMax, onDetected, onTooS
           onDetected(first, socket);
         } else if (isFirstChunk) {
           clearTimeout(timer);
-          timer = setTimeout(() => {
+          const onLate = (): void => {
             detach();
             onTooSlow(socket);
-          }, firstLineMsMax);
+          };
+          timer = setTimeout(unlessInput(onLate), firstLineMsMax);
         }
       };
       pending.add(socket);

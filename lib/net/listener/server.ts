@@ -121,8 +121,11 @@ const LIMITS = {
 const TOO_MANY_CONNECTIONS = new HttpError(503, "too many connections; try again", { headers: { ...RETRY, ...CLOSE } });
 const TOO_MANY_REQUESTS = new HttpError(503, "too many requests; try again", { headers: RETRY });
 
-/** Keepalive frees the slot of a client whose machine has vanished. After the delay, Node sends ten probes, one each second. */
-const TCP_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 } as const;
+/**
+ * Keepalive frees the slot of a client whose machine has vanished. After the delay, Node sends ten probes, one each second, so an outage at
+ * that moment closes a healthy connection too. The delay is Valkey's.
+ */
+const TCP_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 300_000 } as const;
 
 const ALPN = ["h2", "http/1.1"];
 
@@ -312,8 +315,7 @@ function createListener(
   const detect = (socket: Socket): void => {
     // Only now, so that a TLS client that closes during its handshake is released at once.
     socket.allowHalfOpen = true;
-    detector.add(socket);
-    oldRequests.accept(socket);
+    if (oldRequests.accept(socket)) detector.add(socket);
   };
   const listener =
     tls === undefined

@@ -27,9 +27,12 @@ export class IdleTimeout {
   #reportedMs = performance.now();
   /** Bytes since the timer last restarted. */
   #bytes = 0;
+  /** Set from the timer's end until the input that has arrived by then is read. */
+  #lastChance: NodeJS.Immediate | undefined;
 
   constructor(idleMs: number, onMoving?: OnProgress) {
-    this.#timer = setTimeout(() => this.#abort.abort(), idleMs).unref();
+    // After a pause of this process, the timer fires before a waiting answer is read.
+    this.#timer = setTimeout(() => (this.#lastChance = setImmediate(() => this.#abort.abort())), idleMs).unref();
     this.#onMoving = onMoving;
   }
 
@@ -40,6 +43,7 @@ export class IdleTimeout {
 
   /** Restarts the timer for a new wait. */
   restart(): void {
+    clearImmediate(this.#lastChance);
     this.#timer.refresh();
     this.#reportedMs = performance.now();
   }
@@ -48,6 +52,7 @@ export class IdleTimeout {
     this.#bytes += bytes;
     if (this.#bytes < PROGRESS_BYTES) return;
     this.#bytes = 0;
+    clearImmediate(this.#lastChance);
     this.#timer.refresh();
     const nowMs = performance.now();
     if (nowMs - this.#reportedMs < REPORT_EVERY_MS) return;
@@ -56,6 +61,7 @@ export class IdleTimeout {
   }
 
   end(): void {
+    clearImmediate(this.#lastChance);
     clearTimeout(this.#timer);
   }
 }

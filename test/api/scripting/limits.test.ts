@@ -3,6 +3,7 @@ import { execFile } from "node:child_process";
 import { hash } from "node:crypto";
 import { symlink, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
+import { setTimeout } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import test, { type ExecutionContext } from "ava";
@@ -82,6 +83,24 @@ test.serial("the time limit does not count the time in which a script waits for 
   t.is(await run("EVAL", "for i = 1, 100 do redis.call('INCR', 'n') end return redis.call('GET', 'n')", "0"), "100");
   t.true(freezes >= 3);
   t.regex(await run("EVAL", "while true do end", "0"), /^ERR the script ran for more than/);
+});
+
+test.serial("on a starved machine, scripts share one worker and one compilation, and long ones share two workers", async (t) => {
+  const store = await storeWithoutTimeLimit(t);
+  const counts = { workers: 0, compilations: 0 };
+  const onWorker = (): void => void counts.workers++;
+  process.on("worker", onWorker);
+  t.teardown(() => void process.off("worker", onWorker));
+  const { rw } = store.scripts.threads;
+  const runJob = rw.run.bind(rw);
+  rw.run = (job, ...rest) => ((counts.compilations += Number(job[0] === "compile")), runJob(job, ...rest));
+  store.nodeCommands.set("STARVE", { ...COMMANDS.get("TIME")!, run: () => setTimeout(400, 1) });
+  const runAtOnce = (script: string) =>
+    Promise.all(["a", "b", "c", "d"].map((key) => runnerOn({ ...store, groups: store.groups.forClient() })("EVAL", script, "1", key)));
+  await runAtOnce("return redis.call('STARVE')");
+  t.deepEqual(counts, { workers: 1, compilations: 1 });
+  for (let round = 0; round < 2; round++) await runAtOnce("for i = 1, 6e7 do end return 1");
+  t.true(counts.workers <= 2, `${counts.workers} workers`);
 });
 
 test.serial("SCRIPT KILL stops a script inside a library call, and its writes are dropped", async (t) => {

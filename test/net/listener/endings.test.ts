@@ -16,6 +16,7 @@ import { send } from "../../support/http.ts";
 import { logInto, startTestNode, until } from "../../support/nodes.ts";
 import { freePorts } from "../../support/ports.ts";
 import { certificatesFor, clusterKeyFile } from "../../support/secrets.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const LARGE = "7".repeat(900_000);
 
@@ -111,8 +112,9 @@ testOnLinux("the kernel probes an idle connection, whatever its protocol", async
     const port = await start(t, "a single node", isSecure, []);
     const { tcp, socket } = await open(port, isSecure);
     // State 01 is established, and timer 02 is keepalive.
-    const row = new RegExp(`:${hex(port)} \\w+:${hex(tcp.localPort!)} 01 \\S+ 02:`);
-    await t.notThrowsAsync(until("the timer", async () => row.test(await readFile("/proc/self/net/tcp", "latin1"))));
+    const row = new RegExp(`:${hex(port)} \\w+:${hex(tcp.localPort!)} 01 \\S+ 02:(\\w+)`);
+    const [, ticks] = await waitFor("the timer", async () => row.exec(await readFile("/proc/self/net/tcp", "latin1")) ?? undefined);
+    t.true(parseInt(ticks!, 16) > 100 * 60, "the first probe is over a minute away, so that a short outage meets none");
     socket.destroy();
   }
 });

@@ -10,7 +10,7 @@ import { startStopwatch } from "./stopwatch.ts";
 export interface Budget {
   /** The time in which the script or one of its commands runs. Waiting for the node or for the machine does not count. */
   timeMs: number;
-  /** The part of the time that the script has earned by deleting keys. It extends the elapsed time too. */
+  /** The part of the time that the script has earned by deleting keys. It extends the node's time too. */
   earnedMs: number;
   /** For writes, published messages and replies, which the main thread holds until the commit. */
   bytes: number;
@@ -21,14 +21,14 @@ export type CallHandler = (words: Words) => Promise<Value>;
 
 export const TIME_MS_MAX = 5_000;
 
-/** With its waiting, a script may take this many times as long. On a busy node, a loop of quick commands would otherwise run for hours. */
-const ELAPSED_FACTOR = 12;
+/** The whole node may run this many times as long during a script. On a busy node, a loop of quick commands would otherwise last for hours. */
+const NODE_TIME_FACTOR = 12;
 
 const CHECK_EVERY_MS = 50;
 
 const BLOCKING_MS_MAX = 1;
 
-/** After this time a job keeps its worker for itself, and those that wait get a second one. There is never a third. */
+/** After this running time a job keeps its worker for itself, and those that wait get a second one. There is never a third. */
 const LONG_MS = 250;
 
 /** The running time of the scripts before it that a job waits for. */
@@ -43,6 +43,8 @@ const HEAP_MB_MAX = 256;
 export class LuaThread {
   /** The worker for the next job. */
   #instance: Instance | undefined;
+  /** The worker of a long job that has ended. Starting a new one for each long job would slow a busy node further. */
+  #spare: Instance | undefined;
   /** The workers that run a job, with the time at which it began. The earliest comes first. */
   readonly #running = new Map<Instance, number>();
   /** Resolves when the next job may start. */
@@ -87,23 +89,21 @@ export class LuaThread {
     if (isNew) await instance.ready();
     const startMs = performance.now();
     this.#running.set(instance, startMs);
-    const allowedMs = budget.timeMs;
+    const [spentBeforeMs, nodeStopwatch] = [budget.earnedMs - budget.timeMs, startStopwatch()];
+    const spentMs = (): number => budget.earnedMs - budget.timeMs - spentBeforeMs;
     // This timer also keeps the process alive while the job runs.
     const timer = setInterval(() => {
-      const elapsedMs = performance.now() - startMs;
-      if (elapsedMs > LONG_MS && this.#waiting > 0 && this.#running.size === 1 && this.#instance === instance) {
-        this.#instance = undefined;
+      const { runningMs } = instance;
+      if (spentMs() + runningMs > LONG_MS && this.#waiting > 0 && this.#running.size === 1 && this.#instance === instance) {
+        [this.#instance, this.#spare] = [this.#spare, undefined];
         endTurn();
       }
-      const elapsedMsMax = ELAPSED_FACTOR * (TIME_MS_MAX + budget.earnedMs);
-      const isLate = elapsedMs > elapsedMsMax;
-      if (!isLate && instance.runningMs <= Math.max(0, budget.timeMs)) return;
+      const nodeMsMax = NODE_TIME_FACTOR * (TIME_MS_MAX + budget.earnedMs);
+      const isLate = nodeStopwatch() > nodeMsMax;
+      if (!isLate && runningMs <= Math.max(0, budget.timeMs)) return;
       budget.timeMs = 0;
-      instance.stop(
-        isLate
-          ? aborted(`the script did not end within ${Math.round(elapsedMsMax / 1000)} seconds on this busy node`, StoppedError)
-          : timedOut(),
-      );
+      const lateness = `the script did not end within ${Math.round(nodeMsMax / 1000)} seconds on this busy node`;
+      instance.stop(isLate ? aborted(lateness, StoppedError) : timedOut());
     }, CHECK_EVERY_MS);
     try {
       instance.send(job);
@@ -135,13 +135,15 @@ export class LuaThread {
     } finally {
       clearInterval(timer);
       this.#running.delete(instance);
-      const stop = (): void => instance.stop(new Error("idle"));
-      if (this.#instance !== instance) stop();
-      else {
-        this.#usedMs += Math.max(0, allowedMs - budget.timeMs);
-        this.#idleTimer = setTimeout(stop, IDLE_MS).unref();
-      }
+      if (this.#instance === instance) this.#usedMs += Math.max(0, spentMs());
+      else this.#spare = instance;
+      clearTimeout(this.#idleTimer);
+      if (this.#running.size === 0) this.#idleTimer = setTimeout(() => this.#stopIdleWorkers(), IDLE_MS).unref();
     }
+  }
+
+  #stopIdleWorkers(): void {
+    for (const instance of [this.#instance, this.#spare]) instance?.stop(new Error("idle"));
   }
 }
 

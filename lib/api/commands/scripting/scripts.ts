@@ -30,6 +30,8 @@ export class Scripts {
   readonly #kv: KeyAccess;
   readonly #timeMs: number;
   readonly #cache = new Map<string, Script>();
+  /** By SHA and thread. Many clients send a new script at once, for example after a restart. */
+  readonly #compiling = new Map<string, Promise<Script>>();
   readonly #budgets = new WeakMap<Values, Budget>();
   #cacheBytes = 0;
 
@@ -54,6 +56,16 @@ export class Scripts {
     const sha1 = hash("sha1", bytes);
     const known = this.#cache.get(sha1);
     if (known !== undefined) return known;
+    const name = `${sha1} ${thread === this.threads.ro}`;
+    const earlier = this.#compiling.get(name);
+    // Another client's attempt may fail for reasons of its own, such as its time limit.
+    if (earlier !== undefined) return earlier.catch(() => this.#compile(sha1, bytes, thread, budget));
+    const compiling = this.#compile(sha1, bytes, thread, budget).finally(() => this.#compiling.delete(name));
+    this.#compiling.set(name, compiling);
+    return compiling;
+  }
+
+  async #compile(sha1: string, bytes: Buffer, thread: LuaThread, budget: Budget): Promise<Script> {
     if (bytes.length > MESSAGE_BYTES_MAX) throw new CommandError(`ERR a script is limited to ${MESSAGE_BYTES_MAX} bytes`);
     const { source, writes } = readShebang(bytes.toString("latin1"));
     const code = (await thread.run(["compile"], source, budget)) as string | { readonly err: string };

@@ -77,7 +77,8 @@ let [unsent, unsentBytes]: [Words[], number] = [[], 0];
 let leadingWords: Words = [];
 /** The text that the current job checks the syntax of. */
 let source = "";
-let job = exchange("done") as Job;
+/** The first is asked for when the prelude is compiled, which no script should pay for. */
+let job: Job | undefined;
 
 for (;;) {
   try {
@@ -108,7 +109,7 @@ function exchange(kind: WorkerMessage[0], value: Value = null): Value {
 }
 
 function finish(value: Value): void {
-  job = exchange("done", job[0] === "compile" ? compiled(value) : value) as Job;
+  job = exchange("done", job![0] === "compile" ? compiled(value) : value) as Job;
 }
 
 /** `problem`: the result of CHECK_SYNTAX. */
@@ -125,6 +126,7 @@ function compiled(problem: Value): Value {
 
 /** The arguments of the prelude's `run`; null to end the session. */
 function nextJob(): Value {
+  job ??= exchange("done") as Job;
   if (session.usedMs > SESSION_MS_MAX || session.codeBytes > SESSION_CODE_BYTES_MAX) return null;
   if (job[0] === "compile") source = exchange("text") as string;
   const [, name = "", keys = [], args = [source]] = job;
