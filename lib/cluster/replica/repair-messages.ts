@@ -16,7 +16,8 @@ import { refusedOf, type Puller, type PullerStep } from "../repair/puller.ts";
 import type { Sketches } from "../repair/sketches.ts";
 import type { AnswerOptions } from "../repair/answer.ts";
 import { RepairAnswers, shouldDeferResponse } from "../repair/responder.ts";
-import type { MergeReports, OwnDotsCheck } from "./peer-entries.ts";
+import type { MergeReports } from "../../core/store/merge-reports.ts";
+import type { OwnDotsCheck } from "./peer-entries.ts";
 
 export type { AnswerOptions } from "../repair/answer.ts";
 
