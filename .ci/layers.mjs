@@ -101,7 +101,7 @@ const layers = {
       ...["lib/core/collections/groups/json.ts", "lib/core/collections/groups/members.ts", "lib/core/collections/stream-records.ts"],
       ...["lib/core/partitions/slots.ts", "lib/core/interface/ring-status.ts", "lib/core/interface/preview.ts"],
       ...["lib/core/data/reserved-keys.ts", "lib/core/collections/member-json.ts"],
-      ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/policy/slices.ts"],
+      ...["lib/core/data/binary-keys.ts", "lib/core/collections/stream-records.ts", "lib/core/json/json-parts.ts"],
       // Backup files are read and written on the machine that runs the command.
       ...[
         "lib/storage/backup/backup-format.ts",

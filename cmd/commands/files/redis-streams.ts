@@ -6,7 +6,7 @@
  */
 import { bytesOfJson, bytesOfText } from "../../../lib/core/collections/member-json.ts";
 import { formatStreamId, higherId, parseStreamId, type StreamId } from "../../../lib/core/collections/stream-records.ts";
-import { elementsOf, propertiesOf } from "../../../lib/core/policy/slices.ts";
+import { elementsOf, propertiesOf } from "../../../lib/core/json/json-parts.ts";
 
 /** Takes the words of a command, as byte strings. */
 export type Emit = (words: readonly string[]) => void;

@@ -1,7 +1,7 @@
 /** `concord export --format=redis`: turns the lines of GET /v1/export?inParts into the commands that `redis-cli --pipe` sends. */
 import { bytesOfJson, membersInJson } from "../../../lib/core/collections/member-json.ts";
 import { bytesOfName, splitDatabase } from "../../../lib/core/data/reserved-keys.ts";
-import { elementsOf, propertiesOf } from "../../../lib/core/policy/slices.ts";
+import { elementsOf, propertiesOf } from "../../../lib/core/json/json-parts.ts";
 import { StreamCommands, type Emit } from "./redis-streams.ts";
 
 /** The properties of a line, each as JSON text. */

@@ -1,21 +1,28 @@
-/** Tells running transactions which of their keys a write batch has changed: by a client's write, a merge, a repair or a sweep. */
+/** Tells transactions and WATCH which of their keys a write batch has changed: by a client's write, a merge, a repair or a sweep. */
 import { keyToBytes, type EntryKey } from "../../core/data/layout.ts";
-import type { ChangeTracker } from "../../core/interface/operation.ts";
+import { ownerOf } from "../../core/data/reserved-keys.ts";
+import type { ChangeTracker, TrackedChanges } from "../../core/interface/operation.ts";
+import type { Changed } from "../../core/store/change.ts";
 import type { WriteBatch } from "./write-batch.ts";
 
+interface Tracked {
+  readonly wanted: TrackedChanges;
+  readonly keys: EntryKey[];
+  hasChanged: boolean;
+}
+
 export class ChangeTrackers {
-  /** The keys of each tracker that has seen no change so far. */
-  readonly #unchanged = new Set<Set<EntryKey>>();
+  /** The trackers that have seen no change so far. */
+  readonly #byKey = new Map<EntryKey, Set<Tracked>>();
   #inFlight: WriteBatch | undefined;
 
-  track(): ChangeTracker {
-    const keys = new Set<EntryKey>();
-    this.#unchanged.add(keys);
+  track(wanted: TrackedChanges): ChangeTracker {
+    const tracked: Tracked = { wanted, keys: [], hasChanged: false };
     return {
-      add: (key) => void keys.add(keyToBytes(key)),
-      hasChanged: () => !this.#unchanged.has(keys),
+      add: (key) => this.#add(tracked, keyToBytes(key)),
+      hasChanged: () => tracked.hasChanged,
       isChanging: (key) => this.#inFlight?.changedKeys.has(keyToBytes(key)) === true,
-      stop: () => void this.#unchanged.delete(keys),
+      stop: () => this.#remove(tracked),
     };
   }
 
@@ -23,14 +30,38 @@ export class ChangeTrackers {
     this.#inFlight = batch;
   }
 
-  onDurable(batch: WriteBatch): void {
+  onDurable({ outputs }: WriteBatch): void {
     this.#inFlight = undefined;
-    for (const keys of this.#unchanged) if (overlap(keys, batch.changedKeys)) this.#unchanged.delete(keys);
+    if (this.#byKey.size === 0) return;
+    for (const [output] of outputs) {
+      if (output.type === "arrived") for (const key of output.keys) this.#report(key, undefined);
+      else if (output.type === "changed") for (const change of output.changes) this.#report(change.key, change);
+    }
+  }
+
+  #report(key: EntryKey, change: Changed | undefined): void {
+    for (const tracked of this.#byKey.get(ownerOf(key)) ?? []) {
+      if (tracked.wanted === "writes" && change !== undefined && onlyRemoves(change)) continue;
+      tracked.hasChanged = true;
+      this.#remove(tracked);
+    }
+  }
+
+  #add(tracked: Tracked, key: EntryKey): void {
+    if (tracked.hasChanged) return;
+    tracked.keys.push(key);
+    this.#byKey.set(key, (this.#byKey.get(key) ?? new Set<Tracked>()).add(tracked));
+  }
+
+  #remove(tracked: Tracked): void {
+    for (const key of tracked.keys.splice(0)) {
+      const others = this.#byKey.get(key);
+      if (others?.delete(tracked) === true && others.size === 0) this.#byKey.delete(key);
+    }
   }
 }
 
-function overlap(a: ReadonlySet<EntryKey>, b: ReadonlySet<EntryKey>): boolean {
-  if (a.size > b.size) return overlap(b, a);
-  for (const key of a) if (b.has(key)) return true;
-  return false;
+/** A client's write of a collection has `entries`, which may add members. */
+function onlyRemoves(change: Changed): boolean {
+  return "isExpiry" in change || (!("entries" in change) && change.after.length === 0);
 }

@@ -161,7 +161,7 @@ export function createKv(deps: KvDeps): NodeKv {
       return withMembers(bytes, own, show({ digestKey, policies, nowMs }, bytes, own), nowMs);
     },
 
-    track: () => node.changes.track(),
+    track: (wanted) => node.changes.track(wanted),
     hasSpace: (bytes) => node.hasSpace(bytes),
 
     siblings(key) {

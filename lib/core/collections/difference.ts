@@ -2,7 +2,7 @@
 import { ConcordError } from "../errors.ts";
 import type { CollectionType, MemberChange } from "../interface/collections.ts";
 import type { Expiries } from "../policy/policy.ts";
-import { canonicalPart } from "../policy/slices.ts";
+import { canonicalPart } from "../json/json-parts.ts";
 import { isGroupMember } from "./groups/members.ts";
 import { idsBetween } from "./ids.ts";
 import { textOfBytes, valueJson } from "./member-json.ts";

@@ -7,7 +7,7 @@
  * their base64, and so does text that starts with the mark. Any other JSON that a client writes is kept as it is.
  */
 import type { CollectionType, CollectionMember } from "../interface/collections.ts";
-import { canonicalPart, elementsOf, propertiesOf } from "../policy/slices.ts";
+import { canonicalPart, elementsOf, propertiesOf } from "../json/json-parts.ts";
 import { groupMemberJson, groupMemberOfJson } from "./groups/json.ts";
 import { decodeGroupMember, encodeGroupMember, isGroupMember, nameOf } from "./groups/members.ts";
 import { idOf } from "./ids.ts";

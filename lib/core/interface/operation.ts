@@ -71,18 +71,21 @@ export interface LocalKv extends Kv {
   readonly apply: (operations: readonly KeyOperation[], options?: KvWriteOptions) => Promise<KvReceipt>;
   /** Like `get`, but judges expiry by this cluster time. */
   readonly getAt: (key: string, nowMs: number) => KvValue | undefined;
-  readonly track: () => ChangeTracker;
+  readonly track: (wanted: TrackedChanges) => ChangeTracker;
   /** Whether new values of this size would be accepted. */
   readonly hasSpace: (bytes: number) => boolean;
   /** `only`: the keys of interest, which may change at any time. No event is built for a collection that nobody wants. */
   watch(prefix: string, listener: (event: KvEvent) => void, only?: Pick<ReadonlySet<string>, "has">): () => void;
 }
 
+/** `writes` may leave out a removal. That either changes the key's tag, or removes what had already expired. */
+export type TrackedChanges = "all" | "writes";
+
 /** Notices every change of some keys, also one that is undone later. */
 export interface ChangeTracker {
   add(key: string): void;
   /** Whether a change of a key has become durable since the key was added. */
-  hasChanged(): boolean;
+  readonly hasChanged: () => boolean;
   /** Whether the storage is writing a change of the key. Reads may already show it. */
   isChanging(key: string): boolean;
   stop(): void;

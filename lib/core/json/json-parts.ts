@@ -1,29 +1,47 @@
 /**
- * Splits validated, minified JSON (json.ts) into the texts of an object's members or an array's elements, one level deep. Requests that
- * embed values use this, because parsing a value into JavaScript could change it.
+ * Splits valid JSON (json.ts) into the texts of an object's members or an array's elements, one level deep. Requests that embed values and
+ * merge policies use this, because parsing and printing would alter numbers: 1.0 becomes 1, and 2^53 + 1 is rounded.
  */
 import { assert } from "../errors.ts";
+import { canonicalJson, validateJson } from "./json.ts";
 
 const [quote, backslash, comma] = [0x22, 0x5c, 0x2c];
 
-/** The members in order; undefined if the text is not an object. Validation guarantees that names are unique. */
-export function membersOf(text: string): Map<string, string> | undefined {
-  if (!text.startsWith("{")) return undefined;
-  const members = new Map<string, string>();
-  for (const part of partsOf(text)) {
-    const nameEnd = stringEnd(part, 0);
-    members.set(JSON.parse(part.slice(0, nameEnd)) as string, part.slice(nameEnd + 1));
-  }
-  return members;
+export interface Property {
+  /** Canonical JSON text of the name, quotes included: equal for equal names. */
+  readonly name: string;
+  readonly value: string;
+}
+
+/** A canonical text for comparing parts: it ignores white space, escapes and the order of properties. */
+export function canonicalPart(json: string): string {
+  const checked = /\s/.test(json) ? validateJson(json) : undefined;
+  return canonicalJson(checked?.ok === true ? checked.text : json);
 }
 
 /** Undefined if the text is not an array. */
-export function elementsOf(text: string): string[] | undefined {
-  return text.startsWith("[") ? partsOf(text) : undefined;
+export function elementsOf(json: string): string[] | undefined {
+  return partsOf(json, "[");
+}
+
+/** In order; undefined if the text is not an object. */
+export function propertiesOf(json: string): Property[] | undefined {
+  return partsOf(json, "{")?.map((part) => {
+    const nameEnd = stringEnd(part, 0);
+    return { name: canonicalJson(part.slice(0, nameEnd)), value: part.slice(part.indexOf(":", nameEnd) + 1).trim() };
+  });
+}
+
+/** The same by decoded name. Validation guarantees that names are unique. */
+export function membersOf(json: string): Map<string, string> | undefined {
+  const properties = propertiesOf(json);
+  return properties && new Map(properties.map(({ name, value }) => [JSON.parse(name) as string, value]));
 }
 
 /** Splits the text inside the outer brackets at its top-level commas. */
-function partsOf(text: string): string[] {
+function partsOf(json: string, bracket: "[" | "{"): string[] | undefined {
+  const text = json.trim();
+  if (!text.startsWith(bracket)) return undefined;
   const parts: string[] = [];
   let start = 1;
   let depth = 0;
@@ -33,11 +51,12 @@ function partsOf(text: string): string[] {
     else if (code === 0x7b || code === 0x5b) depth++;
     else if (code === 0x7d || code === 0x5d) depth--;
     else if (code === comma && depth === 0) {
-      parts.push(text.slice(start, at));
+      parts.push(text.slice(start, at).trim());
       start = at + 1;
     }
   }
-  if (text.length > 2) parts.push(text.slice(start, -1));
+  const last = text.slice(start, -1).trim();
+  if (last !== "") parts.push(last);
   return parts;
 }
 

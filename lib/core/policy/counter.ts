@@ -12,7 +12,7 @@ import { formatDot, formatIncarnation, type Dot } from "../data/dot.ts";
 import type { Stamp } from "../data/time.ts";
 import { validateJson } from "../json/json.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
-import { elementsOf, propertiesOf } from "./slices.ts";
+import { elementsOf, propertiesOf } from "../json/json-parts.ts";
 
 interface Share {
   /** The counter of the dot that last changed the share. */

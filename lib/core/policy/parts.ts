@@ -17,7 +17,7 @@ import { compareDots, formatIncarnation, incarnationIn, sameDot, type Dot, type 
 import { validateJson } from "../json/json.ts";
 import { compareStamps, type Stamp } from "../data/time.ts";
 import { addDecimals, decimalOf, negative, textOfDecimal, ZERO, type Decimal } from "./decimal.ts";
-import { canonicalPart, elementsOf, propertiesOf, type Property } from "./slices.ts";
+import { canonicalPart, elementsOf, propertiesOf, type Property } from "../json/json-parts.ts";
 
 /** A part's name and its JSON text. For an element of a set, both are the element. */
 export type Named = Property;

@@ -40,8 +40,7 @@ import {
   type PartsFormat,
   type WriterSeen,
 } from "./parts.ts";
-import { canonicalPart, elementsOf, propertiesOf } from "./slices.ts";
-import { membersOf } from "../json/json-parts.ts";
+import { canonicalPart, elementsOf, membersOf, propertiesOf } from "../json/json-parts.ts";
 import { validateJson } from "../json/json.ts";
 
 export interface Stored {

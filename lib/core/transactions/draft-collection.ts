@@ -1,83 +1,52 @@
 /** A collection in a transaction's draft: the stored members with the transaction's changes on top, and the one operation that commits them. */
-import { checkChangeCount, copyOf, planChanges, wrongType, type Plan } from "../collections/changes.ts";
-import { suffixOf } from "../collections/ids.ts";
-import { collectionJson, textOfBytes } from "../collections/member-json.ts";
-import { ChangedSource, emptySource } from "../collections/source.ts";
+import { checkChangeCount, copyOf, type Plan } from "../collections/changes.ts";
+import { ChangedSource, emptySource, type MemberSource } from "../collections/source.ts";
 import { CollectionView, sourceIn } from "../collections/view.ts";
-import { changedExpiries, collectionOf, partsPolicyOf } from "../collections/whole.ts";
-import type { Collection, CollectionType, MemberChange } from "../interface/collections.ts";
+import type { MemberChange } from "../interface/collections.ts";
 import type { KvValue } from "../interface/kv.ts";
-import { keepTtl, type Delete, type Members, type Put } from "../interface/operation.ts";
-import type { PolicyName } from "../policy/names.ts";
-import { atOnce, type Steps } from "../steps.ts";
-import { expiryAfter, NEVER, UNSTORED, type DraftedKey, type DraftOptions, type Expiry } from "./drafted-key.ts";
+import type { Members } from "../interface/operation.ts";
+import { atOnce } from "../steps.ts";
+import { DraftedCollectionValue } from "./drafted-collection-value.ts";
+import { expiryAfter, NEVER, type DraftedKey, type Expiry } from "./drafted-key.ts";
+import { setsTtl, type MembersPlan } from "./members-plan.ts";
 
-const RULES: Record<CollectionType, PolicyName> = { hash: "fields", set: "union", zset: "latest", list: "latest", stream: "latest" };
-
-export interface MembersPlan extends Plan {
-  /** The collection that is changed; undefined if the operation starts a new one. */
-  readonly held: Collection | undefined;
+/** What a key is when a transaction first changes its members. */
+interface Origin {
+  readonly members: MemberSource;
+  readonly expiry: Expiry;
+  /** The commit discards whatever the store holds, and first adds `copied`. */
+  readonly replaces?: boolean;
+  readonly copied?: readonly MemberChange[];
+  /** The commit must set the expiry. */
+  readonly isTtlChanged?: boolean;
 }
 
-/** Throws if the operation is rejected. */
-export function* planMembers(current: KvValue | undefined, { key, collection }: Members, options: DraftOptions): Steps<MembersPlan> {
-  const held = collection.replaces === true ? undefined : collectionToChange(current, collection.type, options.policyOf(key));
-  const source = held === undefined ? emptySource(collection.type) : sourceIn(held);
-  const suffix = (): string => suffixOf(Math.floor(options.random() * 2 ** 32));
-  return { ...(yield* planChanges(source, collection, { nowMs: options.nowMs(), suffix })), held };
-}
-
-/** An empty collection counts as absent, whatever its type. */
-function collectionToChange(current: KvValue | undefined, type: CollectionType, policy: PolicyName): Collection | undefined {
-  const found = collectionOf(current, policy);
-  if (current === undefined || found?.count === 0) return undefined;
-  if (found?.type !== type) throw wrongType();
-  return found;
-}
-
-/** Whether the operation changes neither a member nor the TTL of an existing collection. */
-export function isIdle({ steps, held }: MembersPlan, operation: Members): boolean {
-  if (operation.collection.replaces === true || (held !== undefined && setsTtl(operation))) return false;
-  return steps.every(({ before, after }) => before === undefined && after === undefined);
-}
-
-function setsTtl({ ttlMs, removesTtl }: Members): boolean {
-  return ttlMs !== undefined || removesTtl === true;
-}
-
-/** The same effect, for a store without member entries. */
-export function asWholeValue(plan: MembersPlan, operation: Members, current: KvValue | undefined, nowMs: number): Put | Delete {
-  const { steps, result, held } = plan;
-  const { key } = operation;
-  const parts = partsPolicyOf(result.type, "it is under an agreed prefix");
-  if (result.count === 0) return { kind: "delete", key };
-  const value = jsonOf(new CollectionView(result));
-  const ttlUntil = (atMs: number): number | undefined => (atMs === 0 ? undefined : Math.max(1, atMs - nowMs));
-  const partTtlsMs = new Map([...changedExpiries(steps)].map(([name, atMs]) => [name, ttlUntil(atMs)]));
-  const ttl = held === undefined || setsTtl(operation) ? { ttlMs: operation.ttlMs } : keepTtl(current);
-  return { kind: "put", key, value, validated: true, parts, partTtlsMs, ...ttl };
+function originOf({ held, result }: MembersPlan, { current, operation: earlier }: DraftedKey, nowMs: number): Origin {
+  // A new collection, which may take the place of a stored or a drafted value.
+  if (held === undefined) return { members: emptySource(result.type), expiry: NEVER, replaces: (current ?? earlier) !== undefined };
+  const existing = { members: sourceIn(held), expiry: current! };
+  // The stored collection, as it is or with a new expiry.
+  if (earlier === undefined) return existing;
+  if (earlier.kind === "touch") return { ...existing, isTtlChanged: true };
+  // A value that this transaction has written whole. The store does not have its members yet.
+  return { ...existing, isTtlChanged: true, replaces: true, copied: atOnce(copyOf(held, nowMs)).changes };
 }
 
 export class DraftedCollection {
   readonly #source: ChangedSource;
-  readonly #changes: MemberChange[] = [];
+  readonly #changes: MemberChange[];
   readonly #replaces: boolean;
-  #expiry = NEVER;
-  #isTtlChanged = false;
+  #expiry: Expiry;
+  #isTtlChanged: boolean;
 
   /** Takes over from what the transaction has done to the key so far. */
-  constructor({ held, result }: MembersPlan, { current, operation: earlier }: DraftedKey, nowMs: number) {
-    if (held === undefined) {
-      this.#source = new ChangedSource(emptySource(result.type));
-      this.#replaces = current !== undefined || earlier !== undefined;
-      return;
-    }
-    this.#source = new ChangedSource(sourceIn(held));
-    this.#expiry = current!;
-    this.#isTtlChanged = earlier !== undefined;
-    // Members that came from an earlier put are not in the store yet.
-    this.#replaces = earlier !== undefined && earlier.kind !== "touch";
-    if (this.#replaces) this.#changes = [...atOnce(copyOf(held, nowMs)).changes];
+  constructor(plan: MembersPlan, drafted: DraftedKey, nowMs: number) {
+    const { members, expiry, replaces = false, copied = [], isTtlChanged = false } = originOf(plan, drafted, nowMs);
+    this.#source = new ChangedSource(members);
+    this.#changes = [...copied];
+    this.#replaces = replaces;
+    this.#expiry = expiry;
+    this.#isTtlChanged = isTtlChanged;
   }
 
   /** The steps stay what they are, so an increment still adds up with those of other nodes. */
@@ -105,40 +74,4 @@ export class DraftedCollection {
   value(tag: string): KvValue {
     return new DraftedCollectionValue(new CollectionView(this.#source), this.#expiry, tag);
   }
-}
-
-/** A value whose JSON is built only when it is read. A class, because an object literal with getters is slow to create. */
-export class DraftedCollectionValue implements KvValue {
-  readonly token = UNSTORED.token;
-  readonly dot = UNSTORED.dot;
-  readonly siblings = UNSTORED.siblings;
-  readonly writer = UNSTORED.writer;
-  readonly writtenMs = UNSTORED.writtenMs;
-  readonly contentType = "";
-  readonly collection: Collection;
-  readonly rule: PolicyName;
-  readonly expiresAtMs: number;
-  readonly expiresInMs: number | undefined;
-  readonly tag: string;
-
-  constructor(collection: Collection, expiry: Expiry, tag: string) {
-    this.collection = collection;
-    this.rule = RULES[collection.type];
-    this.expiresAtMs = expiry.expiresAtMs;
-    this.expiresInMs = expiry.expiresInMs;
-    this.tag = tag;
-  }
-
-  get value(): Uint8Array {
-    return jsonOf(this.collection);
-  }
-
-  get partsExpireAtMs(): ReadonlyMap<string, number> {
-    const expiring = [...this.collection.members()].filter((member) => member.expiresAtMs !== 0);
-    return new Map(expiring.map((member) => [textOfBytes(member.name), member.expiresAtMs]));
-  }
-}
-
-function jsonOf(collection: Collection): Buffer {
-  return Buffer.from(collectionJson(collection.type, collection.members()), "utf8");
 }

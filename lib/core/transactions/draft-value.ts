@@ -7,7 +7,7 @@ import { membersOf } from "../json/json-parts.ts";
 import { addDecimals, decimalOf, textOfDecimal } from "../policy/decimal.ts";
 import { increment, incrementError, incrementFields, incrementFieldsError, show } from "../policy/policy.ts";
 import { textOf } from "../policy/stored.ts";
-import { DraftedCollectionValue } from "./draft-collection.ts";
+import { DraftedCollectionValue } from "./drafted-collection-value.ts";
 import { expiryAfter, UNSTORED, type DraftedKey } from "./drafted-key.ts";
 
 export type ValueOperation = Put | Delete | Touch | Increment;

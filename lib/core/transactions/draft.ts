@@ -12,9 +12,10 @@ import type { KeyOperation, Members, Touch } from "../interface/operation.ts";
 import { bytesAddedBy, ENTRY_OVERHEAD_BYTES } from "../rows/disk-space.ts";
 import { ElsewhereError } from "../routing/spread.ts";
 import { isNewStep, withPauses, type Steps } from "../steps.ts";
-import { asWholeValue, DraftedCollection, isIdle, planMembers } from "./draft-collection.ts";
+import { DraftedCollection } from "./draft-collection.ts";
 import { combine, valueAfter, type ValueOperation } from "./draft-value.ts";
 import type { DraftedKey, DraftOptions } from "./drafted-key.ts";
+import { asWholeValue, isIdle, planMembers } from "./members-plan.ts";
 
 /** The values of some keys at one instant; undefined for an absent key. */
 export type Snapshot = ReadonlyMap<string, KvValue | undefined>;

@@ -31,7 +31,7 @@ export class ReadSet {
     this.#kv = kv;
     this.#nowMs = nowMs;
     this.#startMs = nowMs();
-    this.#tracker = kv.track();
+    this.#tracker = kv.track("all");
     this.#pinned = pinned;
     for (const key of pinned) this.#tracker.add(key);
   }

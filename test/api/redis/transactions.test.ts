@@ -64,6 +64,22 @@ test("WATCH notices a restored value, and an absent key that was created and del
   t.not(await untouched(), NULL_ARRAY);
 });
 
+test("WATCH is not aborted by the removal of a key that had expired before, here or for another node's client", async (t) => {
+  const clock = createClock();
+  const node = await createDrivenNode("a", { clock });
+  const store = storeOf(node, () => clock.now().wallMs);
+  for (const line of ["SET lock me PX 100", "SADD set a", "PEXPIRE set 100"]) await run(store, line);
+  clock.advance(60_000);
+  const watches = ["lock", "set"].map((key) => ({ key, exec: watch(store, key), note: store.watchNotes.note(key) }));
+  node.node.tick();
+  await flushMicrotasks();
+  t.is(node.kv.status().keys, 0);
+  for (const { key, exec, note } of watches) {
+    t.not(await exec(), NULL_ARRAY);
+    t.true(store.watchNotes.isUnchanged(key, undefined, note));
+  }
+});
+
 test("a key that expires aborts WATCH and repeats a body that read it", async (t) => {
   const clock = createClock();
   const node = await createDrivenNode("a", { clock });

@@ -12,7 +12,7 @@ import { effectOf, isScript, keysOf, type Command, type CommandRouting, type Com
 import { COMMANDS } from "../commands.ts";
 import { NULL_ARRAY, OK, sizeOfReply, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
-import { WATCHED_HERE } from "../transactions/watched-keys.ts";
+import { WATCHED_HERE } from "../transactions/watch-notes.ts";
 import { keyOf } from "../values.ts";
 import { RemoteTransactions } from "./remote-transactions.ts";
 import { forward, forwardTogether, isScan } from "./send.ts";

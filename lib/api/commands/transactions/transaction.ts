@@ -2,19 +2,36 @@
  * MULTI, EXEC and WATCH for one connection. The queued commands run as one serializable transaction where their keys are stored; other nodes may briefly
  * show a part of it.
  */
+import type { ChangeTracker } from "../../../core/interface/operation.ts";
 import { isLinearizable } from "../../../core/interface/remote.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { spread, throwIfFailed } from "../../../core/routing/spread.ts";
 import { keysOf, ONE_KEY, type Command, type Queued, type CommandContext } from "../command.ts";
 import { NULL_ARRAY, OK, CommandError, Status, type Reply } from "../reply.ts";
 import { keyOf } from "../values.ts";
-import { WatchedKeys } from "./watched-keys.ts";
+import { WATCHED_HERE } from "./watch-notes.ts";
 
 const QUEUED = new Status("QUEUED");
 
 /** A much larger transaction keeps a follower busy for so long that the primary goes on without it. */
 const QUEUED_MAX = 10_000;
 const WITHOUT_MULTI = "split it, or send a pipeline without MULTI, in redis-py with pipeline(transaction=False)";
+
+const WATCHED_MAX = 100_000;
+
+/** The keys that a connection has named in WATCH. An absent key or a collection can get its tag back, so its source looks out for writes. */
+interface Watched {
+  /** Each key's tag at the time of WATCH; undefined for an absent key. */
+  readonly tags: Map<string, string | undefined>;
+  /** For the keys of this node. */
+  readonly tracker: ChangeTracker;
+  /** For the keys of other nodes, whose holder checks them (watch-notes.ts). */
+  readonly notes: Map<string, string>;
+  /** For agreed keys. Each asks etcd. */
+  readonly remoteChecks: (() => Promise<boolean>)[];
+  /** The primary's claim at the time of the first WATCH. */
+  claim?: string | undefined;
+}
 
 /** Only nodes send this form. */
 export const WATCH_AT_HOLDER: Command = {
@@ -32,11 +49,11 @@ export class Transaction {
   #queue: Queued[] | undefined;
   /** A command was rejected instead of queued, so EXEC must fail. */
   #isBroken = false;
-  #watched: WatchedKeys;
+  #watched: Watched;
 
   constructor(store: CommandContext) {
     this.#store = store;
-    this.#watched = new WatchedKeys(store.keyspace.kv);
+    this.#watched = this.#watchNothing();
   }
 
   get isOpen(): boolean {
@@ -84,20 +101,23 @@ export class Transaction {
       const remote: string[] = [];
       for (const name of names.filter((one) => !watched.tags.has(one))) {
         const isLocal = keyspace.isLocal(name);
-        // A primary's read has waited for its second copy. A key created meanwhile would have no event, so local keys are read again.
+        // A primary's read has waited for its second copy. A key created meanwhile would go unnoticed, so local keys are read again.
         const value = (isLocal ? keyspace.kv : reader).get(name);
-        watched.add(name, value?.tag);
+        if (watched.tags.size >= WATCHED_MAX) throw new CommandError(`ERR a connection can watch ${WATCHED_MAX} keys at most`);
+        watched.tags.set(name, value?.tag);
         // Neither a string's tag nor a revision of etcd ever returns.
         if (value !== undefined && (values.kindOf(name, value) === "string" || isLinearizable(keyspace.sources.of(name)))) continue;
-        if (isLocal) watched.listenTo(name);
-        else remote.push(name);
+        if (isLocal) {
+          watched.tracker.add(name);
+          watched.notes.set(name, WATCHED_HERE);
+        } else remote.push(name);
       }
       return remote.length === 0 ? OK : this.#fetchNotes(remote, watched).then(() => OK);
     });
   }
 
   /** Has the sources of the keys that are stored elsewhere look out for their writes. */
-  async #fetchNotes(keys: readonly string[], watched: WatchedKeys): Promise<void> {
+  async #fetchNotes(keys: readonly string[], watched: Watched): Promise<void> {
     const { keyspace, routed } = this.#store;
     const fetchNote = async (key: string) => (await routed.run(this.#store, WATCH_AT_HOLDER, [Buffer.from(key)])) as string;
     const items = keys.map((key) => ({ key }));
@@ -110,8 +130,8 @@ export class Transaction {
   }
 
   unwatch(): Reply {
-    this.#watched.clear();
-    this.#watched = new WatchedKeys(this.#store.keyspace.kv);
+    this.#watched.tracker.stop();
+    this.#watched = this.#watchNothing();
     return OK;
   }
 
@@ -119,21 +139,25 @@ export class Transaction {
     const [queue, isBroken, watched] = [this.#queue, this.#isBroken, this.#watched];
     if (queue === undefined) throw new CommandError("ERR EXEC without MULTI");
     // These keys stay watched until the commit, even if the connection closes first.
-    this.#watched = new WatchedKeys(this.#store.keyspace.kv);
+    this.#watched = this.#watchNothing();
     this.#end();
     try {
       if (isBroken) throw new CommandError("EXECABORT Transaction discarded because of previous errors.");
       for (const wasWritten of watched.remoteChecks) if (await wasWritten()) return NULL_ARRAY;
-      const together = { queue, watched: watched.tags, notes: watched.notes, claim: watched.claim, wasWritten: () => watched.wasWritten };
+      const together = { queue, watched: watched.tags, notes: watched.notes, claim: watched.claim, wasWritten: watched.tracker.hasChanged };
       return await this.#store.routed.runTogether(this.#store, together);
     } finally {
-      watched.clear();
+      watched.tracker.stop();
     }
   }
 
   #end(): void {
     this.#queue = undefined;
     this.#isBroken = false;
-    this.#watched.clear();
+    this.unwatch();
+  }
+
+  #watchNothing(): Watched {
+    return { tags: new Map(), tracker: this.#store.keyspace.kv.track("writes"), notes: new Map(), remoteChecks: [] };
   }
 }

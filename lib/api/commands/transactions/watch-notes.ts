@@ -1,59 +1,57 @@
 /**
- * The absent keys and the collections that clients of other nodes have named in WATCH. A deleted key or member leaves no trace, so only
- * the holder can notice that it was created and deleted again.
+ * Keeps the trackers of the keys that clients of other nodes have named in WATCH. Only the holder can notice that a key or a member was
+ * created and deleted again.
  *
  * WATCH fetches a note for the key, and EXEC presents it. A write of the key voids the note. So do eviction, a restart and a change of
  * holder: EXEC may abort needlessly, and the holder needs no message when a client goes away.
  */
 import { randomUUID } from "node:crypto";
-import type { KvEvent } from "../../../core/interface/kv.ts";
-import type { LocalKv } from "../../../core/interface/operation.ts";
-import { Ring } from "../../../core/data/ring-buffer.ts";
-import { ALL_DATABASES } from "../values.ts";
+import type { ChangeTracker, LocalKv } from "../../../core/interface/operation.ts";
 
-/** Starts the note of a key that exists. The removal of a key that had already expired is no change. */
-const PRESENT = "+";
+/** The note of a key that this node stores. If the key moves, its next holder does not know the note, and aborts. */
+export const WATCHED_HERE = "here";
 
 const NOTES_MAX = 16_384;
 
-/** Watching costs each write a little, so it ends after this long without a WATCH. */
-const IDLE_MS = 600_000;
+interface Note {
+  readonly id: string;
+  readonly tag: string | undefined;
+  readonly tracker: ChangeTracker;
+}
 
 export class WatchNotes {
   readonly #kv: LocalKv;
-  readonly #notes = new Map<string, string>();
-  readonly #order = new Ring<readonly [key: string, note: string]>(NOTES_MAX);
-  #idle: NodeJS.Timeout | undefined;
+  /** By key, oldest first. */
+  readonly #notes = new Map<string, Note>();
 
   constructor(kv: LocalKv) {
     this.#kv = kv;
   }
 
   note(key: string): string {
-    this.#idle = this.#idle?.refresh() ?? this.#watch();
-    const note = this.#notes.get(key) ?? (this.#kv.get(key) === undefined ? "" : PRESENT) + randomUUID();
-    if (this.#notes.has(key)) return note;
+    const [known, tag] = [this.#notes.get(key), this.#kv.get(key)?.tag];
+    if (known !== undefined && holds(known, tag)) return known.id;
+    this.#drop(key);
+    if (this.#notes.size === NOTES_MAX) this.#drop(this.#notes.keys().next().value!);
+    const note = { id: randomUUID(), tag, tracker: this.#kv.track("writes") };
+    note.tracker.add(key);
     this.#notes.set(key, note);
-    const evicted = this.#order.add([key, note]);
-    if (evicted !== undefined && this.#notes.get(evicted[0]) === evicted[1]) this.#notes.delete(evicted[0]);
-    return note;
+    return note.id;
   }
 
   /** `tag`: what WATCH has read, before it fetched the note. A string has no note, nor has a collection that an older node watches. */
-  isUnchanged(key: string, tag: string | undefined, note: string | undefined): boolean {
-    if (note === undefined) return tag !== undefined;
-    return this.#notes.get(key) === note && (tag !== undefined || !note.startsWith(PRESENT));
+  isUnchanged(key: string, tag: string | undefined, id: string | undefined): boolean {
+    if (id === undefined) return tag !== undefined;
+    const note = this.#notes.get(key);
+    return note?.id === id && holds(note, tag);
   }
 
-  #watch(): NodeJS.Timeout {
-    const onEvent = ({ kind, key }: KvEvent): void => {
-      if (kind === "put" || this.#notes.get(key)?.startsWith(PRESENT) === true) this.#notes.delete(key);
-    };
-    const stops = ALL_DATABASES.map((prefix) => this.#kv.watch(prefix, onEvent, this.#notes));
-    return setTimeout(() => {
-      for (const stop of stops) stop();
-      this.#notes.clear();
-      this.#idle = undefined;
-    }, IDLE_MS).unref();
+  #drop(key: string): void {
+    this.#notes.get(key)?.tracker.stop();
+    this.#notes.delete(key);
   }
+}
+
+function holds(note: Note, tag: string | undefined): boolean {
+  return note.tag === tag && !note.tracker.hasChanged();
 }
