@@ -67,8 +67,8 @@ export type Body = (draft: CommandContext) => Promise<Reply>;
 export interface Groups {
   /** Whether a command that is run now shares the commit of this client's previous one, and so cannot overtake it. */
   readonly isOpen: boolean;
-  /** Resolves once the writes of `body` are durable. */
-  run(store: CommandContext, keys: readonly Buffer[], body: Body): Promise<Reply>;
+  /** Resolves once the writes of `body` are durable. `isQuick`: it may share a commit with commands on other keys. */
+  run(store: CommandContext, keys: readonly Buffer[], body: Body, isQuick?: boolean): Promise<Reply>;
   /** Returns the handle for another client. */
   forClient(): Groups;
 }

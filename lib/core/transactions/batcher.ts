@@ -17,6 +17,12 @@ interface Waiting<Job, Result> {
   readonly reject: (error: unknown) => void;
 }
 
+/** Jobs on idle keys that wait for others, before they take their turn together. */
+interface Gathering<Job, Result> {
+  readonly keys: Set<string>;
+  readonly batch: Waiting<Job, Result>[];
+}
+
 /** A full batch takes no more jobs, which bounds the time that it holds its keys. */
 export const BATCH_JOBS_MAX = 256;
 
@@ -40,6 +46,7 @@ export class Batcher<Job, Result> {
   readonly #queue = new KeyQueue();
   /** For each key, the last batch that others may still join. */
   readonly #open = new Map<string, Waiting<Job, Result>[]>();
+  #gathering: Gathering<Job, Result> | undefined;
   #lastOutage: ConcordError | undefined;
 
   /** `acceptsAnyKeys`: `run` can handle keys that its batch has not declared, so one common key is enough to join a batch. */
@@ -56,11 +63,29 @@ export class Batcher<Job, Result> {
 
   /** The jobs run in order, in one turn. It starts before this returns, unless one of the keys is busy. */
   add(keys: readonly string[], jobs: readonly Job[], isShared = true): Promise<Result>[] {
+    if (keys.some((key) => this.#gathering?.keys.has(key))) this.#endGathering();
     const joined = isShared ? this.#batchToJoin(keys) : undefined;
     const batch = joined ?? [];
-    const results = jobs.map((job) => new Promise<Result>((resolve, reject) => batch.push({ job, resolve, reject })));
+    const results = append(batch, jobs);
     if (joined === undefined) this.#enqueue(keys, batch, isShared);
     return results;
+  }
+
+  /** Like `add`, but jobs on idle keys share a batch with all others that arrive during one pause. Only for quick jobs. */
+  gather(keys: readonly string[], jobs: readonly Job[]): Promise<Result>[] {
+    if (keys.some((key) => this.#queue.has(key))) return this.add(keys, jobs);
+    if (this.#gathering === undefined) void this.#pause().then(() => this.#endGathering());
+    const gathering = (this.#gathering ??= { keys: new Set(), batch: [] });
+    for (const key of keys) gathering.keys.add(key);
+    const results = append(gathering.batch, jobs);
+    if (gathering.batch.length >= BATCH_JOBS_MAX) this.#endGathering();
+    return results;
+  }
+
+  #endGathering(): void {
+    const gathering = this.#gathering;
+    this.#gathering = undefined;
+    if (gathering !== undefined) this.#enqueue([...gathering.keys], gathering.batch, true);
   }
 
   #batchToJoin(keys: readonly string[]): Waiting<Job, Result>[] | undefined {
@@ -108,4 +133,8 @@ export class Batcher<Job, Result> {
       return [];
     }
   }
+}
+
+function append<Job, Result>(batch: Waiting<Job, Result>[], jobs: readonly Job[]): Promise<Result>[] {
+  return jobs.map((job) => new Promise<Result>((resolve, reject) => batch.push({ job, resolve, reject })));
 }

@@ -8,7 +8,7 @@ import { addDecimals, decimalOf, textOfDecimal } from "../policy/decimal.ts";
 import { increment, incrementError, incrementFields, incrementFieldsError, show } from "../policy/policy.ts";
 import { textOf } from "../policy/stored.ts";
 import { DraftedCollectionValue } from "./drafted-collection-value.ts";
-import { expiryAfter, UNSTORED, type DraftedKey } from "./drafted-key.ts";
+import { expiryAfter, UNSTORED, type DraftedKey, type Expiry } from "./drafted-key.ts";
 
 export type ValueOperation = Put | Delete | Touch | Increment;
 
@@ -28,17 +28,25 @@ export function valueAfter(current: KvValue | undefined, operation: ValueOperati
     case "put": {
       const { value, contentType = "", parts = "latest", isCounter } = operation;
       const rule = isCounter === true ? "counter" : parts;
-      return { ...UNSTORED, ...expiry, tag, value, contentType, rule, partsExpireAtMs: fieldExpiriesAfter(current, operation, nowMs) };
+      return unstored({ contentType, value, rule }, expiry, tag, fieldExpiriesAfter(current, operation, nowMs));
     }
     case "touch":
       if (current!.collection !== undefined) return new DraftedCollectionValue(current!.collection, expiry, tag);
       return { ...current!, ...expiry, tag, partsExpireAtMs: new Map(current!.partsExpireAtMs) };
     case "increment": {
-      const sum = sumAfter(current, operation.by, at);
-      const { expiresAtMs, expiresInMs } = operation.ttlMs === undefined ? (current ?? expiry) : expiry;
-      return { ...UNSTORED, ...sum, tag, expiresAtMs, expiresInMs, partsExpireAtMs: new Map(current?.partsExpireAtMs) };
+      const kept = operation.ttlMs === undefined ? (current ?? expiry) : expiry;
+      return unstored(sumAfter(current, operation.by, at), kept, tag, new Map(current?.partsExpireAtMs));
     }
   }
+}
+
+type Content = Pick<KvValue, "contentType" | "value" | "rule">;
+
+/** Field by field, because several object spreads in one literal are slow. */
+function unstored({ contentType, value, rule }: Content, expiry: Expiry, tag: string, partsExpireAtMs: Map<string, number>): KvValue {
+  const { token, dot, siblings, writer, writtenMs } = UNSTORED;
+  const { expiresAtMs, expiresInMs } = expiry;
+  return { token, dot, siblings, writer, writtenMs, contentType, value, rule, expiresAtMs, expiresInMs, tag, partsExpireAtMs };
 }
 
 /** A field keeps its expiry while its value is unchanged. */
@@ -60,8 +68,10 @@ function fieldExpiriesAfter(current: KvValue | undefined, put: Put, nowMs: numbe
 const SIBLING = { dot: { incarnation: "\0".repeat(8), counter: 1 }, stamp: { ms: 1, tick: 0 }, expiresAtMs: 0, writer: "", digest: "" };
 const NEXT = { dot: { ...SIBLING.dot, counter: 2 }, stamp: { ms: 2, tick: 0 } };
 
-/** Runs the replica's arithmetic, so that both accept the same increments, and keeps only the visible result. */
-function sumAfter(current: KvValue | undefined, by: Increment["by"], at: number): Pick<KvValue, "contentType" | "value" | "rule"> {
+/** Runs the replica's arithmetic, so that both accept the same increments, and keeps only the visible result. Integers skip it. */
+function sumAfter(current: KvValue | undefined, by: Increment["by"], at: number): Content {
+  const sum = typeof by === "number" ? smallIntegerIn(current) + by : NaN;
+  if (Number.isSafeInteger(sum) && Number.isSafeInteger(by)) return { contentType: "", value: Buffer.from(String(sum)), rule: "counter" };
   const held: Sibling[] = current === undefined ? [] : [{ ...SIBLING, contentType: current.contentType, value: current.value }];
   const amount = typeof by === "object" ? new Map([...by].map(([name, one]) => [name, String(one)])) : by;
   const problem = typeof amount === "object" ? incrementFieldsError(held, amount, 0) : incrementError(held, amount);
@@ -69,6 +79,13 @@ function sumAfter(current: KvValue | undefined, by: Increment["by"], at: number)
   const stored = typeof amount === "object" ? incrementFields({ held, ...NEXT }, amount) : increment(held, NEXT.dot, amount);
   const { contentType, value } = show("latest", [{ ...SIBLING, ...NEXT, ...stored }], 0)!;
   return { contentType, value, rule: typeof by === "object" ? "fields" : "counter" };
+}
+
+/** NaN for any other value. */
+function smallIntegerIn(value: KvValue | undefined): number {
+  if (value === undefined) return 0;
+  const text = value.collection === undefined && value.contentType === "" && value.value.length <= 15 ? textOf(value) : "";
+  return /^-?(?:0|[1-9]\d*)$/.test(text) ? Number(text) : NaN;
 }
 
 /** The operation that has the effect of the key's earlier one followed by `next`. `current` is already the value after `next`. */

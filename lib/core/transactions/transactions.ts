@@ -89,9 +89,9 @@ export class Transactions {
     return this.#repeat(keys, { body: (_, reads) => body(reads!), kind: "long-read" });
   }
 
-  /** Runs the bodies in order, in one shared turn. */
-  runAll<T>(keys: readonly string[], bodies: readonly Body<T>[]): Promise<T>[] {
-    return this.#batcher.add(keys, bodies) as Promise<T>[];
+  /** Runs the bodies in order, in one shared turn. `areQuick`: they may also share it with bodies on other keys, which then wait for them. */
+  runAll<T>(keys: readonly string[], bodies: readonly Body<T>[], areQuick: boolean): Promise<T>[] {
+    return (areQuick ? this.#batcher.gather(keys, bodies) : this.#batcher.add(keys, bodies)) as Promise<T>[];
   }
 
   #runBatch(keys: readonly string[], bodies: readonly Body<unknown>[]): Promise<unknown[]> {

@@ -15,6 +15,9 @@ import { Session, type TaskListener } from "./session.ts";
 /** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
 const [READ_MS, WRITE_MS] = [3_000, 8_000];
 
+/** A request costs far more than a read in it. Writes gain nothing from waiting, because their requests last for a sync anyway. */
+const READ_LINGER_MS = 20;
+
 /** Scripts wait for each other, and each may run for seconds. */
 const SCRIPT_MS = 30_000;
 
@@ -40,8 +43,14 @@ export class ForwardingPeer {
   #address: { readonly instance: string; readonly asked: Promise<ClientAddress | undefined> } | undefined;
 
   constructor(member: ClusterMember, client: OnceClient, primary?: PrimaryLink) {
-    const queue = (idleMs: number) => new RequestQueue((calls) => this.#send(calls, idleMs + (primary?.holdsMs ?? 0)));
-    this.#queues = { reads: queue(READ_MS), writes: queue(WRITE_MS), scripts: queue(SCRIPT_MS), polls: queue(POLL_MS + READ_MS) };
+    const queue = (idleMs: number, lingerMs = 0) =>
+      new RequestQueue((calls) => this.#send(calls, idleMs + (primary?.holdsMs ?? 0)), lingerMs);
+    this.#queues = {
+      reads: queue(READ_MS, READ_LINGER_MS),
+      writes: queue(WRITE_MS),
+      scripts: queue(SCRIPT_MS),
+      polls: queue(POLL_MS + READ_MS),
+    };
     this.#primary = primary;
     this.member = member;
     this.#client = client;

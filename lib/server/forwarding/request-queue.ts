@@ -23,8 +23,13 @@ export class RequestQueue {
   #queue: Queued[] = [];
   #inFlight = 0;
   #isScheduled = false;
+  readonly #lingerMs: number;
+  /** The latest request, while further calls wait for its answer. */
+  #awaited: NodeJS.Timeout | undefined;
 
-  constructor(send: SendCalls) {
+  /** For `lingerMs`, calls wait for the previous request, so that more of them share the next. A slow request holds them up no longer. */
+  constructor(send: SendCalls, lingerMs = 0) {
+    this.#lingerMs = lingerMs;
     this.#send = send;
   }
 
@@ -39,6 +44,7 @@ export class RequestQueue {
 
   #schedule(): void {
     if (this.#isScheduled || this.#queue.length === 0 || this.#inFlight >= IN_FLIGHT_MAX) return;
+    if (this.#awaited !== undefined && this.#queue.length < CALLS_MAX) return;
     this.#isScheduled = true;
     setImmediate(() => void this.#sendAll());
   }
@@ -67,6 +73,12 @@ export class RequestQueue {
       bytes += bytesOf(this.#queue[count]!.call);
     const sent = this.#queue.splice(0, count);
     this.#inFlight++;
+    const endWait = (): void => {
+      clearTimeout(timer);
+      if (this.#awaited === timer) this.#awaited = undefined;
+      this.#schedule();
+    };
+    const timer = (this.#awaited = this.#lingerMs > 0 ? setTimeout(endWait, this.#lingerMs) : undefined);
     try {
       const outcomes = await this.#send(sent.map(({ call }) => call));
       sent.forEach((queued, at) => queued.resolve(outcomes[at]!));
@@ -76,7 +88,7 @@ export class RequestQueue {
       for (const queued of this.#queue.splice(0)) queued.reject(new DeliveryError((error as Error).message, false));
     } finally {
       this.#inFlight--;
-      this.#schedule();
+      endWait();
     }
   }
 }

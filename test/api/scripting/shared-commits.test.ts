@@ -62,11 +62,11 @@ async function start(wrap = (kv: LocalKv): LocalKv => kv, keyspaceOf = (kv: Loca
   const nowMs = (): number => clock.now().wallMs;
   const deps = { kv, keyspace: keyspaceOf(kv), reserve: own.node.reservations.reserve, policies: new Policies([]), nowMs };
   const { store: plain } = createCommandRunner({ ...deps, toPeers: () => undefined });
-  const store = { ...plain, scripts: (scripts ??= plain.scripts) };
+  const ownStore = { ...plain, scripts: (scripts ??= plain.scripts) };
   const sizeAtPeer = (key: string) => peer.kv.get(key)?.collection?.count;
   peer.kv.watch("left", ({ key }) => void (sizeAtPeer(key) === sizeAtPeer(key.replace("left", "right")) || state.halves.push(key)));
 
-  const run = async (request: Request): Promise<Reply> => {
+  const run = async (request: Request, store = ownStore): Promise<Reply> => {
     const queue = request.map(([name, ...words]) => [COMMANDS.get(name!)!, words.map((word) => Buffer.from(word))] as const);
     if (queue.length === 1) return queue[0]![0].run(store, queue[0]![1]);
     const transaction = new Transaction(store);
@@ -74,10 +74,12 @@ async function start(wrap = (kv: LocalKv): LocalKv => kv, keyspaceOf = (kv: Loca
     for (const [command, args] of queue) transaction.queue(command, args);
     return transaction.execute();
   };
-  const send = (request: Request): Promise<string> => run(request).then(textOf, (error: Error) => (toCommandError(error) ?? error).message);
+  const answer = (reply: Promise<Reply>): Promise<string> => reply.then(textOf, (error: Error) => (toCommandError(error) ?? error).message);
+  const send = (request: Request) => answer(run(request));
+  const sendFromNewClient = (request: Request) => answer(run(request, { ...ownStore, groups: ownStore.groups.forClient() }));
   for (const [at, user] of USERS.entries()) await send([["SET", user, "5", "PX", `${at + 1}`]]);
   await send([["RPUSH", "a", "1", "2", "3"]]);
-  return { send, state, clock, store, own, peer };
+  return { send, sendFromNewClient, state, clock, store: ownStore, own, peer };
 }
 
 function textOf(reply: Reply): string {
@@ -143,6 +145,20 @@ test.serial("on a full disk, pops succeed beside pushes, and do not pay for them
 longTest("a peer shows no half of scripts that together exceed a push", async (t) => {
   const small = Array.from({ length: 100 }, (_, at) => fillPair(`${at}`, 15));
   await t.notThrowsAsync(compare([...small, fillPair("large", 3_000), fillPair("larger", 4_000)], false));
+});
+
+test.serial("quick scripts of different clients share a commit, whatever their keys, and keep their order on each key", async (t) => {
+  let commits = 0;
+  const { sendFromNewClient, store } = await start((kv) => ({ ...kv, apply: (...write) => (commits++, kv.apply(...write)) }));
+  const text = push("a")[0]![1]!;
+  const known = await store.scripts.load(Buffer.from(text), store.scripts.threads.rw, store.scripts.budgetFor(store.values));
+  const commitsOf = async (isQuick: boolean, requests: readonly Request[]) => {
+    [known.isQuick, commits] = [isQuick, 0];
+    return [await Promise.all(requests.map(sendFromNewClient)), commits];
+  };
+  t.deepEqual(await commitsOf(true, ["x", "y", "x", "z"].map(push)), [["1", "1", "2", "1"], 1]);
+  t.deepEqual(await commitsOf(false, ["x", "y", "z"].map(push)), [["3", "2", "2"], 3]);
+  t.deepEqual(await commitsOf(true, [push("new"), [["LPOP", "new"]], push("new")]), [["1", "pushed", "1"], 2]);
 });
 
 test.serial("a backlog that exceeds a push is cut between two writes", async (t) => {

@@ -1,8 +1,11 @@
 /** The format of forwarded messages, and the order in which holders are asked. */
+import { once } from "node:events";
+import { setImmediate } from "node:timers/promises";
 import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { assignEvenly } from "../../../lib/cluster/ring/assignments.ts";
+import { RequestQueue } from "../../../lib/server/forwarding/request-queue.ts";
 import { decode, encode } from "../../../lib/server/forwarding/codec.ts";
 import { preferredHolders } from "../../../lib/server/forwarding/preference.ts";
 import { anyCharacter, holds } from "../../support/property.ts";
@@ -45,4 +48,22 @@ test("as a ring grows, every node is asked first for about its share of the part
     const firsts = ids.map((id) => ordered.filter(([first]) => first === id).length);
     t.true(Math.max(...firsts) <= Math.ceil((1.25 * 64) / count), `${count} nodes: ${firsts.join()}`);
   }
+});
+
+test("calls wait for the previous request and then share one, but a slow request does not hold them up for ever", async (t) => {
+  const play = async (lingerMs: number, answersFirst: boolean): Promise<number[]> => {
+    const [sizes, first] = [[] as number[], new AbortController()];
+    const queue = new RequestQueue(async (calls) => {
+      if (sizes.push(calls.length) === 1) await once(first.signal, "abort");
+      return calls.map(() => ({ result: undefined }));
+    }, lingerMs);
+    const calls: Promise<unknown>[] = [];
+    for (let i = 0; i < 4; i++, await setImmediate()) calls.push(queue.call({ method: "address" }));
+    if (!answersFirst) await Promise.all(calls.slice(1));
+    first.abort();
+    await Promise.all(calls);
+    return sizes;
+  };
+  t.deepEqual(await play(3_600_000, true), [1, 3]);
+  t.true((await play(1, false)).length > 1);
 });

@@ -26,6 +26,9 @@ type CommandTable = ReadonlyMap<string, Command>;
 /** Extends the time limit, so that a script can empty a queue that has run away. The keys of a transaction are limited, and so is this. */
 const MS_PER_DELETED_KEY = 0.5;
 
+/** Up to this running time, a script shares commits with scripts on other keys. */
+const QUICK_MS = 10;
+
 /** Connection commands that Redis allows in scripts. They are not in the shared table. */
 const CONNECTION_COMMANDS: CommandTable = new Map(
   [
@@ -80,7 +83,7 @@ async function manage({ scripts, values }: CommandContext, [subcommand, ...args]
   return OK;
 }
 
-/** Scripts that are pipelined, or wait for the same keys, share one commit. */
+/** Scripts that are pipelined, wait for the same keys, or are quick and arrive together share one commit. */
 async function evaluate(
   store: CommandContext,
   commands: CommandTable,
@@ -98,15 +101,18 @@ async function evaluate(
   const thread = store.scripts.threads[role];
   const budget = store.scripts.budgetFor(store.values);
   const unspent = { ...budget };
+  const known = by === "script" ? store.scripts.findByText(first!) : store.scripts.find(first!);
   const runOnce = async (draft: CommandContext): Promise<Reply> => {
-    // Only now, because the script before it in a pipeline may be the one that loads it.
-    const script = by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!);
+    // The script before it in a pipeline may be the one that loads it.
+    const script = known ?? (by === "script" ? await store.scripts.load(first!, thread, budget) : store.scripts.find(first!));
     if (script === undefined) throw new CommandError("NOSCRIPT No matching script. Please use EVAL.");
     if (role === "ro" && script.writes === true) throw new CommandError("ERR Can not execute a script with write flag using *_ro command.");
     const mayWrite = role === "rw" && script.writes !== false;
     const context: CallContext = { draft: { ...draft, isInScript: true }, commands, mayWrite, budget };
     const job = ["run", script.sha1, words.slice(0, keyCount), words.slice(keyCount)] as const;
-    const value = await thread.run(job, script.code, budget, (call) => runCall(context, call));
+    const value = await thread
+      .run(job, script.code, budget, (call) => runCall(context, call))
+      .finally(() => (script.isQuick = unspent.timeMs - budget.timeMs + budget.earnedMs < QUICK_MS));
     if (context.elsewhere !== undefined) throw context.elsewhere;
     charge(budget, value);
     return toReply(value);
@@ -123,7 +129,7 @@ async function evaluate(
   };
   // Inside MULTI a script has a draft of its own, because the other commands go on if it is aborted.
   if (role === "ro" || store.drafts !== undefined) return unlessError(await runAtomically(store, body, args.slice(0, keyCount), "none"));
-  return store.groups.run(store, args.slice(0, keyCount), body);
+  return store.groups.run(store, args.slice(0, keyCount), body, known?.isQuick);
 }
 
 interface CallContext {

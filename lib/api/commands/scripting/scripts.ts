@@ -13,6 +13,8 @@ export interface Script {
   readonly text: Buffer;
   /** What the `#!lua` line declares; undefined without one. */
   readonly writes: boolean | undefined;
+  /** Its last run was short, so scripts on other keys may wait for it. */
+  isQuick: boolean;
 }
 
 export const HELD_BYTES_MAX = 32 * 1024 * 1024;
@@ -51,6 +53,10 @@ export class Scripts {
     return this.#cache.get(sha1.toString("latin1").toLowerCase());
   }
 
+  findByText(bytes: Buffer): Script | undefined {
+    return this.#cache.get(hash("sha1", bytes));
+  }
+
   /** Rejects with CommandError if the script does not compile. */
   async load(bytes: Buffer, thread: LuaThread, budget: Budget): Promise<Script> {
     const sha1 = hash("sha1", bytes);
@@ -70,7 +76,7 @@ export class Scripts {
     const { source, writes } = readShebang(bytes.toString("latin1"));
     const code = (await thread.run(["compile"], source, budget)) as string | { readonly err: string };
     if (typeof code !== "string") throw new CommandError(code.err);
-    const script = { sha1, code, text: Buffer.from(bytes), writes };
+    const script = { sha1, code, text: Buffer.from(bytes), writes, isQuick: false };
     if (!this.#cache.has(sha1)) this.#add(script);
     return script;
   }

@@ -17,6 +17,7 @@ interface Group {
   readonly bodies: ((draft: Draft) => Promise<AttemptOutcome>)[];
   /** Resolves when the group is submitted, with a promise for each body. */
   readonly outcomes: Promise<Promise<AttemptOutcome>[]>;
+  areQuick: boolean;
   /** Set when a command has to follow its keys to another node. The later ones must not overtake it. */
   moved?: ConcordError;
 }
@@ -28,8 +29,9 @@ export class ClientGroups implements Groups {
     return this.#last !== undefined && this.#last.bodies.length < BATCH_JOBS_MAX;
   }
 
-  async run(store: CommandContext, keys: readonly Buffer[], body: Body): Promise<Reply> {
+  async run(store: CommandContext, keys: readonly Buffer[], body: Body, isQuick = false): Promise<Reply> {
     const group = this.isOpen ? this.#last! : this.#begin(store);
+    group.areQuick &&= isQuick;
     const names = keys.map(String);
     for (const name of names) group.keys.add(name);
     const at = group.bodies.push((draft) => (group.moved ? Promise.reject(group.moved) : attemptShared(store, draft, body))) - 1;
@@ -52,9 +54,9 @@ export class ClientGroups implements Groups {
   #begin({ transactions }: CommandContext): Group {
     const submit = (): Promise<AttemptOutcome>[] => {
       if (this.#last === group) this.#last = undefined;
-      return transactions.runAll([...group.keys], group.bodies);
+      return transactions.runAll([...group.keys], group.bodies, group.areQuick);
     };
-    const group: Group = { keys: new Set(), bodies: [], outcomes: Promise.resolve().then(submit) };
+    const group: Group = { keys: new Set(), bodies: [], areQuick: true, outcomes: Promise.resolve().then(submit) };
     return (this.#last = group);
   }
 }
