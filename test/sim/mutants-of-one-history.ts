@@ -7,6 +7,11 @@ const MODE = "lib/cluster/primary/primary-mode.ts";
 const REWIND = "lib/cluster/primary/rewind.ts";
 const RULES = "lib/cluster/primary/rules.ts";
 const HISTORY = "lib/core/store/history.ts";
+const START = "lib/cluster/primary/history-start.ts";
+const OLDER = "lib/cluster/replica/older-peers.ts";
+const SWEEP = "lib/cluster/replica/background-work.ts";
+const DERIVED = "lib/core/collections/derived.ts";
+const WRITER = "lib/core/collections/writer.ts";
 const STORE = "lib/core/store/store.ts";
 
 /** The bug, its scenario, its file, the text, and its replacement. */
@@ -54,6 +59,19 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["a voter counts without a point", "voters-without-points-are-merged", FLOW, "history.point === undefined", "false"],
   ["writes from outside are rewound", "writes-from-outside-are-kept", REWIND, "!theirs.covers(this.#store.context)", "false"],
   ["a merge continues the history", "a-merge-begins-a-new-history", FLOW, "this.#election.hasMerged", "history.id === undefined"],
+  ["a local write is not pushed", "a-local-write-needs-a-majority", "lib/cluster/replica/write.ts", " && store.history === undefined", ""],
+  ["a deletion has no intent", "the-next-primary-finishes-a-deletion", WRITER, "if (history === undefined)", "if (true)"],
+  [
+    "a discarded intent goes on hiding",
+    "a-discarded-deletion-stays-undone",
+    DERIVED,
+    "seen === undefined && hidden === 0",
+    "seen === undefined",
+  ],
+  ["a follower goes on with a deletion", "the-next-primary-finishes-a-deletion", SWEEP, " || this.#store.history?.isLeading === false", ""],
+  ["it begins without a member", "a-conversion-waits-for-a-member", START, "this.#awaitsMember(peers, nowMs) ||", ""],
+  ["0.6.0 gets data", "an-upgrade-merges-first", OLDER, "this.#own = own;", "this.#own = () => ({ ...own(), keepsHistory: undefined });"],
+  ["a survivor of a restore is rewound", "a-survivor-of-a-restore-is-kept", REWIND, "history.id === id", "true"],
 ];
 
 /** These need messages that overtake each other, or show that the simulator's checks work. */

@@ -21,7 +21,7 @@ const bugs: readonly Mutant[] = [
   {
     name: "a follower confirms after a gap",
     file: "lib/cluster/repair/pusher.ts",
-    find: "confirmedSince(-Infinity)",
+    find: "confirmedSince(undefined)",
     replace: "confirmedSince(Infinity)",
   },
   {

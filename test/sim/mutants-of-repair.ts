@@ -143,7 +143,7 @@ const messages: readonly Mutant[] = [
   {
     name: "stream: a refused push leaves no gap",
     file: "lib/cluster/repair/push-stream.ts",
-    find: "else if (!accepted) this.skipTo(push.end, this.#sentMs);",
+    find: "else if (!accepted) this.#onRefused(push);",
     replace: "else if (!accepted) this.acknowledged = this.#start = push.end;",
   },
   {

@@ -5,7 +5,13 @@ import type { Mutant } from "./mutants-of-repair.ts";
 /** The bug, its scenario, its file in lib/cluster/primary, the text, and its replacement. */
 const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["one vote is a quorum", "a-cut-follower-never-serves", "voters", "[votes.length >> 1]!", "[0]!"],
-  ["a candidate needs no data", "2-the-primary-crashes", "catch-up", 'this.#fetches.get(member.address)?.state === "done"', "true"],
+  [
+    "a merging candidate needs no data",
+    "one-history-a-damaged-majority-is-merged",
+    "catch-up",
+    'this.#fetches.get(member.address)?.state === "done"',
+    "true",
+  ],
   ["a record holds only the term", "a-vote-survives-a-restart", "voters", "primary: id,", 'primary: "\\0".repeat(8),'],
   ["an empty disk counts", "an-empty-disk-does-not-count", "voters", "votes.push(vote);", "votes.push(value);"],
   ["a replaced machine counts", "a-replaced-machine-does-not-count", "voters", "epochOf(this.list, name)! + 1", "1"],
@@ -28,8 +34,8 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "a member without voters sends its data",
     "a-member-without-voters-gets-no-say",
     "../replica/older-peers",
-    "this.#needsVoters = needsVoters;",
-    "this.#needsVoters = () => false;",
+    "this.#own = own;",
+    "this.#own = () => undefined;",
   ],
   ["a primary never resigns", "a-primary-with-one-of-five-resigns", "election", "state.whyUnsupported(nowMs)", "undefined"],
   [
@@ -91,8 +97,8 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "a list need not keep a majority",
     "a-list-must-keep-a-majority",
     "admissions",
-    "voters.isInEffect && !voters.isQuorum(ready, voters.wanted.includes(own))",
-    "false",
+    "!voters.isInEffect || voters.isQuorum(ready, voters.wanted.includes(own))",
+    "true",
   ],
 ];
 

@@ -39,7 +39,10 @@ export class Rewind implements Mirror {
     const [history, { history: id }] = [this.#store.history!, extras!.point!];
     if (history.id === id) return;
     if (!theirs.covers(this.#store.context))
-      throw new PeerFault("context", "this node holds writes from outside the primary's history; export them, and then empty its folder");
+      throw new PeerFault(
+        "context",
+        "this node holds writes from outside the primary's history; take a backup of it, and then empty its folder",
+      );
     history.join(id);
   }
 

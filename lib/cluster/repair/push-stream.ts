@@ -17,6 +17,17 @@ export const CHANGES_AT_ONCE = 512;
 export const PAUSE_MS_MIN = 10;
 const PAUSE_MS_PER_KEY = 1;
 
+/** When a change was made. The pusher reads the clock only at the end of a batch. */
+export type ChangeTime = "never" | number | "in-open-batch";
+
+export function isBefore(time: ChangeTime, ms: number): boolean {
+  return time === "never" || (time !== "in-open-batch" && time < ms);
+}
+
+function laterOf(a: ChangeTime, b: ChangeTime): ChangeTime {
+  return b === "in-open-batch" || (b !== "never" && isBefore(a, b)) ? b : a;
+}
+
 interface InFlight extends Pick<Batch, "end" | "hasDeltas"> {
   readonly exchange: number;
   /** When the push was sent, or last made progress. */
@@ -28,8 +39,8 @@ export class PushStream {
   acknowledged: number;
   /** Identifies the open gap. A receipt counts only if it repeats this number. */
   gap: number | undefined;
-  /** The gap holds changes that were made up to this time. Infinity until the pusher has read the clock. */
-  lostMs: number;
+  /** The latest change that the gap holds. */
+  lastLost: ChangeTime;
   /** The peer refused a push with deltas, so the next one has none. */
   needsFullValues = false;
   readonly #nextGap: () => number;
@@ -41,15 +52,16 @@ export class PushStream {
   #isRepeating = false;
   /** The most peers that a client needs for the unsent changes. */
   #peersWanted = 0;
-  /** How long the last push took. Infinity if the peer did not accept it. */
-  #roundTripMs = 0;
-  #sentMs = -Infinity;
-  #pauseMs = 0;
+  /** How long the last push took. Undefined if the peer did not accept it. */
+  #roundTripMs: number | undefined = 0;
+  #sentMs = 0;
+  /** The time between the last push and the next. */
+  #pause: "none" | number | "longest" = "none";
 
   /** A stream begins with a gap, because nothing is known about the changes before `position`. */
-  constructor(position: number, lostMs: number, instance: string | undefined, nextGap: () => number) {
+  constructor(position: number, lastLost: ChangeTime, instance: string | undefined, nextGap: () => number) {
     this.acknowledged = this.#start = position;
-    this.lostMs = lostMs;
+    this.lastLost = lastLost;
     this.#instance = instance;
     this.#nextGap = nextGap;
     this.gap = nextGap();
@@ -68,9 +80,10 @@ export class PushStream {
     return this.#peersWanted > 0;
   }
 
-  /** The position up to which the peer holds all changes made from `sinceMs` on; -1 if the gap may hold one of them. */
-  confirmedSince(sinceMs: number): number {
-    return this.gap === undefined || this.lostMs < sinceMs ? Math.max(this.acknowledged, this.#equalAt) : -1;
+  /** The position up to which the peer holds all changes made from `sinceMs` on, or ever; -1 if the gap may hold one of them. */
+  confirmedSince(sinceMs: number | undefined): number {
+    const isComplete = this.gap === undefined || (sinceMs !== undefined && isBefore(this.lastLost, sinceMs));
+    return isComplete ? Math.max(this.acknowledged, this.#equalAt) : -1;
   }
 
   /** Whether the peer has acknowledged this part of the log. */
@@ -83,22 +96,24 @@ export class PushStream {
     if (position > this.sent) this.#peersWanted = Math.max(this.#peersWanted, peers);
   }
 
-  /** How long the peer is expected to take for a push. */
-  latencyMs(monotonicMs: number): number {
+  /** How long the peer is expected to take for a push. Undefined if it cannot be expected to accept one. */
+  latencyMs(monotonicMs: number): number | undefined {
+    if (this.#roundTripMs === undefined) return undefined;
     return Math.max(this.#roundTripMs, this.isBusy ? monotonicMs - this.#sentMs : 0);
   }
 
   /** When the next push is due: at once if it is large, or if a client needs more peers than `fasterPeers` counts. */
-  dueMs(logEnd: number, everyMs: number, fasterPeers: () => number): number {
+  dueMs(logEnd: number, everyMs: number, fasterPeers: () => number): number | "now" {
     const isAwaited = this.isUrgent && fasterPeers() < this.#peersWanted;
-    return isAwaited || logEnd - this.sent >= CHANGES_AT_ONCE ? -Infinity : this.#sentMs + Math.min(everyMs, this.#pauseMs);
+    if (isAwaited || logEnd - this.sent >= CHANGES_AT_ONCE || this.#pause === "none") return "now";
+    return this.#sentMs + (this.#pause === "longest" ? everyMs : Math.min(everyMs, this.#pause));
   }
 
   /** The pause before the next push grows with the size of this one. */
   onSent(exchange: number, { end, entries, hasDeltas }: Batch, logEnd: number, monotonicMs: number): void {
     this.#inFlight = { exchange, end, hasDeltas, lastProgressMs: monotonicMs };
     this.#sentMs = monotonicMs;
-    this.#pauseMs = end < logEnd ? 0 : Math.max(PAUSE_MS_MIN, entries.length * PAUSE_MS_PER_KEY);
+    this.#pause = end < logEnd ? "none" : Math.max(PAUSE_MS_MIN, entries.length * PAUSE_MS_PER_KEY);
     if (end === logEnd) this.#peersWanted = 0;
   }
 
@@ -107,10 +122,10 @@ export class PushStream {
     if (push?.exchange !== exchange) return;
     this.#inFlight = undefined;
     this.#isRepeating = false;
-    this.#roundTripMs = accepted ? monotonicMs - this.#sentMs : Infinity;
+    this.#roundTripMs = accepted ? monotonicMs - this.#sentMs : undefined;
     this.onInstance(extras?.instance, this.#sentMs);
     this.needsFullValues = !accepted && push.hasDeltas;
-    if (this.needsFullValues) this.#pauseMs = 0;
+    if (this.needsFullValues) this.#pause = "none";
     else if (!accepted) this.#onRefused(push);
     else this.acknowledged = Math.max(this.acknowledged, push.end);
     if (extras?.gap === this.gap) this.gap = undefined;
@@ -119,7 +134,7 @@ export class PushStream {
   /** A peer may refuse for hours, so it gets the longest pause. */
   #onRefused({ end }: InFlight): void {
     this.skipTo(end, this.#sentMs);
-    this.#pauseMs = Infinity;
+    this.#pause = "longest";
   }
 
   onProgress(exchange: number, monotonicMs: number): void {
@@ -131,23 +146,23 @@ export class PushStream {
     const push = this.#inFlight;
     if (push === undefined || push.lastProgressMs > sinceMs) return;
     this.#inFlight = undefined;
-    this.#roundTripMs = Infinity;
+    this.#roundTripMs = undefined;
     if (this.#isRepeating) this.skipTo(push.end, this.#sentMs);
     this.#isRepeating = !this.#isRepeating;
   }
 
-  /** Leaves the changes before `position`, the last of which was made by `lostMs`, to a repair. */
-  skipTo(position: number, lostMs: number): void {
+  /** Leaves the changes before `position`, the last of which was made by `lastLost`, to a repair. */
+  skipTo(position: number, lastLost: ChangeTime): void {
     this.acknowledged = this.#start = Math.max(this.acknowledged, position);
-    this.lostMs = Math.max(this.lostMs, lostMs);
+    this.lastLost = laterOf(this.lastLost, lastLost);
     this.gap = this.#nextGap();
   }
 
   /** The peer has named its process. A new one may have started on an empty or older folder. */
-  onInstance(instance: string | undefined, lostMs: number): void {
+  onInstance(instance: string | undefined, lastLost: ChangeTime): void {
     if (instance === undefined || instance === this.#instance) return;
     this.#instance = instance;
-    this.skipTo(this.acknowledged, lostMs);
+    this.skipTo(this.acknowledged, lastLost);
   }
 
   /** The peer holds exactly what this node holds at `position`. */

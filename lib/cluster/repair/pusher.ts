@@ -16,7 +16,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
 import { damageFound } from "./puller.ts";
-import { PushStream } from "./push-stream.ts";
+import { isBefore, PushStream, type ChangeTime } from "./push-stream.ts";
 import { PUSH_ENTRIES_MAX, PushLog, type Batch, type LoggedChange } from "./push.ts";
 
 /** The part of the member list that the pusher needs. */
@@ -83,12 +83,11 @@ export class Pusher {
   /** One for each node and one for the writer of an old value. */
   #recentMax = 2;
   #latest: Incarnation | undefined;
-  /** When the node will wake this replica for the next batch. In the past if no wake-up is pending. */
-  #wakeMs = -Infinity;
-  /** The time of the last local change. Infinity until its batch ends. */
-  #changedMs = -Infinity;
+  /** When the node was last asked to wake this replica for the next batch. */
+  #wakeMs: number | undefined;
+  #lastChange: ChangeTime = "never";
   /** Until this time, peers with a gap are asked to repair at once and to report when they have. */
-  #asksUntilMs = -Infinity;
+  #asksUntilMs: number | undefined;
 
   constructor(store: Store, peers: PushPeers, options: PusherOptions, nextExchange: () => number) {
     this.#store = store;
@@ -136,13 +135,13 @@ export class Pusher {
 
   /** The position up to which the peer durably holds everything; -1 while it is down or has a gap. */
   confirmedBy(peer: string): number {
-    return this.#streams.get(peer)?.confirmedSince(-Infinity) ?? -1;
+    return this.#streams.get(peer)?.confirmedSince(undefined) ?? -1;
   }
 
   /** Logs a local change for the peers that hold the key. Appends any events to `outputs`. */
   add(key: EntryKey, gone: readonly Dot[], outputs: Output[]): void {
     this.#append({ key, gone }, outputs);
-    this.#changedMs = Infinity;
+    this.#lastChange = "in-open-batch";
   }
 
   /** Forwards a change received from one peer to the others. */
@@ -174,7 +173,7 @@ export class Pusher {
    * Has the next `flush` push to the fastest `peers`. If a gap keeps a peer from confirming the changes made from `sinceMs` on, it is asked
    * to repair, for as long as a write would wait for its copies.
    */
-  hurry(peers: number, { monotonicMs }: Now, sinceMs = -Infinity): void {
+  hurry(peers: number, { monotonicMs }: Now, sinceMs?: number): void {
     this.#openStreams();
     for (const stream of this.#streams.values()) {
       stream.hurry(this.position, peers);
@@ -184,7 +183,7 @@ export class Pusher {
 
   /** Returns a function that counts the peers which hold all local changes from `sinceMs` until now; undefined if there were none. */
   barrier(sinceMs: number, now: Now, peers = Infinity): (() => number) | undefined {
-    if (this.#changedMs < sinceMs) return undefined;
+    if (isBefore(this.#lastChange, sinceMs)) return undefined;
     this.hurry(peers, now, sinceMs);
     const { position } = this;
     const holds = ({ address, isUp }: PushPeer) => isUp && (this.#streams.get(address)?.confirmedSince(sinceMs) ?? -1) >= position;
@@ -198,8 +197,8 @@ export class Pusher {
 
   /** Gives the changes since the last call their time. */
   stampChanges({ monotonicMs }: Now): void {
-    if (this.#changedMs === Infinity) this.#changedMs = monotonicMs;
-    for (const stream of this.#streams.values()) if (stream.lostMs === Infinity) stream.lostMs = monotonicMs;
+    if (this.#lastChange === "in-open-batch") this.#lastChange = monotonicMs;
+    for (const stream of this.#streams.values()) if (stream.lastLost === "in-open-batch") stream.lastLost = monotonicMs;
   }
 
   /** Call between write batches. Returns the pushes that are due, and a `wake` for the next. `mayPush` can hold back those for a peer. */
@@ -213,18 +212,18 @@ export class Pusher {
     for (const peer of this.#streams.keys()) if (!members.some(({ address, isUp }) => isUp && address === peer)) this.onPeerDown(peer);
     if (this.rights?.mayPush === false) this.#streams.clear();
     const built = new Map<string, Batch>();
-    let nextMs = Infinity;
+    const laterMs: number[] = [];
     for (const peer of members) {
       const stream = this.#streams.get(peer.address);
       if (stream === undefined || stream.isBusy || !this.#hasWorkFor(stream, monotonicMs) || mayPush?.(peer.address) === false) continue;
       const dueMs = stream.dueMs(this.position, this.#options.pushEveryMs, () => this.#fasterThan(peer.address, now));
-      if (dueMs > monotonicMs) nextMs = Math.min(nextMs, dueMs);
+      if (dueMs !== "now" && dueMs > monotonicMs) laterMs.push(dueMs);
       else outputs.push(...this.#push(peer.address, stream, this.#batchFor(peer, stream, built), now));
     }
     this.#trim();
-    if (nextMs === Infinity || this.#wakeMs > monotonicMs) return outputs;
-    this.#wakeMs = nextMs;
-    outputs.push({ type: "wake", afterMs: nextMs - monotonicMs });
+    if (laterMs.length === 0 || isAhead(this.#wakeMs, monotonicMs)) return outputs;
+    this.#wakeMs = Math.min(...laterMs);
+    outputs.push({ type: "wake", afterMs: this.#wakeMs - monotonicMs });
     return outputs;
   }
 
@@ -248,7 +247,7 @@ export class Pusher {
   onCompared({ address, instance }: PushPeer, isEqual: boolean): void {
     this.#openStreams();
     const stream = this.#streams.get(address);
-    stream?.onInstance(instance, this.#changedMs);
+    stream?.onInstance(instance, this.#lastChange);
     if (isEqual) stream?.onEqual(this.position);
   }
 
@@ -274,7 +273,7 @@ export class Pusher {
     for (const [peer, stream] of this.#streams) {
       const keys = position - stream.acknowledged;
       if (keys < this.#options.pushKeysMax) continue;
-      stream.skipTo(position, this.#changedMs);
+      stream.skipTo(position, this.#lastChange);
       outputs.push({ type: "event", event: { kind: "push-dropped", peer, keys } });
       this.#trim();
     }
@@ -285,7 +284,7 @@ export class Pusher {
   #openStreams(): void {
     for (const { address, isUp, instance } of this.#peers.members()) {
       if (!isUp || this.#streams.has(address)) continue;
-      this.#streams.set(address, new PushStream(this.position, this.#changedMs, instance, this.#nextExchange));
+      this.#streams.set(address, new PushStream(this.position, this.#lastChange, instance, this.#nextExchange));
     }
   }
 
@@ -300,7 +299,7 @@ export class Pusher {
   }
 
   #gapToAnnounce({ gap }: PushStream, monotonicMs: number): number | undefined {
-    return monotonicMs < this.#asksUntilMs ? gap : undefined;
+    return isAhead(this.#asksUntilMs, monotonicMs) ? gap : undefined;
   }
 
   /** Peers at the same position share one batch, which is also encoded once (core/wire/frame-parts.ts). */
@@ -331,12 +330,12 @@ export class Pusher {
   /** The number of other peers that are expected to confirm a push sooner. Ties go by address. */
   #fasterThan(peer: string, { monotonicMs }: Now): number {
     const latencyOf = (stream: PushStream) =>
-      this.#gapToAnnounce(stream, monotonicMs) === undefined ? stream.latencyMs(monotonicMs) : Infinity;
+      this.#gapToAnnounce(stream, monotonicMs) === undefined ? stream.latencyMs(monotonicMs) : undefined;
     const ownMs = latencyOf(this.#streams.get(peer)!);
     let faster = 0;
     for (const [address, stream] of this.#streams) {
       const otherMs = latencyOf(stream);
-      if (otherMs !== Infinity && (otherMs < ownMs || (otherMs === ownMs && address < peer))) faster++;
+      if (otherMs !== undefined && (ownMs === undefined || otherMs < ownMs || (otherMs === ownMs && address < peer))) faster++;
     }
     return faster;
   }
@@ -364,4 +363,8 @@ export class Pusher {
     }
     return outputs;
   }
+}
+
+function isAhead(ms: number | undefined, nowMs: number): boolean {
+  return ms !== undefined && ms > nowMs;
 }

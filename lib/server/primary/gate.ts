@@ -12,9 +12,6 @@ import { localSource } from "../../core/routing/local-source.ts";
 import { isElsewhere } from "../../core/routing/spread.ts";
 import { receivedValue, sentValue } from "../forwarding/values.ts";
 
-/** A larger collection is read in pages, which may include later changes in any mode. */
-const KEPT_BYTES_MAX = 64 * 1024;
-
 interface Role {
   readonly isServing: boolean;
   readonly ownTerm: number | undefined;
@@ -98,16 +95,16 @@ function notPrimary(): ConcordError {
   return new ConcordError("elsewhere", "it is not the primary");
 }
 
-/** The value as it is now. A collection otherwise reads its members on demand. */
+/** The value as it is now. A large collection still reads its members on demand, so its stream may include later changes, as in any mode. */
 function keepValue(value: KvValue): KvValue {
-  return value.collection === undefined || (value.approximateBytes ?? 0) > KEPT_BYTES_MAX ? value : receivedValue(sentValue(value));
+  return value.collection === undefined || (value.approximateBytes ?? 0) >= LARGE_COLLECTION_BYTES
+    ? value
+    : receivedValue(sentValue(value));
 }
 
-function keepListing({ omitsMembers, omitsLargeCollections }: KvListOptions): (page: KvListing) => KvListing {
+function keepListing({ omitsMembers }: KvListOptions): (page: KvListing) => KvListing {
   if (omitsMembers === true) return keepPage;
-  const isOmitted = ({ approximateBytes = 0 }: KvValue) => omitsLargeCollections === true && approximateBytes >= LARGE_COLLECTION_BYTES;
-  const keep = (value: KvValue) => (isOmitted(value) ? value : keepValue(value));
-  return (page) => keepPage({ ...page, entries: page.entries.map(({ key, value }) => ({ key, value: keep(value) })) });
+  return (page) => keepPage({ ...page, entries: page.entries.map(({ key, value }) => ({ key, value: keepValue(value) })) });
 }
 
 function confirmedSource(local: Source, confirming: Confirming): Source {

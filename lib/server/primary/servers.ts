@@ -12,13 +12,10 @@ import type { Holder } from "../forwarding/holder.ts";
 import { ForwardingPeer } from "../forwarding/peer.ts";
 import { runOnce, Wakeups, type Server, type Servers } from "../forwarding/servers.ts";
 import { refusalOf } from "./gate.ts";
-import { STALL_MS } from "./pauses.ts";
+import { PrimaryWait } from "./wait.ts";
 
 /** How long a call waits for a primary, beyond the failover time. */
 const TAKEOVER_MS = 5_000;
-
-/** The pauses before the same node is asked again. They start short, because a successor is announced just before it serves. */
-const [RETRY_MS_MIN, RETRY_MS_MAX] = [5, 100];
 
 export interface PrimaryServersDeps {
   readonly primary: Primary;
@@ -66,32 +63,32 @@ export class PrimaryServers implements Servers {
     work: (server: Server, partitions: readonly Partition[]) => Promise<T>,
     mayBlock = false,
   ): Promise<T[]> {
-    const { primary, onStall } = this.#deps;
-    const calledMs = performance.now();
-    let failedMs: number | undefined;
-    let failure: Error | undefined;
-    for (let pauseMs = RETRY_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, RETRY_MS_MAX)) {
+    const { primary } = this.#deps;
+    const wait = new PrimaryWait(mayBlock);
+    for (;;) {
       const { route, current } = primary;
       const server = route === "wait" ? undefined : this.#serverOf(current);
-      const startedMs = performance.now();
+      const attempt = wait.attempt();
       try {
         if (server !== undefined) return [await work(server, partitions)];
       } catch (error) {
         if (!isElsewhere(error) && !(error instanceof DeliveryError)) throw error;
-        failure = error;
-        // A blocking command may have waited for hours, and has the whole time again at each change of the primary.
-        if (mayBlock && isElsewhere(error) && performance.now() - startedMs > RETRY_MS_MAX && current !== primary.current)
-          failedMs = undefined;
+        attempt.fail(error, isElsewhere(error) && current !== primary.current);
       }
-      if (this.#isDraining) throw new ConcordError("stopping", "this node is stopping; ask another one");
-      const refusal = refusalOf(primary);
-      if (refusal !== undefined) throw new ConcordError("unavailable", refusal);
-      const waitedMs = performance.now() - (failedMs ??= performance.now());
-      if (waitedMs > primary.options.failoverMs + TAKEOVER_MS) throw unavailable(primary, failure);
-      if (current === primary.current) await this.#wakeups.pause(pauseMs);
-      // A quick handover is no stall.
-      if (performance.now() - (mayBlock ? failedMs : calledMs) >= STALL_MS) onStall();
+      await this.#beforeRetry(wait, current);
     }
+  }
+
+  /** Rejects if the call must not wait any longer. `tried`: the primary of its last attempt. */
+  async #beforeRetry(wait: PrimaryWait, tried: PrimaryNode | undefined): Promise<void> {
+    const { primary, onStall } = this.#deps;
+    if (this.#isDraining) throw new ConcordError("stopping", "this node is stopping; ask another one");
+    const refusal = refusalOf(primary);
+    if (refusal !== undefined) throw new ConcordError("unavailable", refusal);
+    if (wait.isOver(primary.options.failoverMs + TAKEOVER_MS)) throw unavailable(primary, wait.failure);
+    const pauseMs = wait.nextPauseMs();
+    if (tried === primary.current) await this.#wakeups.pause(pauseMs);
+    if (wait.isStall) onStall();
   }
 
   /** Only the node that accepted a write can count its copies. */

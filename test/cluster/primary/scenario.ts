@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Node } from "../../../lib/cluster/node/node.ts";
-import { entryAt } from "../../../lib/core/data/layout.ts";
+import { entryAt, POINT } from "../../../lib/core/data/layout.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
@@ -67,6 +67,8 @@ class Player {
       case "restore":
         this.#acknowledged.clear();
         return void Object.assign(first(), { process: undefined, storage: await copyOf(this.#backup!), record: undefined, hasRun: false });
+      case "drop-point":
+        return first().storage.write([{ key: POINT, value: undefined }]);
       case "damage":
         damage(first().storage, entryAt(names[1]!), 40);
         return void first().process!.node.scrub("scheduled");
@@ -82,7 +84,13 @@ class Player {
         return names[0] === "until" ? this.#pass(WAIT_MS_MAX, names.slice(1).join(" ")) : this.#pass(1_000 * Number(names[0]));
       case "write":
       case "read":
-        return void this.#request(first(), names[1]!, command === "read" ? undefined : (names[2] ?? ""), names.slice(3));
+        return void this.#request(
+          first(),
+          names[1]!,
+          command === "read" ? undefined : (names[2] ?? ""),
+          names.slice(3),
+          flags.has("local"),
+        );
       case "fill":
         return void this.#fill(first(), names[1]!, Number(names[2]));
       case "holds":
@@ -151,7 +159,13 @@ class Player {
   }
 
   /** Goes to this node only, and is not forwarded. `others`: more keys that the same transaction sets or deletes. */
-  async #request({ address, process, record }: Machine, key: string, value: string | undefined, others: readonly string[]): Promise<void> {
+  async #request(
+    { address, process, record }: Machine,
+    key: string,
+    value: string | undefined,
+    others: readonly string[],
+    local: boolean,
+  ): Promise<void> {
     const [{ kv }, primary] = [process!, process!.node.primary!];
     const change = key.startsWith("-") ? `the deletion of ${key.slice(1)}` : `${key}=${value}`;
     const what = value === undefined ? `the read of ${key}` : change;
@@ -159,7 +173,11 @@ class Player {
     const [{ term }, expected] = [primary.current!, this.#acknowledged.get(key)];
     try {
       const found = value ?? Buffer.from(kv.get(key)?.value ?? Buffer.from("nothing")).toString();
-      if (value !== undefined) await kv.write([key, ...others].map((one) => operationOf(one, value)));
+      if (value !== undefined)
+        await kv.write(
+          [key, ...others].map((one) => operationOf(one, value)),
+          { local },
+        );
       await primary.confirmed(term);
       this.#say(value === undefined ? `${address} reads ${key}=${found}` : `${address} acknowledges ${change}`);
       if (value !== undefined && record !== undefined && !key.startsWith("-")) this.#acknowledged.set(key, value);
