@@ -1,7 +1,6 @@
 /** A voter without a majority refuses requests on every interface, and sends its clients away. */
 import { once } from "node:events";
 import { connect } from "node:net";
-import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
 import { createSentinel } from "redis";
@@ -9,38 +8,10 @@ import { grpcClient } from "../../api/grpc/support.ts";
 import { connectLines } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
-import { startTimedNode, until } from "../../support/nodes.ts";
-import { freePorts } from "../../support/ports.ts";
-import { openProxy } from "../../support/proxy.ts";
-import { temporaryFolder } from "../../support/teardown.ts";
-import { primaryFirst, primaryStatus } from "./support.ts";
+import { until } from "../../support/nodes.ts";
+import { primaryFirst, primaryStatus, startVoters } from "./support.ts";
 
-const voters = ["node1", "node2", "node3"];
 const REFUSAL = "this node cannot serve: this node reaches no majority of the voters";
-
-/** Peers reach each other through proxies, and clients directly. The primary comes first. */
-async function startVoters(t: ExecutionContext) {
-  const [home, ports] = [await temporaryFolder(t), await freePorts(6)];
-  const proxies = await Promise.all(ports.slice(3).map((port) => openProxy(t, port)));
-  const peers = proxies.map(({ url }) => url);
-  const start = (name: string, at: number) => {
-    const place = { name, folder: join(home, name), port: ports[at]!, peerPort: ports[at + 3], address: peers[at] };
-    return startTimedNode(t, { ...place, peers, voters, pingEveryMs: 1_000 });
-  };
-  const started = await Promise.all(voters.map(start));
-  const allCount = async () => (await Promise.all(started.map(primaryStatus))).every((status) => status.voters?.spare === 1);
-  await until("all voters to count", allCount);
-  return {
-    nodes: await primaryFirst(started),
-    /** Calls to the node get no answer, and its own calls are reset. */
-    isolate: ({ address }: { readonly address: string }): void => {
-      const matching = new RegExp(`^from: ${address}\r$`, "im");
-      for (const proxy of proxies) proxy.begin(proxy.url === address ? { kind: "silent" } : { kind: "refuse requests", matching });
-    },
-    silenceAll: () => proxies.forEach((proxy) => proxy.begin({ kind: "silent" })),
-    heal: () => proxies.forEach((proxy) => proxy.end()),
-  };
-}
 
 /** Sends the text, and waits for `greeting`. `closed` resolves with all that has arrived, when the node closes the connection. */
 async function openRaw(t: ExecutionContext, port: number, text: string, greeting: string) {

@@ -1,8 +1,12 @@
 /** Clusters with a primary, in the test's process. */
+import { join } from "node:path";
 import type { ExecutionContext } from "ava";
 import type { PrimaryStatus } from "../../../lib/core/interface/primary.ts";
 import { send } from "../../support/http.ts";
-import { startCluster, startProxiedCluster, until, type OptionsOf, type TestNode } from "../../support/nodes.ts";
+import { startCluster, startProxiedCluster, startTimedNode, until, type OptionsOf, type TestNode } from "../../support/nodes.ts";
+import { freePorts } from "../../support/ports.ts";
+import { openProxy } from "../../support/proxy.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 
 /** No node takes over, or goes on alone, because the machine is busy. */
 export const PRIMARY = { primary: true, failoverMs: 30_000, timeoutMs: 60_000 } as const;
@@ -42,6 +46,38 @@ export async function startBehindProxies<Proxy extends { readonly url: string }>
   optionsOf: OptionsOf = () => ({}),
 ) {
   return primaryFirst(await startProxiedCluster(t, count, open, (at) => ({ ...PRIMARY, ...optionsOf(at) })));
+}
+
+/** Three voters, and then the members that do not vote. Peers reach each other through proxies, and clients directly. The primary comes first. */
+export async function startVoters(t: ExecutionContext, count = 3) {
+  const [home, ports] = [await temporaryFolder(t), await freePorts(2 * count)];
+  const proxies = await Promise.all(ports.slice(count).map((port) => openProxy(t, port)));
+  const [peers, names] = [proxies.map(({ url }) => url), range(count).map((at) => `node${at + 1}`)];
+  const folderOf = (name: string): string => join(home, name);
+  const start = (name: string) => {
+    const at = names.indexOf(name);
+    const place = { name, folder: folderOf(name), port: ports[at]!, peerPort: ports[at + count], address: peers[at] };
+    return startTimedNode(t, { ...place, peers, voters: names.slice(0, 3), pingEveryMs: 1_000 });
+  };
+  return {
+    nodes: await allCount(await Promise.all(names.map(start))),
+    start,
+    folderOf,
+    /** Calls to these nodes get no answer, and their own calls are reset. */
+    isolate: (...cut: readonly { readonly address: string }[]): void => {
+      const addresses = cut.map(({ address }) => address);
+      const matching = new RegExp(`^from: (${addresses.join("|")})\r$`, "im");
+      for (const proxy of proxies) proxy.begin(addresses.includes(proxy.url) ? { kind: "silent" } : { kind: "refuse requests", matching });
+    },
+    silenceAll: () => proxies.forEach((proxy) => proxy.begin({ kind: "silent" })),
+    heal: () => proxies.forEach((proxy) => proxy.end()),
+  };
+}
+
+/** Waits until three voters count. Returns the nodes, the primary first. */
+export async function allCount(nodes: readonly TestNode[]) {
+  await until("all voters to count", async () => (await Promise.all(nodes.map(primaryStatus))).every(({ voters }) => voters?.spare === 1));
+  return primaryFirst(nodes);
 }
 
 export function range(count: number): number[] {
