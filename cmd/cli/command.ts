@@ -150,3 +150,14 @@ function plainTokenWarning({ node, "token-file": tokenFile }: Readonly<Record<st
   if (open === undefined) return undefined;
   return `the access token is sent to ${open.hostname} unencrypted; start the node with --tls-cert and use an https:// URL`;
 }
+
+/** For a command that runs another: the words after `--` are the user's, and the flag parser must not see them. */
+export function withTrailingWords(create: (words: readonly string[]) => Command): Command {
+  return {
+    flags: create([]).flags,
+    run(argv, terminal) {
+      const at = argv.includes("--") ? argv.indexOf("--") : argv.length;
+      return create(argv.slice(at + 1)).run(argv.slice(0, at), terminal);
+    },
+  };
+}

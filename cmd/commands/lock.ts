@@ -4,7 +4,7 @@ import { constants } from "node:os";
 import { ClientError } from "../../lib/client/sdk/error.ts";
 import type { Lock, LockOptions } from "../../lib/client/sdk/types.ts";
 import { SEVERAL_NODES, withFailoverClient } from "../cli/client.ts";
-import { createCommand, type Command, type Terminal } from "../cli/command.ts";
+import { createCommand, withTrailingWords, type Command, type Terminal } from "../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../cli/exit.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
 import { printable } from "../cli/terminal.ts";
@@ -15,14 +15,7 @@ const KILL_AFTER_MS = 5_000;
 /** The node runs, but cannot decide at present, as on the minority side of a partition. */
 const UNDECIDED = /^(unavailable|unknown-outcome|overloaded|timeout)$/;
 
-/** The words after `--` are the user's command, which the flag parser must not see. */
-export const lock: Command = {
-  flags: withCommand([]).flags,
-  run(argv, terminal) {
-    const at = argv.includes("--") ? argv.indexOf("--") : argv.length;
-    return withCommand(argv.slice(at + 1)).run(argv.slice(0, at), terminal);
-  },
-};
+export const lock = withTrailingWords(withCommand);
 
 function withCommand(words: readonly string[]): Command {
   return createCommand({

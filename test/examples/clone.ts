@@ -87,6 +87,7 @@ function environment(folder: string, firstPort: number): NodeJS.ProcessEnv {
     NO_COLOR: "1",
     // examples/wait.sh then shows its error before the command is killed.
     WAIT_SECONDS: String(PATIENCE_MS / 1000 - 10),
+    CONCORD_PATIENCE: String(PATIENCE_MS / 4_000),
     CURL_HOME: folder,
     no_proxy: "localhost,127.0.0.1",
     CONCORD_NODE: `http://127.0.0.1:${firstPort}`,

@@ -23,6 +23,8 @@ export interface PageOptions {
   readonly section?: string;
   /** Runs the commands through npm, as in a fresh clone. */
   readonly compiles?: boolean;
+  /** The page may have a single command. */
+  readonly isShort?: boolean;
 }
 
 /** `name`: the folder in examples/. */
@@ -34,10 +36,10 @@ export function testPage(path: string, options: PageOptions = {}): void {
   test(path, (t) => runPage(t, path, options));
 }
 
-async function runPage(t: ExecutionContext, path: string, { section, compiles = false }: PageOptions): Promise<void> {
+async function runPage(t: ExecutionContext, path: string, { section, compiles = false, isShort = false }: PageOptions): Promise<void> {
   const text = readText(path);
   const steps = parseLesson(text, section);
-  t.true(steps.length > 3);
+  t.true(steps.length > (isShort ? 0 : 3));
   const metered = steps.flatMap(({ kind, lines }) => (kind === "commands" ? lines.filter(meteredIn) : []));
   t.deepEqual(metered, [], "these curl commands print a progress meter on a terminal: add -s");
   const repairs = steps.flatMap(({ expected }) => expected.filter((line) => /^last (repair|sent) +(?!none yet|nothing yet| )/.test(line)));

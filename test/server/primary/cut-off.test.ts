@@ -9,7 +9,7 @@ import { connectLines } from "../../api/redis/resp-client.ts";
 import { send } from "../../support/http.ts";
 import { longTest } from "../../support/long.ts";
 import { until } from "../../support/nodes.ts";
-import { primaryFirst, primaryStatus, startVoters } from "./support.ts";
+import { primaryFirst, startVoters } from "./support.ts";
 
 const REFUSAL = "this node cannot serve: this node reaches no majority of the voters";
 
