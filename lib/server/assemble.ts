@@ -15,6 +15,7 @@ import { clusterSupportOf, STANDALONE } from "../api/redis/cluster.ts";
 import { createRedisServer } from "../api/redis/server.ts";
 import { REPLICA_DEFAULTS, VALUE_BYTES_MAX } from "../cluster/config.ts";
 import { createFilling } from "../cluster/maintenance/filling.ts";
+import { KeyFetcher } from "../cluster/maintenance/first-copy.ts";
 import { createKv } from "../cluster/node/kv.ts";
 import { partitionedStores } from "../cluster/node/kv-stores.ts";
 import { Node } from "../cluster/node/node.ts";
@@ -40,7 +41,7 @@ import { createFirstRound } from "./first-round.ts";
 import type { Forwarding } from "./forwarding/forwarding.ts";
 import { createHttpLinks } from "./links/http-links.ts";
 import { createLinks, type Links } from "./links/links.ts";
-import { fillingMarkIn } from "./maintenance/filling.ts";
+import { fillingMarkIn, fillingPartOf } from "./maintenance/filling.ts";
 import { createLateRecords } from "./maintenance/late-records.ts";
 import { createMaintenance } from "./maintenance/maintenance.ts";
 import { createMayStop } from "./maintenance/may-stop.ts";
@@ -97,7 +98,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const [replica, gate, stopping] = [node.replica, round.gate, shutdown.signal];
   const { primary, forwarding, ring, agreement, agreed } = addModes(resources, core, options);
 
-  const keyspace = new Keyspace(kv, parts.routers, stopping);
+  const keyspace = new Keyspace(kv, parts.routers, stopping, core.firstCopy);
   const broker = brokerOf(resources, core, keyspace, options);
   const links = createLinks({ node, httpLinks, keyspace, broker, log });
   const { transport } = links;
@@ -290,7 +291,9 @@ function createCore(resources: Resources, options: NodeOptions) {
   const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting);
   const pace = createScrubPace(node);
   parts.add(kv, httpLinks, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
-  parts.add(createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica)));
+  const filling = createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica));
+  const firstCopy = filling && data.ring === undefined && !node.primary ? new KeyFetcher({ filling, node, kv, later }) : undefined;
+  parts.add(filling && fillingPartOf(filling, firstCopy, replica));
 
   let resolveFailed: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (resolveFailed = resolve));
@@ -301,7 +304,7 @@ function createCore(resources: Resources, options: NodeOptions) {
     resolveFailed(error);
   };
   const [publish, shutdown] = [createBulletin(node), new AbortController()];
-  return { node, kv, httpLinks, round, clock, publish, shutdown, pingEveryMs, timeoutMs, valueBytesMax, failed, fail };
+  return { node, kv, httpLinks, round, clock, publish, shutdown, pingEveryMs, timeoutMs, valueBytesMax, failed, fail, firstCopy };
 }
 
 function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {

@@ -1,4 +1,5 @@
 /** Builds the Redis command runner, and the broadcast that sends pub/sub messages to the other nodes. */
+import { refusingUnfetched } from "../core/routing/first-copy.ts";
 import type { Keyspace } from "../core/routing/keyspace.ts";
 import type { Clock, Log, Random } from "../core/ports.ts";
 import type { Policies } from "../core/policy/names.ts";
@@ -36,7 +37,7 @@ export function createCommands(deps: CommandsDeps): Commands {
   });
   const nowMs = (): number => clock.now().wallMs;
   const runner = createCommandRunner({
-    kv: keyspace.kv,
+    kv: keyspace.firstCopy === undefined ? keyspace.kv : refusingUnfetched(keyspace.kv, (key) => keyspace.lacks(key)),
     keyspace,
     reserve: node.reservations.reserve,
     replication: node.replication,

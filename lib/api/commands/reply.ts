@@ -4,6 +4,7 @@
  */
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import { CollectionError, type CollectionErrorReason } from "../../core/interface/collections.ts";
+import { StillCopyingError } from "../../core/routing/first-copy.ts";
 
 /** A simple string, such as OK. */
 export class Status {
@@ -120,6 +121,7 @@ const COLLECTION_ERRORS: { readonly [reason in CollectionErrorReason]?: string }
 /** Undefined for an error that is not meant for the client. */
 export function toCommandError(error: unknown): CommandError | undefined {
   if (error instanceof CommandError) return error;
+  if (error instanceof StillCopyingError) return new CommandError(`LOADING ${error.message}`);
   if (error instanceof CollectionError) return new CommandError(COLLECTION_ERRORS[error.reason] ?? `ERR ${error.message}`);
   return error instanceof ConcordError ? new CommandError(`${ERROR_PREFIXES[error.code] ?? "ERR"} ${error.message}`) : undefined;
 }

@@ -25,6 +25,7 @@ import { createKeyEvents } from "./pubsub/key-events.ts";
 import { unknownCommandMessage } from "./unsupported.ts";
 import { RecentPops } from "./recent-pops.ts";
 import { CommandError, NULL_ARRAY, toCommandError, type Reply } from "./reply.ts";
+import { fetchingFirst } from "./routing/fetch-first.ts";
 import { runForwarded } from "./routing/receive.ts";
 import { createCommandRouting } from "./routing/routed-commands.ts";
 import { Scripts } from "./scripting/scripts.ts";
@@ -81,7 +82,7 @@ export function createCommandRunner({
   const channels = createChannels(toPeers, countAtPeers);
   const cursors = createCursors();
   const store: CommandContext = {
-    ...{ keyspace, replication, routed: createCommandRouting(keyspace), watchNotes: new WatchNotes(kv) },
+    ...{ keyspace, replication, routed: fetchingFirst(createCommandRouting(keyspace), keyspace), watchNotes: new WatchNotes(kv) },
     ...{ groups: new ClientGroups(), blocking: new WaitingClients(kv), pops: new RecentPops(nowMs), database: 0, client: THIS_PROCESS },
     ...{ values, transactions: new Transactions(backend, nextTurn), counters: new Counters(keys), cursors },
     ...{ channels, keyEvents: createKeyEvents(values, keyspace, channels), scripts: new Scripts(keys), nowMs },

@@ -6,7 +6,7 @@
  */
 import { ClientError } from "./error.ts";
 import { listKeys } from "./list.ts";
-import type { Nodes } from "./nodes.ts";
+import { statusOf, type Nodes } from "./nodes.ts";
 import { onAbort, pause } from "./signals.ts";
 import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "./types.ts";
 import { createWatch, isFinal } from "./watch.ts";
@@ -135,16 +135,18 @@ class LiveMap implements Mirror<unknown> {
   /** Returns false if a newer load has superseded this one. */
   async #fill(): Promise<boolean> {
     const filling = this.#contents.fill();
-    for (;;) {
+    while (filling.isCurrent()) {
       const isFilled = await this.#list(filling).catch(catchTransient);
       if (isFilled !== FAILED) return isFilled;
       await pause(RETRY_MS, this.#closing.signal);
     }
+    return false;
   }
 
-  async #list(filling: Filling): Promise<boolean> {
+  async #list(filling: Filling): Promise<boolean | typeof FAILED> {
     const { node } = this.#watch;
     const nodes = node === undefined ? this.#nodes : this.#nodes.at(node);
+    if (this.#wasFilled && this.size > 0 && (await this.#mayLackKeys(nodes))) return FAILED;
     for await (const { key, value } of listKeys(nodes, { prefix: this.#prefix, signal: this.#closing.signal })) {
       if (!filling.add(key, value)) return false;
     }
@@ -152,6 +154,17 @@ class LiveMap implements Mirror<unknown> {
     this.#wasFilled = true;
     this.#notify();
     return true;
+  }
+
+  /** A node that has started empty and has not heard from a peer serves what it has. The old contents are better than that. */
+  async #mayLackKeys(nodes: Nodes): Promise<boolean> {
+    try {
+      return (await statusOf(nodes, this.#closing.signal)).firstCopy !== undefined;
+    } catch (error) {
+      // A proxy may pass on only /v1.
+      if (error instanceof ClientError && error.status !== undefined && error.status < 500) return false;
+      throw error;
+    }
   }
 
   /** Coalesces synchronous changes into one notification. */
@@ -174,6 +187,8 @@ function catchTransient(error: unknown): typeof FAILED {
 }
 
 export interface Filling {
+  /** False once a newer load has superseded this one. */
+  isCurrent(): boolean;
   /** Adds a listed key. Returns false if a newer load has superseded this one. */
   add(key: string, value: unknown): boolean;
   /** Makes the loaded keys visible. Returns false if a newer load has superseded this one. */
@@ -220,6 +235,7 @@ export class Contents {
     const fresh = new Map<string, unknown>();
     const changes = (this.#changes = new Map<string, PendingChange>());
     return {
+      isCurrent: () => this.#changes === changes,
       add: (key, value) => {
         this.#set(fresh, key, value);
         return this.#changes === changes;

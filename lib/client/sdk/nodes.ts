@@ -178,9 +178,9 @@ function combineFailures(failures: readonly ClientError[]): ClientError {
 /** Fetches GET /status: the node's state, its peers and its merge policies. */
 export async function statusOf(nodes: Pick<Nodes, "request">, signal?: AbortSignal): Promise<NodeState> {
   const reply = await nodes.request({ kind: "read", request: { method: "GET", path: "/status", signal, accepted: [200] } });
-  const { name, version, ready, keys, hash, peers = [], attention = [], merge } = parseJsonReply(reply) as NodeState;
+  const { name, version, ready, keys, hash, peers = [], attention = [], merge, firstCopy } = parseJsonReply(reply) as NodeState;
   const known = peers.map((peer) => ({ name: peer.name, address: peer.address, status: peer.status, inSync: peer.inSync }));
-  return { node: reply.node, name, version, ready, keys, hash, peers: known, attention, merge };
+  return { node: reply.node, name, version, ready, keys, hash, peers: known, attention, merge, ...(firstCopy && { firstCopy }) };
 }
 
 /** A healthy node serves its status in about a millisecond. */

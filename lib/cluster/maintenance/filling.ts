@@ -15,6 +15,10 @@ export interface FillingMark {
 }
 
 export interface Filling {
+  /** As of the last event or tick. */
+  readonly state: Progress["kind"];
+  /** The peers whose data the node waits for. None on a ring. */
+  sources(): ClusterMember[];
   onEvent(event: ReplicaEvent): void;
   onTick(): void;
   /** Undefined if the node is ready. */
@@ -28,6 +32,7 @@ export interface Share {
   /** The node has started without data. */
   readonly isEmpty: boolean;
   progress(): Progress;
+  sources?(): ClusterMember[];
   onEvent?(event: ReplicaEvent): void;
 }
 
@@ -48,6 +53,10 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined, r
   };
   const awaitsPeers = (): boolean => replica.membership.members().some(({ status, leadsToSelf }) => status === "unknown" && !leadsToSelf);
   return {
+    get state() {
+      return progress.kind;
+    },
+    sources: () => share.sources?.() ?? [],
     onEvent(event) {
       if (progress.kind !== "filled") share.onEvent?.(event);
       update();
@@ -88,6 +97,7 @@ function fullShare({ membership, placement }: Replica, wasFilling: boolean): Omi
     if (sameSummary(member.summary, placement.summary())) onCopied(member);
   };
   return {
+    sources: () => [...ahead],
     onEvent(event) {
       if (event.kind !== "repair-ended" || !RECEIVED_ALL.includes(event.receipt.result)) return;
       const source = membership.find(event.receipt.peer);

@@ -23,7 +23,7 @@ import { rebuildNeeded } from "../../core/rows/damaged.ts";
 import type { Changed } from "../../core/store/change.ts";
 import { carriedEntries, type Message, type Publish, type PublishAck } from "../../core/wire/message.ts";
 import type { Transport } from "../../core/wire/transport.ts";
-import type { OnApplied } from "../replica/input.ts";
+import type { Fetch, OnApplied } from "../replica/input.ts";
 import type { Input, Operation, Replica } from "../replica/replica.ts";
 import { ChangeTrackers } from "./change-trackers.ts";
 import { PendingRequests } from "./pending-requests.ts";
@@ -140,6 +140,11 @@ export class Node {
   /** Fetches a key from peers. Resolves when the values of `copies` nodes and all writes in `seen` are durable here, or with an error. */
   read(key: EntryKey, copies: number, seen: readonly Dot[]): Promise<WriteResult> {
     return this.#request((ticket) => ({ type: "read", ticket, key, copies, seen }));
+  }
+
+  /** Merges the key and one page of its members from one peer. */
+  fetch(key: EntryKey, fetch: Fetch): Promise<WriteResult> {
+    return this.#request((ticket) => ({ type: "read", ticket, key, copies: 2, seen: [], fetch }));
   }
 
   /** A message from a peer. */

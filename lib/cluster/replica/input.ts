@@ -75,6 +75,12 @@ export type CollectionDots = readonly Dot[] & {
 /** Reads the result of a write in the step that applies it, before another write or a move can. Called once for each store of the write. */
 export type OnApplied = (store: Store, operations: readonly Operation[], nowMs: number) => void;
 
+/** Has a read ask only this peer, also for the page of the key's members that follows `after` (member-pages.ts). */
+export interface Fetch {
+  readonly peer: string;
+  readonly after: EntryKey;
+}
+
 export type Input =
   /** A client write. Its operations are stored together, and the reply waits until `copies` nodes hold them. `local`: do not push. */
   | {
@@ -86,7 +92,14 @@ export type Input =
       readonly onApplied?: OnApplied | undefined;
     }
   /** A quorum read of `copies` nodes, including this one. The result must reflect at least the writes in `seen`. */
-  | { readonly type: "read"; readonly ticket: number; readonly key: EntryKey; readonly copies: number; readonly seen: readonly Dot[] }
+  | {
+      readonly type: "read";
+      readonly ticket: number;
+      readonly key: EntryKey;
+      readonly copies: number;
+      readonly seen: readonly Dot[];
+      readonly fetch?: Fetch;
+    }
   /** Queries which peers hold which values of the key. Changes nothing. */
   | { readonly type: "holders"; readonly ticket: number; readonly key: EntryKey }
   | { readonly type: "message"; readonly from: string; readonly message: Message }

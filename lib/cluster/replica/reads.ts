@@ -22,6 +22,7 @@ import type { Pusher } from "../repair/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { rejectClient } from "./operations.ts";
 import type { Input } from "./input.ts";
+import { mergeMemberEntries, readMemberEntries } from "./member-pages.ts";
 import { valueCount } from "../../core/collections/rows.ts";
 import { siblingsIn } from "../../core/data/codec.ts";
 
@@ -54,6 +55,7 @@ interface WaitingRead extends ReadInput {
   readonly pending: Map<string, number>;
   answered: number;
   readonly differing: string[];
+  membersAfter?: EntryKey | undefined;
   readonly deadlineMs: number;
 }
 
@@ -101,7 +103,7 @@ export class Reads {
     if (input.copies > this.#peers.nodeCount())
       return [this.#errorReply(input, "invalid", `the read needs ${input.copies} nodes, but ${this.#peers.describeNodes()}`)];
     if (this.#isFull) return [this.#errorReply(input, "overloaded", "too many reads are waiting for other nodes")];
-    const others = this.#readable();
+    const others = this.#readable().filter((peer) => input.fetch === undefined || peer === input.fetch.peer);
     const read = {
       ...input,
       seen: heldDots(input.seen),
@@ -136,16 +138,16 @@ export class Reads {
   }
 
   /** Handles a peer's read request. Sends no response while the value is lost to disk damage, so that the peer tries another node. */
-  answer({ exchange, key, held }: ReadRequest): Output[] {
+  answer({ exchange, key, held, extras: asked }: ReadRequest): Output[] {
     const { quarantine } = this.#store;
     if (quarantine.isQuarantined(key) || quarantine.hasLostMembers(key)) return [];
     const live = dotsOf(this.#store.read(key));
     const gone = held.filter((dot) => this.#store.context.has(dot) && !includesDot(live, dot));
     const entry = this.#store.wireEntry(key, this.#withReasons(key, gone, live));
     const memberSum = memberSumOf(this.#store, key);
-    return [
-      { type: "reply", message: { kind: "read-answer", exchange, entry, ...(memberSum !== undefined && { extras: { memberSum } }) } },
-    ];
+    const hasPage = memberSum !== undefined && asked?.membersAfter !== undefined;
+    const extras = { memberSum, ...(hasPage && { memberEntries: readMemberEntries(this.#store, key, asked.membersAfter) }) };
+    return [{ type: "reply", message: { kind: "read-answer", exchange, entry, ...(memberSum !== undefined && { extras }) } }];
   }
 
   /** Adds the dots of the writes that replaced or deleted `gone`, if still known. A node drops no value without that evidence. */
@@ -162,27 +164,33 @@ export class Reads {
   onAnswer(from: string, answer: ReadAnswer, now: Now, isFrozen = false): ReadStep {
     const { exchange, entry } = answer;
     const outputs: Output[] = [];
+    const merged: MergeOutcome[] = [];
     try {
       const held = this.#holderQueries.onAnswer(from, answer);
       if (held !== undefined) return { outputs: held, merged: [] };
       const read = this.#waiting.get(this.#tickets.get(exchange) ?? -1);
       if (read?.pending.get(from) !== exchange || entry.key !== read.key) return { outputs: [], merged: [] };
       if (isFrozen) return { outputs: this.onPeerFailed(from), merged: [] };
-      const differs = answer.extras?.memberSum !== memberSumOf(this.#store, read.key);
+      const { memberSum, memberEntries } = answer.extras ?? {};
+      const lacksPage = memberSum !== undefined && memberEntries === undefined;
+      const differs = (read.fetch === undefined || lacksPage) && memberSum !== memberSumOf(this.#store, read.key);
       const outcome = this.#store.merge(entry, new Context(), now.wallMs, "asked");
+      merged.push(outcome);
+      if (read.fetch !== undefined && memberEntries !== undefined)
+        read.membersAfter = mergeMemberEntries(this.#store, read.key, read.fetch.after, memberEntries, { nowMs: now.wallMs, merged });
       this.#readRepair(from, outcome, outputs);
       // If the removal guard kept a value that the peer has removed, the local result does not reflect both nodes.
       const isFullyMerged = !dotsOf(outcome.after).some((dot) => includesDot(entry.gone, dot));
-      if (!isFullyMerged) return { outputs: [...outputs, ...this.onPeerFailed(from)], merged: [outcome] };
+      if (!isFullyMerged) return { outputs: [...outputs, ...this.onPeerFailed(from)], merged };
       this.#close(read, from);
       read.answered++;
       if (differs) read.differing.push(from);
       outputs.push(...this.#replyIfDone(read));
-      return { outputs, merged: [outcome] };
+      return { outputs, merged };
     } catch (error) {
       if (!(error instanceof ConcordError) || error instanceof DamagedRecordError) throw error;
       outputs.push(refusedOf(from, error));
-      return { outputs: [...outputs, ...this.onPeerFailed(from)], merged: [] };
+      return { outputs: [...outputs, ...this.onPeerFailed(from)], merged };
     }
   }
 
@@ -214,7 +222,8 @@ export class Reads {
     const exchange = this.#nextExchange();
     read.pending.set(peer, exchange);
     this.#tickets.set(exchange, read.ticket);
-    outputs.push({ type: "send", to: peer, message: { kind: "read-request", exchange, key: read.key, held } });
+    const page = read.fetch && { extras: { membersAfter: read.fetch.after } };
+    outputs.push({ type: "send", to: peer, message: { kind: "read-request", exchange, key: read.key, held, ...page } });
   }
 
   #readRepair(peer: string, { key, theirs, after }: MergeOutcome, outputs: Output[]): void {
@@ -227,10 +236,9 @@ export class Reads {
   #replyIfDone(read: WaitingRead): Output[] {
     if (1 + read.answered >= read.copies && this.#hasSeen(read)) {
       this.#forget(read);
-      const { ticket, answered, differing } = read;
-      return [
-        { type: "answer-client", ticket, result: { ok: true, dots: [], copies: 1 + answered, ...(differing.length > 0 && { differing }) } },
-      ];
+      const { ticket, answered, differing, membersAfter } = read;
+      const more = { ...(differing.length > 0 && { differing }), ...(membersAfter !== undefined && { membersAfter }) };
+      return [{ type: "answer-client", ticket, result: { ok: true, dots: [], copies: 1 + answered, ...more } }];
     }
     return read.pending.size === 0 && read.others.length === 0 ? [this.#fail(read)] : [];
   }

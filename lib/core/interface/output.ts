@@ -40,6 +40,8 @@ export type WriteResult =
       readonly held?: readonly Held[];
       /** For a read: the peers that replied, and hold other members of the key's collection than this node. */
       readonly differing?: readonly string[];
+      /** For a fetch: where the next page of members begins, if there is one. */
+      readonly membersAfter?: string | undefined;
     }
   /** `dots` is set if the write was stored despite the error. */
   | {

@@ -7,15 +7,18 @@ import { ConcordError } from "../errors.ts";
 import type { KvCountOptions, KvHolder, KvListing, KvListOptions, KvReceipt, KvValue, KvWhy } from "../interface/kv.ts";
 import { toKeyOperation, type KeyOperation, type LocalKv } from "../interface/operation.ts";
 import {
+  andThen,
   isLinearizable,
   type Gate,
   type KeyRouter,
   type KeyWatcher,
   type MaybePromise,
+  type Outage,
   type RemoteListing,
   type RemoteRangeOptions,
 } from "../interface/remote.ts";
 import { THIS_PROCESS } from "../interface/requester.ts";
+import { isPlainWrite, type FirstCopy } from "./first-copy.ts";
 import { openGate } from "./local-source.ts";
 import {
   countAll,
@@ -35,6 +38,8 @@ import { ElsewhereError, followMoves } from "./spread.ts";
 
 export { andThen, type MaybePromise } from "../interface/remote.ts";
 
+const NO_KEYS: readonly string[] = [];
+
 export class Keyspace {
   /** The keys of this node. It throws `elsewhere` for any other key, instead of reading it as absent or storing a second copy. */
   readonly kv: LocalKv;
@@ -47,9 +52,12 @@ export class Keyspace {
   readonly takesPipelines: boolean;
   /** No key is ever stored elsewhere. Only for shortcuts: the general path must give the same result. */
   readonly storesAll: boolean;
+  /** Set on a node that has started without its data. Only `kv` and `copy` use keys that it has not fetched. */
+  readonly firstCopy: FirstCopy | undefined;
 
   /** `routers` are in order of precedence. Once `stopping` has aborted, this node rejects writes to its keys. */
-  constructor(kv: LocalKv, routers: readonly KeyRouter[] = [], stopping?: AbortSignal) {
+  constructor(kv: LocalKv, routers: readonly KeyRouter[] = [], stopping?: AbortSignal, firstCopy?: FirstCopy) {
+    this.firstCopy = firstCopy;
     this.storesAll = routers.length === 0;
     this.kv = this.#guard(kv, stopping);
     this.takesPipelines = routers.some(({ takesPipelines }) => takesPipelines === true);
@@ -64,35 +72,55 @@ export class Keyspace {
     return this.storesAll || this.sources.of(key) === this.sources.local;
   }
 
-  areLocal(operations: readonly { readonly key: string }[]): boolean {
+  /** Whether `write` passes the operations to this node before it returns. */
+  areLocal(operations: readonly KeyOperation[]): boolean {
+    if (this.#keysUsedBy(operations).some((key) => this.lacks(key))) return false;
     return this.storesAll || operations.every(({ key }) => this.isLocal(key));
   }
 
+  /** Whether this node must fetch the key from a peer before it uses it. */
+  lacks(key: string): boolean {
+    return this.firstCopy?.lacks(key) === true && this.isLocal(key);
+  }
+
+  /** Undefined if this node lacks none of the keys. */
+  fetchLacking(keys: readonly string[]): Promise<void> | undefined {
+    const lacking = this.firstCopy?.isIncomplete === true ? keys.filter((key) => this.lacks(key)) : NO_KEYS;
+    return lacking.length === 0 ? undefined : this.firstCopy!.fetch(lacking);
+  }
+
   get(key: string): MaybePromise<KvValue | undefined> {
-    if (this.gate.isOpen && this.isLocal(key)) return this.kv.get(key);
-    return this.#fetch([key], {}).then((reader) => reader.get(key));
+    if (this.gate.isOpen && this.isLocal(key) && !this.lacks(key)) return this.kv.get(key);
+    return andThen(this.reader([key]), (reader) => reader.get(key));
   }
 
   /** Makes the keys readable. Those of one source are read at one instant, as far as its limits allow. */
   reader(keys: readonly string[], options: FetchOptions = {}): MaybePromise<KeyReader> {
-    const needsPeers = (options.copies ?? 1) > 1 || options.tokens?.some((token) => token !== undefined) === true;
-    const isLive = !needsPeers && this.gate.isOpen && keys.every((key) => this.isLocal(key));
-    return isLive ? this.kv : this.#fetch(keys, options);
+    return andThen(this.fetchLacking(keys), () => this.readerOfHeld(keys, options));
   }
 
-  /** Local operations reach the node before this returns. Rejects with `cross-slot` if keys that must change together cannot. */
+  /** Like `reader`, but a node that is being filled reads what it has. */
+  readerOfHeld(keys: readonly string[], options: FetchOptions): MaybePromise<KeyReader> {
+    const needsPeers = (options.copies ?? 1) > 1 || options.tokens?.some((token) => token !== undefined) === true;
+    const isLive = !needsPeers && this.gate.isOpen && keys.every((key) => this.isLocal(key));
+    return isLive ? this.kv : fetchKeys(this.gate.isOpen ? this.kv : undefined, this.sources, keys, options);
+  }
+
+  /** Rejects with `cross-slot` if keys that must change together cannot. */
   write(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<KvReceipt> {
-    return this.storesAll ? this.kv.apply(operations, options) : writeRouted(this.sources, operations, options);
+    const write = () => (this.storesAll ? this.kv.apply(operations, options) : writeRouted(this.sources, operations, options));
+    return this.fetchLacking(this.#keysUsedBy(operations))?.then(write) ?? write();
   }
 
   /** Like one `write` for each operation. After a source has failed, its remaining operations get the same error and are not sent. */
   writeEach(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<Rejections> {
-    return writeEach(this.sources, operations, options);
+    const write = () => writeEach(this.sources, operations, options);
+    return this.fetchLacking(this.#keysUsedBy(operations))?.then(write) ?? write();
   }
 
   list(options: RemoteRangeOptions, onUnavailable?: OnUnavailable): MaybePromise<RemoteListing> {
     const none: RemoteListing = { entries: [], cursor: undefined };
-    return followMoves(() =>
+    return this.#overAll(options, () =>
       listAll(this.sources, options, (source) => unlessUnavailable(source, source.list(options), none, onUnavailable)),
     );
   }
@@ -100,19 +128,19 @@ export class Keyspace {
   /** For reading many pages in ascending order. */
   pager(options: PagerOptions): Pager {
     const nextPage = createPager(this.sources, options);
-    return () => followMoves(nextPage);
+    return () => this.#overAll(options, nextPage);
   }
 
   conflicts(options: KvListOptions): MaybePromise<KvListing> {
-    return followMoves(() => listAll(this.sources, options, (source) => source.conflicts(options)));
+    return this.#overAll(options, () => listAll(this.sources, options, (source) => source.conflicts(options)));
   }
 
-  count(options: KvCountOptions, between: BetweenSteps, onUnavailable?: OnUnavailable): Promise<Total> {
-    return followMoves(() => countAll(this.sources, options, between, onUnavailable));
+  async count(options: KvCountOptions, between: BetweenSteps, onUnavailable?: OnUnavailable): Promise<Total> {
+    return this.#overAll(options, () => countAll(this.sources, options, between, onUnavailable));
   }
 
-  why(key: string): Promise<KvWhy> {
-    return followMoves(() => this.sources.of(key).why(key));
+  async why(key: string): Promise<KvWhy> {
+    return andThen(this.fetchLacking([key]), () => followMoves(() => this.sources.of(key).why(key)));
   }
 
   holders(key: string): Promise<KvHolder[]> {
@@ -121,12 +149,31 @@ export class Keyspace {
 
   /** Returns a function that stops watching. */
   watch(prefix: string, watcher: KeyWatcher): () => void {
-    const stops = [this.gate, ...this.sources.routersFor(prefix)].map((one) => one.watch(prefix, watcher));
+    const outages: (Outage | undefined)[] = [];
+    const watcherAt = (at: number): KeyWatcher => ({
+      onEvent: (event) => watcher.onEvent(event),
+      onGap: () => watcher.onGap(),
+      ...(watcher.onStarting && { onStarting: (started) => watcher.onStarting!(started) }),
+      onOutage(outage) {
+        outages[at] = outage;
+        watcher.onOutage?.(outages.find((one) => one !== undefined));
+      },
+    });
+    const stops = [this.gate, ...this.sources.routersFor(prefix)].map((one, at) => one.watch(prefix, watcherAt(at + 1)));
+    // This outage affects all keys, so it comes first.
+    if (this.firstCopy !== undefined) stops.push(this.firstCopy.watch(watcherAt(0)));
     return () => stops.forEach((stop) => stop());
   }
 
-  #fetch(keys: readonly string[], options: FetchOptions): Promise<KeyReader> {
-    return fetchKeys(this.gate.isOpen ? this.kv : undefined, this.sources, keys, options);
+  /** While this node is being filled: the keys whose values can change the effect or the result of the operations. */
+  #keysUsedBy(operations: readonly KeyOperation[]): readonly string[] {
+    return this.firstCopy?.isIncomplete === true ? operations.filter((one) => !isPlainWrite(one)).map(({ key }) => key) : NO_KEYS;
+  }
+
+  /** Runs a list or a count, which needs all keys with its prefix. */
+  #overAll<T>({ prefix = "" }: { readonly prefix?: string }, run: () => MaybePromise<T>): MaybePromise<T> {
+    const isPartial = this.firstCopy?.isIncomplete === true && this.sources.covering(prefix).includes(this.sources.local);
+    return isPartial ? this.firstCopy.completed().then(() => followMoves(run)) : followMoves(run);
   }
 
   #withRoutedWrites(own: LocalKv): LocalKv {

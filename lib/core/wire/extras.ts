@@ -15,6 +15,7 @@ import { decodeMark, encodeMark, type Mark } from "../rows/mark.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
 import { readClaim, readPrimaryOptions, writeClaim, writePrimaryOptions, type Claim } from "./heartbeat.ts";
+import { decodeMemberEntries, encodeMemberEntries, type MemberEntries } from "./member-entries.ts";
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
 import { readPoint, writePoint, type Point } from "./point.ts";
 import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
@@ -87,6 +88,10 @@ export interface Extras {
   readonly subscribers?: readonly number[] | undefined;
   /** In a read-answer, if the key has member entries: the sum of the hashes of their dots. */
   readonly memberSum?: string | undefined;
+  /** In a read-request: also send the key's member entries that follow this entry key, or the first ones for "". */
+  readonly membersAfter?: EntryKey | undefined;
+  /** In its answer. */
+  readonly memberEntries?: MemberEntries | undefined;
 }
 
 /** Encoded by position. An unknown position reads as the first. */
@@ -129,6 +134,8 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   takesDeltas: { number: 17, write: (writer, takes) => writer.uint8(takes ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   storesMembers: { number: 18, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   memberSum: { number: 19, write: (writer, sum) => writer.fixedChars(sum), read: (reader) => reader.fixedChars(16) },
+  membersAfter: { number: 110, write: (writer, key) => writer.fixedChars(key), read: (reader) => reader.fixedChars(reader.left) },
+  memberEntries: { number: 111, write: encodeMemberEntries, read: decodeMemberEntries },
   storesStreams: { number: 20, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   storesGroups: { number: 21, write: (writer, stores) => writer.uint8(stores ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   gap: { number: 24, write: (writer, gap) => writer.uint32(gap), read: (reader) => reader.uint32() },

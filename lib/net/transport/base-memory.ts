@@ -58,7 +58,10 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
 
   const mergeBatch = async (pairs: readonly Pair[]): Promise<void> => {
     const keys = pairs.map(({ key }) => key);
-    const reading = keyspace.reader(keys, { withSiblings: true });
+    // Such a peer cannot ask another node, so its pairs are accepted even if a node that is being filled cannot fetch their keys.
+    const fetching = keyspace.fetchLacking(keys);
+    if (fetching !== undefined) await fetching.catch(() => undefined);
+    const reading = keyspace.readerOfHeld(keys, { withSiblings: true });
     const reader = reading instanceof Promise ? await reading : reading;
     const operations = pairs.map((pair) => operationOf(reader, pair)).filter((operation) => operation !== undefined);
     if (operations.length === 0) return;

@@ -8,7 +8,12 @@ import type { World } from "../world/world.ts";
 import type { WriteRecord } from "./ledger.ts";
 
 /** Call this at each start. It checks the first moment at which the node is ready and sees other data. */
-export function watchReadiness(world: World, name: string, replica: Replica, mark: FillingMark): Omit<Filling, "notReady"> | undefined {
+export function watchReadiness(
+  world: World,
+  name: string,
+  replica: Replica,
+  mark: FillingMark,
+): Pick<Filling, "onEvent" | "onTick"> | undefined {
   const filling = createFilling(replica, mark, ringShareOf(replica));
   if (filling === undefined && !mark.isSet) return undefined;
   const { ledger, events, coverage } = world;
