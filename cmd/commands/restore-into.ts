@@ -26,12 +26,17 @@ export interface RestoreInto {
   readonly prefix: string;
   /** Also restore keys that have a different value now. */
   readonly overwrites: boolean;
+  /** Only counts what would be written. */
+  readonly dryRun?: boolean;
   readonly stopping: AbortSignal;
   /** Called with the reason when the restore has to wait for the node. */
   readonly onWait: (why: string) => void;
 }
 
-export async function restoreInto(client: Client, { file, prefix, overwrites, stopping, onWait }: RestoreInto): Promise<Tally> {
+export async function restoreInto(
+  client: Client,
+  { file, prefix, overwrites, dryRun = false, stopping, onWait }: RestoreInto,
+): Promise<Tally> {
   const { merge = [] } = await client.store.status();
   const rules = merge.map((rule) => parsePolicyRule(`${rule.prefix}=${rule.policy}`)).filter((rule) => typeof rule !== "string");
   const home = await mkdtemp(join(tmpdir(), "concord-restore-"));
@@ -44,7 +49,7 @@ export async function restoreInto(client: Client, { file, prefix, overwrites, st
     const node = await createNode({ folder, merge: rules, log: { silent: true } });
     try {
       await node.ready;
-      const loader = createLoader({ client, hasFailover: false, dryRun: false, onlyNew: !overwrites, keys: undefined, onWait });
+      const loader = createLoader({ client, hasFailover: false, dryRun, onlyNew: !overwrites, keys: undefined, onWait });
       let number = 0;
       // The empty prefix covers only database 0.
       for (const start of prefix === "" ? ["", OTHER_DATABASES] : [prefix]) {

@@ -37,6 +37,7 @@ export const restore = createCommand({
     node: { type: "string", valueHint: "http://localhost:8001", description: "Restores into this running node instead of a folder." },
     prefix: { type: "string", valueHint: "user/", description: "With --node: only keys with this prefix." },
     overwrite: { type: "boolean", description: "With --node: also restores keys that have changed since the backup." },
+    "dry-run": { type: "boolean", description: "With --node: counts the keys that would be restored, without writing." },
     "token-file": CLIENT_FLAGS["token-file"],
     "tls-ca": CLIENT_FLAGS["tls-ca"],
     json: { type: "boolean", description: "Prints the result as JSON." },
@@ -48,6 +49,7 @@ export const restore = createCommand({
     ["share", "node"],
     ["data", "prefix"],
     ["data", "overwrite"],
+    ["data", "dry-run"],
   ],
   examples: [
     ["concord restore monday.backup --data=data/node1", "restore a data folder"],
@@ -55,7 +57,7 @@ export const restore = createCommand({
     ["concord restore monday.backup --node=http://localhost:8001 --prefix=user/", "bring back deleted keys under user/ on all nodes"],
     ["concord restore data/node1-damaged --data=data/node1", "rescue the intact keys of a damaged folder"],
   ],
-  async run({ file, data, share, node, prefix = "", overwrite, json, ...connection }, { stdout, stderr }) {
+  async run({ file, data, share, node, prefix = "", overwrite, "dry-run": dryRun, json, ...connection }, { stdout, stderr }) {
     if (data === "" && node === undefined) throw usageFailure("--data must be the name of a folder");
     if ((await stat(file).catch(() => undefined))?.isDirectory() === true) {
       if ((node ?? share) !== undefined) throw usageFailure(`${file} is a folder, which can only be rescued whole, with --data`);
@@ -65,10 +67,14 @@ export const restore = createCommand({
       const { restoreInto } = await import("./restore-into.ts");
       const onWait = (why: string): void => void stderr.write(`concord restore: ${printable(why)}; waiting\n`);
       const tally = await untilInterrupted("run the same command again to continue", (stopping) =>
-        withClient({ node, ...connection }, (client) => restoreInto(client, { file, prefix, overwrites: overwrite, stopping, onWait })),
+        withClient({ node, ...connection }, (client) =>
+          restoreInto(client, { file, prefix, overwrites: overwrite, dryRun, stopping, onWait }),
+        ),
       );
       const { new: added, changed, equal, kept, refused, rejections } = tally;
-      stdout.write(json ? `${JSON.stringify({ new: added, changed, equal, kept, refused })}\n` : writtenText(tally));
+      stdout.write(
+        json ? `${JSON.stringify({ new: added, changed, equal, kept, refused, ...(dryRun && { dryRun }) })}\n` : writtenText(tally, dryRun),
+      );
       if (refused === 0) return EXIT.done;
       throw new Failure(
         EXIT.refused,
@@ -112,7 +118,8 @@ function readShare(text: string): { readonly number: number; readonly of: number
   throw usageFailure(`--share must be a number and the number of shares, such as 2/5, not ${JSON.stringify(text)}`);
 }
 
-function writtenText({ new: added, changed, equal, kept }: Tally): string {
-  const parts = [`${counted(added + changed, "key")} restored`, `${equal} unchanged`];
+function writtenText({ new: added, changed, equal, kept }: Tally, dryRun: boolean): string {
+  const keys = counted(added + changed, "key");
+  const parts = [dryRun ? `dry run: ${keys} to restore (${changed} to overwrite)` : `${keys} restored`, `${equal} unchanged`];
   return `${[...parts, ...(kept > 0 ? [`${kept} skipped (changed since the backup)`] : [])].join(", ")}\n`;
 }

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { compact } from "../../cmd/commands/compact.ts";
+import { del } from "../../cmd/commands/keys/kv.ts";
 import { restore } from "../../cmd/commands/restore.ts";
 import { PieceWriter } from "../../lib/storage/backup/backup-format.ts";
 import { startTestNode } from "../support/nodes.ts";
@@ -46,6 +47,12 @@ test("a backup can be restored into a new folder with a new identity, and into a
   t.like(again, { exitCode: 0, failure: "", stdout: "2 keys restored, 0 unchanged, 1 skipped (changed since the backup)\n" });
   const shown = (key: string) => Buffer.from(node.kv.get(key)?.value ?? "none").toString();
   t.deepEqual(["a", "b", "n/c"].map(shown), ["1", "3", "3"]);
+  t.is(
+    (await runCommand(restore, [file, at, "--overwrite", "--dry-run"])).stdout,
+    "dry run: 1 key to restore (1 to overwrite), 2 unchanged\n",
+  );
+  t.is((await runCommand(del, ["--prefix=n/", "--dry-run", at])).stdout, "dry run: 1\n");
+  t.deepEqual(["b", "n/c"].map(shown), ["3", "3"]);
   t.is((await runCommand(restore, [file, at, "--overwrite", "--prefix=b"])).stdout, "1 key restored, 0 unchanged\n");
   t.is(shown("b"), "2");
   t.regex((await runCommand(compact, [at])).stdout, /^[\d.]+ kB before, [\d.]+ kB now\n$/);

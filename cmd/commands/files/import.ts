@@ -100,7 +100,7 @@ function openInput(
   if (file === undefined && from !== undefined) return openRedis(from, database !== undefined);
   // A typed file wins over CONCORD_FROM.
   if (from !== undefined && from !== terminal.env[environmentName("from")]) throw usageFailure("give either a FILE or --from, not both");
-  const options = { format, encoding, keyColumn: key, asText: text, quotes };
+  const options = { fileName: file, format, encoding, keyColumn: key, asText: text, quotes };
   return openFileInput(file, terminal, options, (records) => progress.show("checking the file", records));
 }
 

@@ -35,7 +35,7 @@ export async function openSource(file: string | undefined, { stdin }: Terminal):
   try {
     const isGzip = (await firstBytes(explainErrors(name, raw.bytes()), 2)).toString("hex") === "1f8b";
     const bytes: Bytes = () => explainErrors(name, isGzip ? gunzip(raw.bytes()) : raw.bytes());
-    const start = (await firstBytes(bytes(), 20)).toString("latin1");
+    const start = (await firstBytes(bytes(), 32)).toString("latin1");
     const advice = BINARY_FORMATS.find(([signature]) => signature.test(start))?.[1];
     if (advice !== undefined) throw new Failure(EXIT.usage, `${name} ${advice}`);
     return { name, bytes, close: raw.close };
@@ -128,12 +128,20 @@ function readFailure(name: string, error: unknown): Failure {
   return new Failure(EXIT.usage, `${name} cannot be read: ${READ_ERRORS[code] ?? message}`, { cause: error });
 }
 
+function viaServer(program: string, flags: string): string {
+  return `start a server on it (${program} --port 6390 --dir FOLDER ${flags}), and run concord import --from=redis://localhost:6390`;
+}
+
+const FROM_APPEND_ONLY = `${viaServer("redis-server", "--appendonly yes")}. FOLDER is a copy of the one that holds appendonlydir or appendonly.aof`;
+
 /** Signatures (as Latin-1) of files that users try to import, and what to do instead. */
 const BINARY_FORMATS: readonly (readonly [signature: RegExp, advice: string])[] = [
   [/^Concord backup /, "is a backup; use concord restore"],
   [/^PK\x03\x04/, "is a workbook or another zip file; save the sheet as CSV, or unzip it"],
   [/^\xd0\xcf\x11\xe0/, "is an old Excel workbook; save the sheet as CSV"],
-  [/^REDIS\d{4}/, "is a Redis dump; start a redis-server on it, and use --from=redis://localhost:6379"],
+  [/^REDIS\d{4}/, `is a Redis dump; ${viaServer("redis-server", "--dbfilename FILE")}`],
+  [/^VALKEY\d{3}/, `is a Valkey dump; ${viaServer("valkey-server", "--dbfilename FILE")}`],
+  [/^(?:#TS:\d+\r\n|\*\d+\r\n\$\d+\r\n|file appendonly\.aof\.)/, `is an append-only file of Redis or Valkey; ${FROM_APPEND_ONLY}`],
   [/^SQLite format 3\0/, "is an SQLite database; save a table with sqlite3 -header -csv FILE 'SELECT …'"],
   [/^(?:BZh\d|\xfd7zXZ|\x28\xb5\x2f\xfd)/, "is compressed, but not with gzip; decompress it and pipe it to concord import -"],
   [/^%PDF-/, "is a PDF"],

@@ -166,13 +166,14 @@ export const del = createCommand({
   summary: "deletes a key, or all keys with a prefix",
   details: [
     "A deletion is replicated like a write. A node that was offline does not bring the key back.",
-    "With --prefix, the command deletes without asking for confirmation and prints the number of deleted keys. To preview them, use " +
-      "concord ls --prefix=….",
+    "With --prefix, the command deletes without asking for confirmation and prints the number of deleted keys. --dry-run " +
+      "only counts them, and concord ls --prefix=… lists them.",
     "Exit code 1: the key or the member does not exist.",
   ],
   args: {
     key: { ...KEY, required: false },
     prefix: { type: "string", valueHint: "session/", description: "Deletes all keys with this prefix, instead of one KEY." },
+    "dry-run": { type: "boolean", description: "With --prefix: counts the keys without deleting them." },
     member: {
       type: "string",
       valueHint: "NAME",
@@ -193,12 +194,17 @@ export const del = createCommand({
     ["concord del scores --member=bob", "remove one member of a collection"],
     ["concord del --prefix=session/", "delete all sessions and print how many there were"],
   ],
-  async run({ key, prefix, member, "if-match": ifMatch, json, ...connection }, { stdout }) {
+  async run({ key, prefix, member, "if-match": ifMatch, "dry-run": dryRun, json, ...connection }, { stdout }) {
+    if (dryRun && prefix === undefined) throw usageFailure("--dry-run needs --prefix; to see one key, use concord get");
     if (prefix !== undefined) {
       if (key !== undefined) throw usageFailure("give either a KEY or --prefix, not both");
       if (prefix === "") throw usageFailure("--prefix must not be empty: that would delete every key");
-      const deleted = await withClient(connection, ({ store }) => store.deleteMany({ prefix }));
-      stdout.write(json ? `${JSON.stringify({ prefix, deleted })}\n` : `${deleted}\n`);
+      const deleted = await withClient(connection, async ({ store }) =>
+        dryRun ? countUnder(store, prefix) : store.deleteMany({ prefix }),
+      );
+      stdout.write(
+        json ? `${JSON.stringify({ prefix, deleted, ...(dryRun && { dryRun }) })}\n` : `${dryRun ? "dry run: " : ""}${deleted}\n`,
+      );
       return EXIT.done;
     }
     if (key === undefined) throw usageFailure("the KEY is missing");
@@ -216,6 +222,13 @@ export const del = createCommand({
     return EXIT.done;
   },
 });
+
+/** By a listing, because a node's count gives up after a few seconds. */
+async function countUnder(store: Client["store"], prefix: string): Promise<number> {
+  let count = 0;
+  for await (const _ of store.list({ prefix, values: false })) count++;
+  return count;
+}
 
 export const ls = createCommand({
   name: "ls",

@@ -46,6 +46,7 @@ export async function* readEnv(text: Text, report: Report): AsyncGenerator<reado
     // The lines after it cannot be trusted: base64 that ends in = would become a key's name.
     if (OPEN_PEM_BLOCK.test(unquoted))
       throw new FormatError(`the PEM block on line ${line} spans lines; enclose it in quotes, directly after NAME=`);
+    if (/\\u[\da-f]{4}/i.test(unquoted)) report.warn("\\u escapes were kept as text; --format=properties decodes them");
     return [name === undefined ? { line, why: "expected NAME=value" } : recordOf(line, name, JSON.stringify(unquoted))];
   };
 

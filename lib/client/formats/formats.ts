@@ -12,11 +12,14 @@ import { isBlank, LINE_END } from "./lines.ts";
 import { readHeader, readNative } from "./native-format.ts";
 import { couchReader, isConsul, isEtcd, readConsul, readEtcd } from "./other-stores.ts";
 import { isTuple, PAGE_MEMBERS, readMembers, readPage, readPairLines, readPairs } from "./pairs.ts";
+import { readProperties } from "./properties.ts";
 import { FormatError, quoteNames, type Parsed, type Reader, type Report, type Text } from "./records.ts";
 import { describeTable, readObjects, readTable } from "./table.ts";
 import { keyOfJson } from "./values.ts";
 
 export interface FileOptions {
+  /** Tells apart formats that look the same. */
+  readonly fileName?: string | undefined;
   readonly format?: string | undefined;
   readonly encoding?: string | undefined;
   /** The name of a table's key column, or its number if the table has no header. */
@@ -100,6 +103,13 @@ export const FORMATS: readonly Format[] = [
       json !== undefined && (format === "object" ? json.kind !== "array" : json.kind === "object" && !hasTypedId(json))
         ? { read: readMembers }
         : undefined,
+  },
+  {
+    name: "properties",
+    title: "Java properties",
+    samples: ["a file named *.properties"],
+    match: (_, { format, fileName = "" }) =>
+      format === "properties" || /\.properties(?:\.gz)?$/i.test(fileName) ? { read: readProperties } : undefined,
   },
   {
     name: "env",

@@ -1,9 +1,10 @@
 /** Reads key-value pairs in JSON (one per line, in an array, or in a page of GET /v1/kv), and objects whose member names are the keys. */
 import { elementsOf } from "../../core/json/json-parts.ts";
 import { parsePair, validateJson } from "../../core/json/json.ts";
+import { translatePair } from "./foreign-pairs.ts";
 import { checkMetadata, readParts, splitRecords, splitWrapper } from "./json-splitter.ts";
 import { isBlank, linesOf } from "./lines.ts";
-import { recordOf, type Parsed, type Reader, type Text } from "./records.ts";
+import { recordOf, type Parsed, type Reader, type Report, type Text } from "./records.ts";
 import { tryParse } from "./values.ts";
 
 /** The bound keeps a huge key from overflowing the regular expression engine's stack. */
@@ -36,11 +37,13 @@ export function isTuple(json: string): boolean {
 }
 
 /** A broken line costs only that line, which a JSON parser could not promise. */
-export async function* readPairLines(text: Text): AsyncGenerator<readonly Parsed[]> {
-  for await (const { from, lines } of linesOf(text)) yield lines.flatMap((line, i) => (isBlank(line) ? [] : [parseLine(line, from + i)]));
+export async function* readPairLines(text: Text, report: Report): AsyncGenerator<readonly Parsed[]> {
+  for await (const { from, lines } of linesOf(text))
+    yield lines.flatMap((line, i) => (isBlank(line) ? [] : (translatePair(parseLine(line, from + i), report) ?? [])));
 }
 
-export const readPairs: Reader = (text) => readParts(text, splitRecords, (part) => parsePairRecord(part.text, part.line));
+export const readPairs: Reader = (text, report) =>
+  readParts(text, splitRecords, (part) => translatePair(parsePairRecord(part.text, part.line), report));
 
 export const PAGE_MEMBERS = ["entries", "cursor", "folders", "waiting"];
 

@@ -78,7 +78,9 @@ function quoteVariable(text: string, warn: WriteContext["warn"]): string {
 /** The members of an exported line that no lossy format holds. */
 const METADATA: Readonly<Record<string, string>> = {
   ttl: "expiry times were left out",
-  merge: "merge policies were left out",
+  fieldTtls: "the expiry times of fields were left out",
+  merge: "merge policies were left out, so hashes, sets and counters will be read back as plain values",
+  collection: "lists, sorted sets and streams will be read back as plain values",
   siblings: "conflicting values were left out",
 };
 

@@ -84,8 +84,15 @@ test("an export reports what its format cannot hold", (t) => {
       "keys that are not valid variable names were left out",
       "binary values were left out",
       "expiry times were left out",
-      "merge policies were left out",
+      "merge policies were left out, so hashes, sets and counters will be read back as plain values",
       "numbers and other JSON values will be read back as strings",
     ],
   });
+});
+
+test("every lossy format warns about collections and the TTLs of fields", (t) => {
+  const lines = [pair("a", '["x"],"collection":"list"'), pair("b", '{"f":1},"merge":"fields","fieldTtls":{"f":5}')];
+  for (const name of Object.keys(LOSSY_FORMATS))
+    for (const loss of [/^lists, sorted sets and streams/m, /hashes, sets/, /expiry times of fields/])
+      t.regex(write(name, lines).warnings.join("\n"), loss);
 });
