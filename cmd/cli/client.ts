@@ -1,6 +1,7 @@
 /** Shared by all commands that connect to a node: the flags for its URL, token and CA, and advice for connection errors. */
 import { createClient, type Client } from "../../lib/client/sdk/client.ts";
 import { DATABASES } from "../../lib/core/data/reserved-keys.ts";
+import { TLS_REASONS, tlsCureFor } from "../../lib/net/auth/tls-reason.ts";
 import { clientFailure, Failure, usageFailure } from "./exit.ts";
 import { readNodeUrl, readPeerUrls } from "./settings.ts";
 
@@ -113,7 +114,11 @@ function adviceOn(problem: string, { node, "token-file": tokenFile, "tls-ca": tl
   const { protocol, port } = new URL(node);
   if (problem.includes("a token is needed") && tokenFile === undefined) return "pass a token file with --token-file";
   if (!problem.startsWith("no node answers")) return undefined;
+  const trustCa = tlsCa === undefined ? "pass the CA certificate with --tls-ca" : "pass the ca.crt that signed it with --tls-ca";
   if (protocol === "https:")
-    return problem.includes("certificate") && tlsCa === undefined ? "pass the CA certificate with --tls-ca" : undefined;
+    return tlsCureFor(Object.keys(TLS_REASONS).find((code) => problem.includes(`(${TLS_REASONS[code]})`)) ?? "", trustCa);
+  // A port with TLS closes a plain connection without a word.
+  if (problem.includes("(connection reset)"))
+    return `if the node uses TLS, pass --node=${node.replace("http:", "https:")}${tlsCa === undefined ? " --tls-ca=certs/ca.crt" : ""}`;
   return `choose another node with --node=URL, or start this one. For a new single node: concord serve --port=${port === "" ? "80" : port} --peers=`;
 }

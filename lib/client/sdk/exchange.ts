@@ -4,6 +4,7 @@
  * A failure reports whether the node may have received the request. That is ruled out only if no connection was established, which browsers
  * never reveal.
  */
+import { TLS_REASONS, tlsCureFor } from "../../net/auth/tls-reason.ts";
 import { ClientError, parseErrorResponse } from "./error.ts";
 import { createGate, type Gate } from "./gate.ts";
 import { onAbort } from "./signals.ts";
@@ -209,13 +210,38 @@ function unreachable(node: string, error: unknown): ClientError {
   const cause = error instanceof Error ? (error.cause ?? error) : error;
   const reason =
     cause instanceof Error ? (cause.message === "" ? String((cause as { code?: unknown }).code) : cause.message) : String(cause);
+  const { code = "" } = cause as { readonly code?: string };
   const mayBeStored = !neverConnected(cause);
-  return new ClientError("unreachable", `no node answers at ${node} (${reason})`, { node, mayBeStored, cause: error });
+  // The command line has its own `fetch`, whose errors have no cause, and its own advice.
+  const hint = cause === error ? undefined : tlsCureFor(code, "start Node.js with NODE_EXTRA_CA_CERTS=certs/ca.crt, the file of its CA");
+  if (hint !== undefined)
+    return new ClientError("unreachable", `no node answers at ${node} (${TLS_REASONS[code]}); ${hint}`, {
+      node,
+      hint,
+      mayBeStored,
+      cause: error,
+    });
+  return new ClientError("unreachable", `no node answers at ${node} (${reason})`, {
+    node,
+    hint: guessCure(node, code),
+    mayBeStored,
+    cause: error,
+  });
+}
+
+/** For failures that have several possible causes. */
+function guessCure(node: string, code: string): string | undefined {
+  if ("location" in globalThis)
+    return "If the node runs, it must allow this page with --allow-origin. With TLS, use https://, and import its ca.crt into the browser.";
+  const wasHungUp = node.startsWith("http:") && (code === "UND_ERR_SOCKET" || code === "ECONNRESET");
+  return wasHungUp ? "If the node runs with --tls-cert, use https://." : undefined;
 }
 
 /** Recognises Node's connect errors. If the host name has several addresses, all of them must have failed. */
 function neverConnected(cause: unknown): boolean {
   const { errors, syscall, code } = cause as { errors?: readonly unknown[]; syscall?: unknown; code?: unknown };
   if (errors !== undefined && errors.length > 0) return errors.every(neverConnected);
+  // EPROTO can also end a connection that was in use.
+  if (typeof code === "string" && code !== "EPROTO" && Object.hasOwn(TLS_REASONS, code)) return true;
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }

@@ -1,13 +1,16 @@
 /** Readable reasons for failed TLS handshakes, by error code. OpenSSL's own messages do not point to the cause. */
 
 const UNTRUSTED = "its certificate is not signed by the CA that is trusted here";
+const EXPIRED = "its certificate has expired";
+const NOT_YET_VALID = "its certificate is not valid yet by this machine's clock";
+const OTHER_NAME = "its certificate is for another name";
 const NO_TLS = "it does not speak TLS";
 const NO_TLS_13 = "it does not speak TLS 1.3";
 
 export const TLS_REASONS: Readonly<Record<string, string>> = {
-  CERT_HAS_EXPIRED: "its certificate has expired",
-  CERT_NOT_YET_VALID: "its certificate is not valid yet by this machine's clock",
-  ERR_TLS_CERT_ALTNAME_INVALID: "its certificate is for another name",
+  CERT_HAS_EXPIRED: EXPIRED,
+  CERT_NOT_YET_VALID: NOT_YET_VALID,
+  ERR_TLS_CERT_ALTNAME_INVALID: OTHER_NAME,
   CERT_SIGNATURE_FAILURE: UNTRUSTED,
   DEPTH_ZERO_SELF_SIGNED_CERT: UNTRUSTED,
   SELF_SIGNED_CERT_IN_CHAIN: UNTRUSTED,
@@ -20,3 +23,16 @@ export const TLS_REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION: NO_TLS_13,
   ERR_SSL_UNSUPPORTED_PROTOCOL: NO_TLS_13,
 };
+
+/** What a client's user can do about a failed handshake. `trustCa`: how this client is given a CA. Undefined for other errors. */
+export function tlsCureFor(code: string, trustCa: string): string | undefined {
+  const cures = {
+    [UNTRUSTED]: trustCa,
+    [NO_TLS]: "use http://, or start the node with --tls-cert",
+    [NO_TLS_13]: "use http:// if the node runs without --tls-cert",
+    [EXPIRED]: "renew it with concord certs",
+    [NOT_YET_VALID]: "check the clocks of this machine and of the one that ran concord certs",
+    [OTHER_NAME]: "use a name that it was made for, or add this one with concord certs --hosts=NAME+OTHER",
+  };
+  return (cures as Readonly<Record<string, string>>)[TLS_REASONS[code] ?? ""];
+}
