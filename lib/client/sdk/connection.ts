@@ -10,27 +10,30 @@ import { createMirror } from "./mirror.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
 import { createPartCalls } from "./parts.ts";
 import { createSessionMemory } from "./session.ts";
+import { createSharingWatch, type WatchCall } from "./shared-watch.ts";
 import type { Connection } from "./types.ts";
-import { createWatch } from "./watch.ts";
 
-export function createConnection(cluster: Nodes, database = 0): Connection {
+/** `watches`: by database, shared by all views of one client. */
+export function createConnection(cluster: Nodes, database = 0, watches = new Map<number, WatchCall>()): Connection {
   const nodes = askingForTypes(inDatabase(cluster, database));
   const single = showingFirstValue(nodes);
   const calls = createCalls(single, undefined);
+  const watch = watches.get(database) ?? createSharingWatch(nodes);
+  watches.set(database, watch);
   return {
     ...calls,
     ...createPartCalls(single),
     ...createConflictCalls(nodes, calls),
     ...createMemberCalls(nodes),
-    database: (other) => createConnection(cluster, other) as never,
+    database: (other) => createConnection(cluster, other, watches) as never,
     count: (options) => countKeys(nodes, options),
-    watch: createWatch(nodes),
-    mirror: createMirror(nodes, calls),
+    watch,
+    mirror: createMirror(nodes, { ...calls, watch }),
     lock: createLock(nodes),
     status: ({ signal } = {}) => statusOf(nodes, signal),
     session(state) {
       const memory = createSessionMemory(state);
-      return { ...createCalls(single, memory), ...createPartCalls(single, memory), save: () => memory.save() };
+      return { ...createCalls(single, memory), ...createPartCalls(single, memory), watch, save: () => memory.save() };
     },
   };
 }

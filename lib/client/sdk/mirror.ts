@@ -7,11 +7,12 @@
 import { ClientError } from "./error.ts";
 import { listKeys } from "./list.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
+import type { WatchCall } from "./shared-watch.ts";
 import { onAbort, pause } from "./signals.ts";
 import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "./types.ts";
-import { createWatch, isFinal } from "./watch.ts";
+import { isFinal } from "./watch.ts";
 
-type ReadCalls = Pick<Calls<Record<string, unknown>>, "read">;
+type ReadCalls = Pick<Calls<Record<string, unknown>>, "read"> & { readonly watch: WatchCall };
 
 const KEYS_MAX = 100_000;
 
@@ -43,7 +44,7 @@ class LiveMap implements Mirror<unknown> {
     const close = (): void => this.#closing.abort(signal?.reason);
     if (signal?.aborted === true) close();
     this.#closing.signal.addEventListener("abort", onAbort(signal, close));
-    this.#watch = createWatch(nodes)({ prefix, signal: this.#closing.signal, onState: () => this.#notify() });
+    this.#watch = store.watch({ prefix, signal: this.#closing.signal, onState: () => this.#notify() });
     this.ready = new Promise((resolve, reject) => {
       const end = (error: Error): void => {
         if (!this.#closing.signal.aborted) this.#failure = error;

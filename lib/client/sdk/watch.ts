@@ -11,7 +11,7 @@ import type { Stream } from "./exchange.ts";
 import { reachableShare, type Nodes } from "./nodes.ts";
 import { onAbort, pause } from "./signals.ts";
 import type { Change, LiveWatch, LiveWatchOptions, WatchState } from "./types.ts";
-import { encodeText, typeOf, type WireValue, type ValueCodec } from "./value.ts";
+import { queryOf, typeOf, type WireValue, type ValueCodec } from "./value.ts";
 
 /** Three heartbeat intervals. */
 const IDLE_TIMEOUT_MS = 15_000;
@@ -34,13 +34,17 @@ export function createWatch(nodes: Nodes): (options?: LiveWatchOptions) => LiveW
 export interface EventFollower<T> extends Omit<LiveWatch<unknown>, typeof Symbol.asyncIterator>, AsyncIterable<T> {}
 
 export interface FollowOptions extends LiveWatchOptions {
+  /** Narrows `prefix` to the keys that start with one of these. */
+  readonly prefixes?: readonly string[] | undefined;
+  /** Resumes after the event with this id. */
+  readonly after?: string | undefined;
   /** Called before each reconnect with the error, or with undefined if the node ended the stream. Also when changes are delayed. */
   readonly onBreak?: ((reason: unknown) => void) | undefined;
 }
 
 /** Yields the watch's events as converted by `read`, skipping those for which it returns undefined. */
 export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (event: StreamEvent) => T | undefined): EventFollower<T> {
-  const { prefix = "", signal, onState, onBreak } = options;
+  const { prefix = "", prefixes, after, signal, onState, onBreak } = options;
   const controller = new AbortController();
   const stop = (): void => controller.abort(signal?.reason);
   if (signal?.aborted === true) stop();
@@ -53,7 +57,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     state = next;
     onState?.(next);
   };
-  const path = `/v1/watch?prefix=${encodeText(prefix)}`;
+  const path = `/v1/watch${queryOf({ prefix, prefixes: prefixes && JSON.stringify(prefixes) })}`;
   const open = async (lastId: string | undefined): Promise<Stream> => {
     const headers = lastId === undefined ? {} : { "last-event-id": lastId };
     stream = await nodes.open({ method: "GET", path, headers, signal: controller.signal, accepted: [200] }, IDLE_TIMEOUT_MS);
@@ -66,7 +70,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
     stream?.close();
     stopWatchingConnectivity();
   });
-  const first = open(undefined);
+  const first = open(after);
   let closed = false;
   const close = (): void => {
     closed = true;
@@ -78,7 +82,7 @@ export function followEvents<T>(nodes: Nodes, options: FollowOptions, read: (eve
   opened.catch(() => undefined);
 
   const events = async function* (): AsyncGenerator<T> {
-    let lastId: string | undefined;
+    let lastId = after;
     const moveOn = createMover(nodes);
     try {
       for (let current = await first; ; current = await reopen(open, lastId, controller.signal)) {
@@ -150,7 +154,7 @@ function isMalformedData(error: unknown): boolean {
   return error instanceof SyntaxError;
 }
 
-function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Change<unknown> | undefined {
+export function changeOf({ event, data }: StreamEvent, codec: ValueCodec): Change<unknown> | undefined {
   if (event === "reset") return { kind: "reset" };
   if (event !== "put" && event !== "delete" && event !== "expire") return undefined;
   const payload = codec.parse(data) as WireValue & { readonly key: string; readonly token: string };

@@ -28,8 +28,17 @@ export function json(c: HttpContext, value: string | object, status = 200, heade
 }
 
 export function errorResponse(c: HttpContext, error: HttpError, format = c.get("errorFormat") ?? errorFormatOf(c.req.path)): Response {
+  if (error.status === 503 && c.req.method === "GET" && c.req.header("accept") === EVENT_STREAM) return reconnectLater(error);
   const { text, headers } = formatError(error, format);
   return respond(c, text, error.status, headers);
+}
+
+const EVENT_STREAM = "text/event-stream";
+
+/** An EventSource gives up for good on any status but 200, and reconnects when a stream ends. */
+function reconnectLater({ message, details }: HttpError): Response {
+  const headers = { ...details.headers, "content-type": EVENT_STREAM, "cache-control": "no-store" };
+  return new Response(`retry: 1000\n: ${message.replace(/[\r\n]/g, " ")}\n\n`, { headers });
 }
 
 /** `stream` of hono/streaming is not used: it ends a failed stream normally, so a partial export would look complete. */

@@ -2,6 +2,7 @@
 import * as v from "valibot";
 import { databasePrefix, OTHER_DATABASES } from "../../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../../core/errors.ts";
+import { validateJson } from "../../../core/json/json.ts";
 import { andThen } from "../../../core/routing/keyspace.ts";
 import { createEventStreams, STREAM_LIMITS, type StreamLimits } from "../exchange/event-stream.ts";
 import { bytesWithType, createFeed, RESET_HINT, type Feed, type FeedEvent } from "./feed.ts";
@@ -20,6 +21,19 @@ const eventData = v.object({
   ...schemas.valueMembers,
 });
 
+const PREFIXES_ADVICE = 'a JSON array of up to 1,000 strings, such as ["user/","cart/"]';
+
+const prefixes = v.pipe(
+  v.string(),
+  v.description("A JSON array. Only keys that also start with one of its strings, so that one stream serves several watches."),
+  v.check((text) => prefixesIn(text) !== undefined, PREFIXES_ADVICE),
+);
+
+function prefixesIn(text: string): string[] | undefined {
+  const list: unknown = validateJson(text).ok ? JSON.parse(text) : undefined;
+  return v.is(v.pipe(v.array(v.string()), v.maxLength(1_000)), list) ? list : undefined;
+}
+
 export function createWatch({ keyspace, commands, stopping }: OperationDeps, limits: StreamLimits = STREAM_LIMITS): Operation {
   const feeds = new Map<string, Feed>();
   const feedFor = (database: number): Feed => {
@@ -34,9 +48,9 @@ export function createWatch({ keyspace, commands, stopping }: OperationDeps, lim
     description:
       "Server-sent events: put, delete and expire, each with an id. Last-Event-ID resumes after that event. If the id is too old or " +
       "from another node, a reset event comes first: list the keys again. A reset can also come later, if changes of keys on other nodes were missed. After an overrun event the reader was too slow: reconnect with the last id. " +
-      "Between unavailable and available, changes of agreed keys are delayed on this node: use another. " +
+      "Between unavailable and available, changes are delayed on this node: use another. " +
       "To start from the current state, open the watch first and then list the keys.",
-    query: { db, prefix: v.optional(schemas.prefix, ""), types: schemas.types },
+    query: { db, prefix: v.optional(schemas.prefix, ""), prefixes: v.optional(prefixes), types: schemas.types },
     headers: { "last-event-id": schemas.lastEventId },
     responses: { 200: { description: "An endless stream of events.", content: { "text/event-stream": eventData } } },
     errorStatuses: [400, 503],
@@ -45,6 +59,7 @@ export function createWatch({ keyspace, commands, stopping }: OperationDeps, lim
       const whyCutOff = keyspace.gate.whyCutOff();
       if (whyCutOff !== undefined) throw new ConcordError("unavailable", whyCutOff);
       const prefix = databasePrefix(query.db) + query.prefix;
+      const narrowed = query.prefixes === undefined ? [prefix] : prefixesIn(query.prefixes)!.map((one) => databasePrefix(query.db) + one);
       const bytesOf = query.types ? bytesWithType : ({ bytes }: FeedEvent) => bytes;
       const feedOf = (): Feed => feedFor(query.db);
       // The response tells the client that every later change is reported.
@@ -52,7 +67,7 @@ export function createWatch({ keyspace, commands, stopping }: OperationDeps, lim
         streams.open(c, {
           log: () => feedOf().log,
           lastEventId,
-          pick: (event) => (event.concerns(prefix) ? bytesOf(event) : undefined),
+          pick: (event) => (event.concerns(prefix) && narrowed.some(event.concerns) ? bytesOf(event) : undefined),
           greeting: (id) => `id: ${id}\n\n${feedOf().greeting(prefix, id)}`,
           resetHint: RESET_HINT,
         }),
