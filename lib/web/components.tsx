@@ -79,18 +79,26 @@ interface ConfirmButtonProps {
   readonly children: ComponentChildren;
   /** The label that asks for confirmation. */
   readonly question: string;
+  readonly disabled?: boolean;
   readonly onClick: () => void;
 }
 
 /** A button for irreversible actions. It needs a second click, and resets when it loses focus. */
-export function ConfirmButton({ children, question, onClick }: ConfirmButtonProps) {
+export function ConfirmButton({ children, question, disabled = false, onClick }: ConfirmButtonProps) {
   const [isConfirming, setConfirming] = useState(false);
   const press = (): void => {
     setConfirming(!isConfirming);
     if (isConfirming) onClick();
   };
   return (
-    <button type="button" class={isConfirming ? "danger" : ""} onClick={press} onBlur={() => setConfirming(false)} aria-live="polite">
+    <button
+      type="button"
+      class={isConfirming ? "danger" : ""}
+      disabled={disabled}
+      onClick={press}
+      onBlur={() => setConfirming(false)}
+      aria-live="polite"
+    >
       {isConfirming ? question : children}
     </button>
   );

@@ -56,6 +56,28 @@ export function brief(text: string, charsMax = 28): string {
   return shown.length <= charsMax ? shown : `${shown.slice(0, charsMax)}…`;
 }
 
+/** A value on one line. Few fonts have the placeholders of line ends and tabs. */
+export function oneLine(text: string): string {
+  return visible(text.replace(/\r?\n[ \t]*/g, "↵").replaceAll("\t", " "));
+}
+
+/** The characters after the first difference that should be readable too. */
+const DIFFERENCE_CHARS = 5;
+
+/** Drops the start of the text if its first difference from the `others` would not fit into `charsMax`. Equal starts are cut alike. */
+export function fromDifference(text: string, others: readonly string[], charsMax: number): string {
+  const characters = Array.from(text);
+  const differsAt = (other: string): number => {
+    const theirs = Array.from(other);
+    const at = characters.findIndex((character, i) => character !== theirs[i]);
+    return at < 0 ? characters.length : at;
+  };
+  const rivals = others.filter((other) => other !== text);
+  const [first, kept] = [Math.min(...rivals.map(differsAt)), Math.max(1, charsMax - DIFFERENCE_CHARS - 1)];
+  const fits = [text, ...rivals].every((one) => one.length <= charsMax);
+  return rivals.length === 0 || fits || first <= kept + 1 ? text : `…${characters.slice(first - kept).join("")}`;
+}
+
 /** The reserved prefixes of a database and of a binary key's spelling (lib/core/data/reserved-keys.ts). */
 const RESERVED = /^(?:\u{10FFFF}\uFDD0d([1-9a-f]))?(?:\u{10FFFF}\uFDD0b)?/u;
 

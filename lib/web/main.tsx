@@ -5,7 +5,9 @@
  */
 import { render } from "preact";
 import { createApiClient } from "./request.ts";
+import { keepFocusIn } from "./focus.tsx";
 import { Page } from "./page.tsx";
 
 const base = `${location.origin}${location.pathname.replace(/\/*$/, "/")}`;
 render(<Page client={createApiClient(base)} />, document.body);
+keepFocusIn(document.body);

@@ -78,6 +78,7 @@ test.serial("a key can be edited, incremented, expired and deleted, by buttons a
   await button(page, "Cancel").click();
   const left = page.locator(".head").getByText(/(?:\d+ s|1 min) left/);
   await button(page, "Expire after").click();
+  await button(page, "Really delete it after").click();
   await left.waitFor();
   await button(page, "Never").click();
   await left.waitFor({ state: "detached" });
@@ -502,5 +503,32 @@ test.serial("the page works under a mount path, at every width, in light and dar
   const { page, faults } = await openPage(t, `http://localhost:${port}/kv#keys/meeting`);
   await page.locator("pre", { hasText: "nine" }).waitFor();
   t.deepEqual(await findVisualFaults(page), []);
+  t.deepEqual(faults, []);
+});
+
+test("a key is edited and a conflict resolved by keyboard alone, and no line of the history crosses a value", async (t) => {
+  const node = await startFilled(t);
+  const { page, faults } = await openPage(t, `${node.url}/#keys/visits`);
+  const focused = (selector: string) => page.locator(`${selector}:focus`).waitFor();
+  await button(page, "Edit").press("Enter");
+  await focused("textarea");
+  await page.keyboard.press("Escape");
+  await focused("button.edit");
+  await page.keyboard.press("Enter");
+  await focused("textarea");
+  await page.keyboard.press("Control+A");
+  await page.keyboard.type("7");
+  await page.keyboard.press("Control+Enter");
+  await focused("button.edit");
+  t.is(valueOf(node, "visits"), 7);
+
+  await keyRow(page, "meeting").click();
+  await page.locator(".history .line").first().waitFor({ state: "attached" });
+  const boxesOf = async (selector: string) =>
+    Promise.all((await page.locator(selector).all()).map(async (one) => (await one.boundingBox())!));
+  const [lines, labels] = [await boxesOf(".history .line"), await boxesOf(".history g[transform] text")];
+  t.true(Math.max(...lines.map(({ x, width }) => x + width)) < Math.min(...labels.filter(Boolean).map(({ x }) => x)));
+  await button(page, "Keep this one").first().press("Enter");
+  await focused("section.card");
   t.deepEqual(faults, []);
 });

@@ -9,7 +9,8 @@ import { needsClient } from "./conflicts.ts";
 
 const KEYS_MAX = 20;
 const VALUES_MAX = 8;
-const CHARS_MAX = 100;
+/** The page shows where the values of two nodes differ, which may be late in a JSON object. */
+const CHARS_MAX = 400;
 
 /** Limits the bytes read for a preview. Large values therefore mean fewer keys. */
 const BYTES_MAX = 64 * 1024;

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import type { ApiRequest, ApiClient } from "../request.ts";
 import { Curl } from "../components.tsx";
-import { markUnsaved } from "../unsaved.tsx";
+import { markUnsaved, mayDiscard } from "../unsaved.tsx";
 import { isText, JSON_TYPE, secondsUntil, type Content, type Value } from "./key-state.ts";
 import { jsonErrorIn, prettyPrint } from "./json-format.ts";
 import { EXAMPLES, type KeyType } from "./key-types.ts";
@@ -39,8 +39,12 @@ export function Editor({ client, value, keyType, button, buildRequest, onSend, o
     event.preventDefault();
     if (isReady) onSend(request);
   };
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) send(event);
+    else if (event.key === "Escape" && onCancel !== undefined && mayDiscard()) onCancel();
+  };
   return (
-    <form class="editor" onSubmit={send} onInput={markUnsaved}>
+    <form class="editor" onSubmit={send} onInput={markUnsaved} onKeyDown={onKeyDown}>
       <div class="line">
         <label hidden={keyType !== undefined && keyType !== "string"}>
           Format{" "}

@@ -1,7 +1,7 @@
 /** Draws a key's write history, and lists the nodes that currently differ on it. */
 import { useRef } from "preact/hooks";
 import { useWidth } from "../hooks.tsx";
-import { brief, clockTime, listed } from "../format.ts";
+import { brief, clockTime, fromDifference, listed, oneLine } from "../format.ts";
 import type { Why } from "./key-state.ts";
 import { drawingOf, type Drawing, type DrawnWrite } from "./history.ts";
 
@@ -10,8 +10,8 @@ const REM = 16;
 
 const [ROW, TOP, LEFT] = [56, 58, 18];
 
-/** Column width limits. The graph scrolls instead of shrinking below the minimum. */
-const [COLUMN_MIN, COLUMN_MAX] = [170, 420];
+/** The labels stand to the right of all columns, where no line crosses them. The graph scrolls instead of giving them less room. */
+const LABELS_MIN = 190;
 
 /** The width of one character in a label. */
 const LETTER = 9.1;
@@ -47,10 +47,16 @@ function unexplainedIn({ writes, lines }: Drawing): DrawnWrite[] {
 function Graph({ unexplained, ...drawing }: Drawing & { readonly unexplained: readonly DrawnWrite[] }) {
   const { columns, writes, lines } = drawing;
   const container = useRef<HTMLDivElement>(null);
-  const columnWidth = Math.max(COLUMN_MIN, Math.min(COLUMN_MAX, (useWidth(container) * REM - LEFT) / columns.length));
+  const columnWidth = (Math.max(...columns.map(({ length }) => length)) + 2) * LETTER;
+  const labelsAt = LEFT + (columns.length - 1) * columnWidth + 24;
+  const texts = writes.flatMap(({ value }) => (value === undefined ? [] : oneLine(value)));
   const x = ({ column }: DrawnWrite): number => LEFT + column * columnWidth;
   const y = ({ row }: DrawnWrite): number => TOP + row * ROW;
-  const [width, height] = [LEFT + columns.length * columnWidth, TOP + writes.length * ROW - 16];
+  const [width, height] = [
+    Math.max(labelsAt + Math.max(LABELS_MIN, columnWidth), useWidth(container) * REM),
+    TOP + writes.length * ROW - 16,
+  ];
+  const charsMax = Math.floor((width - labelsAt) / LETTER) - 2;
   return (
     <div ref={container} class="scroll">
       <svg
@@ -76,7 +82,14 @@ function Graph({ unexplained, ...drawing }: Drawing & { readonly unexplained: re
           <path key={write.dot} class="unknown" d={`M${x(write)} ${y(write)}q0 -28 -40 -40`} />
         ))}
         {writes.map((write) => (
-          <Write key={write.dot} write={write} x={x(write)} y={y(write)} charsMax={Math.floor((columnWidth - 30) / LETTER)} />
+          <Write
+            key={write.dot}
+            write={write}
+            x={x(write)}
+            y={y(write)}
+            labelX={labelsAt - x(write)}
+            label={labelOf(write, texts, charsMax)}
+          />
         ))}
       </svg>
     </div>
@@ -87,26 +100,28 @@ interface WriteProps {
   readonly write: DrawnWrite;
   readonly x: number;
   readonly y: number;
-  readonly charsMax: number;
+  /** Relative to `x`. */
+  readonly labelX: number;
+  readonly label: string;
 }
 
-function Write({ write, x, y, charsMax }: WriteProps) {
+function Write({ write, x, y, labelX, label }: WriteProps) {
   return (
     <g class={write.is} transform={`translate(${x} ${y})`}>
       {write.is === "deletion" ? <path d="M-7 -7L7 7M7 -7L-7 7" /> : <circle r="9" />}
-      <text x="19" y="1">
-        {labelOf(write, charsMax)}
+      <text x={labelX} y="1">
+        {label}
       </text>
-      <text class="soft" x="19" y="17">
+      <text class="soft" x={labelX} y="17">
         {write.time === undefined ? "" : clockTime(Date.parse(write.time))}
       </text>
     </g>
   );
 }
 
-function labelOf({ is, value: text }: DrawnWrite, charsMax: number): string {
+function labelOf({ is, value: text }: DrawnWrite, others: readonly string[], charsMax: number): string {
   if (is === "deletion") return "deleted";
-  if (text !== undefined) return brief(text, charsMax - 1);
+  if (text !== undefined) return brief(fromDifference(oneLine(text), others, charsMax), charsMax);
   return is === "replaced" ? "replaced" : "a value";
 }
 

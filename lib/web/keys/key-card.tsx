@@ -1,5 +1,5 @@
 /** The detail view of one key: its value or members, actions and history. */
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { withQuery, type ApiRequest, type ApiClient, type ApiFailure } from "../request.ts";
 import { hrefOf, useNow } from "../hooks.tsx";
 import { Commands, ConfirmButton, ErrorMessage } from "../components.tsx";
@@ -28,6 +28,13 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
   const [error, setError] = useState<ApiFailure>();
   /** The state when editing began. Saving replaces only that, never a newer write. */
   const [edited, setEdited] = useState<KeyState>();
+  const card = useRef<HTMLElement>(null);
+  const isEditing = edited !== undefined;
+  useLayoutEffect(() => {
+    if (!isEditing) return undefined;
+    card.current!.querySelector<HTMLElement>(".editor textarea, .editor [type=file]")!.focus();
+    return () => queueMicrotask(() => card.current?.querySelector<HTMLElement>(".edit")?.focus());
+  }, [isEditing]);
   const edit = async (): Promise<void> => {
     if (!mayDiscard()) return;
     if (head?.type === "hash" && (await mayHaveFieldTtls(client, of)) && !confirm("Saving as JSON removes the fields' TTLs. Go on?"))
@@ -53,7 +60,7 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
   const isValueShown = edited === undefined || error?.status === 412;
   return (
     <>
-      <section class="card" aria-label={`Key ${keyText(of.key)}`}>
+      <section ref={card} class="card" aria-label={`Key ${keyText(of.key)}`}>
         <p class="back">
           <a href={hrefOf({ view: "keys", item: undefined, db: of.db })}>‹ All keys</a>
         </p>
@@ -183,7 +190,7 @@ function Actions({ client, head, held, onEdit, onSend }: ActionsProps) {
     <>
       <div class="line">
         {head.count <= WHOLE_MEMBERS_MAX && (
-          <button type="button" class={siblings > 1 || isCollection(type) ? "" : "do"} onClick={onEdit}>
+          <button type="button" class={siblings > 1 || isCollection(type) ? "edit" : "edit do"} onClick={onEdit}>
             {siblings > 1 ? "Replace all with a new value" : isCollection(type) ? "Edit as JSON" : "Edit"}
           </button>
         )}
@@ -198,9 +205,9 @@ function Actions({ client, head, held, onEdit, onSend }: ActionsProps) {
           </span>
         )}
         <span class="group" role="group" aria-label="Expiry">
-          <button type="button" disabled={!(Number(seconds) > 0)} onClick={() => onSend(touch(seconds))}>
+          <ConfirmButton question="Really delete it after" disabled={!(Number(seconds) > 0)} onClick={() => onSend(touch(seconds))}>
             Expire after
-          </button>
+          </ConfirmButton>
           <input
             type="number"
             min="1"

@@ -1,5 +1,5 @@
 /** The form for creating a key. */
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { ApiRequest, ApiClient, ApiFailure } from "../request.ts";
 import { hrefOf } from "../hooks.tsx";
 import { ErrorMessage } from "../components.tsx";
@@ -26,6 +26,9 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
     markSaved();
     onDone(key);
   };
+  // A browser honours `autofocus` only once for each page.
+  const name = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => name.current!.focus(), []);
   return (
     <section class="card" aria-label="New key">
       <p class="back">
@@ -39,7 +42,7 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
           placeholder="user/ada"
           spellcheck={false}
           autocapitalize="off"
-          autofocus
+          ref={name}
           value={key}
           onInput={({ currentTarget }) => setKey(currentTarget.value)}
         />

@@ -1,5 +1,5 @@
 /** The state of the cluster at one moment, as `concord up` reports it, and what can be read from it. */
-import { looksBinary, visible } from "../format.ts";
+import { looksBinary, oneLine } from "../format.ts";
 
 export interface ShownKey {
   readonly key: string;
@@ -116,7 +116,12 @@ export function versionAt(node: NodeSnapshot | undefined, key: string): string |
 }
 
 export function valueText({ text }: ShownKey["values"][number]): string {
-  return text === undefined || looksBinary(text) ? "‹bytes›" : visible(text);
+  return text === undefined || looksBinary(text) ? "‹bytes›" : oneLine(text);
+}
+
+/** The values of a key on all nodes. */
+export function textsOf({ nodes }: ClusterSnapshot, key: string): string[] {
+  return nodes.flatMap(({ shown = [] }) => shown.find((one) => one.key === key)?.values.map(valueText) ?? []);
 }
 
 /** The reported keys that differ between nodes. */

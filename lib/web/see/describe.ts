@@ -1,9 +1,20 @@
 /** Describes each step for beginners: one sentence for what happened, and one for why. */
-import { brief, briefKey, listed } from "../format.ts";
+import { brief, briefKey, fromDifference, listed } from "../format.ts";
 import { describeInGroup, groupOf } from "./agreed.ts";
 import { describeReply, describeTakeover } from "./describe-primary.ts";
 import { describeInRing } from "./describe-ring.ts";
-import { agree, isCutOff, isRing, linksOf, nodeIn, valueText, versionAt, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
+import {
+  agree,
+  isCutOff,
+  isRing,
+  linksOf,
+  nodeIn,
+  textsOf,
+  valueText,
+  versionAt,
+  type ClusterSnapshot,
+  type NodeSnapshot,
+} from "./cluster.ts";
 import type { StepDescription } from "./step.ts";
 import { commonEndOf, linksChangedIn, namesIn, writerOf, type Step } from "./story.ts";
 
@@ -101,6 +112,8 @@ function describeWire(step: Step): StepDescription {
   return { what: `The link between ${one} and ${others[0]} is cut.`, why };
 }
 
+const VALUE_CHARS = 28;
+
 function describeWrite(step: Step): StepDescription {
   const { data, after } = step;
   const writer = writerOf(data) ?? "";
@@ -113,7 +126,8 @@ function describeWrite(step: Step): StepDescription {
   };
   const withValue = (name: string): string => {
     const value = verbFor(name) === "writes" ? node?.shown?.find(({ key }) => key === name)?.values[0] : undefined;
-    return briefKey(name, names) + (value === undefined ? "" : ` = ${brief(valueText(value))}`);
+    const text = value && fromDifference(valueText(value), textsOf(step.before, name), VALUE_CHARS);
+    return briefKey(name, names) + (text === undefined ? "" : ` = ${brief(text, VALUE_CHARS)}`);
   };
   const headline = (labelOf: (name: string) => string, count: number): string => {
     const phrases = (["writes", "changes", "deletes"] as const).flatMap((verb) => {

@@ -1,8 +1,8 @@
 /** The card for one node: its state, its keys, the writes that it has seen, and its action buttons. */
 import { ConfirmButton, HashBadge } from "../components.tsx";
 import type { Fingerprint } from "../fingerprint.ts";
-import { count, keyText, plural } from "../format.ts";
-import { isCutOff, linksOf, valueText, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
+import { count, fromDifference, keyText, plural } from "../format.ts";
+import { isCutOff, linksOf, textsOf, valueText, type ClusterSnapshot, type NodeSnapshot } from "./cluster.ts";
 import { leaderOf } from "./agreed.ts";
 import { cardLinesOf, isConflict, type CardLine } from "./card-lines.ts";
 import type { Action } from "./guesses.ts";
@@ -11,6 +11,9 @@ import { PartitionStrip } from "./partitions.tsx";
 /** A card with a longer name gets smaller type, in which names have room for NAME_CHARS_MAX. */
 const SHORT_NAME_CHARS = 12;
 const NAME_CHARS_MAX = 22;
+
+/** The characters of a row, in the usual and in the smaller type. */
+const [ROW_CHARS, DENSE_ROW_CHARS] = [22, 30];
 
 export interface NodeCardProps {
   readonly node: NodeSnapshot;
@@ -68,7 +71,13 @@ export function NodeCard({ node, before, stateNow, cluster, print, look, box, ro
       {copies !== undefined && <PartitionStrip node={node} odd={oddPartitions} />}
       <ul class={isDense ? "dense" : ""}>
         {lines.map((line) => (
-          <KeyLine key={line.key} line={line} names={names} />
+          <KeyLine
+            key={line.key}
+            line={line}
+            names={names}
+            others={textsOf(cluster, line.key)}
+            rowChars={isDense ? DENSE_ROW_CHARS : ROW_CHARS}
+          />
         ))}
         {lines.length === 0 && leftOut === 0 && <li class="soft">empty</li>}
         {rowsMax > 1 && leftOut > 0 && (
@@ -89,15 +98,24 @@ export function NodeCard({ node, before, stateNow, cluster, print, look, box, ro
   );
 }
 
-function KeyLine({ line, names }: { readonly line: CardLine; readonly names: readonly string[] }) {
+interface KeyLineProps {
+  readonly line: CardLine;
+  readonly names: readonly string[];
+  /** The key's values on all nodes. */
+  readonly others: readonly string[];
+  readonly rowChars: number;
+}
+
+function KeyLine({ line, names, others, rowChars }: KeyLineProps) {
   const { key, tag, values, is, form, partition, isAgreed } = line;
   const name = keyText(key, NAME_CHARS_MAX, names);
   const hasRoom = form === "stacked" || (form === "inline" && name.length <= SHORT_NAME_CHARS);
   const hasDots = hasRoom && partition === undefined && tag === undefined && !isAgreed;
+  const valueChars = form === "stacked" ? rowChars - 6 : Math.floor((rowChars - name.length) / values.length);
   const shownValues = values.map((value, at) => (
     <>
       {at === 0 ? "=" : "|"}
-      <span class="text">{valueText(value)}</span>
+      <span class="text">{fromDifference(valueText(value), others, valueChars)}</span>
       {hasDots && <small>{value.dot}</small>}
     </>
   ));
