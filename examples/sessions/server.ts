@@ -35,7 +35,7 @@ const PASSWORDS = new Map([
 ]);
 
 const [port = "8003", ...nodes] = process.argv.slice(2);
-const store = connect<Schema>({ nodes });
+const store = connect<Schema>({ nodes, text: "string" });
 /** A local copy of all flags, so reading a flag needs no request. */
 const flags = store.mirror({ prefix: "flag/" });
 

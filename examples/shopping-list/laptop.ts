@@ -28,6 +28,7 @@ const node = await createNode({
 
 /** This client calls the embedded node directly, without the network. */
 const store = connect<{ "list/home": string[] }>({
+  text: "string",
   nodes: [`${here}/kv`],
   fetch: (url, init) => node.fetch(new Request(url, init)),
 });

@@ -9,7 +9,7 @@ import { ClientError } from "./error.ts";
 import { goingToHolders } from "./holders.ts";
 import { createNodes } from "./nodes.ts";
 import type { Connection, ConnectOptions } from "./types.ts";
-import { AS_JAVASCRIPT, AS_TEXT, type TextOrBytes } from "./value.ts";
+import { AS_JAVASCRIPT, AS_TEXT, WITH_STRINGS, type TextOrBytes } from "./value.ts";
 
 export { ClientError } from "./error.ts";
 export type { ClientErrorCode } from "./error.ts";
@@ -93,16 +93,27 @@ export function connect(target: ConnectOptions & { readonly json: "text" }): Con
 export function connect<S = Record<string, unknown>>(target: string | ConnectOptions): Connection<S>;
 export function connect(target: string | ConnectOptions): unknown {
   const options = typeof target === "string" ? { nodes: [target] } : target;
-  const { nodes: addresses, token, timeoutMs = TIMEOUT_MS, json = "parsed", direct = !("location" in globalThis) } = options;
+  const {
+    nodes: addresses,
+    token,
+    timeoutMs = TIMEOUT_MS,
+    json = "parsed",
+    text = "bytes",
+    direct = !("location" in globalThis),
+  } = options;
   if (addresses.length === 0 || addresses.length > NODES_MAX) {
     throw new ClientError("invalid", `expected 1 to ${NODES_MAX} nodes, got ${addresses.length}`);
   }
   if (!(timeoutMs > 0)) throw new ClientError("invalid", `timeoutMs must be greater than 0, got ${timeoutMs}`);
   if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
     throw new ClientError("invalid", "the token may only contain printable ASCII characters, without spaces");
+  if (text !== "bytes" && text !== "string")
+    throw new ClientError("invalid", `text must be "string" or "bytes", got ${JSON.stringify(text)}`);
+  if (text === "string" && json === "text")
+    throw new ClientError("invalid", 'with json: "text" every string is JSON, so it cannot be combined with text: "string"');
   // Look up the global on each call, because the application may replace it.
   const fetch = options.fetch ?? ((input: string, init: RequestInit) => globalThis.fetch(input, init));
-  const codec = json === "text" ? AS_TEXT : AS_JAVASCRIPT;
+  const codec = json === "text" ? AS_TEXT : text === "string" ? WITH_STRINGS : AS_JAVASCRIPT;
   const transport = { fetch, token, timeoutMs };
   const nodes = createNodes(addresses.map(parseBaseUrl), transport, codec);
   return createConnection(direct ? goingToHolders(nodes, transport) : nodes, options.database);

@@ -32,6 +32,12 @@ export interface ConnectOptions {
    * then treated as JSON: write the string `a` as `'"a"'`.
    */
   readonly json?: "parsed" | "text" | undefined;
+  /**
+   * How text that is not JSON is returned, such as a value from Redis's `SET` or from `curl -d`. Default: `"bytes"`, a `Uint8Array`.
+   *
+   * With `"string"` it is a string. Values of other media types stay bytes.
+   */
+  readonly text?: "bytes" | "string" | undefined;
 }
 
 // Keys and their types.

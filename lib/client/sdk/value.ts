@@ -2,6 +2,7 @@
  * Encodes and decodes values. JSON is either parsed, or passed as text (`json: "text"`) to preserve numbers such as 2^53 + 1 and 1.0. Any
  * other value is bytes with a media type. Avoids Node's Buffer, so that it runs in browsers.
  */
+import { textOfType } from "../../core/json/text.ts";
 import { ClientError } from "./error.ts";
 import { valuesAsTexts } from "./json-text.ts";
 import type { KeyType } from "./member-types.ts";
@@ -29,6 +30,16 @@ export interface ValueCodec {
 export type TextOrBytes = string | Uint8Array<ArrayBuffer>;
 
 export const AS_JAVASCRIPT: ValueCodec = { encode: encodeValue, decode: decodeValue, parse: JSON.parse, valueOf };
+
+/** For `text: "string"`. */
+export const WITH_STRINGS: ValueCodec = {
+  ...AS_JAVASCRIPT,
+  decode: (bytes, contentType) => textOfType(contentType, bytes) ?? decodeValue(bytes, contentType),
+  valueOf(wire) {
+    const value = wire.value === undefined ? undefined : valueOf(wire);
+    return value instanceof Uint8Array ? (textOfType(typeOf(wire), value) ?? value) : value;
+  },
+};
 
 export const AS_TEXT: ValueCodec = {
   encode(value, contentType) {

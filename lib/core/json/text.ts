@@ -36,7 +36,7 @@ export function textOfType(contentType: string, value: Uint8Array): string | und
  */
 function jsonBytes(text: string): number {
   const isText = text.startsWith('"') && text.endsWith('"');
-  return Buffer.byteLength(isText ? (JSON.parse(text) as string) : text);
+  return new TextEncoder().encode(isText ? (JSON.parse(text) as string) : text).length;
 }
 
 /** Throws `too-large` if the value is over the limit. `operation`: its index in the request. */
@@ -56,7 +56,7 @@ export function bytesOver(value: Uint8Array, json: boolean, bytesMax: number): n
 /** Invalid JSON is rejected elsewhere. Here its size is its byte length. */
 function textBytes(value: Uint8Array): number {
   try {
-    return jsonBytes(Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("utf8").trim());
+    return jsonBytes(new TextDecoder().decode(value).trim());
   } catch {
     return value.length;
   }

@@ -121,7 +121,7 @@ function storeCounter(counter: Counter): Stored {
 
 /** A number with a fraction that a counter would show with the same digits; undefined for any other value. */
 export function fractionIn(value: Stored): Decimal | undefined {
-  const number = plainNumberIn(value);
+  const number = value.contentType === "" || value.contentType.startsWith("text/plain") ? plainNumberIn(value) : undefined;
   return number !== undefined && number.places > 0 && isCountable(number) && textOfDecimal(number) === textOf(value) ? number : undefined;
 }
 
@@ -229,11 +229,11 @@ function readCounter(sibling: Sibling): Counter | undefined {
   return number && counterFrom(sibling.touched?.original ?? sibling.dot, sibling.stamp, number);
 }
 
+/** The number that a value spells, whatever its media type. Many writers can only send text, and GET shows no difference. */
 export function plainNumberIn(value: Stored): Decimal | undefined {
-  if (value.value.length > NUMBER_BYTES_MAX) return undefined;
-  if (value.contentType === "") return decimalOf(textOf(value).trim());
-  // Redis clients write a number with a fraction as text.
-  return value.contentType.startsWith("text/plain") ? decimalOf(textOf(value)) : undefined;
+  if (value.value.length > NUMBER_BYTES_MAX || isStored(value)) return undefined;
+  const text = textOf(value);
+  return decimalOf(value.contentType === "" ? text.trim().replace(/^"(.*)"$/, "$1") : text);
 }
 
 interface StoredPartsFormat extends StoredFormat {

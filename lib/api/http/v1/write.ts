@@ -45,6 +45,9 @@ const onlyLost = schemas.flag(
   "Deletes only the members of a collection that this node's disk has lost, which makes the others readable again. 404 if there are none.",
 );
 
+/** What `curl -d` sends if the user names no type. Under a merge policy that takes only JSON, the body is meant as JSON. */
+const CURL_TYPE = "application/x-www-form-urlencoded";
+
 const DROP_LOST: CollectionWrite = { type: "hash", changes: [], dropsLost: true };
 
 function partsOf(changed: string | undefined, value: Uint8Array): Pick<Put, "parts" | "changedParts"> | undefined {
@@ -54,7 +57,8 @@ function partsOf(changed: string | undefined, value: Uint8Array): Pick<Put, "par
 }
 
 export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "remove" | "touch", Operation>> {
-  const { keyspace, bodies } = deps;
+  const { keyspace, bodies, commands } = deps;
+  const needsJson = (key: string): boolean => !["latest", "siblings", "agreed"].includes(commands.values.policyOf(key));
   const put = createOperation({
     summary: "Writes a value",
     description:
@@ -72,7 +76,8 @@ export function createWrites(deps: OperationDeps): Readonly<Record<"write" | "re
     example: `curl -X PUT localhost:8001/v1/kv/hello -H 'Content-Type: application/json' -d '"world"'`,
     async handle(c, { key, query, headers }) {
       const { type } = query;
-      const contentType = type === undefined || type === "string" ? contentTypeOf(headers["content-type"]) : "";
+      const given = type === undefined || type === "string" ? contentTypeOf(headers["content-type"]) : "";
+      const contentType = given === CURL_TYPE && type === undefined && needsJson(storedKey(query.db, key)) ? "" : given;
       const condition = conditionOf(headers["if-match"], headers["if-none-match"]);
       // The size limit applies to the content of JSON, without its quotes and escapes (lib/core/json/text.ts).
       const sent = await bodies.bytes(c, contentType === "" ? BODY_BYTES_MAX : bodies.valueBytesMax);
