@@ -118,7 +118,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
 
   const notReady = (): string | undefined => (stopping.aborted ? "the node is stopping" : (node.stopped?.message ?? parts.notReady()));
   // All three protocols admit their clients by these.
-  const admission = { gate, stopping, valueBytesMax, log };
+  const admission = { gate: round.clientGate, stopping, valueBytesMax, log };
   const { meter } = server;
   const { clusterpb } = options;
   const incoming = access.incoming(log);
@@ -288,11 +288,15 @@ function createCore(resources: Resources, options: NodeOptions) {
   const httpLinks = createHttpLinks(node, clock, { address, timeoutMs, ...access.outgoing }, modes.ring?.RING_LINK_LIMITS);
   const stores = data.ring && partitionedStores(data.ring.stores);
   const kv = createKv({ node, storage, stores, clock, name, address, valueBytesMax, later, sideOf: httpLinks.sideOf });
-  const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting);
+  const fetchesOnDemand = (): boolean => firstCopy?.isIncomplete === true;
+  const round = createFirstRound(replica, Math.min(timeoutMs, FIRST_ROUND_MS_MAX), () => !parts.isStarting, fetchesOnDemand);
   const pace = createScrubPace(node);
   parts.add(kv, httpLinks, round, pace, access, folder === undefined ? undefined : keepIdentity(folder, replica, log));
   const filling = createFilling(replica, folder === undefined ? undefined : fillingMarkIn(folder, log), modes.ring?.ringShareOf(replica));
-  const firstCopy = filling && data.ring === undefined && !node.primary ? new KeyFetcher({ filling, node, kv, later }) : undefined;
+  const firstCopy: KeyFetcher | undefined =
+    filling && data.ring === undefined && !node.primary
+      ? new KeyFetcher({ filling, node, kv, later, firstRound: round.gate.opened })
+      : undefined;
   parts.add(filling && fillingPartOf(filling, firstCopy, replica));
 
   let resolveFailed: (error: Error) => void = () => undefined;

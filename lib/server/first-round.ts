@@ -11,6 +11,8 @@ import type { NodePart } from "./parts.ts";
 
 export interface FirstRound extends NodePart {
   readonly gate: Gate;
+  /** Opens no later than `gate`. A node that fetches keys on demand need not hold its clients for a long first repair. */
+  readonly clientGate: Gate;
   /** Opens the gate if the round is complete. */
   check(): void;
 }
@@ -20,32 +22,41 @@ export function createFirstRound(
   replica: Pick<Replica, "membership" | "repairingWith" | "load">,
   waitMsMax: number,
   othersAreReady: () => boolean,
+  fetchesOnDemand: () => boolean,
 ): FirstRound {
-  let isOpen = false;
-  let open: () => void = () => undefined;
-  const opened = new Promise<void>((resolve) => (open = resolve));
+  const [gate, clientGate] = [createGate(), createGate()];
   const end = (): void => {
-    isOpen = true;
     clearTimeout(timer);
-    open();
+    gate.open();
+    clientGate.open();
   };
   const timer = setTimeout(end, waitMsMax);
-  const isComplete = (): boolean => {
-    if (replica.repairingWith !== undefined || replica.load.wantedPulls > 0 || !othersAreReady()) return false;
-    return replica.membership.members().every(({ status }) => status !== "unknown");
-  };
-  const check = (): void => void (!isOpen && isComplete() && end());
+  const hasMetAll = (): boolean => othersAreReady() && replica.membership.members().every(({ status }) => status !== "unknown");
+  const isComplete = (): boolean => replica.repairingWith === undefined && replica.load.wantedPulls === 0 && hasMetAll();
+  const check = (): void => void (!gate.isOpen && isComplete() && end());
   return {
-    gate: {
-      get isOpen() {
-        return isOpen;
-      },
-      opened,
-    },
+    gate,
+    clientGate,
     check,
     onEvent: ({ kind }) => void (kind !== "members-changed" && check()),
-    onTick: check,
-    notReady: () => (isOpen ? undefined : "the first round with the peers is not over"),
+    onTick() {
+      check();
+      if (!clientGate.isOpen && fetchesOnDemand() && hasMetAll()) clientGate.open();
+    },
+    notReady: () => (gate.isOpen ? undefined : "the first round with the peers is not over"),
     drain: end,
   };
+}
+
+function createGate(): Gate & { open(): void } {
+  let resolve: () => void = () => undefined;
+  const gate = {
+    isOpen: false,
+    opened: new Promise<void>((done) => (resolve = done)),
+    open(): void {
+      gate.isOpen = true;
+      resolve();
+    },
+  };
+  return gate;
 }

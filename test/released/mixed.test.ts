@@ -2,12 +2,13 @@
 import { rm } from "node:fs/promises";
 import test, { type ExecutionContext } from "ava";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
+import { startFilling } from "../support/filling.ts";
 import { send } from "../support/http.ts";
 import { allDown, allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { MERGE, readData, writeData } from "./data.ts";
-import { PEER_RELEASES, releasedProgram } from "./releases.ts";
+import { NEWEST, PEER_RELEASES, releasedProgram } from "./releases.ts";
 
 const extra = [`--merge=${MERGE}`];
 
@@ -90,3 +91,15 @@ for (const release of PEER_RELEASES) {
     }
   });
 }
+
+test("an empty node fetches values from the newest release, and refuses a collection until the repair has brought it", async (t) => {
+  const old = (await createProcessCluster(t, { count: 1, program: await releasedProgram(t, NEWEST) })).nodes[0]!;
+  await old.start();
+  for (const line of ["set k 1", "hset h a 1 b 2"]) await runRemoteCommand({ url: old.url }, line);
+  const { node, finish } = await startFilling(t, old);
+  t.is((await send(node.url, "GET", "/v1/kv/k")).text, "1");
+  t.is((await send(node.url, "GET", "/v1/kv/none")).status, 404);
+  t.is((await send(node.url, "GET", "/v1/kv/h")).status, 503);
+  await finish();
+  t.deepEqual((await send(node.url, "GET", "/v1/kv/h")).json, { a: 1, b: 2 });
+});

@@ -5,27 +5,13 @@ import { KeyvConcord } from "../../lib/client/adapters/keyv.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
 import { grpcClient } from "../api/grpc/support.ts";
 import { connectLines, connectResp, itemsOf } from "../api/redis/resp-client.ts";
+import { startFilling } from "../support/filling.ts";
 import { send } from "../support/http.ts";
 import { longTest } from "../support/long.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { connect } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
 import { holdsAsync } from "../support/property.ts";
-
-/** Starts an empty node whose repair waits for `finish`. */
-async function startFilling(t: ExecutionContext, source: TestNode, options: Partial<ServeOptions> = {}) {
-  let mayStart = false;
-  const tuning = { pingEveryMs: 1, jitterMs: 0, mayStart: () => mayStart } as NonNullable<ServeOptions["tuning"]>;
-  const node = await startTestNode(t, { peers: [source.url], tuning, timeoutMs: 500, ...options });
-  await until("the node knows that it lacks data", async () => (await connect(node.url).status()).firstCopy === "copying", [node]);
-  await node.ready;
-  const finish = async (): Promise<void> => {
-    mayStart = true;
-    await until("the copy is complete", async () => (await connect(node.url).status()).ready, [node, source]);
-    await until("both nodes are equal", () => node.kv.hash() === source.kv.hash(), [node, source]);
-  };
-  return { node, finish };
-}
 
 async function startSource(t: ExecutionContext, lines: readonly string[], options: Partial<ServeOptions> = {}): Promise<TestNode> {
   const source = await startTestNode(t, options);

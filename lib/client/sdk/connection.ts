@@ -6,11 +6,11 @@ import type { NodeRequest } from "./exchange.ts";
 import { countKeys } from "./list.ts";
 import { createLock } from "./lock.ts";
 import { createMemberCalls } from "./members.ts";
-import { createMirror } from "./mirror.ts";
+import { createMirror } from "./live/mirror.ts";
 import { statusOf, type Nodes } from "./nodes.ts";
 import { createPartCalls } from "./parts.ts";
 import { createSessionMemory } from "./session.ts";
-import { createSharingWatch, type WatchCall } from "./shared-watch.ts";
+import { createSharingWatch, type WatchCall } from "./live/shared-watch.ts";
 import type { Connection } from "./types.ts";
 
 /** `watches`: by database, shared by all views of one client. */

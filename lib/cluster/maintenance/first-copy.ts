@@ -17,6 +17,8 @@ export interface FirstCopyDeps {
   readonly node: Pick<Node, "fetch">;
   readonly kv: Pick<Kv, "get">;
   readonly later: Later;
+  /** Resolves when the first repair has ended, or has taken a few seconds. */
+  readonly firstRound: Promise<void>;
 }
 
 /** How long a request waits for a key or for the whole copy. A small store fills sooner, and clients wait longer than this. */
@@ -62,7 +64,7 @@ export class KeyFetcher implements FirstCopy {
   }
 
   async completed(): Promise<void> {
-    if (this.#sources().length > 0) await this.#wait();
+    if (this.#sources().length > 0) await Promise.all([this.#wait(), this.#deps.firstRound]);
     if (this.isIncomplete) throw this.#refusal("it cannot list or count keys yet");
   }
 

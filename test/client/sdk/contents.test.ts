@@ -2,7 +2,7 @@
 import test from "ava";
 import fc from "fast-check";
 import { ClientError } from "../../../lib/client/sdk/connect.ts";
-import { Contents, type Filling } from "../../../lib/client/sdk/mirror.ts";
+import { Contents, type Filling } from "../../../lib/client/sdk/live/mirror.ts";
 import { holds } from "../../support/property.ts";
 
 const KEYS = ["a", "b", "c", "d"];

@@ -5,12 +5,12 @@
  * The stream asks for the prefixes of all its watches. When a watch needs another prefix, the stream is opened again after its last event,
  * so the others miss nothing.
  */
-import { ClientError } from "./error.ts";
-import type { Nodes } from "./nodes.ts";
-import { onAbort, pause } from "./signals.ts";
-import type { Change, LiveWatch, LiveWatchOptions, WatchState } from "./types.ts";
-import { encodeText } from "./value.ts";
-import { changeOf, createWatch, followEvents, isFinal, type EventFollower, type StreamEvent } from "./watch.ts";
+import { ClientError } from "../error.ts";
+import type { Nodes } from "../nodes.ts";
+import { onAbort, pause } from "../signals.ts";
+import type { Change, LiveWatch, LiveWatchOptions, WatchState } from "../types.ts";
+import { encodeText } from "../value.ts";
+import { changeOf, createWatch, followEvents, isFinal, type EventFollower, type StreamEvent } from "../watch.ts";
 
 export type WatchCall = (options?: LiveWatchOptions) => LiveWatch<unknown>;
 

@@ -4,13 +4,13 @@
  * It is loaded by listing the keys on the watched node. If the watch misses events (after a disconnect or failover), the map is reloaded
  * and serves its old contents until the reload completes.
  */
-import { ClientError } from "./error.ts";
-import { listKeys } from "./list.ts";
-import { statusOf, type Nodes } from "./nodes.ts";
+import { ClientError } from "../error.ts";
+import { listKeys } from "../list.ts";
+import { statusOf, type Nodes } from "../nodes.ts";
 import type { WatchCall } from "./shared-watch.ts";
-import { onAbort, pause } from "./signals.ts";
-import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "./types.ts";
-import { isFinal } from "./watch.ts";
+import { onAbort, pause } from "../signals.ts";
+import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "../types.ts";
+import { isFinal } from "../watch.ts";
 
 type ReadCalls = Pick<Calls<Record<string, unknown>>, "read"> & { readonly watch: WatchCall };
 
