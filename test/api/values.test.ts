@@ -1,4 +1,6 @@
 /** Every way to write a value, against every way to read or change it. */
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { withClient } from "../../cmd/cli/client.ts";
 import { remoteBackend } from "../../cmd/commands/console/backends.ts";
@@ -12,6 +14,7 @@ import { send } from "../support/http.ts";
 import { longTest } from "../support/long.ts";
 import { startCluster, startTestNode, until } from "../support/nodes.ts";
 import { connect } from "../support/patience.ts";
+import { temporaryFolder } from "../support/teardown.ts";
 import { grpcClient } from "./grpc/support.ts";
 import { connectResp } from "./redis/resp-client.ts";
 
@@ -169,4 +172,7 @@ test("files of RIOT and Cloudflare load with their types and TTLs, and those of 
   for (const key of ["h", "at", "for", "unix"]) t.is(Math.round((await store.read(key))!.expiresInMs! / 3_600_000), 1, key);
   for (const stdin of ["REDIS0011\xfa", "VALKEY080\xfa", "*2\r\n$6\r\nSELECT\r\n", "file appendonly.aof.1.base.rdb seq 1 type b\n"])
     t.regex((await runCommand(importCommand, ["-", at], { stdin })).failure, /-server --port 6390 .*--from=redis:/);
+  const base = join(await temporaryFolder(t), "appendonly.aof.1.base.rdb");
+  await writeFile(base, "REDIS0011");
+  t.regex((await runCommand(importCommand, [base, at])).failure, /--appendonly yes/);
 });

@@ -11,7 +11,7 @@ import { longTest } from "../support/long.ts";
 import { startTestNode, until, type TestNode } from "../support/nodes.ts";
 import { connect } from "../support/patience.ts";
 import { freePorts } from "../support/ports.ts";
-import { holdsAsync } from "../support/property.ts";
+import { holdsAsync, SEED } from "../support/property.ts";
 
 async function startSource(t: ExecutionContext, lines: readonly string[], options: Partial<ServeOptions> = {}): Promise<TestNode> {
   const source = await startTestNode(t, options);
@@ -137,4 +137,45 @@ test("a mirror keeps its contents through a reset in which the empty node starts
   const restored = await startSource(t, ["MSET flag/a 7 x 1 y 2"], { port: otherPort });
   await until("the mirror has reloaded", () => mirror.get("flag/a") === 7 && mirror.state === "live", [empty, restored]);
   t.deepEqual([...sizes], [2]);
+});
+
+/** `K` and `L` stand for keys, and `M` for a member. None is a plain write, whose key's old value would arrive as a sibling. */
+const COMMAND_FORMS = [
+  ...["SET K M NX", "SET K M XX GET", "GET K", "INCR K", "APPEND K M", "DEL K", "EXISTS K L", "TYPE K", "RENAME K L", "PERSIST K"],
+  ...["HSET K M 1", "HINCRBY K M 1", "HDEL K M", "HGETALL K", "SADD K M", "SREM K M", "SCARD K", "SMOVE K L M", "SUNIONSTORE K K L"],
+  ...[
+    "RPUSH K M",
+    "LPOP K",
+    "LRANGE K 0 -1",
+    "LMOVE K L LEFT RIGHT",
+    "ZINCRBY K 1 M",
+    "ZPOPMIN K",
+    "ZRANGE K 0 -1",
+    "XADD K M-* f v",
+    "XLEN K",
+  ],
+];
+
+test("random commands get the replies of a complete node, and leave its data on both nodes", async (t) => {
+  const anyCommand = fc.tuple(fc.constantFrom(...COMMAND_FORMS), fc.boolean(), fc.constantFrom("1", "2", "3"));
+  const anyProgram = fc.array(anyCommand, { minLength: 3, maxLength: 6 });
+  const cases = fc.sample(fc.tuple(anyProgram, anyProgram), { numRuns: 60, seed: SEED });
+  const linesOf = (part: 0 | 1): string[] =>
+    cases.flatMap((programs, at) =>
+      programs[part].map(([form, isFirst, M]) => {
+        const names: Record<string, string> = { K: `${isFirst}${at}`, L: `${!isFirst}${at}`, M };
+        return form.replace(/\b[KLM]\b/g, (letter) => names[letter]!);
+      }),
+    );
+  const [source, complete] = [await startSource(t, linesOf(0)), await startSource(t, linesOf(0))];
+  const { node, finish } = await startFilling(t, source);
+  const repliesAt = async ({ port }: TestNode, lines: readonly string[]): Promise<string[]> => {
+    const redis = await connectLines(t, port);
+    return Promise.all(lines.map(async (line) => `${line}: ${await redis(line)}`));
+  };
+  t.deepEqual(await repliesAt(node, linesOf(1)), await repliesAt(complete, linesOf(1)));
+  await finish();
+  const dataOf = ({ kv }: TestNode) =>
+    kv.list({ limit: 1_000 }).entries.map(({ key, value }) => `${key} ${Buffer.from(value.value).toString()}`);
+  t.deepEqual([dataOf(node), dataOf(source)], [dataOf(complete), dataOf(complete)]);
 });

@@ -36,7 +36,9 @@ export async function openSource(file: string | undefined, { stdin }: Terminal):
     const isGzip = (await firstBytes(explainErrors(name, raw.bytes()), 2)).toString("hex") === "1f8b";
     const bytes: Bytes = () => explainErrors(name, isGzip ? gunzip(raw.bytes()) : raw.bytes());
     const start = (await firstBytes(bytes(), 32)).toString("latin1");
-    const advice = BINARY_FORMATS.find(([signature]) => signature.test(start))?.[1];
+    // An append-only file begins with a dump, which alone would lack the later writes.
+    const isAppendOnly = /\.aof(?:\.\d+\.base\.rdb)?$/.test(name) && /^(?:REDIS|VALKEY)\d/.test(start);
+    const advice = isAppendOnly ? APPEND_ONLY : BINARY_FORMATS.find(([signature]) => signature.test(start))?.[1];
     if (advice !== undefined) throw new Failure(EXIT.usage, `${name} ${advice}`);
     return { name, bytes, close: raw.close };
   } catch (error) {
@@ -132,7 +134,7 @@ function viaServer(program: string, flags: string): string {
   return `start a server on it (${program} --port 6390 --dir FOLDER ${flags}), and run concord import --from=redis://localhost:6390`;
 }
 
-const FROM_APPEND_ONLY = `${viaServer("redis-server", "--appendonly yes")}. FOLDER is a copy of the one that holds appendonlydir or appendonly.aof`;
+const APPEND_ONLY = `is an append-only file of Redis or Valkey; ${viaServer("redis-server", "--appendonly yes")}. FOLDER is a copy of the one that holds appendonlydir or appendonly.aof`;
 
 /** Signatures (as Latin-1) of files that users try to import, and what to do instead. */
 const BINARY_FORMATS: readonly (readonly [signature: RegExp, advice: string])[] = [
@@ -141,7 +143,7 @@ const BINARY_FORMATS: readonly (readonly [signature: RegExp, advice: string])[] 
   [/^\xd0\xcf\x11\xe0/, "is an old Excel workbook; save the sheet as CSV"],
   [/^REDIS\d{4}/, `is a Redis dump; ${viaServer("redis-server", "--dbfilename FILE")}`],
   [/^VALKEY\d{3}/, `is a Valkey dump; ${viaServer("valkey-server", "--dbfilename FILE")}`],
-  [/^(?:#TS:\d+\r\n|\*\d+\r\n\$\d+\r\n|file appendonly\.aof\.)/, `is an append-only file of Redis or Valkey; ${FROM_APPEND_ONLY}`],
+  [/^(?:#TS:\d+\r\n|\*\d+\r\n\$\d+\r\n|file appendonly\.aof\.)/, APPEND_ONLY],
   [/^SQLite format 3\0/, "is an SQLite database; save a table with sqlite3 -header -csv FILE 'SELECT …'"],
   [/^(?:BZh\d|\xfd7zXZ|\x28\xb5\x2f\xfd)/, "is compressed, but not with gzip; decompress it and pipe it to concord import -"],
   [/^%PDF-/, "is a PDF"],

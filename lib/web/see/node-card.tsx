@@ -111,7 +111,7 @@ function KeyLine({ line, names, others, rowChars }: KeyLineProps) {
   const name = keyText(key, NAME_CHARS_MAX, names);
   const hasRoom = form === "stacked" || (form === "inline" && name.length <= SHORT_NAME_CHARS);
   const hasDots = hasRoom && partition === undefined && tag === undefined && !isAgreed;
-  const valueChars = form === "stacked" ? rowChars - 6 : Math.floor((rowChars - name.length) / values.length);
+  const valueChars = form === "stacked" ? rowChars - 6 : Math.floor((rowChars - name.length) / values.length) - (hasDots ? 3 : 0);
   const shownValues = values.map((value, at) => (
     <>
       {at === 0 ? "=" : "|"}
