@@ -32,6 +32,12 @@ export interface ConnectOptions {
    * then treated as JSON: write the string `a` as `'"a"'`.
    */
   readonly json?: "parsed" | "text" | undefined;
+  /**
+   * How text that is not JSON is returned, such as a value from Redis's `SET` or from `curl -d`. Default: `"bytes"`, a `Uint8Array`.
+   *
+   * With `"string"` it is a string. Values of other media types stay bytes.
+   */
+  readonly text?: "bytes" | "string" | undefined;
 }
 
 // Keys and their types.
@@ -334,6 +340,8 @@ export interface NodeState {
   readonly version: string;
   /** True once the node has contacted its peers, or has timed out waiting for them. */
   readonly ready: boolean;
+  /** Set on a node that has started empty: it is `copying` the data of its peers, or it is `unconfirmed` because one has never answered. */
+  readonly firstCopy?: "copying" | "unconfirmed";
   /** In all databases. */
   readonly keys: number;
   /** Equal on all nodes that store the same data. */

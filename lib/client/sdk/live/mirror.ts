@@ -4,14 +4,15 @@
  * It is loaded by listing the keys on the watched node. If the watch misses events (after a disconnect or failover), the map is reloaded
  * and serves its old contents until the reload completes.
  */
-import { ClientError } from "./error.ts";
-import { listKeys } from "./list.ts";
-import type { Nodes } from "./nodes.ts";
-import { onAbort, pause } from "./signals.ts";
-import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "./types.ts";
-import { createWatch, isFinal } from "./watch.ts";
+import { ClientError } from "../error.ts";
+import { listKeys } from "../list.ts";
+import { statusOf, type Nodes } from "../nodes.ts";
+import type { WatchCall } from "./shared-watch.ts";
+import { onAbort, pause } from "../signals.ts";
+import type { Calls, Change, LiveWatch, Mirror, MirrorOptions, WatchState } from "../types.ts";
+import { isFinal } from "../watch.ts";
 
-type ReadCalls = Pick<Calls<Record<string, unknown>>, "read">;
+type ReadCalls = Pick<Calls<Record<string, unknown>>, "read"> & { readonly watch: WatchCall };
 
 const KEYS_MAX = 100_000;
 
@@ -43,7 +44,7 @@ class LiveMap implements Mirror<unknown> {
     const close = (): void => this.#closing.abort(signal?.reason);
     if (signal?.aborted === true) close();
     this.#closing.signal.addEventListener("abort", onAbort(signal, close));
-    this.#watch = createWatch(nodes)({ prefix, signal: this.#closing.signal, onState: () => this.#notify() });
+    this.#watch = store.watch({ prefix, signal: this.#closing.signal, onState: () => this.#notify() });
     this.ready = new Promise((resolve, reject) => {
       const end = (error: Error): void => {
         if (!this.#closing.signal.aborted) this.#failure = error;
@@ -135,16 +136,18 @@ class LiveMap implements Mirror<unknown> {
   /** Returns false if a newer load has superseded this one. */
   async #fill(): Promise<boolean> {
     const filling = this.#contents.fill();
-    for (;;) {
+    while (filling.isCurrent()) {
       const isFilled = await this.#list(filling).catch(catchTransient);
       if (isFilled !== FAILED) return isFilled;
       await pause(RETRY_MS, this.#closing.signal);
     }
+    return false;
   }
 
-  async #list(filling: Filling): Promise<boolean> {
+  async #list(filling: Filling): Promise<boolean | typeof FAILED> {
     const { node } = this.#watch;
     const nodes = node === undefined ? this.#nodes : this.#nodes.at(node);
+    if (this.#wasFilled && this.size > 0 && (await this.#mayLackKeys(nodes))) return FAILED;
     for await (const { key, value } of listKeys(nodes, { prefix: this.#prefix, signal: this.#closing.signal })) {
       if (!filling.add(key, value)) return false;
     }
@@ -152,6 +155,17 @@ class LiveMap implements Mirror<unknown> {
     this.#wasFilled = true;
     this.#notify();
     return true;
+  }
+
+  /** A node that has started empty and has not heard from a peer serves what it has. The old contents are better than that. */
+  async #mayLackKeys(nodes: Nodes): Promise<boolean> {
+    try {
+      return (await statusOf(nodes, this.#closing.signal)).firstCopy !== undefined;
+    } catch (error) {
+      // A proxy may pass on only /v1.
+      if (error instanceof ClientError && error.status !== undefined && error.status < 500) return false;
+      throw error;
+    }
   }
 
   /** Coalesces synchronous changes into one notification. */
@@ -174,6 +188,8 @@ function catchTransient(error: unknown): typeof FAILED {
 }
 
 export interface Filling {
+  /** False once a newer load has superseded this one. */
+  isCurrent(): boolean;
   /** Adds a listed key. Returns false if a newer load has superseded this one. */
   add(key: string, value: unknown): boolean;
   /** Makes the loaded keys visible. Returns false if a newer load has superseded this one. */
@@ -220,6 +236,7 @@ export class Contents {
     const fresh = new Map<string, unknown>();
     const changes = (this.#changes = new Map<string, PendingChange>());
     return {
+      isCurrent: () => this.#changes === changes,
       add: (key, value) => {
         this.#set(fresh, key, value);
         return this.#changes === changes;
