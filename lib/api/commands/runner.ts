@@ -92,7 +92,7 @@ export function createCommandRunner({
     store,
     async runForwarded(request, signal) {
       if (isTurnOver()) await nextTurn();
-      return runForwarded({ ...store, client: { ...THIS_PROCESS, signal } }, request);
+      return runForwarded(signal === undefined ? store : { ...store, client: { ...THIS_PROCESS, signal } }, request);
     },
     roleFor(name) {
       const effect = COMMANDS.get(name.toUpperCase())?.effect;

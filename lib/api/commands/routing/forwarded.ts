@@ -26,9 +26,10 @@ export const MISSING_SCRIPT = new CommandError("NOSCRIPT the holder needs the te
 export function encodeForwarded({ commands, databases, watched, notes, claim, isPipeline, shas, scan }: Forwarded): Uint8Array {
   const words = commands.map((command) => command.map((word) => word.toString("base64")));
   // Older releases ignore unknown fields, but refuse a request without `commands`.
-  const field = isPipeline === true || shas !== undefined ? "sequence" : "commands";
-  const conditions = { watched: watched && [...watched], notes: notes && [...notes], claim };
-  return Buffer.from(JSON.stringify({ [field]: words, databases, ...conditions, isPipeline, shas, scan }));
+  const isSequence = isPipeline === true || shas !== undefined;
+  const [plain, sequence] = isSequence ? [undefined, words] : [words, undefined];
+  const [tags, ids] = [watched && [...watched], notes && [...notes]];
+  return Buffer.from(JSON.stringify({ commands: plain, sequence, databases, watched: tags, notes: ids, claim, isPipeline, shas, scan }));
 }
 
 interface Encoded extends Pick<Forwarded, "databases" | "claim" | "isPipeline" | "shas" | "scan"> {
@@ -43,7 +44,10 @@ export function decodeForwarded(bytes: Uint8Array): Forwarded {
   return decode(bytes, (json) => {
     const { sequence, commands = sequence!, databases, watched, notes, claim, isPipeline, shas, scan } = json as Partial<Encoded>;
     return {
-      ...{ claim, isPipeline, shas, scan },
+      claim,
+      isPipeline,
+      shas,
+      scan,
       commands: commands.map((command) => command.map((word) => Buffer.from(word, "base64"))),
       databases: commands.map((_, at) => parseDatabase(Buffer.from(String(databases![at])))),
       watched: watched && new Map(watched.map(([key, tag]) => [key, tag ?? undefined])),

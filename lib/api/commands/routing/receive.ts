@@ -58,7 +58,7 @@ async function run(store: CommandContext, forwarded: Forwarded, queue: readonly 
   const [first] = queue;
   if (first === undefined || (queue.length > 1 && isPipeline !== true))
     throw new ConcordError("malformed", "several forwarded commands must be a transaction or a pipeline");
-  const selected = { ...store, database: first.database };
+  const selected = first.database === store.database ? store : { ...store, database: first.database };
   if (scan !== undefined) return runScan(selected, first, scan);
   if (isPipeline !== true) return first.command.run(selected, first.args);
   return (await runInOrder(selected, queue)).map((reply) => (reply === undefined ? [] : [reply]));

@@ -74,14 +74,13 @@ async function send(
   const hasScript = queue.some(({ command }) => isScript(command));
   const scripts: (Script | undefined)[] = [];
   for (const sent of queue) scripts.push(isScript(sent.command) || sent.command.name === "SCRIPT" ? await cache(store, sent) : undefined);
-  const post = async (commands: readonly Args[], shas?: Forwarded["shas"]): Promise<Reply> =>
-    decodeForwardedReply(
-      await source.runCommands!(encodeForwarded({ ...about, commands, databases, shas }), {
-        ...options,
-        hasScript,
-        client: store.client,
-      }),
-    );
+  // Field by field, because object spreads took a tenth of a forwarded GET.
+  const { watched, notes, claim, isPipeline, scan } = about;
+  const { isWrite, signal } = options;
+  const post = async (commands: readonly Args[], shas?: Forwarded["shas"]): Promise<Reply> => {
+    const request = encodeForwarded({ commands, databases, watched, notes, claim, isPipeline, shas, scan });
+    return decodeForwardedReply(await source.runCommands!(request, { isWrite, signal, hasScript, client: store.client }));
+  };
   if (store.keyspace.takesPipelines && scripts.some((script) => script !== undefined)) {
     const commands = queue.map((sent, at) => wordsOf(sent, scripts[at] && NO_TEXT));
     const shas = scripts.map((script) => script?.sha1 ?? null);
