@@ -100,7 +100,7 @@ function voterRows(voters: VotersReport, paint: Paint): string[][] {
   return [
     ["voters", escaped(voterStates(voters.members))],
     ["majority", paint(colour, votersSummary(voters))],
-    ...(voters.hasOneHistory === true ? [] : [["late merges", paint("yellow", NO_HISTORY_YET)]]),
+    ...(voters.hasOneHistory !== false ? [] : [["late merges", paint("yellow", NO_HISTORY_YET)]]),
     ...(voters.discardedWrites ? [["discarded", `${voters.discardedWrites} of this node's writes, which no majority had confirmed`]] : []),
   ];
 }

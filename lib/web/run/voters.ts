@@ -41,7 +41,7 @@ export const NO_HISTORY_YET = "One history begins when all members run 0.7.0 or 
 
 function lateMerges({ hasOneHistory }: VotersReport): Finding[] {
   const text = `${NO_HISTORY_YET} This is expected during a rolling restart.`;
-  return hasOneHistory === true ? [] : [{ what: "A write without an answer may still merge late", isBad: false, text }];
+  return hasOneHistory !== false ? [] : [{ what: "A write without an answer may still merge late", isBad: false, text }];
 }
 
 function cutOffNodes({ nodes }: Cluster): Finding[] {
