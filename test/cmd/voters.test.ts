@@ -36,7 +36,13 @@ test("three voters are shown when all count, when one is down, and without a maj
   for (const node of [a, b]) await shows(node, "2 of 3 voters count, so no more may fail.");
   t.regex((await examine(a)).text, /! One more failure stops the cluster c is out of reach\./);
   t.deepEqual(await metricsOf(a), [
-    ...["concord_voters 3", "concord_voters_spare 0", "concord_voters_pending 0", "concord_voters_cut_off 0"],
+    ...[
+      "concord_voters 3",
+      "concord_voters_spare 0",
+      "concord_voters_one_history 1",
+      "concord_voters_pending 0",
+      "concord_voters_cut_off 0",
+    ],
     ...['concord_voter_counts{voter="a"} 1', 'concord_voter_counts{voter="b"} 1', 'concord_voter_counts{voter="c"} 0'],
   ]);
   await until("c is down", () => a.lines.some((line) => line.includes(`${c.address} is down`)), [a, b]);
@@ -47,7 +53,12 @@ test("three voters are shown when all count, when one is down, and without a maj
   const { exitCode, text } = await examine(a);
   t.regex(text, /1 of 3 voters counts, and a majority is 2\. a refuses requests\..* ! a refuses requests This node reaches no majority/);
   t.is(exitCode, 1);
-  t.deepEqual((await metricsOf(a))!.slice(1, 4), ["concord_voters_spare -1", "concord_voters_pending 0", "concord_voters_cut_off 1"]);
+  t.deepEqual((await metricsOf(a))!.slice(1, 5), [
+    "concord_voters_spare -1",
+    "concord_voters_one_history 1",
+    "concord_voters_pending 0",
+    "concord_voters_cut_off 1",
+  ]);
   t.notRegex([text, ...nodes.flatMap(({ lines }) => lines)].join("\n"), /second copy|alone|two primaries|requests wait/i);
 });
 

@@ -118,9 +118,10 @@ const PING_AND_REPAIR: readonly Check[] = [
         for (const key of at === 0 ? [first, second] : [second, first])
           await scene.ask(node, replicate(key, 1), { status: 200 }, "See step 2.");
       const hint = 'GET /store/hash answers {"hash":"…"}. Equal pairs must give one hash, in any order: sort them first.';
+      const key = await shared(scene, "one");
       const before = await scene.agree(HASH, hint);
-      await scene.put(scene.nodes[0], first, 2);
-      await scene.spreads(first, 2, PUSHED);
+      await scene.put(scene.nodes[0], key, "another");
+      await scene.spreads(key, "another", PUSHED);
       const after = await scene.agree(HASH, hint);
       if (typeof (jsonIn(after) as { hash?: unknown }).hash === "string" && after.text !== before.text) return;
       const last = `all nodes: GET ${HASH.path}`;
