@@ -100,8 +100,9 @@ function shownOf(siblings: readonly Sibling[]): unknown {
   return siblings.toSorted((a, b) => (a.dot.writer < b.dot.writer ? -1 : 1))[0]?.value;
 }
 
+/** It covers the dots too, because two nodes can show one value and hold different siblings. */
 function storeHash(): string {
-  return objectHash(new Map(Array.from(entries, ([key, siblings]) => [key, shownOf(siblings)])));
+  return objectHash(new Map(Array.from(entries, ([key, siblings]) => [key, new Set(siblings)])));
 }
 
 async function pairIn(c: Request): Promise<{ key: string; value: unknown }> {
