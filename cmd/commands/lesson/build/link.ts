@@ -2,9 +2,13 @@
 import { once } from "node:events";
 import { connect, createServer, type AddressInfo, type Socket } from "node:net";
 
+/** A write takes a few requests, and a repair one for each of a dozen keys. Only a loop makes this many in that time. */
+const [FLOOD_USES, FLOOD_MS] = [200, 10_000];
+
 export class Link {
   /** When the caller has connected or sent something, also in vain. */
   uses: number[] = [];
+  isFlooded = false;
   #isCut = false;
   readonly #sockets = new Set<Socket>();
   readonly #server = createServer((caller) => this.#accept(caller));
@@ -39,7 +43,11 @@ export class Link {
   }
 
   #accept(caller: Socket): void {
-    const note = (): void => void this.uses.push(performance.now());
+    const note = (): void => {
+      const nowMs = performance.now();
+      this.uses.push(nowMs);
+      this.isFlooded ||= this.uses.length > FLOOD_USES && nowMs - this.uses.at(-FLOOD_USES)! < FLOOD_MS;
+    };
     note();
     if (this.#isCut) return void caller.destroy();
     const target = connect(this.#targetPort, "127.0.0.1");

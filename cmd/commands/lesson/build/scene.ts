@@ -177,8 +177,9 @@ export class Scene {
     });
   }
 
-  pause(ms: number): Promise<void> {
-    return sleep(ms, undefined, { signal: this.#options.stopping });
+  /** Gives a loop of requests the time to show. */
+  async watchLinks(): Promise<void> {
+    await this.#until(async () => false, ROUND_MS);
   }
 
   get #later(): string {
@@ -198,7 +199,8 @@ export class Scene {
     const endMs = performance.now() + limitMs;
     while (!(await isMet())) {
       if (performance.now() >= endMs) return false;
-      await this.pause(POLL_MS);
+      await sleep(POLL_MS, undefined, { signal: this.#options.stopping });
+      this.#checkLinks();
     }
     return true;
   }
@@ -215,6 +217,7 @@ export class Scene {
       // A crash breaks the connection before the process has ended.
       if (!signal.aborted) await this.#until(async () => node.exit !== undefined, ROUND_MS);
       this.#options.stopping.throwIfAborted();
+      this.#checkLinks();
       this.#checkRuns(last);
       const seen = signal.aborted ? `none within ${this.#options.patienceMs / 1_000} s` : (error as Error).message;
       const hint = signal.aborted
@@ -222,6 +225,12 @@ export class Scene {
         : "Answer each request in HTTP.";
       throw new Mistake({ last, expected: "an answer", seen, hint }, true);
     }
+  }
+
+  #checkLinks(): void {
+    if (!this.cluster.links.some(({ isFlooded }) => isFlooded)) return;
+    const hint = "The nodes send one pair round and round. POST /replicate must not push it on.";
+    throw new Mistake({ last: "Between the nodes", expected: "a few requests", seen: "hundreds", hint }, true);
   }
 
   #checkRuns(last: string): void {
@@ -270,7 +279,8 @@ export function answerText(answer: Answer): string {
   return `${answer.status} ${answer.text.trim().slice(0, 120)}${jsonIn(answer) === undefined ? " (which is not JSON)" : ""}`;
 }
 
+/** Leaves out stack frames and the properties of errors, which would push the message out of sight. Python names its files there. */
 function outputOf({ output }: Program): string {
-  const lines = output.split("\n").filter((line) => line.trim() !== "" && !/^\s+at /.test(line));
+  const lines = output.split("\n").filter((line) => /^[^\s}]|^ +File /.test(line));
   return lines.length === 0 ? "It has printed nothing." : ["Its last lines:", ...lines.slice(-12)].join("\n");
 }

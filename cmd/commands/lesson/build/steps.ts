@@ -11,9 +11,6 @@ const HASH: Request = { method: "GET", path: "/store/hash" };
 const DELETION_PUSHED = "Push a deletion to the peers, as you push a write.";
 const PUSHED = "After it has stored a write, a node sends it to every address in --peers.";
 
-/** One write takes a few requests. A loop makes hundreds a second. */
-const USES_MAX = 40;
-
 function replicate(key: string, value: unknown): Request {
   return { method: "POST", path: "/replicate", body: JSON.stringify({ key, value }) };
 }
@@ -71,6 +68,15 @@ const A_SERVER: readonly Check[] = [
 
 const PUSH: readonly Check[] = [
   {
+    goal: "A replicated pair is stored, and does not travel in circles.",
+    async play(scene) {
+      const [[node], key] = [scene.nodes, scene.newKey()];
+      await scene.ask(node, replicate(key, "copy"), { status: 200 }, "POST /replicate takes a pair, as POST /store does.");
+      await scene.watchLinks();
+      await scene.shows(node, key, "copy", "POST /replicate stores its pair.");
+    },
+  },
+  {
     goal: "A write at any node reaches the others.",
     async play(scene) {
       for (const node of scene.nodes) {
@@ -78,19 +84,6 @@ const PUSH: readonly Check[] = [
         await scene.put(node, key, node.name);
         await scene.spreads(key, node.name, PUSHED);
       }
-    },
-  },
-  {
-    goal: "A replicated pair is stored, and does not travel in circles.",
-    async play(scene) {
-      const [[node], { links }, key] = [scene.nodes, scene.cluster, scene.newKey()];
-      await scene.ask(node, replicate(key, "copy"), { status: 200 }, "POST /replicate takes a pair, as POST /store does.");
-      await scene.shows(node, key, "copy", "POST /replicate stores its pair.");
-      for (const link of links) link.uses = [];
-      await scene.pause(1_000);
-      const hint = "The nodes send one pair round and round. POST /replicate must not push it on.";
-      if (links.some(({ uses }) => uses.length > USES_MAX))
-        throw new Mistake({ last: "Nobody writes for a second", expected: "quiet links", seen: "a flood of requests", hint });
     },
   },
   {
