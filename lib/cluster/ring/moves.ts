@@ -104,7 +104,7 @@ export class Moves {
   }
 
   #holdsReady(peer: RingPeer, partition: Partition): boolean {
-    return this.#layout.isSame(peer.report.layout) && isReady(peer, partition);
+    return this.#layout.hasSameTable(peer.report.layout) && isReady(peer, partition);
   }
 
   /** A receipt counts only under the table for which it was requested, so a new table voids the mark. */
@@ -125,7 +125,7 @@ export class Moves {
     peers.holders = table.holders[partition]!.length;
     for (const { member, copies, report } of live) {
       const theirs = copies[partition];
-      const mayVouch = isAssigned && state === "ready" && this.#layout.isSame(report.layout);
+      const mayVouch = isAssigned && state === "ready" && this.#layout.hasSameTable(report.layout);
       puller.receipts.onMark(member.address, mayVouch && theirs?.isFrozen === true ? theirs.tag : undefined);
       if (puller.receipts.awaitedBy(member.address) !== undefined) puller.schedule(member.address, true, now);
       else if (theirs === undefined || theirs.state === "dropping") puller.onEqual(member.address);

@@ -62,7 +62,7 @@ export function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, a
   };
   const timer = setTimeout(() => void round(), SYNC_EVERY_MS).unref();
   return {
-    router: createAgreedRouter(etcd, prefixes, deps.stored, () => hidden.some().length > 0),
+    router: createAgreedRouter(etcd, prefixes, deps.stored, () => hidden.examples().length > 0),
     isAlone: false,
     async start({ opened }) {
       await prefixes.start();
