@@ -25,15 +25,15 @@ test("three voters are shown when all count, when one is down, and without a maj
   const nodes = await startCluster(t, 3, (at) => ({ name: voters[at]!, folder: join(home, voters[at]!), voters }));
   const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
   const shows = (node: TestNode, text: string) => until(text, async () => (await show(node)).includes(text), nodes);
-  for (const node of nodes) await shows(node, "3 of 3 voters count, so 1 more may fail.");
+  for (const node of nodes) await shows(node, "3 of 3 voters are reachable and up to date, so 1 more may fail.");
   await shows(a, "The primary is ");
   t.regex(await show(a), /^voters +a counts, b counts, c counts$/m);
   const healthy = await examine(a);
-  t.regex(healthy.text, /The primary is [abc]\. 3 of 3 voters count, .* No problems found\. $/);
+  t.regex(healthy.text, /The primary is [abc]\. 3 of 3 voters are reachable and up to date, .* No problems found\. $/);
   t.is(healthy.exitCode, 0);
 
   await c.stop();
-  for (const node of [a, b]) await shows(node, "2 of 3 voters count, so no more may fail.");
+  for (const node of [a, b]) await shows(node, "2 of 3 voters are reachable and up to date, so no more may fail.");
   t.regex((await examine(a)).text, /! One more failure stops the cluster c is out of reach\./);
   t.deepEqual(await metricsOf(a), [
     ...["concord_voters 3", "concord_voters_spare 0", "concord_voters_pending 0", "concord_voters_cut_off 0"],
@@ -45,7 +45,10 @@ test("three voters are shown when all count, when one is down, and without a maj
   await b.stop();
   await shows(a, "Requests are refused: this node reaches no majority of the voters");
   const { exitCode, text } = await examine(a);
-  t.regex(text, /1 of 3 voters counts, and a majority is 2\. a refuses requests\..* ! a refuses requests This node reaches no majority/);
+  t.regex(
+    text,
+    /1 of 3 voters is reachable and up to date, but a majority needs 2\. a refuses requests\..* ! a refuses requests This node reaches no majority/,
+  );
   t.is(exitCode, 1);
   t.deepEqual((await metricsOf(a))!.slice(1, 4), ["concord_voters_spare -1", "concord_voters_pending 0", "concord_voters_cut_off 1"]);
   t.notRegex([text, ...nodes.flatMap(({ lines }) => lines)].join("\n"), /second copy|alone|two primaries|requests wait/i);

@@ -106,12 +106,15 @@ test.serial("voters: the page shows which of them count, and a node without a ma
   const card = page.getByRole("region", { name: "Voters" });
   const shows = (text: RegExp) => until(String(text), async () => text.test((await card.allInnerTexts()).join()), nodes);
   await page.getByRole("link", { name: "Run" }).click();
-  await shows(/3 of 3 voters count, so 1 more may fail/);
+  await shows(/3 of 3 voters are reachable and up to date, so 1 more may fail/);
   await nodes[2]!.stop();
   await shows(/no more may fail[^]*node2\s+counts\s+node3\s+out of reach/);
   await nodes[1]!.stop();
   await page.locator("tr", { hasText: "node1" }).getByText("refuses requests").waitFor();
-  t.regex(await page.locator(".verdict").innerText(), /1 of 3 voters counts, and a majority is 2\. node1 refuses requests\./);
+  t.regex(
+    await page.locator(".verdict").innerText(),
+    /1 of 3 voters is reachable and up to date, but a majority needs 2\. node1 refuses requests\./,
+  );
   await page.getByRole("link", { name: "See" }).click();
   await showLatest(page, '.node[aria-label="node1"] .tag:text-is("no majority")', 1, nodes.slice(0, 1));
   t.deepEqual(faults, []);

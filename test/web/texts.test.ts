@@ -292,7 +292,10 @@ function votersOf(...states: VotersReport["members"][number]["state"][]): Voters
 test("with voters, a primary of an older term is no second primary, unless it has dropped the list", (t) => {
   const voters = votersOf("counts", "counts", "counts");
   const [old, next] = [withPrimary("a", "a", { voters }), withPrimary("b", "b", { voters, term: 2, hasSecondCopy: false })];
-  t.regex(verdictOf({ nowMs: NOW_MS, nodes: [old, next] }), /The primary is b\. 3 of 3 voters count, so 1 more may fail\.$/);
+  t.regex(
+    verdictOf({ nowMs: NOW_MS, nodes: [old, next] }),
+    /The primary is b\. 3 of 3 voters are reachable and up to date, so 1 more may fail\.$/,
+  );
   t.is(findingsOf(old, next), "");
   t.regex(findingsOf(withPrimary("a", "a"), next), /^! a and b are primaries at the same time/);
 });

@@ -17,8 +17,8 @@ export function votersInEffect(report: PrimaryReport | undefined): VotersReport 
 
 export function votersSummary({ members, needed, spare }: VotersReport): string {
   const counting = needed + spare;
-  const count = `${counting} of ${members.length} voters ${counting === 1 ? "counts" : "count"}`;
-  if (spare < 0) return `${count}, and a majority is ${needed}.`;
+  const count = `${counting} of ${members.length} voters ${counting === 1 ? "is" : "are"} reachable and up to date`;
+  if (spare < 0) return `${count}, but a majority needs ${needed}.`;
   return `${count}, so ${spare === 0 ? "no" : spare} more may fail.`;
 }
 
