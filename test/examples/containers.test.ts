@@ -41,6 +41,14 @@ test("the image defaults to Node 24 or later", (t) => {
   t.true(Number(/^ARG NODE=(\d+)$/m.exec(IMAGE)![1]) >= 24);
 });
 
+test("the image has the optional packages that the command loads", (t) => {
+  const { peerDependencies } = JSON.parse(readText("package.json")) as { peerDependencies: Record<string, string> };
+  const onlyForAdapters = new Set(["keyv", "unstorage"]);
+  const needed = Object.entries(peerDependencies).filter(([name]) => !onlyForAdapters.has(name));
+  const installed = /^RUN npm install --global .*/m.exec(IMAGE)![0].split(" ");
+  for (const [name, range] of needed) t.true(installed.includes(`${name}@${/\d+/.exec(range)![0]}`), name);
+});
+
 test("one service builds the image that all use", (t) => {
   t.is(COMPOSE.match(/^ +build:/gm)?.length, 1);
   t.is(COMPOSE.match(/^ +image:/gm)?.length, 1);
