@@ -79,18 +79,18 @@ test("the project: lib has at most 12 folders, and a folder at most 24 files", (
   t.deepEqual(crowded, []);
 });
 
-test("the manual: the index links every page, and the lessons through their list", (t) => {
+test("the manual: the README or the index links every page, and the lessons through their list", (t) => {
   const lessons = targetsOf("examples/README.md").filter((path) => /^examples\/\d/.test(path));
-  const reached = new Set(["README.md", INDEX, ...targetsOf(INDEX), ...lessons]);
+  const reached = new Set(["README.md", ...targetsOf("README.md"), ...targetsOf(INDEX), ...lessons]);
   const missing = pages.filter((page) => !reached.has(page));
   t.deepEqual(missing, []);
 });
 
 test("the manual: each of the twelve pages in the reading order ends with a link to the next", (t) => {
-  const order = [...readText(INDEX).matchAll(/^\d+\. .*/gm)].flatMap(([line]) => targetsOf(INDEX, line));
+  const order = [...readText("README.md").matchAll(/^\d+\. .*/gm)].flatMap(([line]) => targetsOf("README.md", line));
   t.is(order.length, 12);
   const linked = new Set(targetsOf("README.md").filter((path) => path.endsWith(".md")));
-  t.deepEqual([...linked].sort(), [...order, INDEX].sort(), "the README links only these pages");
+  t.deepEqual([...linked].sort(), [...order, INDEX, "examples/build-your-own/README.md"].sort(), "the README links only these pages");
   const next = order.flatMap((page) => targetsOf(page, readText(page).trimEnd().split("\n").at(-1)));
   t.deepEqual(next, [...order.slice(1), INDEX]);
 });
