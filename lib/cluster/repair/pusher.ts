@@ -138,6 +138,11 @@ export class Pusher {
     return this.#streams.get(peer)?.confirmedSince(undefined) ?? -1;
   }
 
+  /** The position up to which the changes have been sent to the peer. */
+  sentTo(peer: string): number {
+    return this.#streams.get(peer)?.sent ?? -1;
+  }
+
   /** Logs a local change for the peers that hold the key. Appends any events to `outputs`. */
   add(key: EntryKey, gone: readonly Dot[], outputs: Output[], writeStart?: number): void {
     this.#append({ key, gone, writeStart }, outputs);

@@ -7,6 +7,7 @@
 import type { Copy } from "../../cluster/replica/copy.ts";
 import type { Input, Replica } from "../../cluster/replica/replica.ts";
 import type { Dot } from "../../core/data/dot.ts";
+import { PUSH_ENTRIES_MAX } from "../../core/wire/push-limits.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { CopyMessage, Message } from "../../core/wire/message.ts";
 import type { Coverage } from "../coverage.ts";
@@ -85,7 +86,8 @@ export class StreamChecks {
     for (const { partition, message } of partsOf(sent)) {
       const copy = copyOf(replica, partition);
       // A push that is cut at its limit promises no order.
-      if (message?.kind === "push" && message.entries.length === this.#world.plan.primary?.pushEntriesMax) continue;
+      const mayBeCut = (this.#world.plan.primary?.pushEntriesMax ?? Infinity) < PUSH_ENTRIES_MAX;
+      if (message?.kind === "push" && mayBeCut && copy!.pusher.sentTo(peer) < copy!.pusher.position) continue;
       if (message?.kind === "push" && copy!.pusher.confirmedBy(peer) >= 0) this.#promised.set(message.exchange, logs.get(copy!) ?? []);
     }
   }
