@@ -51,7 +51,7 @@ const kinds: Readonly<Record<string, Torture>> = {
     load: () => import("./primary/campaign.ts"),
   },
   voters: {
-    count: 24,
+    count: 22,
     what: "three and five voters under overlapping kills, pauses, cuts and lost disks, checked for linearizability",
     load: () => import("./primary/voters.ts"),
   },

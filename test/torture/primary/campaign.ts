@@ -18,7 +18,7 @@ import * as faults from "./faults.ts";
 import { failedOutcome, playRound, report, serve, type RoundOutcome, type Round } from "./round.ts";
 import { Workload } from "./workload.ts";
 
-interface Situation extends Pick<Round, "faults"> {
+export interface Situation extends Pick<Round, "faults"> {
   readonly name: string;
   readonly needsThree?: boolean;
   readonly prepare?: Prepare;
@@ -32,6 +32,14 @@ const PACE = { thinkMs: 10, timeoutMs: 15_000 };
 function thrice(name: string, fault: faults.Fault): Situation {
   return { name, faults: [fault, { ...fault, hitsFollower: true }, fault] };
 }
+
+export const BESIDE_AGREE: Situation = {
+  name: "beside --agree",
+  faults: [faults.KILL, faults.PAUSE, faults.STOP],
+  needsThree: true,
+  prepare: addAgreement,
+  beside: useAgreed,
+};
 
 /** Seeds cycle through this list, first with three nodes and then with two. */
 const SITUATIONS: readonly Situation[] = [
@@ -49,7 +57,7 @@ const SITUATIONS: readonly Situation[] = [
   thrice("a flapping link", faults.FLAPPING_LINK),
   { ...thrice("full disks", faults.FULL_DISK), prepare: mountSmallDisk },
   { name: "wrong clocks", faults: [faults.KILL, faults.HANDOVER, faults.PAUSE], prepare: setWrongClock },
-  { name: "beside --agree", faults: [faults.KILL, faults.PAUSE, faults.STOP], needsThree: true, prepare: addAgreement, beside: useAgreed },
+  BESIDE_AGREE,
   thrice("pauses with abandoned requests", faults.ABANDONING_PAUSE),
   { name: "mixed failures", faults: [faults.PAUSE, faults.LOST_DISK, faults.STOP, faults.KILL, faults.HANDOVER, faults.QUICK_RESTART] },
 ];
@@ -104,7 +112,7 @@ function failsWithoutPrimary(log: Log): Promise<boolean> {
 }
 
 /** Each clock is wrong by another amount, and jumps every few seconds. */
-async function setWrongClock(t: Teardown, disk: string, at: number): ReturnType<Prepare> {
+export async function setWrongClock(t: Teardown, disk: string, at: number): ReturnType<Prepare> {
   const [clock, prng] = [await createSetClock(join(disk, "clock"), "UTC"), new Prng(`n${at + 1}`)];
   const jump = () => clock.set(prng.pick([-1, 1]) * prng.pick([5, 3_600, 30 * 86_400]));
   await jump();

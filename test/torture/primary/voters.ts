@@ -1,25 +1,32 @@
 /**
- * Each seed plays a storm and two single faults on a new cluster with --voters, in network namespaces. Every history must be
+ * Each seed plays single faults and a storm on a new cluster with --voters, in network namespaces. Every history must be
  * linearizable. At the end, a cluster with --primary must fail the same check.
  */
 import type { NodeProcess } from "../../support/processes.ts";
 import { withTeardown } from "../../support/teardown.ts";
 import { playSeeds, type Log, type Seeds, type Verdict } from "../seeds.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
-import { startNodes, votersFlag } from "./cluster.ts";
+import { BESIDE_AGREE, setWrongClock, type Situation } from "./campaign.ts";
+import { mountSmallDisk, startNodes, votersFlag } from "./cluster.ts";
 import * as faults from "./faults.ts";
 import { failedOutcome, playRound, report, type RoundOutcome, type Round } from "./round.ts";
 import { STORM, STORM_STEPS } from "./storm.ts";
 
 const PACE = { thinkMs: 20, timeoutMs: 5_000, faultMs: [500, 4_000], isStrict: true } as const;
 
+function withStorm(fault: faults.Fault): Omit<Situation, "name"> {
+  return { faults: [fault, { ...fault, hitsFollower: true }, STORM] };
+}
+
 /** Seeds cycle through this list. Its length is odd, so each entry meets both three and five voters. */
-const SINGLE_FAULTS: readonly Round["faults"][] = [
-  ...[faults.SILENT_CUT, faults.KILL, faults.PAUSE, faults.STOP, faults.REFUSING_CUT, faults.LOST_DISK].map((fault) => [
-    fault,
-    { ...fault, hitsFollower: true },
-  ]),
-  [faults.HANDOVER, faults.ONE_CUT],
+const SITUATIONS: readonly Omit<Situation, "name">[] = [
+  ...[faults.SILENT_CUT, faults.KILL, faults.PAUSE, faults.STOP, faults.REFUSING_CUT, faults.LOST_DISK, faults.QUICK_RESTART].map(
+    withStorm,
+  ),
+  { faults: [faults.HANDOVER, faults.ONE_CUT, STORM] },
+  { ...withStorm(faults.FULL_DISK), prepare: mountSmallDisk },
+  { ...BESIDE_AGREE, faults: [...BESIDE_AGREE.faults, faults.SILENT_CUT] },
+  { ...withStorm(faults.SILENT_CUT), prepare: setWrongClock },
 ];
 
 interface Outcome extends RoundOutcome {
@@ -33,10 +40,10 @@ export async function run(seeds: Seeds): Promise<Verdict> {
   const { from, log } = seeds;
   const outcomes: Outcome[] = [];
   const play = async (seed: number): Promise<readonly string[]> => {
-    const count = seed % 2 === 1 ? 3 : 5;
+    const situation = SITUATIONS[(seed - 1) % SITUATIONS.length]!;
+    const count = seed % 2 === 1 || situation.needsThree === true ? 3 : 5;
     log(`${seed}. ${count} voters`);
-    const list = [...SINGLE_FAULTS[(seed - 1) % SINGLE_FAULTS.length]!, STORM];
-    outcomes.push(await playOn(count, votersFlag(count), { seed, faults: list }, log));
+    outcomes.push(await playOn(count, votersFlag(count), { ...situation, seed }, log));
     return outcomes.at(-1)!.broken;
   };
   const broken = await playSeeds(seeds, play, { areIndependent: true });
@@ -47,11 +54,13 @@ export async function run(seeds: Seeds): Promise<Verdict> {
   return { broken };
 }
 
-function playOn(count: number, flag: string, plan: Pick<Round, "seed" | "faults">, log: Log): Promise<Outcome> {
+function playOn(count: number, flag: string, plan: Omit<Situation, "name"> & Pick<Round, "seed">, log: Log): Promise<Outcome> {
   return withTeardown(async (t) => {
     const site = await Site.open(t, count);
-    const nodes = await startNodes(t, { count, site, flags: [flag] });
-    const outcome = await playRound(t, { ...plan, ...PACE, nodes, site }, (line) => log(`  ${line}`)).catch(failedOutcome);
+    const nodes = await startNodes(t, { count, site, flags: [flag] }, plan.prepare);
+    const checkOthers = await plan.beside?.(nodes, t);
+    const played = await playRound(t, { ...plan, ...PACE, nodes, site }, (line) => log(`  ${line}`)).catch(failedOutcome);
+    const outcome = { ...played, broken: [...played.broken, ...((await checkOthers?.()) ?? [])] };
     report(outcome, nodes, log);
     return {
       ...outcome,
