@@ -9,7 +9,7 @@ import assert from "node:assert";
 import { readdirSync, readFileSync } from "node:fs";
 import { dirname, relative } from "node:path/posix";
 
-const PURE = ["core", "cluster/repair", "cluster/membership", "cluster/primary", "cluster/replica", "cluster/ring", "cluster/node"];
+const PURE = ["core", ...["repair", "push", "membership", "primary", "replica", "ring", "node", "kv"].map((name) => `cluster/${name}`)];
 
 /**
  * A layer is a folder or file of lib/, or cmd. Besides its own files it may import:
@@ -30,12 +30,14 @@ const layers = {
     },
   },
   "cluster/repair": { from: ["core"] },
+  "cluster/push": { from: ["core", "cluster/repair"] },
   "cluster/membership": { from: ["core"] },
-  "cluster/primary": { from: ["core", "cluster/repair", "cluster/membership"] },
-  "cluster/replica": { from: ["core", "cluster/repair", "cluster/membership", "cluster/primary"] },
-  "cluster/ring": { from: ["core", "cluster/repair", "cluster/membership", "cluster/replica"] },
+  "cluster/primary": { from: ["core", "cluster/repair", "cluster/push", "cluster/membership"] },
+  "cluster/replica": { from: ["core", "cluster/repair", "cluster/push", "cluster/membership", "cluster/primary"] },
+  "cluster/ring": { from: ["core", "cluster/repair", "cluster/push", "cluster/membership", "cluster/replica"] },
   "cluster/node": { from: ["core", "cluster/replica"], typesFrom: ["cluster/primary"] },
-  "cluster/maintenance": { from: ["core", "cluster/replica", "cluster/ring"], typesFrom: ["cluster/node"] },
+  "cluster/kv": { from: ["core", "cluster/replica"], typesFrom: ["cluster/node"] },
+  "cluster/maintenance": { from: ["core", "cluster/replica", "cluster/ring"], typesFrom: ["cluster/node", "cluster/kv"] },
   "cluster/config": { from: ["core"], typesFrom: ["cluster/replica"], node: true },
   agree: { from: ["core", "runtime", "net/auth", "lib/storage/fsync.ts", "lib/storage/atomic-file.ts"], node: true },
   storage: { from: ["core"], node: true },
@@ -87,8 +89,8 @@ const layers = {
     node: true,
   },
   sim: {
-    from: ["core", "cluster/replica", "cluster/ring", "cluster/node", "cluster/maintenance", "cluster/config"],
-    typesFrom: ["cluster/repair", "cluster/membership", "cluster/primary"],
+    from: ["core", "cluster/replica", "cluster/ring", "cluster/node", "cluster/kv", "cluster/maintenance", "cluster/config"],
+    typesFrom: ["cluster/repair", "cluster/push", "cluster/membership", "cluster/primary"],
   },
   index: {
     from: [...PURE, "cluster/config", "storage", "runtime", "net/transport", "net/listener", "api/http", "client/sdk", "server"],

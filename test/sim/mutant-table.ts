@@ -96,7 +96,7 @@ const visibility: readonly Mutant[] = [
   },
   {
     name: "a reader sees data that is not yet durable",
-    file: "lib/cluster/node/kv.ts",
+    file: "lib/cluster/kv/kv.ts",
     find: "() => storage.get(entryAt(key))",
     replace: "() => store.reader.get(entryAt(key))",
   },

@@ -22,13 +22,13 @@ export const DAMAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "a lost key is reported as never written",
-    file: "lib/cluster/node/kv.ts",
+    file: "lib/cluster/kv/kv.ts",
     find: "if (record === undefined && store.quarantine.isUsed) refuseIfWaiting(storage, key);",
     replace: "",
   },
   {
     name: "an unreadable record is reported as absent",
-    file: "lib/cluster/node/collection-kv.ts",
+    file: "lib/cluster/kv/collection-kv.ts",
     find: "    throw damagedReadError(error);",
     replace: "    return undefined as never;",
   },

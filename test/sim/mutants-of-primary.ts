@@ -20,7 +20,7 @@ const bugs: readonly Mutant[] = [
   },
   {
     name: "a follower confirms after a gap",
-    file: "lib/cluster/repair/pusher.ts",
+    file: "lib/cluster/push/pusher.ts",
     find: "confirmedSince(undefined)",
     replace: "confirmedSince(Infinity)",
   },

@@ -124,31 +124,31 @@ const sketch: readonly Mutant[] = [
 const messages: readonly Mutant[] = [
   {
     name: "an acknowledgement that arrives twice counts for the next push",
-    file: "lib/cluster/repair/push-stream.ts",
+    file: "lib/cluster/push/push-stream.ts",
     find: "if (push?.exchange !== exchange) return;",
     replace: "if (push === undefined || exchange < 0) return;",
   },
   {
     name: "stream: a push ends inside a write batch",
-    file: "lib/cluster/repair/push.ts",
+    file: "lib/cluster/push/push.ts",
     find: "const fits = count <= this.#entriesMax &&",
     replace: "const fits = count <= 2 &&",
   },
   {
     name: "stream: the push after a lost one leaves out its changes",
-    file: "lib/cluster/repair/push-stream.ts",
+    file: "lib/cluster/push/push-stream.ts",
     find: "if (this.#isRepeating) this.skipTo(push.end, this.#sentMs);",
     replace: "this.acknowledged = push.end;",
   },
   {
     name: "stream: a refused push leaves no gap",
-    file: "lib/cluster/repair/push-stream.ts",
+    file: "lib/cluster/push/push-stream.ts",
     find: "else if (!accepted) this.#onRefused(push);",
     replace: "else if (!accepted) this.acknowledged = this.#start = push.end;",
   },
   {
     name: "stream: any acknowledgement closes a gap",
-    file: "lib/cluster/repair/push-stream.ts",
+    file: "lib/cluster/push/push-stream.ts",
     find: "if (extras?.gap === this.gap) this.gap = undefined;",
     replace: "this.gap = undefined;",
   },
@@ -166,7 +166,7 @@ const messages: readonly Mutant[] = [
   },
   {
     name: "a push queue without a limit",
-    file: "lib/cluster/repair/pusher.ts",
+    file: "lib/cluster/push/pusher.ts",
     find: "if (keys < this.#options.pushKeysMax) continue;",
     replace: "if (keys < 1e6 * this.#options.pushKeysMax) continue;",
   },

@@ -4,7 +4,7 @@ import { parsePolicyRule, Policies, type PolicyRule } from "../../lib/core/polic
 import type { Output, ReplicaEvent } from "../../lib/core/interface/output.ts";
 import type { Now, Storage, StorageChange } from "../../lib/core/ports.ts";
 import { REPLICA_DEFAULTS } from "../../lib/cluster/config.ts";
-import { createKv, type NodeKv } from "../../lib/cluster/node/kv.ts";
+import { createKv, type NodeKv } from "../../lib/cluster/kv/kv.ts";
 import { Node, type NodeDeps } from "../../lib/cluster/node/node.ts";
 import { Replica, type ReplicaOptions } from "../../lib/cluster/replica/replica.ts";
 import { createMemoryStorage, type MemoryStorage } from "../../lib/storage/memory/memory.ts";

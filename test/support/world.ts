@@ -13,7 +13,7 @@ import type { Message, Push, RepairAnswer, RepairRequest } from "../../lib/core/
 import type { Store } from "../../lib/core/store/store.ts";
 import { EntriesAnswer, answerRequest } from "../../lib/cluster/repair/answer.ts";
 import { Pull, type PullOptions, type PullResult } from "../../lib/cluster/repair/pull.ts";
-import { PushLog } from "../../lib/cluster/repair/push.ts";
+import { PushLog } from "../../lib/cluster/push/push.ts";
 import { START_MS } from "./deterministic.ts";
 import { inconsistencies, json, liveDots, openTestStore, stateOf, type TestStore } from "./stores.ts";
 

@@ -245,7 +245,7 @@ export function expiring(key: string, ttlMs: number | undefined): Touch | Delete
 /** Options that are followed by a time. */
 export const EXPIRY_OPTIONS: readonly string[] = ["EX", "PX", "EXAT", "PXAT"];
 
-/** The store's own limit (lib/cluster/node/kv.ts). */
+/** The store's own limit (lib/cluster/kv/kv.ts). */
 const TTL_MS_MAX = 100 * 366 * 86_400_000;
 
 /** Returns milliseconds from now, at most the limit: programs write "never" as their longest duration. Throws CommandError. */

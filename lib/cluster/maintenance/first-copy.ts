@@ -7,7 +7,7 @@ import { checkKey } from "../../core/interface/checks.ts";
 import type { Kv } from "../../core/interface/kv.ts";
 import type { KeyWatcher } from "../../core/interface/remote.ts";
 import { StillCopyingError, type FirstCopy } from "../../core/routing/first-copy.ts";
-import type { Later } from "../node/kv-repairs.ts";
+import type { Later } from "../kv/kv-repairs.ts";
 import type { Node } from "../node/node.ts";
 import type { ClusterMember } from "../replica/replica.ts";
 import type { Filling } from "./filling.ts";

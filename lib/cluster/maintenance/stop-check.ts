@@ -1,7 +1,7 @@
 /**
  * Finds out whether other nodes hold this node's data, so that it may be stopped and its disk deleted.
  *
- * The proof is the one that a primary asks of its followers (../repair/push-stream.ts): the node opens a gap in its pushes, and each peer
+ * The proof is the one that a primary asks of its followers (../push/push-stream.ts): the node opens a gap in its pushes, and each peer
  * closes it with the receipt of a repair, or with an equal digest and context. That covers deletions, and the writes of other nodes. The
  * proof ends at a position in the log of changes, so later writes do not hold it up.
  *

@@ -3,7 +3,7 @@ import { epochOf } from "../../core/interface/voters.ts";
 import { isUnder } from "../../core/wire/point.ts";
 import type { Admission } from "../../core/wire/voter-state.ts";
 import type { Self } from "../membership/pinger.ts";
-import type { Pusher } from "../repair/pusher.ts";
+import type { Pusher } from "../push/pusher.ts";
 import type { LeaderState } from "./leader-state.ts";
 import type { ElectionPeer } from "./peer.ts";
 import type { Voters } from "./voters.ts";

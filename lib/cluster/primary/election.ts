@@ -19,7 +19,7 @@ import type { Remembered } from "../../core/wire/member-gossip.ts";
 import type { Admission, VoterState } from "../../core/wire/voter-state.ts";
 import type { Self } from "../membership/pinger.ts";
 import { damageFound, type Puller } from "../repair/puller.ts";
-import type { Pusher } from "../repair/pusher.ts";
+import type { Pusher } from "../push/pusher.ts";
 import { Admissions } from "./admissions.ts";
 import { CatchUp } from "./catch-up.ts";
 import { answer, Handover } from "./handover.ts";

@@ -5,7 +5,7 @@
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import type { Now } from "../../core/ports.ts";
 import { sameClaim, type Claim, type LeaderReport } from "../../core/wire/heartbeat.ts";
-import type { Pusher } from "../repair/pusher.ts";
+import type { Pusher } from "../push/pusher.ts";
 import { SLOW_FACTOR, type ElectionPeer, type SentHeartbeat } from "./peer.ts";
 import { leaseMsOf } from "./vote.ts";
 import type { Voters } from "./voters.ts";

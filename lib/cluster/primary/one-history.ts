@@ -13,7 +13,7 @@ import type { Message, Push, RepairAnswer } from "../../core/wire/message.ts";
 import { comparePoints, isUnder, type Point } from "../../core/wire/point.ts";
 import type { Mirror } from "../repair/pull.ts";
 import type { RepairSources } from "../repair/puller.ts";
-import type { PushRights } from "../repair/pusher.ts";
+import type { PushRights } from "../push/pusher.ts";
 import type { Election, ElectionDeps } from "./election.ts";
 import type { LeaderState } from "./leader-state.ts";
 import { Rewind } from "./rewind.ts";

@@ -11,7 +11,7 @@ import type { Now } from "../../core/ports.ts";
 import { hasIncarnationCapacity } from "../../core/store/capacity.ts";
 import type { Store } from "../../core/store/store.ts";
 import { damageFound } from "../repair/puller.ts";
-import type { Pusher } from "../repair/pusher.ts";
+import type { Pusher } from "../push/pusher.ts";
 import type { Sketches } from "../repair/sketches.ts";
 import type { CollectionSweep } from "./collection-sweep.ts";
 

@@ -13,7 +13,7 @@ import { Comparer } from "../repair/comparer.ts";
 import { Freeze } from "../repair/handoff.ts";
 import { damageFound, Puller, type PullerOptions } from "../repair/puller.ts";
 import { Postponement } from "../repair/postponement.ts";
-import { Pusher, type PusherOptions, type PushPeers } from "../repair/pusher.ts";
+import { Pusher, type PusherOptions, type PushPeers } from "../push/pusher.ts";
 import { Sketches } from "../repair/sketches.ts";
 import { SketchBuilder, Sweeper, type SweepOptions } from "./background-work.ts";
 import { CollectionSweep } from "./collection-sweep.ts";

@@ -20,7 +20,7 @@ import type { Now } from "../../core/ports.ts";
 import { heldDots } from "../../core/data/token.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../membership/member.ts";
-import type { Pusher } from "../repair/pusher.ts";
+import type { Pusher } from "../push/pusher.ts";
 import { refusedOf } from "../repair/puller.ts";
 import { rejectClient } from "./operations.ts";
 import type { Input } from "./input.ts";

@@ -4,7 +4,7 @@ import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { isNewStep, type Steps } from "../../core/steps.ts";
-import { PUSH_ENTRIES_MAX } from "../repair/push.ts";
+import { PUSH_ENTRIES_MAX } from "../push/push.ts";
 import type { Copy } from "./copy.ts";
 import type { Applied, Input } from "./input.ts";
 import { applyOperation, applySingleOperation, checkOperations, rejectClient, type HeldBefore } from "./operations.ts";

@@ -5,7 +5,7 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Bundle, BundleAnswer, BundlePart, CopyMessage, Push } from "../../core/wire/message.ts";
-import { CHANGES_AT_ONCE, PAUSE_MS_MIN } from "../repair/push-stream.ts";
+import { CHANGES_AT_ONCE, PAUSE_MS_MIN } from "../push/push-stream.ts";
 import type { PlacementDeps } from "../replica/placement.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Copies, RingCopy } from "./copies.ts";

@@ -7,7 +7,7 @@ import type { Store } from "../../core/store/store.ts";
 import type { Summary } from "../../core/wire/message.ts";
 import type { CopyReport } from "../../core/wire/ring-report.ts";
 import type { ClusterMember } from "../membership/member.ts";
-import type { PushPeer } from "../repair/pusher.ts";
+import type { PushPeer } from "../push/pusher.ts";
 import { Copy, type CopyDeps, type CopyPeers } from "../replica/copy.ts";
 
 /** A member that receives the pushes of one partition. */

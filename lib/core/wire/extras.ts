@@ -40,7 +40,7 @@ export interface Extras {
   readonly storesStreams?: boolean | undefined;
   /** In the same messages: it knows consumer groups and binary keys. */
   readonly storesGroups?: boolean | undefined;
-  /** In a push: the receiver has missed changes, and is to repair. In its acknowledgement: it has (lib/cluster/repair/push-stream.ts). */
+  /** In a push: the receiver has missed changes, and is to repair. In its acknowledgement: it has (lib/cluster/push/push-stream.ts). */
   readonly gap?: number | undefined;
   /** In the acknowledgement of a push: the process that holds the entries, as named in its pings. */
   readonly instance?: string | undefined;

@@ -1,6 +1,6 @@
 /** Answers calls from the keys of this node. It never forwards: for a key that another node decides, it throws `elsewhere`. */
 import { setImmediate } from "node:timers/promises";
-import type { NodeKv } from "../../cluster/node/kv.ts";
+import type { NodeKv } from "../../cluster/kv/kv.ts";
 import { keyToBytes } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { ConcordError } from "../../core/errors.ts";

@@ -2,7 +2,7 @@
  * Hands the late records that this node has found (lib/core/collections/groups/late.ts) to their consumer groups. That is an ordinary
  * write, so it reaches the node that serves the stream now, and wakes the group's waiting consumers.
  */
-import type { KvStores } from "../../cluster/node/kv-stores.ts";
+import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import { groupOf } from "../../core/collections/groups/group.ts";
 import type { Found } from "../../core/collections/groups/late.ts";
 import { writeOf } from "../../core/collections/groups/members.ts";

@@ -1,4 +1,4 @@
-/** The parts of GET /status that describe the process, its disk and its requests. lib/cluster/node/kv.ts adds the store and the peers. */
+/** The parts of GET /status that describe the process, its disk and its requests. lib/cluster/kv/kv.ts adds the store and the peers. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { diskSpace } from "../../storage/disk-space.ts";

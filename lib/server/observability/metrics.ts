@@ -8,7 +8,7 @@ import type { Clock } from "../../core/ports.ts";
 import type { BrokerLink } from "../../net/mqtt/link.ts";
 import type { GrpcEndpoint } from "../../api/grpc/handler.ts";
 import type { Node } from "../../cluster/node/node.ts";
-import type { KvStores } from "../../cluster/node/kv-stores.ts";
+import type { KvStores } from "../../cluster/kv/kv-stores.ts";
 import type { Store } from "../../core/store/store.ts";
 import type { ClusterMember } from "../../cluster/replica/replica.ts";
 import type { RedisServer } from "../../api/redis/server.ts";

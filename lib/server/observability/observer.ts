@@ -15,7 +15,7 @@ import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { PrimaryStatus } from "../../core/interface/primary.ts";
 import type { Clock } from "../../core/ports.ts";
 import type { Message } from "../../core/wire/message.ts";
-import type { NodeKv } from "../../cluster/node/kv.ts";
+import type { NodeKv } from "../../cluster/kv/kv.ts";
 import type { MessageListener, Node } from "../../cluster/node/node.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { AgreedPreview } from "../agreed/events.ts";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { CommandRunner } from "../../api/commands/runner.ts";
 import type { RejectedRequest } from "../../api/http/app.ts";
 import { REDIS_CLIENTS_MAX } from "../../api/redis/server.ts";
-import type { NodeKv } from "../../cluster/node/kv.ts";
+import type { NodeKv } from "../../cluster/kv/kv.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
 import type { Log } from "../../core/ports.ts";
 import type { Keyspace } from "../../core/routing/keyspace.ts";

@@ -2,7 +2,7 @@
  * Clients that change a hash with a TTL and a list during the faults. The ledger follows their entries. Here, in the end, each node must
  * count what it shows, and show every member that no deadline covers.
  */
-import type { NodeKv } from "../../cluster/node/kv.ts";
+import type { NodeKv } from "../../cluster/kv/kv.ts";
 import { deadlineIn } from "../../core/collections/deadline.ts";
 import { additionsIn, deadlineKey, placeOf } from "../../core/collections/entries.ts";
 import type { Siblings } from "../../core/data/entry.ts";

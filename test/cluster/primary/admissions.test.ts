@@ -5,7 +5,7 @@ import { Admissions } from "../../../lib/cluster/primary/admissions.ts";
 import type { LeaderState } from "../../../lib/cluster/primary/leader-state.ts";
 import type { ElectionPeer } from "../../../lib/cluster/primary/peer.ts";
 import { Voters } from "../../../lib/cluster/primary/voters.ts";
-import type { Pusher } from "../../../lib/cluster/repair/pusher.ts";
+import type { Pusher } from "../../../lib/cluster/push/pusher.ts";
 import { blankRecord, listOf } from "../../../lib/core/interface/voters.ts";
 
 const NAMES = ["a", "b", "c"];

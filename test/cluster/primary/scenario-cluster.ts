@@ -1,6 +1,6 @@
 /** Real nodes in virtual time, for the scenarios. A message takes 1 ms, and so does a write to a disk. Ids are in the order of the names. */
 import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
-import { createKv, type NodeKv } from "../../../lib/cluster/node/kv.ts";
+import { createKv, type NodeKv } from "../../../lib/cluster/kv/kv.ts";
 import { Node } from "../../../lib/cluster/node/node.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";

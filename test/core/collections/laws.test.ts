@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { encodeReplies, type Reply } from "../../../lib/api/commands/reply.ts";
-import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/repair/push.ts";
+import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/push/push.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
 import { holdsAsync } from "../../support/property.ts";

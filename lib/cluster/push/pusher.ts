@@ -15,7 +15,7 @@ import type { PushAck } from "../../core/wire/message.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now } from "../../core/ports.ts";
 import type { Store } from "../../core/store/store.ts";
-import { damageFound } from "./puller.ts";
+import { damageFound } from "../repair/puller.ts";
 import { isBefore, PushStream, type ChangeTime } from "./push-stream.ts";
 import { PUSH_ENTRIES_MAX, PushLog, type Batch, type LoggedChange } from "./push.ts";
 

@@ -13,7 +13,7 @@ import { SWEEP_FOREIGN_AFTER_MS } from "../../core/store/expiry.ts";
 import { DELIVERY_MS } from "../replica/collection-sweep.ts";
 import type { Later } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
-import type { Node } from "./node.ts";
+import type { Node } from "../node/node.ts";
 
 /** Keys to examine before clients get a turn. */
 const SLICE_KEYS = 256;

@@ -8,7 +8,7 @@ import type { EntryKey } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { isOnlyCheck, type Operation } from "../replica/input.ts";
 import type { KvStores } from "./kv-stores.ts";
-import type { Node } from "./node.ts";
+import type { Node } from "../node/node.ts";
 
 /** One step continues the deletion of this many collections. */
 const STEP_KEYS = 128;

@@ -37,7 +37,7 @@ import { Translator } from "./kv-operations.ts";
 import { singleStore, type KvStores } from "./kv-stores.ts";
 import { explain, holdersOf } from "./kv-why.ts";
 import { show, showEach, tokenOf, WriteReceipt, WrittenValues, writeErrorOf, type ShowOptions } from "./kv-view.ts";
-import type { Node } from "./node.ts";
+import type { Node } from "../node/node.ts";
 import { createOperatorRepairs, addSent, keepReceipt, newestUsefulRepair, repairsNow, type Later, type SentTotal } from "./kv-repairs.ts";
 import { memberSumOf } from "../replica/reads.ts";
 import type { ClusterMember, Operation } from "../replica/replica.ts";

@@ -24,7 +24,7 @@ import { besideCollections, CollectionValue, tokenKeyOf } from "./collection-val
 import type { OperatorRepairs } from "./kv-repairs.ts";
 import type { KvStores } from "./kv-stores.ts";
 import { tokenOf } from "./kv-view.ts";
-import type { Node } from "./node.ts";
+import type { Node } from "../node/node.ts";
 
 /** While both nodes accept writes, a repair may end without proof that it is complete. */
 const REPAIRS_MAX = 4;

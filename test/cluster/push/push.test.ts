@@ -4,7 +4,7 @@ import { dotsOf } from "../../../lib/core/data/entry.ts";
 import { decodeSiblings } from "../../../lib/core/data/codec.ts";
 import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
-import { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX, PUSH_GONE_MAX, PushLog, type Batch } from "../../../lib/cluster/repair/push.ts";
+import { PUSH_BYTES_MAX, PUSH_ENTRIES_MAX, PUSH_GONE_MAX, PushLog, type Batch } from "../../../lib/cluster/push/push.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { dots, json, openTestStore, textsOf } from "../../support/stores.ts";
 

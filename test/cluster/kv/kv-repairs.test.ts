@@ -2,7 +2,7 @@
 import test from "ava";
 import type { Comparison } from "../../../lib/core/interface/status.ts";
 import type { RepairReceipt } from "../../../lib/core/interface/output.ts";
-import { createOperatorRepairs, keepReceipt, type OperatorRepairs, type RepairNode } from "../../../lib/cluster/node/kv-repairs.ts";
+import { createOperatorRepairs, keepReceipt, type OperatorRepairs, type RepairNode } from "../../../lib/cluster/kv/kv-repairs.ts";
 import type { ClusterMember } from "../../../lib/cluster/replica/replica.ts";
 import { createDrivenCluster, flushMicrotasks } from "../../support/driven-nodes.ts";
 
