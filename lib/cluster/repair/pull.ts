@@ -137,6 +137,15 @@ export class Pull {
     return this.#last !== undefined || this.#pages.some(({ answer }) => !answer.more);
   }
 
+  get hasRewound(): boolean {
+    return this.#rewind !== undefined;
+  }
+
+  /** A restarted primary builds its sketch sooner than it could send everything. */
+  get #waitsForSketch(): boolean {
+    return this.#canWait || this.mirror !== undefined;
+  }
+
   request(exchange: number): RepairRequest {
     const request = this.#requests.request(exchange);
     this.#counts.onRequest(request);
@@ -268,13 +277,13 @@ export class Pull {
       return true;
     }
     if (result === "undecodable") this.#requests.onUndecoded(theirs, theirCount);
-    else if (!this.#canWait) this.#requests.toFull("the peer is still building its sketch");
+    else if (!this.#waitsForSketch) this.#requests.toFull("the peer is still building its sketch");
     this.#resetRound();
     return false;
   }
 
   #notReady(result: SketchFound["result"]): PullResult | undefined {
-    return result === "not-ready" && this.#canWait ? "behind" : undefined;
+    return result === "not-ready" && this.#waitsForSketch ? "behind" : undefined;
   }
 
   /** Runs the next step of decoding the peer's sketch. Finishes building this node's own sketch first. */
@@ -305,7 +314,7 @@ export class Pull {
       return undefined;
     }
     // Either the peer has to repair itself first, or its sketch is not ready yet.
-    if (this.#canWait && (kind === "delta" ? peerBehind : cells === undefined)) return "behind";
+    if (kind === "delta" ? this.#canWait && peerBehind : this.#waitsForSketch && cells === undefined) return "behind";
     return this.#escalate(differences);
   }
 

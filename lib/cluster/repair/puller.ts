@@ -387,7 +387,7 @@ export class Puller {
     else this.#behind.delete(peer);
     if (result === "joined" || result === "behind") this.#failures.delete(peer);
     else this.#failures.set(peer, (this.#failures.get(peer) ?? 0) + 1);
-    if (result === "behind" && pull.mirror !== undefined) this.schedule(peer, true, now);
+    if (result === "behind" && pull.mirror !== undefined) this.schedule(peer, pull.hasRewound, now);
     this.stalls.onEnded(peer, result, why ?? pull.refused?.message);
     return [...refused, this.#ended({ peer, ...pull.counts, result, tookMs: now.monotonicMs - startedMs, endedMs: now.wallMs })];
   }
