@@ -10,6 +10,7 @@ import { contentHash, DEFAULT_DIGEST_KEY } from "../../../lib/core/data/digest.t
 import { summaryOf, type RepairAnswer } from "../../../lib/core/wire/message.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Pull, type PullResult } from "../../../lib/cluster/repair/pull.ts";
+import { Sketches } from "../../../lib/cluster/repair/sketches.ts";
 import { START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf, textsOf, type TestStoreOptions } from "../../support/stores.ts";
 import { exchanged, PULL_OPTIONS, pullToEnd, SMALL_PAGES } from "../../support/world.ts";
@@ -297,4 +298,17 @@ test("one dot with different contents is reported, each side keeps its own, and 
   b.put("k", json("4"), NOW);
   t.is(pullToEnd(broken, b), "joined");
   t.deepEqual(stateOf(broken), stateOf(b));
+});
+
+test("a mirror waits for its primary's sketch, where an urgent merge falls back to a full repair", async (t) => {
+  for (const mirror of [{ checkPage: () => undefined, plan: () => undefined, stop: () => undefined }, undefined]) {
+    const [primary, follower] = await createPair();
+    fill(primary, "k", 2_000);
+    pullToEnd(follower, primary);
+    follower.remove("k1", undefined, NOW);
+    // As after a restart.
+    follower.recentRemovals.clear();
+    const pull = Object.assign(new Pull(follower, "delta", PULL_OPTIONS, false, new Sketches(follower)), { mirror });
+    t.deepEqual([run(pull, primary), pull.counts.entriesIn], mirror === undefined ? ["joined", 2_000] : ["behind", 0]);
+  }
 });

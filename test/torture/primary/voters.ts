@@ -3,7 +3,7 @@
  * linearizable. At the end, a cluster with --primary must fail the same check.
  */
 import type { NodeProcess } from "../../support/processes.ts";
-import { withTeardown } from "../../support/teardown.ts";
+import { withTeardown, type Teardown } from "../../support/teardown.ts";
 import { playSeeds, type Log, type Seeds, type Verdict } from "../seeds.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
 import { BESIDE_AGREE, setWrongClock, type Situation } from "./campaign.ts";
@@ -58,6 +58,7 @@ function playOn(count: number, flag: string, plan: Omit<Situation, "name"> & Pic
   return withTeardown(async (t) => {
     const site = await Site.open(t, count);
     const nodes = await startNodes(t, { count, site, flags: [flag] }, plan.prepare);
+    const rewinds = countRewinds(t, nodes);
     const checkOthers = await plan.beside?.(nodes, t);
     const played = await playRound(t, { ...plan, ...PACE, nodes, site }, (line) => log(`  ${line}`)).catch(failedOutcome);
     const outcome = { ...played, broken: [...played.broken, ...((await checkOthers?.()) ?? [])] };
@@ -65,13 +66,27 @@ function playOn(count: number, flag: string, plan: Omit<Situation, "name"> & Pic
     return {
       ...outcome,
       faults: plan.faults.reduce((sum, fault) => sum + (fault === STORM ? STORM_STEPS : 1), 0),
-      rewinds: rewindsOf(nodes),
+      rewinds: rewinds(),
     };
   });
 }
 
-function rewindsOf(nodes: readonly NodeProcess[]): number[] {
-  return nodes.flatMap(({ lines }) => lines.flatMap((line) => /has discarded writes.*?: (\d+)/.exec(line)?.[1] ?? []).map(Number));
+/** A node keeps only its last lines, so they are read while the round goes on. Returns a function that gives the result. */
+function countRewinds(t: Teardown, nodes: readonly NodeProcess[]): () => number[] {
+  const rewinds: number[] = [];
+  const collect = (): number[] => {
+    for (const { lines } of nodes)
+      for (const [at, line] of lines.entries()) {
+        const writes = /has discarded writes.*?: (\d+).*(?<!counted\))$/.exec(line)?.[1];
+        if (writes === undefined) continue;
+        rewinds.push(Number(writes));
+        lines[at] = `${line} (counted)`;
+      }
+    return rewinds;
+  };
+  const timer = setInterval(collect, 500);
+  t.teardown(() => clearInterval(timer));
+  return collect;
 }
 
 async function failsWithoutVoters(log: Log): Promise<boolean> {
