@@ -16,10 +16,10 @@ import { runCommand } from "./terminal.ts";
 needTool("python3");
 
 const COURSE = join(ROOT, "examples/build-your-own");
-const PATIENT = `--patience=${PATIENCE_MS / 1_000}`;
+const PATIENT = `--wait=${PATIENCE_MS / 1_000}`;
 
 /** A mistake that shows as a missing write takes this long to be found. The checks before it must fit in, also on a busy machine. */
-const IMPATIENT = "--patience=12";
+const IMPATIENT = "--wait=12";
 
 /** The command of a step's solution, with these parts of its text replaced. */
 async function solution(t: ExecutionContext, step: number, ...edits: (readonly [string | RegExp, string])[]): Promise<string[]> {
@@ -51,7 +51,7 @@ test.serial("a real node passes every step, Python passes the third, and the las
 });
 
 test("each of the first solutions fails the next step", async (t) => {
-  const runs = await Promise.all([1, 2, 3].map(async (step) => check(step + 1, await solution(t, step), "--patience=4")));
+  const runs = await Promise.all([1, 2, 3].map(async (step) => check(step + 1, await solution(t, step), "--wait=4")));
   for (const { exitCode, stdout } of runs) t.deepEqual([exitCode, stdout.includes("✓")], [1, false], stdout);
 });
 
@@ -101,7 +101,7 @@ test("a program that cannot start, ends, hangs or answers nonsense is named", as
     (await check(1, ["sh", "-c", "echo no such module >&2; exit 3"], PATIENT)).stdout,
     /exit code 3\. Its last lines:\s+no such module/,
   );
-  t.regex((await check(1, ["sh", "-c", "sleep 600"], "--patience=1")).stdout, /expected: an answer to GET \/ping/);
+  t.regex((await check(1, ["sh", "-c", "sleep 600"], "--wait=1")).stdout, /expected: an answer to GET \/ping/);
   t.regex(
     (await check(1, server("q.method === 'GET' && r.end('<p>')"), IMPATIENT)).stdout,
     /200 <p> \(which is not JSON\)[^]*The program hangs/,

@@ -27,7 +27,7 @@ function withProgram(command: readonly string[]): Command {
       rule: { type: "string", valueHint: "FILE", default: "data/rule.ts", description: "For lesson 11: your merge rule." },
       step: { type: "string", valueHint: "1", description: "Checks your own node against this step of the course, 1 to 5." },
       seed: { type: "string", valueHint: "42", description: "With --step: repeats the requests of an earlier run." },
-      patience: { type: "string", valueHint: "6", default: "6", description: "With --step: seconds that an answer or a repair may take." },
+      wait: { type: "string", valueHint: "6", default: "6", description: "With --step: seconds that an answer or a repair may take." },
       ...CLIENT_FLAGS,
     },
     conflicts: [["step", "check"]],
@@ -37,8 +37,8 @@ function withProgram(command: readonly string[]): Command {
       ["concord lesson 11 --check --rule=data/rule.ts", "test your merge rule in the simulator"],
       ["concord lesson --step=3 -- python3 node.py", "check your own node against step 3"],
     ],
-    async run({ step, seed, patience, ...values }, { stdout }) {
-      if (step !== undefined && values.number === undefined) return checkStep({ step, seed, patience, command }, stdout);
+    async run({ step, seed, wait, ...values }, { stdout }) {
+      if (step !== undefined && values.number === undefined) return checkStep({ step, seed, wait, command }, stdout);
       if (step !== undefined || command.length > 0) throw usageFailure("to check your own node, write: concord lesson --step=1 -- COMMAND");
       return runLesson(values, stdout);
     },

@@ -11,7 +11,7 @@ import { STEPS, type Check } from "./steps.ts";
 export interface StepRequest {
   readonly step: string;
   readonly seed: string | undefined;
-  readonly patience: string;
+  readonly wait: string;
   /** Starts the student's program. */
   readonly command: readonly string[];
 }
@@ -20,18 +20,18 @@ export interface StepRequest {
 const FAILURES_MAX = 2;
 
 export async function checkStep(
-  { step, seed = String(randomInt(1, 10_000)), patience, command }: StepRequest,
+  { step, seed = String(randomInt(1, 10_000)), wait, command }: StepRequest,
   stdout: Output,
 ): Promise<number> {
   const checks = /^\d$/.test(step) ? STEPS[Number(step) - 1] : undefined;
   if (checks === undefined) throw usageFailure(`there is no step ${JSON.stringify(step)}; the steps are 1 to ${STEPS.length}`);
   if (command.length === 0) throw usageFailure(`the command that starts your node is missing: concord lesson --step=${step} -- COMMAND`);
-  if (!/^[1-9]\d{0,2}$/.test(patience)) throw usageFailure(`--patience must be 1 to 999 seconds, not ${JSON.stringify(patience)}`);
+  if (!/^[1-9]\d{0,2}$/.test(wait)) throw usageFailure(`--wait must be 1 to 999 seconds, not ${JSON.stringify(wait)}`);
   const cluster = new StudentCluster(command);
   const failures = await untilInterrupted("the nodes have ended", async (stopping) => {
     try {
       await cluster.open();
-      return await playAll(checks, { cluster, prng: new Prng(seed), patienceMs: 1_000 * Number(patience), stopping }, stdout);
+      return await playAll(checks, { cluster, prng: new Prng(seed), waitMs: 1_000 * Number(wait), stopping }, stdout);
     } finally {
       await cluster.close();
     }

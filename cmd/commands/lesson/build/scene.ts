@@ -29,7 +29,7 @@ export interface SceneOptions {
   readonly cluster: StudentCluster;
   readonly prng: Prng;
   /** How long an answer may take, and a write on its way to the peers. */
-  readonly patienceMs: number;
+  readonly waitMs: number;
   readonly stopping: AbortSignal;
 }
 
@@ -122,7 +122,7 @@ export class Scene {
     for (const node of nodes) await this.cluster.start(node);
     for (const node of nodes) {
       const ping = () => node.send(PING, this.#deadline()).then(Boolean, () => node.exit !== undefined);
-      const isUp = await this.#until(ping, START_FACTOR * this.#options.patienceMs);
+      const isUp = await this.#until(ping, START_FACTOR * this.#options.waitMs);
       const last = `${node.name} is started with --port, --peers, --pingfreq and --timeout`;
       this.#checkRuns(last);
       const hint = "Listen on 127.0.0.1, at the port of --port=…, and answer GET /ping.";
@@ -183,7 +183,7 @@ export class Scene {
   }
 
   get #later(): string {
-    return `${this.#options.patienceMs / 1_000} s later`;
+    return `${this.#options.waitMs / 1_000} s later`;
   }
 
   async #late(node: Program, key: string, value: unknown, hint: string): Promise<void> {
@@ -195,7 +195,7 @@ export class Scene {
     return fits(await this.#send(node, readOf(key)), wantedOf(value));
   }
 
-  async #until(isMet: () => Promise<boolean>, limitMs = this.#options.patienceMs): Promise<boolean> {
+  async #until(isMet: () => Promise<boolean>, limitMs = this.#options.waitMs): Promise<boolean> {
     const endMs = performance.now() + limitMs;
     while (!(await isMet())) {
       if (performance.now() >= endMs) return false;
@@ -206,7 +206,7 @@ export class Scene {
   }
 
   #deadline(): AbortSignal {
-    return AbortSignal.any([this.#options.stopping, AbortSignal.timeout(this.#options.patienceMs)]);
+    return AbortSignal.any([this.#options.stopping, AbortSignal.timeout(this.#options.waitMs)]);
   }
 
   async #send(node: Program, request: Request): Promise<Answer> {
@@ -219,7 +219,7 @@ export class Scene {
       this.#options.stopping.throwIfAborted();
       this.#checkLinks();
       this.#checkRuns(last);
-      const seen = signal.aborted ? `none within ${this.#options.patienceMs / 1_000} s` : (error as Error).message;
+      const seen = signal.aborted ? `none within ${this.#options.waitMs / 1_000} s` : (error as Error).message;
       const hint = signal.aborted
         ? "The program hangs. Answer each request, and do not wait for a peer first."
         : "Answer each request in HTTP.";
