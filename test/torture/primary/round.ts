@@ -116,6 +116,7 @@ async function inject(
   const failures = seen.flatMap((one, at) => one.failures.slice(failedBefore[at]));
   if (fault.isUnnoticed === true && failures.length > 0)
     problems.push(`clients of the others saw errors: ${[...new Set(failures)].join("; ")}`);
+  else if (victim !== primary && failures.length > 0) scene.log(`clients of the others saw errors: ${[...new Set(failures)].join("; ")}`);
   if (successor !== undefined && current !== successor) problems.push(`${current.name} took the role from ${successor.name} afterwards`);
   if (fault.splits === true) await waitFor("a report of the split", () => hasSplitSince(splitsBefore, [current]), { nodes });
   return { pauseMs: Math.max(...seen.map(({ pauseMs }) => pauseMs)), errors: failures.length, problems };
