@@ -15,13 +15,21 @@ export async function primaryStatus({ url }: Pick<TestNode, "url">): Promise<Pri
   return (await send(url, "GET", "/status")).json.primary as PrimaryStatus;
 }
 
+/** Empty if a node has closed the connection, as a primary does when it loses its role. */
+function statusesOf(nodes: readonly Pick<TestNode, "url">[]): Promise<PrimaryStatus[]> {
+  return Promise.all(nodes.map(primaryStatus)).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === "ECONNRESET") return [];
+    throw error;
+  });
+}
+
 /** Waits until all nodes follow one of them, and hold its writes. Returns the nodes, the primary first. */
 export async function primaryFirst<N extends Pick<TestNode, "name" | "url"> & Partial<Pick<TestNode, "tick">>>(
   nodes: readonly N[],
 ): Promise<[N, N, ...N[]]> {
   let name: string | undefined;
   const isSettled = async (): Promise<boolean> => {
-    const statuses = await Promise.all(nodes.map(primaryStatus));
+    const statuses = await statusesOf(nodes);
     const leading = statuses.find(({ role }) => role === "primary");
     name = leading?.primary?.name;
     return leading?.copies.length === nodes.length - 1 && statuses.every(({ primary }) => primary?.name === name);
@@ -76,7 +84,8 @@ export async function startVoters(t: ExecutionContext, count = 3) {
 
 /** Waits until three voters count. Returns the nodes, the primary first. */
 export async function allCount(nodes: readonly TestNode[]) {
-  await until("all voters to count", async () => (await Promise.all(nodes.map(primaryStatus))).every(({ voters }) => voters?.spare === 1));
+  const allHaveSpare = async () => (await statusesOf(nodes)).filter(({ voters }) => voters?.spare === 1).length === nodes.length;
+  await until("all voters to count", allHaveSpare);
   return primaryFirst(nodes);
 }
 
