@@ -78,6 +78,11 @@ export class RequestPlanner {
     return this.#ownCells > 0 && this.#sketches?.isReady === false;
   }
 
+  /** The last page should carry the peer's sketch. */
+  get asksForSketch(): boolean {
+    return this.#theirCells > 0;
+  }
+
   /** The peer has explicitly listed all deletions that were new to this node. */
   get namesDeletions(): boolean {
     return this.kind === "delta" && this.#namesDeletions;

@@ -75,6 +75,8 @@ export class Pull {
   /** An operator has overridden the removal guard: values that the peer no longer holds are dropped here too. */
   acceptsRemovals = false;
   mirror: Mirror | undefined;
+  /** The repair ends as `behind` if the peer is still building its sketch, instead of falling back to a full repair. */
+  waitsForSketch: boolean;
   readonly #store: Store;
   readonly #options: PullOptions;
   readonly #canWait: boolean;
@@ -104,7 +106,7 @@ export class Pull {
   constructor(store: Store, kind: "delta" | "full", options: PullOptions, canWait: boolean, sketches?: Sketches, hint: PeerHint = {}) {
     this.#store = store;
     this.#options = options;
-    this.#canWait = canWait;
+    this.#canWait = this.waitsForSketch = canWait;
     this.#sketches = sketches;
     this.#requests = new RequestPlanner(store, options, sketches, hint);
     if (kind === "full" && this.#requests.kind !== "full") this.#requests.toFull("a full repair was requested");
@@ -139,11 +141,6 @@ export class Pull {
 
   get hasRewound(): boolean {
     return this.#rewind !== undefined;
-  }
-
-  /** A restarted primary builds its sketch sooner than it could send everything. */
-  get #waitsForSketch(): boolean {
-    return this.#canWait || this.mirror !== undefined;
   }
 
   request(exchange: number): RepairRequest {
@@ -277,13 +274,13 @@ export class Pull {
       return true;
     }
     if (result === "undecodable") this.#requests.onUndecoded(theirs, theirCount);
-    else if (!this.#waitsForSketch) this.#requests.toFull("the peer is still building its sketch");
+    else if (!this.waitsForSketch) this.#requests.toFull("the peer is still building its sketch");
     this.#resetRound();
     return false;
   }
 
   #notReady(result: SketchFound["result"]): PullResult | undefined {
-    return result === "not-ready" && this.#waitsForSketch ? "behind" : undefined;
+    return result === "not-ready" && this.waitsForSketch ? "behind" : undefined;
   }
 
   /** Runs the next step of decoding the peer's sketch. Finishes building this node's own sketch first. */
@@ -313,9 +310,14 @@ export class Pull {
       this.#cells = cells;
       return undefined;
     }
-    // Either the peer has to repair itself first, or its sketch is not ready yet.
-    if (kind === "delta" ? this.#canWait && peerBehind : this.#waitsForSketch && cells === undefined) return "behind";
-    return this.#escalate(differences);
+    return this.#mayImprove(peerBehind) ? "behind" : this.#escalate(differences);
+  }
+
+  /** Whether waiting can help: the peer has to repair itself first, or the sketch that was requested is not ready yet. */
+  #mayImprove(peerBehind: boolean): boolean {
+    if (this.#requests.kind === "delta") return this.#canWait && peerBehind;
+    if (this.#last!.answer.sketch !== undefined) return false;
+    return this.#requests.asksForSketch ? this.waitsForSketch : this.#canWait;
   }
 
   #escalate(differences: number, missing?: Context): undefined {

@@ -38,6 +38,9 @@ const ATTEMPTS_MAX = 3;
  */
 const BEHIND_MAX = 2;
 
+/** A restarted primary builds its sketch sooner than it could send everything. A follower asks this many times, for about half a minute. */
+const SKETCH_WAITS_MAX = 60;
+
 /** Longer than a peer takes to merge the last page. */
 const POSTPONED_MS = 5_000;
 
@@ -329,10 +332,12 @@ export class Puller {
       const doubted = this.#behind.has(peer) || this.#failures.has(peer);
       const mirror = this.sources?.beginRepair();
       // A primary never repairs itself, and its history is the proof for any removal.
-      const canWait = !isUrgent && mirror === undefined && (this.#behind.get(peer) ?? 0) < BEHIND_MAX;
+      const waits = this.#behind.get(peer) ?? 0;
+      const canWait = !isUrgent && mirror === undefined && waits < BEHIND_MAX;
       const pull = new Pull(this.#store, "delta", this.#options, canWait, this.#sketches, hintOf(summary, this.#store.summary(), doubted));
       pull.acceptsRemovals = acceptsRemovals || mirror !== undefined;
       pull.mirror = mirror;
+      pull.waitsForSketch ||= mirror !== undefined && waits < SKETCH_WAITS_MAX;
       const expected = (summary?.count ?? 0) - this.#store.count;
       const mark = this.receipts.awaitedBy(peer);
       this.#session = {
