@@ -78,10 +78,9 @@ test.serial("the time limit does not count the time in which a script waits for 
   // Holds the main thread without using the CPU, as a starved machine does.
   const freeze = (): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, limitMs);
   let freezes = 0;
-  const timer = setInterval(() => freezes++ < 3 && freeze(), 1);
-  t.teardown(() => clearInterval(timer));
-  t.is(await run("EVAL", "for i = 1, 100 do redis.call('INCR', 'n') end return redis.call('GET', 'n')", "0"), "100");
-  t.true(freezes >= 3);
+  store.nodeCommands.set("FREEZE", { ...COMMANDS.get("TIME")!, run: async () => (await setTimeout(1), freeze(), ++freezes) });
+  t.is(await run("EVAL", "for i = 1, 3 do redis.call('FREEZE') end return redis.call('INCR', 'n')", "0"), "1");
+  t.is(freezes, 3);
   t.regex(await run("EVAL", "while true do end", "0"), /^ERR the script ran for more than/);
 });
 
