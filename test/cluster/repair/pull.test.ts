@@ -326,8 +326,8 @@ test("a follower does not wait for a sketch that it has not requested", async (t
     pullToEnd(primary, store);
   }
   pullToEnd(follower, primary);
-  follower.remove("k1", undefined, NOW);
-  follower.recentRemovals.clear();
+  // The follower assumes that the primary, which lacks its deletion, still holds the value.
+  for (const store of [primary, follower]) store.remove("k1", undefined, NOW);
   const [options, sketches] = [{ ...SMALL_PAGES, firstCells: 16, answerStepMax: 32 }, new Sketches(primary)];
   const pull = Object.assign(new Pull(follower, "delta", options, false, new Sketches(follower)), { waitsForSketch: true });
   t.truthy(pull.request(1).sketch);
