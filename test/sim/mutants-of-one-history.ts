@@ -29,6 +29,8 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ],
   ["any vote counts", "a-later-claim-beats-a-longer-log", RULES, "comparePoints(point, own) <= 0", "true"],
   ["the longest log wins", "a-later-claim-beats-a-longer-log", RULES, "comparePoints(point, own) <= 0", "point.position <= own.position"],
+  ["any point lets a follower stop", "a-follower-may-stop-under-writes", MODE, " && peer.point.position >= point.position", ""],
+  ["a copy of another history leaves", "writes-from-outside-are-kept", FLOW, " && point.history === this.#history!.id", ""],
   ["a torn node leads", "a-torn-winner-undoes", ELECTION, "history.isTorn ?", "false ?"],
   ["undo rows are not stored", "a-torn-winner-undoes", HISTORY, "this.#saveOld(standing.point);", ""],
   [

@@ -5,10 +5,13 @@
  * closes it with the receipt of a repair, or with an equal digest and context. That covers deletions, and the writes of other nodes. The
  * proof ends at a position in the log of changes, so later writes do not hold it up.
  *
+ * With one history nobody repairs from a follower, so its proof is a point that the peers' heartbeats must reach.
+ *
  * Each peer must also answer a new ping. Its pong shows that the process that gave the proof still runs, and whether its copy counts.
  */
 import type { Clock } from "../../core/ports.ts";
 import type { Unfit } from "../../core/wire/extras.ts";
+import { isUnder, type Point } from "../../core/wire/point.ts";
 import type { Node } from "../node/node.ts";
 import type { Copy } from "../replica/copy.ts";
 import type { ClusterMember } from "../replica/replica.ts";
@@ -47,6 +50,8 @@ export class StopCheck {
   readonly #clock: Clock;
   /** The holders' processes when the proof began. */
   #witnesses = new Map<ClusterMember, string>();
+  /** A follower's first whole point since the proof began, and the end of its own log at that time. */
+  #followed: { readonly point: Point; readonly position: number } | undefined;
   #askedMs = -Infinity;
   #isFinished = false;
 
@@ -90,6 +95,7 @@ export class StopCheck {
 
   #requestProof(startsOver: boolean): void {
     if (startsOver) this.#witnesses = new Map(this.#copies.flatMap(holdersOf).map((peer) => [peer, peer.instance]));
+    if (startsOver) this.#followed = undefined;
     for (const { pusher, senders } of this.#copies) {
       if (startsOver) senders.clear();
       // A primary opened the gaps when it took over, and has pushed everything since. New ones would hold up its replies.
@@ -107,6 +113,15 @@ export class StopCheck {
     return senders.some(([peer, instance]) => peer?.isUp !== true || peer.instance !== instance || !members.includes(peer));
   }
 
+  /** The position of this node's log that the peer is known to hold. */
+  #heldBy(peer: ClusterMember, { store: { history }, pusher }: Copy): number {
+    const point = history?.isLeading === false && !history.isTorn ? history.point : undefined;
+    if (point !== undefined && !isUnder(this.#followed?.point, point)) this.#followed = { point, position: pusher.position };
+    const followed = this.#followed;
+    const hasPoint = followed !== undefined && this.#node.replica.primary!.hasStored(peer, followed.point);
+    return Math.max(pusher.confirmedBy(peer.address), hasPoint ? followed.position : -1);
+  }
+
   #judge(askedMs: number, positionOf: (copy: Copy) => number): StopVerdict {
     const present = new Set(this.#copies.flatMap(holdersOf));
     if (this.#hasLostSource(present)) this.#requestProof(true);
@@ -114,8 +129,8 @@ export class StopCheck {
     const followers = primary?.route === "here" ? primary.status().reached : undefined;
     const reasons = new Set<string>();
     const silent = new Set([...present].filter(({ answeredPingMs }) => answeredPingMs < askedMs));
-    const lags = (copy: Copy, { address }: ClusterMember): boolean =>
-      copy.pusher.confirmedBy(address) < positionOf(copy) || followers?.every((follower) => follower.address !== address) === true;
+    const lags = (copy: Copy, peer: ClusterMember): boolean =>
+      this.#heldBy(peer, copy) < positionOf(copy) || followers?.every(({ address }) => address !== peer.address) === true;
     let isPending = false;
     for (const copy of this.#copies) {
       const holders = holdersOf(copy);

@@ -62,6 +62,12 @@ export class OneHistory implements RepairSources, PushRights {
     return this.#election.isMerging || peer === this.#upstream;
   }
 
+  /** A primary holds all acknowledged writes of its history. */
+  isCoveredBy(peer: string): boolean {
+    const point = this.#election.followed?.point;
+    return peer === this.#upstream && isUnder(point, this.#election.claim) && point.history === this.#history!.id;
+  }
+
   beginRepair(): Mirror | undefined {
     const { copy, stepEntriesMax } = this.#deps;
     this.#repairClaim = this.#election.claim;

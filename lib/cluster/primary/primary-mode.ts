@@ -149,6 +149,12 @@ export class PrimaryMode {
     return this.#fullVoter !== undefined && addedBytes > 0 ? diskFull(this.#fullVoter) : undefined;
   }
 
+  /** With one history: whether the member's running process has stored this point, or a later one under the same claim. */
+  hasStored(member: ClusterMember, point: Point): boolean {
+    const peer = this.#byMember.get(member);
+    return peer?.state?.instance === member.instance && isUnder(peer.point, point) && peer.point.position >= point.position;
+  }
+
   status(nowMs: number): PrimaryStatus {
     const { election, options } = this;
     const { current, followed, serving, voters } = election;

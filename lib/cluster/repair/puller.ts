@@ -55,6 +55,8 @@ export interface PullerStep {
 /** Limits the repairs of a node whose data flows one way (../primary/one-history.ts). */
 export interface RepairSources {
   mayRepairFrom(peer: string): boolean;
+  /** Whether the peer is known to hold every acknowledged write of this copy, without a repair from it. */
+  isCoveredBy(peer: string): boolean;
   /** Returns undefined for a repair that merges. */
   beginRepair(): Mirror | undefined;
 }

@@ -71,7 +71,8 @@ export class Leave {
     const { mark, receipts } = extras;
     if (receipts === undefined) this.#marks.delete(member);
     else this.#marks.set(member, mark);
-    if (this.#isWaiting && freeze.isProvenBy(receipts ?? []))
+    // With one history nobody repairs from a follower, so it gets no receipt.
+    if (this.#isWaiting && (freeze.isProvenBy(receipts ?? []) || puller.sources?.isCoveredBy(member.address) === true))
       return [...peers.leave(now), { type: "event", event: { kind: "leave-ended", result: "left", holder: member.address } }];
     return puller.onMark(member.address, mark, now);
   }

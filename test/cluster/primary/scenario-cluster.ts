@@ -6,7 +6,7 @@ import { Replica } from "../../../lib/cluster/replica/replica.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
 import { FAILOVER_MS } from "../../../lib/core/interface/primary.ts";
 import { blankRecord, type VoterRecord } from "../../../lib/core/interface/voters.ts";
-import type { StorageBatch } from "../../../lib/core/ports.ts";
+import type { Clock, StorageBatch } from "../../../lib/core/ports.ts";
 import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { Events } from "../../../lib/sim/events.ts";
@@ -31,7 +31,7 @@ export interface Machine {
   isFull: boolean;
   /** How long a write to its disk takes. */
   diskMs: number;
-  process: { readonly node: Node; readonly kv: NodeKv } | undefined;
+  process: { readonly node: Node; readonly kv: NodeKv; readonly clock: Clock } | undefined;
 }
 
 export interface Cut {
@@ -93,7 +93,7 @@ export class ScenarioCluster {
       { replica, storage, clock, later, saveVoterRecord },
       { transport, onEvent: (event) => this.#observer.onEvent(machine, event), onFailure },
     );
-    machine.process = { node, kv: createKv({ node, storage, clock, name, address }) };
+    machine.process = { node, clock, kv: createKv({ node, storage, clock, name, address }) };
     const tick = (): void => {
       node.tick();
       later(1_000, tick);

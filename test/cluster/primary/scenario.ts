@@ -1,6 +1,7 @@
 /** Plays a scenario (scenarios/README.md), and checks the promise of voters after every event. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { StopCheck, type StopQuestion } from "../../../lib/cluster/maintenance/stop-check.ts";
 import type { Node } from "../../../lib/cluster/node/node.ts";
 import { entryAt, POINT } from "../../../lib/core/data/layout.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
@@ -42,6 +43,7 @@ class Player {
   readonly #acknowledged = new Map<string, string>();
   /** What was last said of each subject, so that only changes are shown. */
   readonly #said = new Map<string, string>();
+  readonly #questions = new Map<Node, StopQuestion>();
   #backup: MemoryStorage | undefined;
   #isTracing = false;
   #awaited: string | undefined;
@@ -101,6 +103,10 @@ class Player {
       case "refuses":
         if (first().process!.node.primary!.route === "here") this.violation = "begins-requests";
         return;
+      case "leave":
+        return first().process!.node.operate({ type: "leave", timeoutMs: 3_000 });
+      case "may-stop":
+        return this.#askMayStop(first(), names[1] === "yes");
       case "hand-over":
         return void first()
           .process!.node.primary!.handOver(names[1])
@@ -125,6 +131,7 @@ class Player {
       this.#say(`${address} stores the voters ${event.names.join()}${event.hasOneHistory ? "" : ", which merge"}`);
     if (event.kind === "writes-discarded") this.#say(`${address} discards ${event.writes} of its writes: ${event.keys.join(", ")}`);
     if (event.kind === "refused" && this.#isNews(`${address} refuses`, event.why)) this.#say(`${address} refuses data: ${event.why}`);
+    if (event.kind === "leave-ended") this.#say(`${address} ${event.result === "left" ? "has left" : `stays: ${event.result}`}`);
     if (event.kind === "voter-admitted") this.#say(`${address} counts`);
     if (event.kind === "voter-suspended") this.#say(`${address} no longer counts: ${event.why}`);
   }
@@ -151,6 +158,15 @@ class Player {
   #checkCopy({ process }: Machine, expected: readonly string[]): void {
     for (const [key, value] of expected.map((pair) => pair.split("=")))
       if (contentOf(process!.node.replica.store, key!) !== value) this.violation = "wrong-data";
+  }
+
+  /** The first call asks, and each later one repeats the verdict on that question. */
+  #askMayStop({ address, process }: Machine, expected: boolean): void {
+    const { node, clock } = process!;
+    if (!this.#questions.has(node)) this.#questions.set(node, new StopCheck(node, clock).ask());
+    const { reasons } = this.#questions.get(node)!.poll();
+    this.#say(`${address} ${reasons.length === 0 ? "may stop" : `waits for ${reasons.map((why) => why.split(" ")[0]).join(", ")}`}`);
+    if ((reasons.length === 0) !== expected) this.violation = "wrong-verdict";
   }
 
   async #fill({ process }: Machine, key: string, count: number): Promise<void> {

@@ -59,7 +59,8 @@ async function roll(t: ExecutionContext, nodes: readonly NodeProcess[], start: (
       t,
       nodes.find((other) => other !== node)!,
       async () => {
-        t.like(await runCommand(mayStop, [at(node), "--wait=120"]), { exitCode: 0 });
+        const { exitCode, stdout } = await runCommand(mayStop, [at(node), "--wait=120"]);
+        t.is(exitCode, 0, `${node.name}: ${stdout}`);
         await node.end("SIGTERM");
         await start(node);
         await waitFor(`${node.name} to be ready`, async () => (await send(node.url, "GET", "/readyz")).status === 200, { nodes });
