@@ -47,6 +47,8 @@ export class Link {
       const nowMs = performance.now();
       this.uses.push(nowMs);
       this.isFlooded ||= this.uses.length > FLOOD_USES && nowMs - this.uses.at(-FLOOD_USES)! < FLOOD_MS;
+      // The loop would otherwise grow until it starves the checker.
+      if (this.isFlooded) this.cut();
     };
     note();
     if (this.#isCut) return void caller.destroy();
