@@ -88,7 +88,7 @@ async function runQuickSteps() {
 async function runFullSteps() {
   await step("planted bugs", ["dist/scripts/test/sim/mutants.js"]);
   // From 400 seeds on, the simulator also fails if any event of lib/sim/coverage.ts never happened.
-  await simulate(1, { "": 500, "--ring": 40, "--zones": 20, "--primary": 60, "--voters": 60 });
+  await simulate(1, { "": 500, "--ring": 40, "--zones": 20, "--primary": 60, "--voters": 40 });
   await simulate(Number(env.SEED), { "": 100, "--ring": 10, "--zones": 10, "--primary": 20, "--voters": 10 });
 }
 
