@@ -245,11 +245,11 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
     await connectLines(t, redisPort)
   )("RPUSH jobs imported");
   scene.replace({ "localhost:6379": `127.0.0.1:${redisPort}` });
-  await scene.page(PRIMARY, { before: "SENTINEL" });
+  await scene.page(PRIMARY, { from: "--primary=mymaster", before: "SENTINEL" });
   const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
   const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);
   await waitFor("two followers", allFollow);
-  await scene.page(PRIMARY, { from: "SENTINEL", before: "--voters", around: ["", "redis.disconnect(); process.exit();"] });
+  await scene.page(PRIMARY, { from: "SENTINEL", around: ["", "redis.disconnect(); process.exit();"] });
   t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
   t.like(await primaryStatus(urls[0]!), { role: "primary" });
   await scene.page("lib/api/redis/APPLICATIONS.md", { around: ["", "process.exit();"] });
@@ -258,7 +258,7 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
 
 test.serial("the section about voters", async (t) => {
   const scene = await Scene.open(t);
-  await scene.page(PRIMARY, { from: "--voters" });
+  await scene.page(PRIMARY, { before: "--primary=mymaster" });
   const voters = async () => (await primaryStatus({ url: `http://127.0.0.1:${scene.port(8001)}` })).voters;
   await waitFor("three voters", async () => (await voters())?.spare === 1);
   t.like(await voters(), { isInEffect: true, needed: 2 });
