@@ -50,6 +50,12 @@ export class OneHistory implements RepairSources, PushRights {
     return (this.#history?.point?.term ?? 0) > claim.term ? undefined : followed?.member.address;
   }
 
+  /** The copy has not matched a live primary's, so a rewind may still discard some of its writes. */
+  get mayHaveDiverged(): boolean {
+    if (this.#history?.isLeading !== false) return false;
+    return this.#upstream === undefined || !isUnder(this.#history.point, this.#election.claim);
+  }
+
   get mayPush(): boolean {
     return this.#election.serving !== undefined;
   }

@@ -52,6 +52,8 @@ export interface BrokerLinkDeps {
   readonly node: ServedNode;
   readonly kv: Pick<Kv, "watch" | "write" | "list" | "siblings">;
   readonly confirmed: BridgeDeps["confirmed"];
+  /** While this is true, changes wait, because this node's copy may show writes that will be discarded. */
+  readonly mayHaveDiverged: () => boolean;
   /** Larger collections are not published. */
   readonly collectionBytesMax: number;
   readonly storage: Pick<StorageReader, "get">;
@@ -216,7 +218,7 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
         received: openReceivedVersions(deps.folder, (problem) =>
           log.write("warn", `cannot save the versions received on ${topic}: ${problem}`),
         ),
-        canPublish: () => subscriber!.isUp && publisher!.isUp,
+        canPublish: () => subscriber!.isUp && publisher!.isUp && !deps.mayHaveDiverged(),
         publish: (text) => publisher!.publish(topic, text, 1),
         onRejected: (problem) => onRefused(topic, problem),
       });

@@ -11,7 +11,7 @@ export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" 
   readonly broker: BrokerAccess;
   readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge" | "valueBytesMax">;
   readonly access: Pick<NodeAccess, "outgoing">;
-  readonly replica: Pick<Replica, "self" | "store">;
+  readonly replica: Pick<Replica, "self" | "store" | "primary">;
   readonly clock: Clock;
 }
 
@@ -25,6 +25,7 @@ export function linkToBroker({ broker, options, access, replica, clock, ...deps 
     ...{ access: broker, self: replica.self, policies: store.policies, digestKey: store.options.digestKey, folder: options.folder, keys },
     // A collection's size is an estimate, and whatever fits into one value must pass.
     collectionBytesMax: 2 * (options.valueBytesMax ?? VALUE_BYTES_MAX),
+    mayHaveDiverged: () => replica.primary?.oneHistory?.mayHaveDiverged === true,
     hasBridge: options.mqttBridge !== false,
     // A broker that uses the cluster's CA may require a client certificate.
     tls: () => ({ ...tls?.(), ...(ca !== undefined && { ca }) }),

@@ -57,7 +57,7 @@ export async function startBehindProxies<Proxy extends { readonly url: string }>
 }
 
 /** Three voters, and then the members that do not vote. Peers reach each other through proxies, and clients directly. The primary comes first. */
-export async function startVoters(t: ExecutionContext, count = 3) {
+export async function startVoters(t: ExecutionContext, count = 3, optionsOf: OptionsOf = () => ({})) {
   const [home, ports] = [await temporaryFolder(t), await freePorts(2 * count)];
   const proxies = await Promise.all(ports.slice(count).map((port) => openProxy(t, port)));
   const [peers, names] = [proxies.map(({ url }) => url), range(count).map((at) => `node${at + 1}`)];
@@ -65,7 +65,7 @@ export async function startVoters(t: ExecutionContext, count = 3) {
   const start = (name: string) => {
     const at = names.indexOf(name);
     const place = { name, folder: folderOf(name), port: ports[at]!, peerPort: ports[at + count], address: peers[at] };
-    return startTimedNode(t, { ...place, peers, voters: names.slice(0, 3), pingEveryMs: 1_000 });
+    return startTimedNode(t, { ...place, peers, voters: names.slice(0, 3), pingEveryMs: 1_000, ...optionsOf(at) });
   };
   return {
     nodes: await allCount(await Promise.all(names.map(start))),
