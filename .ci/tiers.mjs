@@ -8,10 +8,11 @@ const SMOKE = /^test\/smoke\//;
 const SLOW = /^test\/(e2e\/|released\/|api\/redis\/large-collections)/;
 
 /** So do these, which race against real timers, and can fail on a starved machine. */
-const TIMED = /^test\/(api\/redis\/long-commands|api\/http\/exchange\/deadlines|net\/transport\/slow-line)/;
+const TIMED =
+  /^test\/(api\/redis\/long-commands|api\/http\/exchange\/deadlines|net\/transport\/slow-line|server\/primary\/(cut-off|one-history))/;
 
 /** To peers and clients with short timeouts, a starved node is down. These files need such timeouts, so nothing runs beside them. */
-export const ALONE = /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/cut)/;
+export const ALONE = /^test\/(torture\/primary\/campaign|torture\/members|interop\/failover\/cut|server\/primary\/(cut-off|one-history))/;
 
 /** Started last, one of these would run alone at the end. */
 export const LONGEST = /^test\/(crossing|torture|released|examples\/(rolling|manual)|interop|e2e|web)/;

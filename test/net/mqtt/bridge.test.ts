@@ -2,8 +2,7 @@
 import test from "ava";
 import { primary } from "../../../cmd/commands/primary.ts";
 import { runCommand } from "../../cmd/terminal.ts";
-import { primaryFirst, startBehindProxies, startVoters } from "../../server/primary/support.ts";
-import { longTest } from "../../support/long.ts";
+import { primaryFirst, startBehindProxies } from "../../server/primary/support.ts";
 import { openProxy } from "../../support/proxy.ts";
 import { until } from "../../support/nodes.ts";
 import { temporaryFolder } from "../../support/teardown.ts";
@@ -273,27 +272,4 @@ test("a primary publishes a write only when a follower has confirmed it", async 
   for (const { proxy } of [first, follower]) proxy.end();
   t.is(await reply, "OK");
   await other.receives("job", "pending");
-});
-
-longTest("a voter that is cut off keeps external writes for later, and never publishes a write that is discarded", async (t) => {
-  const { url } = await openBroker(t);
-  const other = await externalStore(t, url);
-  // Only one node has the broker, or it would be a way around the cut.
-  const { nodes, isolate, heal } = await startVoters(t, 3, (at) => (at === 0 ? { mqtt: url } : {}));
-  if (nodes[0].name !== "node1") t.is((await runCommand(primary, ["node1", `--node=${nodes[0].url}`])).exitCode, 0);
-  const [old, ...others] = await primaryFirst(nodes);
-  const holds = ({ kv }: typeof old, key: string, text: string): boolean => Buffer.from(kv.get(key)?.value ?? []).includes(text);
-  await old.command("SET job first");
-  await other.receives("job", "first");
-
-  isolate(old);
-  t.not(await old.command("SET job discarded").catch(String), "OK");
-  t.true(holds(old, "job", "discarded"));
-  await other.publish(entry("town", { value: "Bern", clock: { n1: 1 } }));
-  const [next] = await primaryFirst(others);
-  t.is(await next.command("SET job second"), "OK");
-  heal();
-  await waitFor("the same data on all", () => nodes.every((node) => holds(node, "job", "second") && holds(node, "town", "Bern")));
-  await other.receives("job", "second");
-  t.notRegex(JSON.stringify(other.received), /discarded/);
 });

@@ -3,12 +3,14 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
+import { primary } from "../../../cmd/commands/primary.ts";
 import { status } from "../../../cmd/commands/status.ts";
 import { DATA_FILE } from "../../../lib/storage/lmdb/probe.ts";
 import { VOTERS_FILE } from "../../../lib/storage/voter-record.ts";
 import { runCommand } from "../../cmd/terminal.ts";
 import { placesOf } from "../../support/bytes.ts";
 import { send } from "../../support/http.ts";
+import { entry, externalStore, openBroker } from "../../net/mqtt/support.ts";
 import { longTest } from "../../support/long.ts";
 import { until, type TestNode } from "../../support/nodes.ts";
 import { allCount, primaryFirst, primaryStatus, range, startVoters } from "./support.ts";
@@ -125,3 +127,29 @@ test.serial("a follower writes through the primary, and an embedding program rea
   }
   await allEqual(nodes);
 });
+
+longTest(
+  "the MQTT bridge of a voter that is cut off keeps external writes for later, and never publishes a write that is discarded",
+  async (t) => {
+    const { url } = await openBroker(t);
+    const other = await externalStore(t, url);
+    // Only one node has the broker, or it would be a way around the cut.
+    const { nodes, isolate, heal } = await startVoters(t, 3, (at) => (at === 0 ? { mqtt: url } : {}));
+    if (nodes[0].name !== "node1") t.is((await runCommand(primary, ["node1", `--node=${nodes[0].url}`])).exitCode, 0);
+    const [old, ...others] = await primaryFirst(nodes);
+    const holds = ({ kv }: typeof old, key: string, text: string): boolean => Buffer.from(kv.get(key)?.value ?? []).includes(text);
+    await old.command("SET job first");
+    await other.receives("job", "first");
+
+    isolate(old);
+    t.not(await old.command("SET job discarded").catch(String), "OK");
+    t.true(holds(old, "job", "discarded"));
+    await other.publish(entry("town", { value: "Bern", clock: { n1: 1 } }));
+    const [next] = await primaryFirst(others);
+    t.is(await next.command("SET job second"), "OK");
+    heal();
+    await until("the same data on all", () => nodes.every((node) => holds(node, "job", "second") && holds(node, "town", "Bern")));
+    await other.receives("job", "second");
+    t.notRegex(JSON.stringify(other.received), /discarded/);
+  },
+);
