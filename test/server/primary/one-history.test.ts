@@ -3,7 +3,7 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
-import { primary } from "../../../cmd/commands/primary.ts";
+import { primary as handOver } from "../../../cmd/commands/primary.ts";
 import { status } from "../../../cmd/commands/status.ts";
 import { DATA_FILE } from "../../../lib/storage/lmdb/probe.ts";
 import { VOTERS_FILE } from "../../../lib/storage/voter-record.ts";
@@ -135,7 +135,7 @@ longTest(
     const other = await externalStore(t, url);
     // Only one node has the broker, or it would be a way around the cut.
     const { nodes, isolate, heal } = await startVoters(t, 3, (at) => (at === 0 ? { mqtt: url } : {}));
-    if (nodes[0].name !== "node1") t.is((await runCommand(primary, ["node1", `--node=${nodes[0].url}`])).exitCode, 0);
+    if (nodes[0].name !== "node1") t.is((await runCommand(handOver, ["node1", `--node=${nodes[0].url}`])).exitCode, 0);
     const [old, ...others] = await primaryFirst(nodes);
     const holds = ({ kv }: typeof old, key: string, text: string): boolean => Buffer.from(kv.get(key)?.value ?? []).includes(text);
     await old.command("SET job first");
