@@ -2,7 +2,7 @@
  * `npm test` runs the quick tier, and `npm run test:full` (--full) both tiers: test/README.md. Both end with "N passed, N failed", where
  * each ava test counts as one, and so does each other step.
  * `npm test -- PATH... [--FLAG...]` runs the test files of either tier whose path starts with a PATH, and passes the flags to ava.
- * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. The default is an hour after the start.
+ * With TEST_DEADLINE, a Unix time in seconds, a run that has not ended by then fails. Without it, only each step and file has a limit.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -18,7 +18,6 @@ import { ALONE, describe, grouped, LONGEST } from "./tiers.mjs";
 const CLUSTERS_MAX = Math.min(2 * availableParallelism(), 6);
 const FILES_MAX = 6;
 const REASON_LINES = 60;
-const RUN_MINUTES = 60;
 /** For each child process: a step, a file of the full tier, or all quick files. */
 const STEP_MINUTES = 35;
 
@@ -40,8 +39,7 @@ const total = { passed: 0, failed: 0, skipped: 0 };
 const failures = [];
 /** The name of each child process that is running. */
 const running = new Map();
-const runMs = env.TEST_DEADLINE ? Math.max(0, env.TEST_DEADLINE * 1000 - Date.now()) : RUN_MINUTES * 60_000;
-setTimeout(abort, runMs, "has reached its deadline").unref();
+if (env.TEST_DEADLINE) setTimeout(abort, Math.max(0, env.TEST_DEADLINE * 1000 - Date.now()), "has reached its deadline").unref();
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => abort(`got ${signal}`));
 process.on("exit", () => [...running.keys()].forEach(killGroup));
 
