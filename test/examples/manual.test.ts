@@ -249,6 +249,7 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
   const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
   const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);
   await waitFor("two followers", allFollow);
+  await waitFor("a voter to spare", async () => (await primaryStatus(urls[0]!)).voters?.spare === 1);
   await scene.page(PRIMARY, { from: "SENTINEL", around: ["", "redis.disconnect(); process.exit();"] });
   t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
   t.like(await primaryStatus(urls[0]!), { role: "primary" });
