@@ -24,7 +24,7 @@ test("a wait that gives up ends the README's session and its nodes, but not the 
 });
 
 test("each page with commands has a test file, which runs it", (t) => {
-  const folders = readdirSync("examples").filter((name) => !name.includes("."));
+  const folders = readdirSync("examples").filter((name) => name !== "manual" && existsSync(`examples/${name}/README.md`));
   const names = folders.filter((name) => parseLesson(readText(`examples/${name}/README.md`)).length > 0);
   t.true(names.length >= 15);
   const isRun = (name: string): boolean =>
@@ -38,9 +38,9 @@ test("each page with commands has a test file, which runs it", (t) => {
   );
 });
 
-test.serial("cmd/SETTINGS.md: every flag of serve and up is in the table, with its default", async (t) => {
+test.serial("examples/manual/settings.md: every flag of serve and up is in the table, with its default", async (t) => {
   const clone = await cloneFor(t, { compiles: false });
-  const sections = readText("cmd/SETTINGS.md").split("\n## ");
+  const sections = readText("examples/manual/settings.md").split("\n## ");
   const sectionOf = (command: string): string => sections.find((section) => section.startsWith(`concord ${command}\n`))!;
   for (const command of ["serve", "up"]) {
     const help = await clone.run(`node cmd/concord ${command} --help`);
@@ -56,8 +56,8 @@ test.serial("cmd/SETTINGS.md: every flag of serve and up is in the table, with i
   }
 });
 
-test("cmd/SETTINGS.md: the flags of serve are in the same groups as in its help", (t) => {
-  const [, ...sections] = readText("cmd/SETTINGS.md").split("\n## concord up")[0]!.split("\n### ");
+test("examples/manual/settings.md: the flags of serve are in the same groups as in its help", (t) => {
+  const [, ...sections] = readText("examples/manual/settings.md").split("\n## concord up")[0]!.split("\n### ");
   t.deepEqual(
     sections.map((text) => [text.split("\n")[0]!.toLowerCase(), text.match(/(?<=^\| `--)(?!no-)[\w-]+/gm)?.toSorted()]),
     Object.entries(SERVE_GROUPS).map(([heading, flags]) => [heading, flags.toSorted()]),

@@ -27,7 +27,7 @@ test("every source file that a page names with a folder exists", (t) => {
   const names = (page: string) =>
     [...withoutFences(readText(page)).matchAll(/`([\w.-]+\/[\w./-]+\.(?:tsx?|mjs))`/g)].map(([, path]) => path!);
   const exists = (page: string, path: string) => [posix.dirname(page), "."].some((folder) => existsSync(join(root, folder, path)));
-  const manuals = pages.filter((page) => !page.startsWith("examples/"));
+  const manuals = pages.filter((page) => !/^examples\/(?!manual\/)/.test(page));
   t.deepEqual(
     manuals.flatMap((page) => names(page).flatMap((path) => (exists(page, path) ? [] : [`${page}: ${path}`]))),
     [],

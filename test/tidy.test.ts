@@ -9,7 +9,7 @@ import { listFiles, readText } from "./tidy/tree.ts";
 
 /** The package exports, the web page and the command line. */
 const ENTRY_POINTS = /^(lib\/(index|client\/sdk\/connect|client\/adapters\/(keyv|unstorage)|web\/main)|cmd\/bin)\.tsx?$/;
-const INDEX = "lib/INDEX.md";
+const INDEX = "examples/manual/README.md";
 
 const sourcesIn = (...folders: string[]): string[] => folders.flatMap(listFiles).filter((path) => /\.tsx?$/.test(path));
 const product = sourcesIn("cmd", "lib");

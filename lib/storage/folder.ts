@@ -17,7 +17,7 @@ import { damagedStore, lockedFolder } from "./failure.ts";
 import { syncFile, syncFolder } from "./fsync.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 
-/** The format that this program writes. It reads all older ones (README.md). */
+/** The format that this program writes. It reads all older ones (examples/manual/upgrading.md). */
 export const STORAGE_FORMAT = 5;
 
 /** What makes older releases reject a folder. They would serve without a majority, misread new kinds of entries, or merge discarded writes. */

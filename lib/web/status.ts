@@ -1,4 +1,4 @@
-/** The parts of a node's status response that the page uses. See "Status" in lib/server/observability/README.md. */
+/** The parts of a node's status response that the page uses. See "Status" in examples/manual/monitoring.md. */
 export interface NodeReport {
   /** Only on a partitioned node. */
   readonly partitions?: PartitionsReport;

@@ -2,7 +2,7 @@
 import { deepStrictEqual } from "node:assert";
 import test from "ava";
 import fc from "fast-check";
-import { createAccountant, type Account } from "../../examples/9-one-key-in-a-hundred-thousand/account.ts";
+import { createAccountant, type Account } from "../../examples/09-one-key-in-a-hundred-thousand/account.ts";
 import { encodeFrame } from "../../lib/core/wire/frame.ts";
 import { holds } from "../support/property.ts";
 

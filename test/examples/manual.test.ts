@@ -22,15 +22,15 @@ const NOT_RUN: Readonly<Record<string, string>> = {
   "npm install mqtt aedes": "needs the registry; both packages are development dependencies",
 };
 
-const AGREE = "lib/agree/README.md";
-const COMMAND_LINE = "cmd/README.md";
-const MEMBER = "lib/agree/member/README.md";
-const GRPC = "lib/api/grpc/README.md";
-const MEMBERSHIP = "lib/cluster/membership/README.md";
-const MQTT = "lib/net/mqtt/README.md";
-const PRIMARY = "lib/server/primary/README.md";
-const REDIS = "lib/api/redis/README.md";
-const RING = "lib/cluster/ring/README.md";
+const AGREE = "examples/manual/agreed-keys.md";
+const COMMAND_LINE = "examples/manual/command-line.md";
+const MEMBER = "examples/manual/etcd.md";
+const GRPC = "examples/manual/grpc.md";
+const MEMBERSHIP = "examples/manual/membership.md";
+const MQTT = "examples/manual/mqtt.md";
+const PRIMARY = "examples/manual/voters.md";
+const REDIS = "examples/manual/redis.md";
+const RING = "examples/manual/ring.md";
 
 /** Repeats an action until the command that runs in the background has noticed it. */
 function notices(scene: Scene, text: string, action: () => Promise<unknown>): Promise<unknown> {
@@ -51,33 +51,33 @@ test.serial("the pages for clients, files and storage, on a small cluster", asyn
   await waitFor("the nodes to meet", () => second.kv.status().peers[0]?.status === "alive");
   await scene.page(REDIS, { from: "SUBSCRIBE", before: "PUBLISH" });
   await notices(scene, "hello", () => scene.page(REDIS, { from: "PUBLISH", before: "$TOKEN" }));
-  await scene.page("lib/api/commands/collections/README.md");
+  await scene.page("examples/manual/collections.md");
   await waitFor("BLPOP to return", () => scene.lastLines.includes("send mail"));
-  await scene.page("lib/api/commands/scripting/README.md");
+  await scene.page("examples/manual/scripts.md");
   // The page's session would expire if this machine paused between two commands.
   scene.replace({ "ttl=1.5": "ttl=90.5" });
-  await scene.page("lib/api/http/README.md");
-  await scene.page("lib/api/http/v1/README.md");
-  await scene.page("lib/server/observability/README.md");
+  await scene.page("examples/manual/http.md");
+  await scene.page("examples/manual/http-v1.md");
+  await scene.page("examples/manual/monitoring.md");
   await notices(scene, "event: push", () => put(scene, "hello"));
 
   await scene.node(8003);
-  t.deepEqual(await scene.page("lib/client/README.md", { before: "Keyv" }), ["Ada", "user/ada { name: 'Ada' }"]);
+  t.deepEqual(await scene.page("examples/manual/javascript.md", { before: "Keyv" }), ["Ada", "user/ada { name: 'Ada' }"]);
   t.deepEqual(await scene.page("README.md"), ["{ name: 'Ada' }"]);
   const use = "await cache.set('a', 1); await storage.setItem('b', 2); console.log(await cache.get('a'), await storage.getItem('b'));";
-  t.deepEqual(await scene.page("lib/client/README.md", { from: "Keyv", around: ["", use] }), ["1 2"]);
+  t.deepEqual(await scene.page("examples/manual/javascript.md", { from: "Keyv", around: ["", use] }), ["1 2"]);
 
   scene.write("users.csv", "email,name\nann@localhost,Ann\n");
   // Consul is not installed, so a file stands for its output. Any node serves as the Redis to import from.
   scene.write("consul.json", '[{"key":"from/consul","flags":0,"value":"MQ=="}]');
   scene.replace({ "consul kv export": "cat consul.json", "localhost:6379": "localhost:8002" });
-  await scene.page("cmd/commands/files/README.md");
+  await scene.page("examples/manual/import-export.md");
   await scene.page(MEMBERSHIP, { before: "10.0.0.3" });
-  await scene.page("lib/storage/README.md", { before: "concord restore" });
+  await scene.page("examples/manual/backups.md", { before: "concord restore" });
   await scene.stop();
   await second.stop();
   await scene.prepare("rm -r data");
-  await scene.page("lib/storage/README.md", { from: "concord restore" });
+  await scene.page("examples/manual/backups.md", { from: "concord restore" });
 });
 
 test.serial("the first page: the command in a clone, and two nodes", async (t) => {
@@ -92,9 +92,9 @@ test.serial("the pages that start one node: the console, embedding and gRPC", as
   const scene = await Scene.open(t);
   scene.replace({ "--port=8081": "--port=8001 --first-port=8001", "3000": "8004" });
   await scene.page(COMMAND_LINE, { from: "concord console" });
-  t.deepEqual(await scene.page("lib/server/README.md", { before: "createNode" }), ["world"]);
+  t.deepEqual(await scene.page("examples/manual/embedding.md", { before: "createNode" }), ["world"]);
   const show = "await node.ready; console.log(node.kv.status().address); process.exit();";
-  const embedded = await scene.page("lib/server/README.md", { from: "createNode", around: ["", show] });
+  const embedded = await scene.page("examples/manual/embedding.md", { from: "createNode", around: ["", show] });
   t.is(embedded.at(-1), `http://localhost:${scene.port(8004)}/kv`);
   t.regex((await scene.page(GRPC, { before: "RunCommand" })).join(), /^world by /);
   await scene.page(GRPC, { from: "RunCommand", before: "$TOKEN" });
@@ -104,7 +104,7 @@ test.serial("the pages with keys, tokens and TLS", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "n2.example.org:8001": "127.0.0.1:8002", "n2.example.org": "127.0.0.1", "n1.example.org": "localhost" });
   scene.replace({ "0.0.0.0": "127.0.0.1", "10.0.0.1:8001": "127.0.0.1:8002", "10.0.0.3": "127.0.0.1" });
-  const auth = "lib/net/auth/README.md";
+  const auth = "examples/manual/security.md";
   await scene.page(auth, { before: "concord get" });
   const token = /^rw (\S+)/m.exec(readFileSync(scene.path("tokens"), "utf8"))![1]!;
   scene.replace({ $TOKEN: token });
@@ -146,7 +146,7 @@ test.serial("the pages of concord up and of agreed keys, on three nodes with etc
   t.regex((await scene.page(AGREE, { from: "concord lock", before: "concord export", around: [given, ""] })).join(), /^fence \d+$/);
   await scene.page(AGREE, { from: "concord export" });
   t.is(await getJson(scene, "/v1/kv/lock:first"), 1);
-  await scene.page("cmd/commands/up/README.md");
+  await scene.page("examples/manual/local-cluster.md");
   await notices(scene, "data: ", () => put(scene, "hello"));
 });
 
@@ -253,7 +253,7 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
   await scene.page(PRIMARY, { from: "SENTINEL", around: ["", "redis.disconnect(); process.exit();"] });
   t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
   t.like(await primaryStatus(urls[0]!), { role: "primary" });
-  await scene.page("lib/api/redis/APPLICATIONS.md", { around: ["", "process.exit();"] });
+  await scene.page("examples/manual/applications.md", { around: ["", "process.exit();"] });
   t.deepEqual(await getJson(scene, "/v1/kv/bull:mail:wait"), ["welcome-7"]);
 });
 

@@ -1,5 +1,5 @@
 /**
- * Runs the commands of the reference pages in lib/ and cmd/. Unlike a lesson, such a page is not one session and rarely shows output, so
+ * Runs the commands of the pages in examples/manual. Unlike a lesson, such a page is not one session and rarely shows output, so
  * manual.test.ts gives each command its surroundings, and this file checks that it succeeds. Output is compared where the page shows it:
  * in a console block, or as a comment that is JSON or one word.
  */
@@ -53,9 +53,12 @@ function commandsIn(script: string): Pick<Example, "text" | "shown">[] {
     .filter(({ text }) => text !== "");
 }
 
-export const EXAMPLES: readonly Example[] = ["cmd", "lib"]
+/** The first page needs systemd and several machines. The second is one session, which operate.test.ts runs like a lesson. */
+const RUN_ELSEWHERE = /\/(?:deploying|rotating-secrets)\.md$/;
+
+export const EXAMPLES: readonly Example[] = ["examples/manual", "cmd", "lib"]
   .flatMap(listFiles)
-  .filter((path) => path.endsWith(".md"))
+  .filter((path) => path.endsWith(".md") && !RUN_ELSEWHERE.test(path))
   .flatMap((page) => examplesIn(page, readText(page)))
   // readme.ts runs the README's commands.
   .concat(examplesIn("README.md", readText("README.md")).filter(({ kind }) => kind === "program"));

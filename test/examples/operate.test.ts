@@ -3,7 +3,7 @@ import { flagNames } from "../../cmd/cli/arguments.ts";
 import { SERVE_ARGS } from "../../cmd/commands/serve.ts";
 import { readText, testPage } from "./test-lesson.ts";
 
-testPage("examples/operate/ROTATION.md", { section: "Rehearsal" });
+testPage("examples/manual/rotating-secrets.md", { section: "Rehearsal" });
 
 test("the deployment and container files use only flags that exist", (t) => {
   const variables = flagNames(SERVE_ARGS).map((name) => `CONCORD_${name.toUpperCase().replaceAll("-", "_")}`);

@@ -2,7 +2,7 @@
  * Tests a page with commands (lesson.ts): runs each command against real nodes and compares its output with the page. Each page has its own
  * test file, so that pages run in parallel. To update a page's output, run this and review the diff:
  *
- *   UPDATE_LESSONS=1 npx ava test/examples/1-three-nodes.test.ts
+ *   UPDATE_LESSONS=1 npx ava test/examples/01-three-nodes.test.ts
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -59,7 +59,7 @@ async function runPage(t: ExecutionContext, path: string, { section, compiles = 
   else for (const [step, printed] of outputs) compare(t, path, step, printed);
   if (outputs.size > 0 && !isUpdate) return;
   const pictures = [...text.matchAll(/!\[[^\]]*\]\(([\w-]+\.svg)\)/g)].map(([, name = ""]) => name);
-  for (const name of pictures) comparePicture(t, path, name, clone.read(`data/lesson-${/\d+/.exec(path)?.[0]}/${name}`));
+  for (const name of pictures) comparePicture(t, path, name, clone.read(`data/lesson-${Number(/\d+/.exec(path)?.[0])}/${name}`));
 }
 
 /**

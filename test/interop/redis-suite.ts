@@ -2,7 +2,7 @@
  * Runs Redis's own test suite against a node, in external-server mode. The suite comes from Debian's source package, fetched into a
  * temporary folder.
  *
- * Some tests fail because of the deliberate differences listed in lib/api/redis/COMPATIBILITY.md. Every failure must match one of the known
+ * Some tests fail because of the deliberate differences listed in examples/manual/redis-differences.md. Every failure must match one of the known
  * reasons, or the section fails.
  */
 import { spawn, spawnSync } from "node:child_process";

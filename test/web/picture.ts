@@ -1,4 +1,4 @@
-/** `npm run picture`: makes lib/web/see.png, the README's picture, from a real run of three nodes. */
+/** `npm run picture`: makes examples/manual/see.png, the README's picture, from a real run of three nodes. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Page } from "playwright-core";
@@ -8,7 +8,7 @@ import { MAIN, ROOT } from "../support/launch.ts";
 import { freeRange } from "../support/ports.ts";
 import { waitFor } from "../support/wait.ts";
 
-const PICTURE = `${ROOT}/lib/web/see.png`;
+const PICTURE = `${ROOT}/examples/manual/see.png`;
 
 /** A conflict from one partition, and a write that crosses the working link during a second one. */
 async function play(page: Page): Promise<void> {

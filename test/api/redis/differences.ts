@@ -1,5 +1,5 @@
 /**
- * The test's side of "What differs from Redis" in lib/api/redis/COMPATIBILITY.md: one entry for each row, by its name. The differential test accepts a mismatch only
+ * The test's side of "What differs from Redis" in examples/manual/redis-differences.md: one entry for each row, by its name. The differential test accepts a mismatch only
  * if an entry explains it, and checks that each example still differs.
  */
 import { isSame, type Mismatch } from "./compare.ts";

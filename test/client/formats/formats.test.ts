@@ -195,7 +195,7 @@ test("--format also accepts file extensions", async (t) => {
 });
 
 test("the manual lists every format", (t) => {
-  const manual = readFileSync("cmd/commands/files/README.md", "utf8").replace(/ +/g, " ");
+  const manual = readFileSync("examples/manual/import-export.md", "utf8").replace(/ +/g, " ");
   for (const { name, title, samples: all } of FORMATS)
     t.true(manual.includes(`| \`${name}\` | ${title} | \`${all.join("`, `")}\` |`), name);
 });

@@ -1,5 +1,5 @@
 /**
- * SENTINEL, ROLE and their sections of INFO: how Redis Sentinel clients find the primary (README.md).
+ * SENTINEL, ROLE and their sections of INFO: how Redis Sentinel clients find the primary (examples/manual/sentinel.md).
  *
  * Every node calls itself a master in INFO and HELLO, because it accepts writes, and some clients refuse to write to a replica. Sentinel
  * clients use ROLE to check what a Sentinel has told them, so there a follower is a replica.

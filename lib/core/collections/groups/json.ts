@@ -1,4 +1,4 @@
-/** The members of consumer groups as elements of their stream's JSON ("As JSON" in lib/api/commands/collections/README.md). */
+/** The members of consumer groups as elements of their stream's JSON ("As JSON" in examples/manual/collections.md). */
 import { formatStreamId, parseStreamId, type StreamId } from "../stream-records.ts";
 import type { GroupMember } from "./members.ts";
 

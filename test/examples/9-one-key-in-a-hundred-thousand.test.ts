@@ -1,3 +1,0 @@
-import { testLesson } from "./test-lesson.ts";
-
-testLesson("9-one-key-in-a-hundred-thousand");
