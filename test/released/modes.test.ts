@@ -1,6 +1,6 @@
 /**
- * The folders and backups of a release open whole. The newest release is recorded in every mode. An older one keeps only the modes in which
- * its files differ: 0.3.0 has format 4 for partitions and agreed keys, and 0.4.0 saves less about members and the primary.
+ * The folders and backups of a release open whole. 0.6.0 is recorded in every mode. Another release keeps only the modes in which its files
+ * differ: 0.3.0 has format 4 for partitions and agreed keys, 0.4.0 saves less about members and the primary, and 0.7.0 has one history.
  */
 import { execFile } from "node:child_process";
 import { readFile, writeFile } from "node:fs/promises";
@@ -16,14 +16,17 @@ import { startTestNode } from "../support/nodes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import type { KindReplies } from "./kinds.ts";
 import { helpersFor, ModeCluster, type Mode } from "./modes.ts";
-import { NEWEST, readRecorded, releasedProgram, releasesWith, unpacked } from "./releases.ts";
+import { NEWEST, readRecorded, releasedProgram, releasesWith, SIXTH, unpacked } from "./releases.ts";
 
 interface Recorded {
   readonly ports: readonly number[];
   readonly read: KindReplies;
 }
 
-const NEWEST_FORMATS: Partial<Record<Mode, number>> = { "plain-voters": 6, voters: 8 };
+const FORMATS: Record<string, Partial<Record<Mode, number>>> = {
+  [SIXTH]: { "plain-voters": 6, voters: 8 },
+  [NEWEST]: { "plain-voters": 10, voters: 12 },
+};
 
 for (const release of releasesWith("modes.json")) {
   for (const [mode, recorded] of Object.entries(readRecorded<object>(release, "modes.json")) as [Mode, Recorded][]) {
@@ -32,7 +35,7 @@ for (const release of releasesWith("modes.json")) {
     test.serial(`${release}, ${mode}: its folders open whole, their keys can be changed, and a backup takes them back`, async (t) => {
       const home = await unpacked(t, release, `${mode}.br`);
       const cluster = await ModeCluster.create(t, mode, home, recorded.ports.length);
-      if (release === NEWEST) t.is(await formatOf(join(home, "node0")), NEWEST_FORMATS[mode] ?? 7);
+      if (release in FORMATS) t.is(await formatOf(join(home, "node0")), FORMATS[release]![mode] ?? 7);
       // The recorded ports may now belong to other tests.
       for (const at of cluster.ports.keys()) {
         const path = join(home, `node${at}`, MEMBERS_FILE);

@@ -27,6 +27,9 @@
  *
  * Since 0.6.0 voters are a mode, and kinds.ts also writes consumer groups and binary keys. burst.br has storage format 5, plain-voters.br
  * has 6, voters.br has 8, and the other folders have 7. The WAL is that of 0.4.0, so killed.br and burst.br of 0.4.0 are not kept.
+ *
+ * Of 0.7.0 the program, its flags and responses, and the folders of voters are kept: plain-voters.br has format 10, and voters.br has 12.
+ * Its other files are those of 0.6.0.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { symlink } from "node:fs/promises";
@@ -44,10 +47,16 @@ export const FOURTH = "c86a3e5";
 /** 0.5.0. It differs from 0.4.0 in its pings and in what it saves about members and the primary, so the tests upgrade running clusters. */
 export const FIFTH = "63f7825";
 
-/** 0.6.0. */
-export const NEWEST = "6f281db";
+/** 0.6.0. Its voters merge their writes. */
+export const SIXTH = "6f281db";
 
-/** The commits of the releases that are recorded in full. */
+/** 0.7.0. Its voters keep one history. */
+export const NEWEST = "ab0de46";
+
+/** For a release without a recorded plain folder, the release that writes the same one. */
+const SAME_FOLDER_AS: Readonly<Record<string, string>> = { [FIFTH]: FOURTH, [NEWEST]: SIXTH };
+
+/** The commits of the releases whose flags and responses are recorded. */
 export const releases: readonly string[] = readdirSync(RELEASED, { withFileTypes: true })
   .filter((entry) => entry.isDirectory() && entry.name !== FIFTH)
   .map((entry) => entry.name)
@@ -74,7 +83,7 @@ export function isSinceSixth(commit: string): boolean {
 
 /** The storage format of the release's recorded folder. */
 export function storageFormatOf(commit: string): number {
-  const marker = unpack(readFileSync(join(RELEASED, commit === FIFTH ? FOURTH : commit, "stopped.br"))).get(MARKER_FILE)!;
+  const marker = unpack(readFileSync(join(RELEASED, SAME_FOLDER_AS[commit] ?? commit, "stopped.br"))).get(MARKER_FILE)!;
   return (JSON.parse(Buffer.from(marker).toString()) as { format: number }).format;
 }
 

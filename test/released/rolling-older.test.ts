@@ -1,5 +1,5 @@
 /** An older release runs beside today's nodes only in the modes where its protocol differs from that of the next one. */
-import { FIFTH, FOURTH, THIRD } from "./releases.ts";
+import { FIFTH, FOURTH, SIXTH, THIRD } from "./releases.ts";
 import { testRolling } from "./rolling.ts";
 
 // 0.3.0 has no zones, and its pushes can split a transaction. With agreed keys, all other keys replicate as in the default mode.
@@ -10,3 +10,5 @@ testRolling(FOURTH, "primary");
 // 0.5.0 has no voters, and its holders know no consumer groups or binary keys.
 testRolling(FIFTH, "primary");
 testRolling(FIFTH, "zones");
+// The voters of 0.6.0 keep no history.
+testRolling(SIXTH, "voters");

@@ -1,7 +1,7 @@
-/** Voters of 0.6.0 begin one history in a rolling upgrade, and can go back. */
+/** Released voters are upgraded one by one under load, and can go back. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
-import test from "ava";
+import test, { type ExecutionContext } from "ava";
 import { backup } from "../../cmd/commands/backup.ts";
 import { doctor } from "../../cmd/commands/doctor.ts";
 import { mayStop } from "../../cmd/commands/may-stop.ts";
@@ -13,34 +13,66 @@ import { createProcessCluster, primaryOf, sameHash } from "../support/process-cl
 import { NodeProcess } from "../support/processes.ts";
 import { temporaryFolder } from "../support/teardown.ts";
 import { waitFor } from "../support/wait.ts";
-import { NEWEST, releasedProgram } from "./releases.ts";
+import { NEWEST, releasedProgram, SIXTH } from "./releases.ts";
 
 const extra = ["--voters=node1,node2,node3"];
 
-test.serial("the history begins with the last member, without an error; its folders and backups can go back", async (t) => {
-  const { nodes } = await createProcessCluster(t, { count: 4, flags: ["--failover=15"], timeout: 15 });
-  const program = await releasedProgram(t, NEWEST);
-  const old = nodes.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
-  const votersAt = async (node: NodeProcess) => (await node.status())?.primary?.voters;
-  const ask = async ({ port }: NodeProcess, line: string) => (await connectLines(t, port))(line);
-  await Promise.all(old.map((node) => node.start({ extra })));
-  await waitFor("the voters of 0.6.0", async () => (await votersAt(old[0]!))?.spare === 1, { nodes: old });
+const votersAt = async (node: NodeProcess) => (await node.status())?.primary?.voters;
 
+/** Starts the release. `nodes` run today's version on the same ports and folders, and are not started yet. */
+async function startReleased(t: ExecutionContext, release: string, count: number) {
+  const { nodes } = await createProcessCluster(t, { count, flags: ["--failover=15"], timeout: 15 });
+  const program = await releasedProgram(t, release);
+  const old = nodes.map(({ port, options }) => new NodeProcess(t, port, { ...options, program }));
+  await Promise.all(old.map((node) => node.start({ extra })));
+  await waitFor("the released voters", async () => (await votersAt(old[0]!))?.spare === 1, { nodes: old });
+  return { nodes, old, program };
+}
+
+/** Counts through `node` until `work` has ended. No increment may fail, be lost or be repeated. Returns the new count. */
+async function countDuring(t: ExecutionContext, node: NodeProcess, count: number, work: () => Promise<void>): Promise<number> {
+  const client = await connectLines(t, node.port);
+  let isDone = false;
+  const done = work().finally(() => (isDone = true));
+  while (!isDone) t.is(await client("INCR n"), `:${++count}`);
+  await done;
+  return count;
+}
+
+async function replace(t: ExecutionContext, old: NodeProcess, node: NodeProcess, hasOneHistory: boolean): Promise<void> {
+  t.like(await runCommand(mayStop, [`--node=${old.url}`, "--wait=120"]), { exitCode: 0 });
+  await old.end("SIGTERM");
+  await node.start({ extra });
+  const hasJoined = async () => (await votersAt(node))?.spare === 1 && (await votersAt(node))?.hasOneHistory === hasOneHistory;
+  await waitFor(`${node.name} to join`, hasJoined, { nodes: [node] });
+}
+
+test.serial("0.7.0: each version follows the other, and the history goes on without an error", async (t) => {
+  const { nodes, old } = await startReleased(t, NEWEST, 3);
+  const running = [...old];
+  const primary = old.indexOf(await primaryOf(old));
+  const [first, last] = [(primary + 1) % 3, (primary + 2) % 3];
+  let count = 0;
+  const switchTo = async (version: readonly NodeProcess[], at: number): Promise<void> => {
+    count = await countDuring(t, running[(at + 1) % 3]!, count, () => replace(t, running[at]!, version[at]!, true));
+    running[at] = version[at]!;
+  };
+  await switchTo(nodes, first);
+  await switchTo(nodes, primary);
+  await switchTo(nodes, last);
+  // Only now is it certain that the primary runs today's version.
+  const follower = (nodes.indexOf(await primaryOf(nodes)) + 1) % 3;
+  await switchTo(old, follower);
+  await sameHash(running);
+  t.is(await (await connectLines(t, running[follower]!.port))("GET n"), `$${count}`);
+});
+
+test.serial("0.6.0: the history begins with the last member, without an error; its folders and backups can go back", async (t) => {
+  const { nodes, old, program } = await startReleased(t, SIXTH, 4);
+  const ask = async ({ port }: NodeProcess, line: string) => (await connectLines(t, port))(line);
   let count = 0;
   for (const [at, node] of nodes.entries()) {
-    t.like(await runCommand(mayStop, [`--node=${node.url}`, "--wait=120"]), { exitCode: 0 });
-    const client = await connectLines(t, nodes[(at + 1) % nodes.length]!.port);
-    const isLast = at === nodes.length - 1;
-    let isDone = false;
-    const upgrade = async (): Promise<void> => {
-      await old[at]!.end("SIGTERM");
-      await node.start({ extra });
-      const hasJoined = async () => (await votersAt(node))?.spare === 1 && (await votersAt(node))?.hasOneHistory === isLast;
-      await waitFor(`${node.name} to join`, hasJoined, { nodes });
-    };
-    const upgraded = upgrade().finally(() => (isDone = true));
-    while (!isDone) t.is(await client("INCR n"), `:${++count}`);
-    await upgraded;
+    count = await countDuring(t, nodes[(at + 1) % 4]!, count, () => replace(t, old[at]!, node, at === 3));
     if (at === 2) t.regex((await runCommand(doctor, [`--node=${node.url}`])).stdout, /may still merge late/);
   }
   await primaryOf(nodes);
