@@ -10,7 +10,7 @@ import { findingsIn, type Finding } from "../../lib/web/run/findings.ts";
 import { primariesIn, twoPrimaries } from "../../lib/web/run/primary.ts";
 import { verdictOf } from "../../lib/web/run/verdict.ts";
 import { suggestVoters } from "../../lib/web/run/voters.ts";
-import { nameOf, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
+import { nameOf, withComparableHashes, type Cluster, type ClusterNode, type EtcdGroup } from "../../lib/web/status.ts";
 import { listed } from "../../lib/web/format.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
 import { CLIENT_FLAGS, readCa, withClient } from "../cli/client.ts";
@@ -68,7 +68,7 @@ export const doctor = createCommand({
   ],
   async run({ json, ...connection }, { stdout }) {
     const response = await withClient(connection, (client) => client.request("GET", "/v1/cluster?history=true"));
-    const reported = JSON.parse(response.text) as Cluster;
+    const reported = withComparableHashes(JSON.parse(response.text) as Cluster);
     const ca = await readCa(connection);
     const probed = reported.nodes.map(async (node, i) => {
       // For the first node, use the URL that the user gave, which is known to work from here.

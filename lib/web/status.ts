@@ -6,6 +6,8 @@ export interface NodeReport {
   readonly name: string;
   readonly address: string;
   readonly hash: string;
+  /** What versions before 0.8.0 show as `hash` for the same data, if that differs. */
+  readonly olderHash?: string | undefined;
   readonly keys: number;
   /** In a ring, `keys` counts the whole cluster. */
   readonly keysHere?: number;
@@ -159,6 +161,16 @@ export interface Cluster {
   readonly nodes: readonly ClusterNode[];
   /** The keys whose concurrent values a client must resolve. */
   readonly conflicts?: number;
+}
+
+/** During an upgrade, gives a node the hash that an older node shows for the same data. */
+export function withComparableHashes(cluster: Cluster): Cluster {
+  const shown = new Set(cluster.nodes.map(({ status }) => status?.hash));
+  const nodes = cluster.nodes.map((node) => {
+    const hash = node.status?.olderHash;
+    return hash !== undefined && shown.has(hash) ? { ...node, status: { ...node.status!, hash } } : node;
+  });
+  return { ...cluster, nodes };
 }
 
 /** Falls back to the address, because a node that has never responded has no known name. */

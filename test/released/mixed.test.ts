@@ -1,7 +1,9 @@
 /** Released and current nodes in one cluster replicate and repair in both directions. */
 import { rm } from "node:fs/promises";
 import test, { type ExecutionContext } from "ava";
+import { doctor } from "../../cmd/commands/doctor.ts";
 import { runRemoteCommand } from "../../lib/api/redis/remote-command.ts";
+import { runCommand } from "../cmd/terminal.ts";
 import { startFilling } from "../support/filling.ts";
 import { send } from "../support/http.ts";
 import { allDown, allUp, createProcessCluster, sameHash } from "../support/process-clusters.ts";
@@ -102,4 +104,20 @@ test("an empty node fetches values from the newest release, and refuses a collec
   t.is((await send(node.url, "GET", "/v1/kv/h")).status, 503);
   await finish();
   t.deepEqual((await send(node.url, "GET", "/v1/kv/h")).json, { a: 1, b: 2 });
+});
+
+test("beside the newest release, equal siblings count once in today's hash, and neither status nor doctor sees a difference", async (t) => {
+  const { old, today, nodes, proxies } = await pair(t, NEWEST);
+  for (const proxy of proxies) proxy.begin({ kind: "refuse" });
+  await Promise.all(nodes.map((node) => node.start()));
+  for (const { url } of nodes) await send(url, "POST", "/replicate", { body: '{"key":"k","value":1}' });
+  const ofOnePair = await old.client.hash();
+  for (const proxy of proxies) proxy.end();
+  const isInSync = async (node: NodeProcess) => (await node.status())?.peers.every((peer) => peer.inSync === true);
+  await waitFor("the peers to be in sync", async () => (await Promise.all(nodes.map(isInSync))).every(Boolean), { nodes });
+  t.is(await today.client.hash(), ofOnePair);
+  t.not(await old.client.hash(), ofOnePair);
+  const report = JSON.parse((await runCommand(doctor, [`--node=${today.url}`, "--json"])).stdout);
+  t.regex(report.verdict, /hold the same data/);
+  t.is(report.nodes[0].hash, report.nodes[1].hash);
 });

@@ -1,7 +1,7 @@
 /** Stores on memory storage, with helpers to write, dump their state, and check their consistency. */
 import { decodeSiblings } from "../../lib/core/data/codec.ts";
 import type { LocalWrite } from "../../lib/core/store/change.ts";
-import { DEFAULT_DIGEST_KEY, Digest, dotHash } from "../../lib/core/data/digest.ts";
+import { DEFAULT_DIGEST_KEY, Digest, dotHash, storeHash } from "../../lib/core/data/digest.ts";
 import { dotKey, dotOfKey, formatDot, formatIncarnation, type Dot } from "../../lib/core/data/dot.ts";
 import { prefixEnd, CONTEXT, dotAtEnd, ENTRY, EXPIRY, INDEX, SEVERAL } from "../../lib/core/data/layout.ts";
 import type { Random, StorageReader } from "../../lib/core/ports.ts";
@@ -114,6 +114,11 @@ export function inconsistencies(store: Store): string[] {
   const listed = [...rowsOf(store.reader, SEVERAL)].map(([row]) => row.slice(SEVERAL.length));
   if (several.join("\n") !== listed.join("\n"))
     found.push(`the keys with several siblings are ${several.join()}, but the index lists ${listed.join()}`);
+  const distinct = new Set([...rowsOf(store.reader, ENTRY)].flatMap(([, record]) => decodeSiblings(record).map(({ digest }) => digest)));
+  const distinctRoot = new Digest();
+  for (const digest of distinct) distinctRoot.add(digest);
+  if (storeHash(store.root, store.count, store.duplicates.total) !== storeHash(distinctRoot, distinct.size))
+    found.push("the hash is not that of the distinct contents");
   found.push(...indexContradictions(store, live), ...expiryContradictions(store, expiring));
   return found;
 }

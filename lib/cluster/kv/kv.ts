@@ -354,13 +354,14 @@ export function createKv(deps: KvDeps): NodeKv {
 }
 
 /** On a partitioned node, the numbers cover the partitions that serve clients here, and the context is that of the largest. */
-function sizesOf(stores: KvStores): Pick<NodeStatus, "keys" | "count" | "hash" | "incarnations" | "exceptions"> {
+function sizesOf(stores: KvStores): Pick<NodeStatus, "keys" | "count" | "hash" | "olderHash" | "incarnations" | "exceptions"> {
   const totals = stores.totals();
   const contexts = stores.serving().map(({ context }) => context);
   return {
     keys: totals.keyCount,
     count: totals.keyCount + totals.siblingCount,
     hash: hashOf(totals),
+    ...(totals.duplicates.count > 0 && { olderHash: storeHash(totals.root, totals.count) }),
     incarnations: Math.max(0, ...contexts.map(({ incarnationCount }) => incarnationCount)),
     exceptions: Math.max(0, ...contexts.map(({ exceptionCount }) => exceptionCount)),
   };
@@ -370,8 +371,8 @@ function bytesOf({ write, collection }: Operation): number {
   return collection?.write?.changes.reduce((sum, change) => sum + bytesOfChange(change), 0) ?? write?.value.length ?? 0;
 }
 
-function hashOf({ root, count }: Totals): string {
-  return storeHash(root, count);
+function hashOf({ root, count, duplicates }: Totals): string {
+  return storeHash(root, count, duplicates);
 }
 
 function expires(sibling: Sibling): boolean {

@@ -12,6 +12,7 @@ import { Leave, LEAVE_TIMEOUT_MS } from "./leave.ts";
 import { rejectClient } from "./operations.ts";
 import type { DataInput, DataMessage, Load, PlacementDeps, Placement, PlacementPlan, ScrubStatus } from "./placement.ts";
 import { write, type WriteInput } from "./write.ts";
+import { duplicatesExtra, withPingExtras } from "./ping-extras.ts";
 
 export function fullCopyOf(store: Store): PlacementPlan {
   return {
@@ -148,12 +149,11 @@ export class FullCopy implements Placement {
   }
 
   withExtras(outputs: Output[], now: Now): Output[] {
-    const withSeen = (output: Output): Output => {
-      if (!("message" in output) || (output.message.kind !== "ping" && output.message.kind !== "pong")) return output;
+    const extrasOf = () => {
       const seen = this.copy.postponement.contextToSend(now);
-      return seen === undefined ? output : { ...output, message: { ...output.message, extras: { ...output.message.extras, seen } } };
+      return { ...(seen && { seen }), ...duplicatesExtra([[0, this.data]]) };
     };
-    return this.#leave.withHandoff(outputs.some((output) => "message" in output) ? outputs.map(withSeen) : outputs);
+    return this.#leave.withHandoff(withPingExtras(outputs, extrasOf));
   }
 
   endBatch(now: Now): Output[] {

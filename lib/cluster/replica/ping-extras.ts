@@ -2,6 +2,8 @@
 import type { Output } from "../../core/interface/output.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import type { Ping } from "../../core/wire/message.ts";
+import type { Partition } from "../../core/data/placement.ts";
+import type { Store } from "../../core/store/store.ts";
 
 export type PingOutput = Extract<Output, { readonly type: "send" | "reply" }> & { readonly message: Ping };
 
@@ -14,6 +16,12 @@ export function withPingExtras(outputs: Output[], extrasOf: (output: PingOutput)
     const extras = Object.assign({}, output.message.extras, extrasOf(output));
     return { ...output, message: { ...output.message, extras } };
   });
+}
+
+/** Empty unless one of the copies has equal siblings. */
+export function duplicatesExtra(copies: readonly (readonly [Partition, Store])[]): Pick<Extras, "duplicates"> {
+  const some = copies.map(([partition, store]) => [partition, store.duplicates.total] as const).filter(([, { count }]) => count > 0);
+  return some.length === 0 ? {} : { duplicates: new Map(some) };
 }
 
 function isPingOrPong(output: Output): output is PingOutput {

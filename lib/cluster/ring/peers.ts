@@ -1,5 +1,6 @@
 /** What the other nodes of a ring have reported about their tables and copies. */
 import type { Partition } from "../../core/data/placement.ts";
+import type { Extras } from "../../core/wire/extras.ts";
 import type { Ping } from "../../core/wire/message.ts";
 import type { CopyReport, RingReport } from "../../core/wire/ring-report.ts";
 import type { ClusterMember } from "../membership/member.ts";
@@ -20,6 +21,7 @@ export interface RingPeer {
   readonly settledMembers: string | undefined;
   /** It has next to no clients (pace.ts). */
   readonly isIdle: boolean;
+  readonly duplicates: Extras["duplicates"];
 }
 
 export class RingPeers {
@@ -61,7 +63,8 @@ export class RingPeers {
     const copies: CopyReport[] = [];
     for (const copy of report.copies) copies[copy.partition] = copy;
     const settledMembers = extras?.cluster?.isWaiting === false ? extras.members?.hash : undefined;
-    const peer = { member, id: extras?.id ?? "", instance, address, report, copies, settledMembers, isIdle: extras?.isIdle === true };
+    const { id = "", isIdle = false, duplicates } = extras ?? {};
+    const peer = { member, id, instance, address, report, copies, settledMembers, isIdle, duplicates };
     this.#byMember.set(member, peer);
     return peer;
   }

@@ -1,5 +1,5 @@
 /** What a node knows about its ring, for routing and for the status. The figures of other nodes are those of their last ping. */
-import type { Hash128 } from "../../core/data/digest.ts";
+import type { Duplicates, Hash128 } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { RepairProgress } from "../../core/interface/output.ts";
 import type { CopyState } from "../../core/partitions/partition-stores.ts";
@@ -29,6 +29,7 @@ export interface CopyView {
   readonly count: number;
   readonly keyCount: number;
   readonly siblingCount: number;
+  readonly duplicates: Duplicates | undefined;
 }
 
 export interface PartitionView {
@@ -108,15 +109,15 @@ export function viewPartition(
   const viewOf = (id: NodeId): CopyView => {
     const isAssigned = isHolder(table, partition, id);
     if (id === self.id) {
-      const { root, count = 0, keyCount = 0, siblingCount = 0 } = own.stores.get(partition)?.durable ?? {};
-      const figures = { state: own.stores.stateOf(partition), root: root?.toHash(), count, keyCount, siblingCount };
+      const { root, count = 0, keyCount = 0, siblingCount = 0, duplicates } = own.stores.get(partition)?.durable ?? {};
+      const figures = { state: own.stores.stateOf(partition), root: root?.toHash(), count, keyCount, siblingCount, duplicates };
       return { id, name: self.name, address: self.address, isSelf: true, isUp: true, isAssigned, ...figures };
     }
     const peer = known.find((one) => one.id === id);
     const member: ClusterMember | undefined = peer?.member ?? membership.findNode({ id, instance: "" });
     const { state, root, count = 0, keyCount = 0, siblingCount = 0 } = peer?.copies[partition] ?? {};
     const address = member?.currentAddress ?? table.nodes.find((one) => one.id === id)!.address;
-    const figures = { state, root, count, keyCount, siblingCount };
+    const figures = { state, root, count, keyCount, siblingCount, duplicates: peer?.duplicates?.get(partition) };
     return { id, name: member?.name ?? "", address, isSelf: false, isUp: member?.isUp === true, isAssigned, ...figures };
   };
   const others = known.flatMap(({ id, copies }) => (copies[partition] === undefined ? [] : id));

@@ -218,9 +218,27 @@ export function shortHash(digestKey: DigestKey, bytes: Uint8Array): string {
   return hash("sha256", buffer.subarray(0, size), "binary").slice(0, 8);
 }
 
-/** The hash shown to users, as 40 hexadecimal digits. It covers only the contents, so equal data has equal hashes. */
-export function storeHash(root: Digest, count: number): string {
-  return objectHash({ root: root.toHex(), count }, { respectType: false });
+/** The siblings that equal another sibling of their key: the sum of their content hashes, and their number. */
+export interface Duplicates {
+  readonly root: Hash128;
+  readonly count: number;
+}
+
+export const NO_DUPLICATES: Duplicates = { root: "\0".repeat(16), count: 0 };
+
+export function addDuplicates(total: Duplicates, more: Duplicates, sign: 1 | -1 = 1): Duplicates {
+  if (more.count === 0) return total;
+  const root = Digest.fromHash(total.root);
+  if (sign === 1) root.add(more.root);
+  else root.subtract(more.root);
+  return { root: root.toHash(), count: total.count + sign * more.count };
+}
+
+/** The hash shown to users, as 40 hexadecimal digits. It covers each distinct content once, so equal data has equal hashes. */
+export function storeHash(root: Digest, count: number, duplicates = NO_DUPLICATES): string {
+  const distinct = root.clone();
+  distinct.subtract(duplicates.root);
+  return objectHash({ root: distinct.toHex(), count: count - duplicates.count }, { respectType: false });
 }
 
 const CONTENT_TAG = 1;

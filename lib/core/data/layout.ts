@@ -7,6 +7,7 @@
  *   i <dot>                → the key that holds this write; repairs use it to find new writes
  *   x <ms> <dot>           → the key of a value that expires at that time
  *   s <key>                marks a key with several values, for listing conflicts
+ *   t                      the total of equal siblings, and the digest of the store that it describes (store/duplicates.ts)
  *   d <key>                records the deletion of a value that would have expired later
  *   k …                    summaries and indexes of collections (lib/core/collections/rows.ts)
  *   q <key>                quarantine mark: the writes that this key lost to disk damage, until it has a value again
@@ -31,6 +32,7 @@ export const INDEX = "i";
 export const MARK = "q";
 export const EXPIRY = "x";
 export const SEVERAL = "s";
+export const DUPLICATES: StorageKey = "t";
 export const HISTORY: StorageKey = "h";
 export const POINT: StorageKey = "p";
 export const UNDO = "b";

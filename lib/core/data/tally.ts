@@ -5,7 +5,7 @@
  * store that violates it has lost data, and must not propagate the loss as deletions.
  */
 import type { Context } from "./context.ts";
-import { Digest, DotHasher, type DigestKey, type Hash128 } from "./digest.ts";
+import { Digest, DotHasher, type DigestKey, type Duplicates, type Hash128 } from "./digest.ts";
 import type { Dot } from "./dot.ts";
 
 /** The numbers that the status shows. */
@@ -16,6 +16,7 @@ export interface Totals {
   readonly keyCount: number;
   /** The values in excess of one per key. Those of members do not count, because they merge without a conflict. */
   readonly siblingCount: number;
+  readonly duplicates: Duplicates;
 }
 
 interface Recorded {
@@ -89,7 +90,6 @@ export class Tally {
     this.keyCount = other.keyCount;
   }
 
-  /** A copy. */
   /** Describes the first mismatch; undefined if there is none. */
   difference(recorded: Tally): string | undefined {
     if (this.count !== recorded.count) return `found ${this.count} values, expected ${recorded.count}`;

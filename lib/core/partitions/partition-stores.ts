@@ -5,7 +5,7 @@
  * states of the copies and the layout table, so they commit together.
  */
 import { Context } from "../data/context.ts";
-import { Digest } from "../data/digest.ts";
+import { addDuplicates, Digest, NO_DUPLICATES } from "../data/digest.ts";
 import { META, type EntryKey } from "../data/layout.ts";
 import type { Partition } from "../data/placement.ts";
 import type { Totals } from "../data/tally.ts";
@@ -243,7 +243,7 @@ export class PartitionStores {
 
   /** The sum of the durable totals of these partitions; by default, of all open copies. */
   durableTotals(partitions: readonly Partition[] = this.held()): Totals {
-    const sum = { root: new Digest(), count: 0, keyCount: 0, siblingCount: 0 };
+    const sum = { root: new Digest(), count: 0, keyCount: 0, siblingCount: 0, duplicates: NO_DUPLICATES };
     for (const partition of partitions) {
       const totals = this.get(partition)?.durable;
       if (totals === undefined) continue;
@@ -251,6 +251,7 @@ export class PartitionStores {
       sum.count += totals.count;
       sum.keyCount += totals.keyCount;
       sum.siblingCount += totals.siblingCount;
+      sum.duplicates = addDuplicates(sum.duplicates, totals.duplicates);
     }
     return sum;
   }

@@ -25,6 +25,7 @@ import { RemovalGuard, RotationGuard } from "./guards.ts";
 import { checkJoinCapacity } from "./capacity.ts";
 import { contentHash, type Digest, type DigestKey } from "../data/digest.ts";
 import { dotOfKey, sameDot, type Dot, type Incarnation } from "../data/dot.ts";
+import { DuplicateCount } from "./duplicates.ts";
 import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
@@ -69,6 +70,7 @@ export class Store {
   readonly touches: TouchState;
   readonly foreignRows: ForeignRows;
   readonly collections: DerivedRows;
+  readonly duplicates: DuplicateCount;
   readonly removals = new RemovalGuard();
   readonly rotations = new RotationGuard();
   /** How many scrubs have found lost writes since the store was opened. */
@@ -101,6 +103,7 @@ export class Store {
       touch: () => this.#touch(),
       isMirror: () => this.history?.id !== undefined,
     });
+    this.duplicates = new DuplicateCount(this.#overlay, this.tally);
     this.durable = this.#written = this.#totals();
     this.recentDeletions = new RecentDeletions(options.recentDeletionsMax, context, options.budget?.deletions);
     this.stamps = new Stamps(meta?.stamp);
@@ -372,6 +375,7 @@ export class Store {
     this.tally.adopt(fix.tally);
     for (const { dot, key } of fix.lost) this.#live.lose(dot, key);
     rebuildAfterFix(this.collections, fix);
+    this.duplicates.recount();
     this.#touch();
   }
 
@@ -385,6 +389,7 @@ export class Store {
     this.#changed = false;
     this.#written = this.#totals();
     this.collections.writeRows(this.tally.dotRoot);
+    this.duplicates.writeRow();
     return this.#overlay.take();
   }
 
@@ -417,7 +422,8 @@ export class Store {
   }
 
   #totals(): Totals {
-    return { root: this.root.clone(), count: this.count, keyCount: this.visibleKeyCount, siblingCount: this.siblingCount };
+    const { count, visibleKeyCount: keyCount, siblingCount } = this;
+    return { root: this.root.clone(), count, keyCount, siblingCount, duplicates: this.duplicates.total };
   }
 
   #touch(): void {
@@ -432,6 +438,7 @@ export class Store {
     const record = this.#live.replace(key, before, siblings, by, received);
     this.quarantine.onChange(key, siblings.length > 0);
     this.collections.onChange(key, before, siblings);
+    this.duplicates.onChange(before, siblings);
     this.#touch();
     return record;
   }

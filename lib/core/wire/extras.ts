@@ -10,7 +10,9 @@
 import { ByteReader, bytesOfChars, ByteWriter, malformed } from "../data/bytes.ts";
 import { readContext, writeContext } from "../data/codec.ts";
 import type { Context } from "../data/context.ts";
+import type { Duplicates } from "../data/digest.ts";
 import { keyOfRow, type EntryKey } from "../data/layout.ts";
+import type { Partition } from "../data/placement.ts";
 import { decodeMark, encodeMark, type Mark } from "../rows/mark.ts";
 import { readTime, writeTime, type TimeReport } from "../time/time-report.ts";
 import type { PrimaryOptions } from "../interface/primary.ts";
@@ -46,6 +48,8 @@ export interface Extras {
   readonly instance?: string | undefined;
   /** In a ping, while writes flow: the sender's context (lib/cluster/repair/postponement.ts). */
   readonly seen?: Context | undefined;
+  /** In a ping, only for display: the equal siblings in the sender's copies. A node without a ring has only partition 0. */
+  readonly duplicates?: ReadonlyMap<Partition, Duplicates> | undefined;
   /** In a ping: the sender's cluster identity. */
   readonly cluster?: ClusterGossip | undefined;
   /** In a ping: the sender's member list, or its hash. */
@@ -148,6 +152,22 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   gap: { number: 24, write: (writer, gap) => writer.uint32(gap), read: (reader) => reader.uint32() },
   instance: { number: 25, write: (writer, instance) => writer.fixedChars(instance), read: (reader) => reader.fixedChars(8) },
   seen: { number: 26, write: writeContext, read: (reader) => readContext(reader, SEEN_RANGES_MAX) },
+  duplicates: {
+    number: 27,
+    write(writer, partitions) {
+      writer.varint(partitions.size);
+      for (const [partition, { root, count }] of partitions) {
+        writer.varint(partition);
+        writer.fixedChars(root);
+        writer.varint(count);
+      }
+    },
+    read(reader) {
+      const readNumber = () => reader.varint(Number.MAX_SAFE_INTEGER);
+      const readPair = () => [readNumber(), { root: reader.fixedChars(16), count: readNumber() }] as const;
+      return new Map(Array.from({ length: reader.varint(reader.left) }, readPair));
+    },
+  },
   cluster: { number: 32, write: writeCluster, read: readCluster },
   members: { number: 33, write: writeMembers, read: readMembers },
   gone: { number: 2, write: (writer, gone) => writer.varint(gone), read: (reader) => reader.varint(Number.MAX_SAFE_INTEGER) },

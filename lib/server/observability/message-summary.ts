@@ -49,7 +49,7 @@ export function hashIn(message: Message): string | undefined {
   if (message.kind !== "ping" && message.kind !== "pong") return undefined;
   // The summary of a partitioned node covers only its own copies.
   if (message.extras?.ring !== undefined) return undefined;
-  return storeHash(Digest.fromHash(message.summary.root), message.summary.count);
+  return storeHash(Digest.fromHash(message.summary.root), message.summary.count, message.extras?.duplicates?.get(0));
 }
 
 /** The counters seen from each writer, such as "1-3,5". With too many writers, only the most recently added ones are listed. */

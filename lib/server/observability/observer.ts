@@ -8,7 +8,7 @@
 import { createEventLog, renderEvent, type EventLog } from "../../api/http/exchange/event-log.ts";
 import type { NodeEvent, NodeEvents } from "../../api/http/v1/node-events.ts";
 import { formatIncarnation } from "../../core/data/dot.ts";
-import { Digest, storeHash } from "../../core/data/digest.ts";
+import { storeHash } from "../../core/data/digest.ts";
 import type { EntryKey } from "../../core/data/layout.ts";
 import { ownerOf } from "../../core/data/reserved-keys.ts";
 import type { ReplicaEvent } from "../../core/interface/output.ts";
@@ -179,14 +179,13 @@ function singleStoreView(replica: Replica): DataView {
     },
     isSameAs(theirs, reply) {
       const hash = hashIn(theirs);
-      return hash === undefined ? undefined : hash === (reply === undefined ? hashOf(replica) : hashIn(reply));
+      if (hash === undefined) return undefined;
+      const { root, count, duplicates } = replica.store;
+      // Versions before 0.8.0 report no duplicates, so their hash counts all siblings.
+      const own = [reply === undefined ? storeHash(root, count, duplicates.total) : hashIn(reply), storeHash(root, count)];
+      return own.includes(hash);
     },
   };
-}
-
-function hashOf({ placement }: Replica): string {
-  const { root, count } = placement.summary();
-  return storeHash(Digest.fromHash(root), count);
 }
 
 /** The fields to publish for an event. Undefined for events that are not published. */
@@ -235,9 +234,9 @@ function createStoreEvents(
   let preview: AgreedPreview | undefined;
 
   const about = (): object => {
-    const { root, count, keyCount, siblingCount } = kv.stores.totals();
+    const { root, count, keyCount, siblingCount, duplicates } = kv.stores.totals();
     return {
-      ...view.describe(storeHash(root, count)),
+      ...view.describe(storeHash(root, count, duplicates)),
       keys: keyCount,
       values: keyCount + siblingCount,
       agreement: preview?.group(),

@@ -46,10 +46,10 @@ export class Census {
   own(): NodeCopies & CopiesBody {
     const { name, address, stores, replica, ring, lag } = this.#deps;
     const copies = stores.held().map((partition): CopyTotals => {
-      const { root, count = 0, keyCount: keys = 0, siblingCount = 0 } = stores.get(partition)?.durable ?? {};
+      const { root, count = 0, keyCount: keys = 0, siblingCount = 0, duplicates } = stores.get(partition)?.durable ?? {};
       const state = stores.stateOf(partition)!;
       const isPending = state === "ready" && !stores.isServing(partition);
-      return { partition, state: isPending ? "filling" : state, root: root?.toHash() ?? NO_ROOT, count, keys, siblingCount };
+      return { partition, state: isPending ? "filling" : state, root: root?.toHash() ?? NO_ROOT, count, keys, siblingCount, duplicates };
     });
     return {
       id: replica.self.id,

@@ -38,7 +38,9 @@ function copiesIn(stores: PartitionStores): object[] {
   return stores.held().map((partition) => {
     const store = stores.get(partition);
     if (store === undefined) return { partition, state: "dropping", hash: "", keys: 0, writes: 0 };
-    const { root, keyCount: keys } = store.durable;
+    const { keyCount: keys, duplicates } = store.durable;
+    const root = store.durable.root.clone();
+    root.subtract(duplicates.root);
     const state = stores.stateOf(partition) === "ready" && !stores.isServing(partition) ? "filling" : stores.stateOf(partition);
     const writes = (store.incarnation && store.context.rangesOf(store.incarnation).at(-1)) ?? 0;
     return { partition, state, hash: Buffer.from(root.toHash(), "latin1").toString("hex", 0, HASH_BYTES), keys, writes };

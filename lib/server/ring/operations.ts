@@ -31,6 +31,7 @@ import {
   shortOfCopies,
   withAssignedNodes,
   zonesOfRing,
+  type ClusterTotals,
   type CopyTotals,
   type NodeCopies,
 } from "./report.ts";
@@ -156,12 +157,12 @@ export class RingOperations implements RingAdmin, NodePart {
   }
 
   /** `keys`, `count` and `hash` describe the whole cluster. */
-  about(): RingStatus & { readonly keysHere: number; readonly keys: number; readonly count: number; readonly hash: string } {
+  about(): RingStatus & { readonly keysHere: number } & Omit<ClusterTotals, "missing"> {
     const { stores, ring } = this.#deps;
     const nodes = this.#lastReported();
     const report = this.#describe(nodes);
     const short = shortOfCopies(report);
-    const { keys, count, hash } = clusterTotals(nodes, stores.partitions);
+    const { keys, count, hash, olderHash } = clusterTotals(nodes, stores.partitions);
     const partitions = {
       total: stores.partitions,
       copies: report.copies,
@@ -173,7 +174,15 @@ export class RingOperations implements RingAdmin, NodePart {
       ...this.#zones(nodes),
     };
     const own = report.nodes[0]!;
-    return { keys, count, hash, keysHere: own.keysHere!, partitions, moves: report.moves.filter(({ node }) => node === own.name) };
+    return {
+      keys,
+      count,
+      hash,
+      olderHash,
+      keysHere: own.keysHere!,
+      partitions,
+      moves: report.moves.filter(({ node }) => node === own.name),
+    };
   }
 
   notReady(): string | undefined {
@@ -281,11 +290,11 @@ export class RingOperations implements RingAdmin, NodePart {
   #lastReported(): NodeCopies[] {
     const others = new Map<string, NodeCopies & { readonly copies: CopyTotals[] | undefined }>();
     for (const { partition, copies } of this.#view().all) {
-      for (const { id, name, address, isSelf, isUp, state, root, count, keyCount, siblingCount } of copies) {
+      for (const { id, name, address, isSelf, isUp, state, root, count, keyCount, siblingCount, duplicates } of copies) {
         if (isSelf) continue;
         if (!others.has(id)) others.set(id, { id, name: name === "" ? address : name, address, copies: isUp ? [] : undefined });
         if (state !== undefined)
-          others.get(id)!.copies?.push({ partition, state, root: root ?? NO_ROOT, count, keys: keyCount, siblingCount });
+          others.get(id)!.copies?.push({ partition, state, root: root ?? NO_ROOT, count, keys: keyCount, siblingCount, duplicates });
       }
     }
     const { replica, lag } = this.#deps;

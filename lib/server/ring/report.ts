@@ -1,6 +1,6 @@
 /** Compares the layout table with the copies that the nodes report: who holds what, what is moving, and what is short of copies. */
 import { partitionsOf, type NodeId, type Table, type Zones } from "../../cluster/ring/table.ts";
-import { Digest, storeHash } from "../../core/data/digest.ts";
+import { addDuplicates, Digest, NO_DUPLICATES, storeHash, type Duplicates } from "../../core/data/digest.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import type { RingCopy, RingMove, RingPartition, RingReport, RingZones } from "../../core/interface/ring-status.ts";
 import type { RingMode } from "../../core/partitions/partition-rows.ts";
@@ -17,6 +17,8 @@ export interface CopyTotals {
   readonly count: number;
   readonly keys: number;
   readonly siblingCount: number;
+  /** Versions before 0.8.0 do not report them. */
+  readonly duplicates?: Duplicates | undefined;
 }
 
 export interface NodeCopies {
@@ -86,6 +88,8 @@ export interface ClusterTotals {
   readonly count: number;
   /** Equal to the hash of a single store with the same data. */
   readonly hash: string;
+  /** As in a node's status. */
+  readonly olderHash: string | undefined;
   /** The partitions that are left out, because none of the nodes has a complete copy. */
   readonly missing: readonly Partition[];
 }
@@ -98,7 +102,10 @@ export function clusterTotals(nodes: readonly NodeCopies[], partitions: number):
   for (const copy of copies) root.add(copy.root);
   const total = (name: "count" | "keys" | "siblingCount"): number => sum(copies.map((copy) => copy[name]));
   const missing = allPartitions(partitions).filter((partition) => chosen[partition] === undefined);
-  return { keys: total("keys"), count: total("keys") + total("siblingCount"), hash: storeHash(root, total("count")), missing };
+  const duplicates = copies.reduce((all, copy) => addDuplicates(all, copy.duplicates ?? NO_DUPLICATES), NO_DUPLICATES);
+  const hash = storeHash(root, total("count"), duplicates);
+  const olderHash = duplicates.count === 0 ? undefined : storeHash(root, total("count"));
+  return { keys: total("keys"), count: total("keys") + total("siblingCount"), hash, olderHash, missing };
 }
 
 export function laggingLast(nodes: readonly NodeCopies[]): NodeCopies[] {

@@ -2,7 +2,7 @@
 import type { ApiClient } from "../request.ts";
 import { usePolled } from "../hooks.tsx";
 import { ErrorMessage } from "../components.tsx";
-import { nameOf, type Cluster, type ClusterNode, type Minute } from "../status.ts";
+import { nameOf, withComparableHashes, type Cluster, type ClusterNode, type Minute } from "../status.ts";
 import { duration, size } from "../format.ts";
 import { AgreementCard } from "./agreement-card.tsx";
 import { Curve, type CurvePoint } from "./curve.tsx";
@@ -22,9 +22,10 @@ const POLL_MS = 3_000;
 const YEAR_MS = 365 * 86_400_000;
 
 export function RunView({ client }: { readonly client: ApiClient }) {
-  const { value: cluster, error } = usePolled<Cluster>(client, "v1/cluster?history=true", POLL_MS);
-  const rates = useRates(cluster);
-  if (cluster === undefined) return <ErrorMessage of={error} />;
+  const { value: reported, error } = usePolled<Cluster>(client, "v1/cluster?history=true", POLL_MS);
+  const rates = useRates(reported);
+  if (reported === undefined) return <ErrorMessage of={error} />;
+  const cluster = withComparableHashes(reported);
   const [queried] = cluster.nodes;
   const verdict = error === undefined ? verdictOf(cluster) : `${nameOf(queried!)} no longer reports. The figures below are old.`;
   return (

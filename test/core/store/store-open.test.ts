@@ -156,7 +156,7 @@ test("a rebuild finds the expiries again", async (t) => {
   const side = await createFilled();
   await side.storage.write([...rowsOf(side.storage, EXPIRY), ...rowsOf(side.storage, META)].map(([key]) => ({ key, value: undefined })));
   const again = await side.reopen();
-  t.deepEqual(rowCounts(again.storage), { entries: 3, index: 4, expiry: 1, context: 1, several: 1, all: 11 });
+  t.deepEqual(rowCounts(again.storage), { entries: 3, index: 4, expiry: 1, context: 1, several: 1, all: 12 });
   t.is(again.store.sweep(NOW + 60_000, 10, NOW + 60_000).length, 1);
   t.deepEqual(textsOf(again.store, "l"), []);
 });

@@ -7,7 +7,7 @@ import { RING_RECEIPTS_MAX, type RingReport } from "../../../core/wire/ring-repo
 import type { ClusterMember } from "../../membership/member.ts";
 import { refusedOf } from "../../repair/puller.ts";
 import type { Input } from "../../replica/input.ts";
-import { withPingExtras } from "../../replica/ping-extras.ts";
+import { duplicatesExtra, withPingExtras } from "../../replica/ping-extras.ts";
 import type { RingParts } from "./parts.ts";
 import type { Reconciler } from "./reconciler.ts";
 import type { RingPeer } from "../peers.ts";
@@ -43,7 +43,8 @@ export class Reports {
       const theirs = output.type === "reply" ? answered : peers.at(output.to)?.report;
       const { entries: zones } = layout.zoneList;
       const ring = { ...shared, layout: layout.report(theirs?.layout) };
-      return { ring, ...(zones.length > 0 && { zones }), ...(pace.isIdle && { isIdle: true }) };
+      const duplicates = duplicatesExtra(copies.all.map(({ partition, store }) => [partition, store]));
+      return { ring, ...duplicates, ...(zones.length > 0 && { zones }), ...(pace.isIdle && { isIdle: true }) };
     });
   }
 
