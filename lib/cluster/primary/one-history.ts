@@ -99,7 +99,7 @@ export class OneHistory implements RepairSources, PushRights {
   /** Returns undefined if the copy may handle the message. */
   refuse(from: string, message: Push | RepairAnswer, now: Now): Output[] | undefined {
     if (this.#history === undefined) return undefined;
-    return message.kind === "push" ? this.#refusePush(from, message, now) : this.#refuseAnswer(message);
+    return message.kind === "push" ? this.#refusePush(from, message, now) : this.#refuseAnswer(message, now);
   }
 
   /** Call this after each step. `message`: its input, if that is one. */
@@ -152,10 +152,11 @@ export class OneHistory implements RepairSources, PushRights {
     return [{ type: "reply", message: { kind: "push-ack", exchange, accepted: false } }, ...(isFromPrimary ? this.#repair(from, now) : [])];
   }
 
-  /** A page without a point comes from a node that is not, or no longer, the primary. */
-  #refuseAnswer({ exchange, extras }: RepairAnswer): Output[] | undefined {
+  /** A page without a point comes from a node that is not, or no longer, the primary. Or it was streamed by 0.7.0. */
+  #refuseAnswer({ exchange, extras, part }: RepairAnswer, now: Now): Output[] | undefined {
     const isForRewind = this.#deps.copy.puller.awaits(exchange) && !this.#election.isMerging;
-    return isForRewind && !isUnder(extras?.point, this.#election.claim) ? [] : undefined;
+    if (!isForRewind || isUnder(extras?.point, this.#election.claim)) return undefined;
+    return part?.is === "page" ? this.#deps.copy.puller.stopStreaming(now) : [];
   }
 
   #repair(primary: string, now: Now): Output[] {

@@ -88,6 +88,7 @@ interface Session {
   /** When the request was sent, or part of the response last arrived. */
   lastProgressMs: number;
   attempts: number;
+  mayStream: boolean;
 }
 
 export class Puller {
@@ -291,6 +292,14 @@ export class Puller {
     return this.#run(session, (merged) => session.pull.onAnswer(answer, now.wallMs, merged), now);
   }
 
+  /** The awaited page was streamed without its extras. Requests it again, and each later page of this repair separately. */
+  stopStreaming(now: Now): Output[] {
+    const session = this.#session!;
+    if (!session.mayStream) return [];
+    session.mayStream = false;
+    return [this.#sendRequest(session, now)];
+  }
+
   /** Runs the next slice of local work. */
   onContinue(now: Now): PullerStep {
     this.#isContinuePending = false;
@@ -353,6 +362,7 @@ export class Puller {
         isAwaited: false,
         lastProgressMs: 0,
         attempts: 0,
+        mayStream: true,
       };
       return [{ type: "event", event: { kind: "repair-started", peer } }, ...this.#proceed(this.#session, now)];
     }
@@ -379,7 +389,7 @@ export class Puller {
     session.isAwaited = true;
     session.lastProgressMs = now.monotonicMs;
     session.attempts++;
-    const message = this.#pageSize.of(session.pull.request(session.exchange));
+    const message = this.#pageSize.of(session.pull.request(session.exchange), session.mayStream);
     return { type: "send", to: session.peer, message };
   }
 
@@ -438,7 +448,7 @@ class PageSize {
     this.#share = Math.min(1, INCREASE_FACTOR * this.#share);
   }
 
-  of(request: RepairRequest): RepairRequest {
-    return { ...request, bytesMax: Math.ceil(this.#share * request.bytesMax), onePage: this.#share < 1 };
+  of(request: RepairRequest, mayStream: boolean): RepairRequest {
+    return { ...request, bytesMax: Math.ceil(this.#share * request.bytesMax), onePage: this.#share < 1 || !mayStream };
   }
 }

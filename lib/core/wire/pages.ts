@@ -13,7 +13,7 @@
  * Both sides must agree on which writes a page covers. Entries are sent in the order of the missing dots, so a page covers everything
  * before the first dot of its last entries. This may underestimate but never overestimates. If a large entry is postponed, the order has a
  * gap, and the responder inserts a full frame that states the coverage exactly. Only nodes that read extras accept more parts after such a
- * frame.
+ * frame. A page with a point (point.ts) is always sent as a full frame, because a follower merges only pages that name its primary.
  */
 import { decodeSiblings } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
@@ -93,7 +93,7 @@ export class PageSender {
     const held = isSameKind ? absoluteOf(answer.context, seen) : undefined;
     // Disk damage may have removed dots from this node's context. End the stream then, or the initiator would mistake them for deleted.
     if (held?.covers(this.#bound) !== true || !held.covers(this.#covered)) return { last: this.#frameOf(answer) };
-    if (this.#isCoverageCorrect(answer)) {
+    if (answer.extras?.point === undefined && this.#isCoverageCorrect(answer)) {
       this.#reader.pass(answer.entries);
       this.#nextRequest = this.#after(this.#nextRequest, answer);
       return { page: answer.entries };

@@ -44,6 +44,8 @@ export interface Cut {
 export interface Observer {
   onMessage(from: string, to: string, message: Message): void;
   onEvent(machine: Machine, event: ReplicaEvent): void;
+  /** Changes a message as a transport would. `sent` still has the fields that no frame carries. */
+  carry?(from: string, to: string, sent: Message): Message;
 }
 
 export class ScenarioCluster {
@@ -113,7 +115,8 @@ export class ScenarioCluster {
       if (isRequest && (cut?.refuses ?? receiver === undefined)) return sender?.node.unreachable(to, "connection refused");
       if (cut !== undefined || receiver === undefined) return;
       this.#observer.onMessage(from, to, frame.message);
-      receiver.node.receive(from, frame.message, (reply) => reply && this.#send(to, from, reply, false));
+      const carried = this.#observer.carry?.(from, to, message) ?? frame.message;
+      receiver.node.receive(from, carried, (reply) => reply && this.#send(to, from, reply, false));
     });
   }
 }

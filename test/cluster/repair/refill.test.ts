@@ -1,0 +1,76 @@
+/** What it costs to refill a voter over streamed pages: pages built, requests and waits, in simulated time. */
+import test from "ava";
+import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
+import type { Message } from "../../../lib/core/wire/message.ts";
+import { StreamedRepairs } from "../../../lib/sim/world/streamed-repairs.ts";
+import { createMemoryStorage } from "../../../lib/storage/memory/memory.ts";
+import { flushMicrotasks } from "../../support/driven-nodes.ts";
+import { ScenarioCluster } from "../primary/scenario-cluster.ts";
+
+const NAMES = ["a", "b", "c"];
+const PAGES = 4;
+const VALUE_BYTES = 50_000;
+const KEYS = Math.floor((PAGES * REPLICA_DEFAULTS.answerBytesMax) / VALUE_BYTES);
+
+/** A message and a sync take 1 ms each, so only a timer causes a longer pause. */
+const WAIT_MS = 100;
+
+interface Cost {
+  pagesBuilt: number;
+  /** Those that cross the network. The others are answered from an open stream. */
+  requests: number;
+  waits: number;
+}
+
+/** Empties the follower c. `streamsPoints`: false for a primary of 0.7.0. */
+async function refill(streamsPoints: boolean): Promise<Cost> {
+  const cost = { pagesBuilt: 0, requests: 0, waits: 0 };
+  let lastRequestMs: number | undefined;
+  let isStreaming = false;
+  let isBare = false;
+  const streams = new StreamedRepairs(() => (isBare = true));
+  const carry = (from: string, to: string, message: Message): Message => {
+    if (message.kind === "repair-request") {
+      const received = streams.request(from, to, message);
+      isStreaming = received !== message;
+      if (!isStreaming) cost.requests++;
+      if (cluster.events.nowMs - (lastRequestMs ?? Infinity) > WAIT_MS) cost.waits++;
+      lastRequestMs = cluster.events.nowMs;
+      return received;
+    }
+    if (message.kind !== "repair-answer") return message;
+    isBare = false;
+    const answer = streams.reply(from, to, isStreaming && !streamsPoints ? { ...message, extras: {} } : message);
+    return isBare ? { ...(answer as typeof message), part: { is: "page", bytes: 0 } } : answer;
+  };
+  const cluster: ScenarioCluster = new ScenarioCluster({
+    carry,
+    onMessage: () => undefined,
+    onEvent: (_, { kind }) => void (cost.pagesBuilt += Number(kind === "repair-answered")),
+  });
+  const runUntil = async (isDone: () => boolean): Promise<void> => {
+    const endMs = cluster.events.nowMs + 120_000;
+    for (await flushMicrotasks(); !isDone(); await flushMicrotasks()) if (!cluster.events.next(endMs)) throw new Error("no progress");
+  };
+  const [a, b, c] = NAMES.map((name) => Object.assign(cluster.machine(name), { voters: NAMES }));
+  const isFull = ({ process }: typeof a & object): boolean => process!.node.replica.store.count === KEYS;
+  for (const machine of [a, b, c]) await cluster.start(machine!);
+  await runUntil(() => a!.process!.node.primary!.route === "here");
+  for (let n = 0; n < KEYS; n++) void a!.process!.kv.write([{ key: `k${n}`, value: Buffer.from(`"${"x".repeat(VALUE_BYTES)}"`) }]);
+  // By then the repairs that follow an election have ended.
+  await runUntil(() => isFull(b!) && isFull(c!) && cluster.events.nowMs > 5_000);
+
+  Object.assign(cost, { pagesBuilt: 0, requests: 0, waits: 0 });
+  lastRequestMs = undefined;
+  await cluster.start(Object.assign(c!, { storage: createMemoryStorage(), record: undefined, hasRun: false }));
+  await runUntil(() => isFull(c!));
+  return cost;
+}
+
+test("an emptied voter gets all pages for one request, each built once and without a wait", async (t) => {
+  t.deepEqual(await refill(true), { pagesBuilt: PAGES, requests: 1, waits: 0 });
+});
+
+test("if the primary streams pages without points, the voter requests each page at once", async (t) => {
+  t.deepEqual(await refill(false), { pagesBuilt: PAGES + 1, requests: PAGES, waits: 0 });
+});
