@@ -57,6 +57,19 @@ test("Redis commands, pipelines, transactions and scripts see whole keys, also u
   t.is(await redis("MGET gone order counted"), "[nil $ $2 $42]");
 });
 
+test("a plain write replaces what the source holds, over Redis, HTTP and gRPC", async (t) => {
+  const source = await startSource(t, ["INCRBY counter 100", "MSET brief old http old grpc old"]);
+  const { node, finish } = await startFilling(t, source);
+  const redis = await connectLines(t, node.port);
+  await Promise.all(["SET counter 0", "SET brief new PX 1"].map(redis));
+  await connect(node.url).put("http", "new");
+  await grpcClient(t, node.port, "kvstore.proto", "kvstore.KvStore").call("Put", { key: "grpc", value: "new" });
+  await finish();
+  await until("the brief value has expired", async () => (await redis("GET brief")) !== "$new");
+  t.is(await redis("MGET counter brief"), "[$0 nil $]");
+  t.deepEqual([source.kv.siblings("http").length, source.kv.siblings("grpc").length], [1, 1]);
+});
+
 test("a collection of any size is fetched whole, and its neighbours are not", async (t) => {
   const source = await startSource(t, ["SET other 1"]);
   const write = await connectResp(t, source.port);
@@ -139,8 +152,9 @@ test("a mirror keeps its contents through a reset in which the empty node starts
   t.deepEqual([...sizes], [2]);
 });
 
-/** `K` and `L` stand for keys, and `M` for a member. None is a plain write, whose key's old value would arrive as a sibling. */
+/** `K` and `L` stand for keys, and `M` for a member. */
 const COMMAND_FORMS = [
+  ...["SET K M", "SET K M EX 600", "SETEX K 600 M", "MSET K M L M"],
   ...["SET K M NX", "SET K M XX GET", "GET K", "INCR K", "APPEND K M", "DEL K", "EXISTS K L", "TYPE K", "RENAME K L", "PERSIST K"],
   ...["HSET K M 1", "HINCRBY K M 1", "HDEL K M", "HGETALL K", "SADD K M", "SREM K M", "SCARD K", "SMOVE K L M", "SUNIONSTORE K K L"],
   ...[
@@ -176,6 +190,6 @@ test("random commands get the replies of a complete node, and leave its data on 
   t.deepEqual(await repliesAt(node, linesOf(1)), await repliesAt(complete, linesOf(1)));
   await finish();
   const dataOf = ({ kv }: TestNode) =>
-    kv.list({ limit: 1_000 }).entries.map(({ key, value }) => `${key} ${Buffer.from(value.value).toString()}`);
+    kv.list({ limit: 1_000 }).entries.map(({ key, value }) => `${key} ${Buffer.from(value.value).toString()} ${value.siblings}`);
   t.deepEqual([dataOf(node), dataOf(source)], [dataOf(complete), dataOf(complete)]);
 });

@@ -28,7 +28,7 @@ export class StillCopyingError extends ConcordError {
 /** A command has used a key that it did not declare. It can run again once the key is fetched. */
 export class NotFetchedError extends ElsewhereError {}
 
-/** A plain write has the same effect and the same result whatever its key holds. */
+/** A plain write has the same result whatever its key holds, so it goes on if the key cannot be fetched. The old value then stays as a sibling. */
 export function isPlainWrite({ kind, condition }: KeyOperation): boolean {
   return kind === "put" && condition === undefined;
 }

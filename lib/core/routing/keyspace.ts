@@ -74,7 +74,7 @@ export class Keyspace {
 
   /** Whether `write` passes the operations to this node before it returns. */
   areLocal(operations: readonly KeyOperation[]): boolean {
-    if (this.#keysUsedBy(operations).some((key) => this.lacks(key))) return false;
+    if (this.firstCopy?.isIncomplete === true && operations.some(({ key }) => this.lacks(key))) return false;
     return this.storesAll || operations.every(({ key }) => this.isLocal(key));
   }
 
@@ -87,6 +87,11 @@ export class Keyspace {
   fetchLacking(keys: readonly string[]): Promise<void> | undefined {
     const lacking = this.firstCopy?.isIncomplete === true ? keys.filter((key) => this.lacks(key)) : NO_KEYS;
     return lacking.length === 0 ? undefined : this.firstCopy!.fetch(lacking);
+  }
+
+  /** Like `fetchLacking`, but also resolves if no source answers. */
+  fetchIfPossible(keys: readonly string[]): Promise<void> | undefined {
+    return this.fetchLacking(keys)?.catch(() => undefined);
   }
 
   get(key: string): MaybePromise<KvValue | undefined> {
@@ -109,13 +114,13 @@ export class Keyspace {
   /** Rejects with `cross-slot` if keys that must change together cannot. */
   write(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<KvReceipt> {
     const write = () => (this.storesAll ? this.kv.apply(operations, options) : writeRouted(this.sources, operations, options));
-    return this.fetchLacking(this.#keysUsedBy(operations))?.then(write) ?? write();
+    return this.#fetchFor(operations)?.then(write) ?? write();
   }
 
   /** Like one `write` for each operation. After a source has failed, its remaining operations get the same error and are not sent. */
   writeEach(operations: readonly KeyOperation[], options: RoutedWriteOptions): Promise<Rejections> {
     const write = () => writeEach(this.sources, operations, options);
-    return this.fetchLacking(this.#keysUsedBy(operations))?.then(write) ?? write();
+    return this.#fetchFor(operations)?.then(write) ?? write();
   }
 
   list(options: RemoteRangeOptions, onUnavailable?: OnUnavailable): MaybePromise<RemoteListing> {
@@ -165,9 +170,12 @@ export class Keyspace {
     return () => stops.forEach((stop) => stop());
   }
 
-  /** While this node is being filled: the keys whose values can change the effect or the result of the operations. */
-  #keysUsedBy(operations: readonly KeyOperation[]): readonly string[] {
-    return this.firstCopy?.isIncomplete === true ? operations.filter((one) => !isPlainWrite(one)).map(({ key }) => key) : NO_KEYS;
+  /** Undefined if this node lacks none of the keys. A write replaces only the values that it has seen, so even a plain one fetches. */
+  #fetchFor(operations: readonly KeyOperation[]): Promise<unknown> | undefined {
+    if (this.firstCopy?.isIncomplete !== true) return undefined;
+    const keysOf = (isPlain: boolean) => operations.filter((one) => isPlainWrite(one) === isPlain).map(({ key }) => key);
+    const fetches = [this.fetchLacking(keysOf(false)), this.fetchIfPossible(keysOf(true))].filter((fetch) => fetch !== undefined);
+    return fetches.length === 0 ? undefined : Promise.all(fetches);
   }
 
   /** Runs a list or a count, which needs all keys with its prefix. */

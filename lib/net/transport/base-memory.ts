@@ -59,8 +59,8 @@ export function createBaseMemory(keyspace: Keyspace): BaseMemory {
   const mergeBatch = async (pairs: readonly Pair[]): Promise<void> => {
     const keys = pairs.map(({ key }) => key);
     // Such a peer cannot ask another node, so its pairs are accepted even if a node that is being filled cannot fetch their keys.
-    const fetching = keyspace.fetchLacking(keys);
-    if (fetching !== undefined) await fetching.catch(() => undefined);
+    const fetching = keyspace.fetchIfPossible(keys);
+    if (fetching !== undefined) await fetching;
     const reading = keyspace.readerOfHeld(keys, { withSiblings: true });
     const reader = reading instanceof Promise ? await reading : reading;
     const operations = pairs.map((pair) => operationOf(reader, pair)).filter((operation) => operation !== undefined);

@@ -38,11 +38,14 @@ export function fetchingFirst(routing: CommandRouting, keyspace: Keyspace): Comm
     // The next command of a pipeline must not overtake one that waits for a key.
     isLocal: (command, args) =>
       routing.isLocal(command, args) &&
-      !(firstCopy.isIncomplete && (isScript(command) || keysUsedBy(command, args).some((key) => keyspace.lacks(key)))),
+      !(firstCopy.isIncomplete && (isScript(command) || namesIn(command, args).some((key) => keyspace.lacks(key)))),
     run(store, command, args) {
       if (!firstCopy.isIncomplete) return routing.run(store, command, args);
       const run = () => routing.run(store, command, args);
-      return command.name === "DBSIZE" ? firstCopy.completed().then(run) : runFetched(keysUsedBy(command, args), run);
+      if (command.name === "DBSIZE") return firstCopy.completed().then(run);
+      const keys = namesIn(command, args);
+      if (!isPlainWriteCommand(command, args)) return runFetched(keys, run);
+      return keyspace.fetchIfPossible(keys)?.then(run) ?? run();
     },
     async runTogether(store, together) {
       const keys = firstCopy.isIncomplete ? together.queue.flatMap((queued) => queued.keys.map(String)) : [];
@@ -51,8 +54,12 @@ export function fetchingFirst(routing: CommandRouting, keyspace: Keyspace): Comm
   };
 }
 
-/** The keys whose values can change the command's effect or its reply. */
-function keysUsedBy(command: Command, args: Args): string[] {
+function namesIn(command: Command, args: Args): string[] {
+  return keysOf(command, args).map(String);
+}
+
+/** See `isPlainWrite` in core/routing/first-copy.ts. */
+function isPlainWriteCommand(command: Command, args: Args): boolean {
   const readsKey = command.name === "SET" && args.slice(2).some((option) => SET_OPTIONS_THAT_READ.has(optionName(option)));
-  return PLAIN_WRITES.has(command.name) && !readsKey ? [] : keysOf(command, args).map(String);
+  return PLAIN_WRITES.has(command.name) && !readsKey;
 }
