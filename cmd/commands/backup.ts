@@ -5,7 +5,7 @@ import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure } from "../cli/exit.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
 import { printable } from "../cli/terminal.ts";
-import { bytesText } from "./status.ts";
+import { bytesText, counted } from "./status.ts";
 
 export const backup = createCommand({
   name: "backup",
@@ -15,6 +15,7 @@ export const backup = createCommand({
       "writing. The file is written on this machine, has a checksum for each chunk, and gets its name only when it is complete.",
     "One backup holds the whole cluster. In a partitioned cluster, the node fetches each partition from a holder, each as a snapshot " +
       "of its own, and the backup fails if one is unavailable. The file is not encrypted.",
+    "A node that may not have all the data yet refuses. Exit code 1: the backup was written, but lacks keys that the node's disk has lost.",
     "For scheduled backups, use concord serve … --every=1d --keep=7.",
   ],
   args: {
@@ -32,16 +33,18 @@ export const backup = createCommand({
   ],
   async run({ file, json, ...connection }, { stdout }) {
     // Imported lazily, so that --help does not load the storage engine.
-    const [{ piecesIn }, { writeWholeFile }] = await Promise.all([
+    const [{ LostKeys, piecesIn }, { writeWholeFile }] = await Promise.all([
       import("../../lib/storage/backup/backup-format.ts"),
       import("../../lib/storage/atomic-file.ts"),
     ]);
     let [node, begun] = ["", ""];
+    const lost = new LostKeys();
     const bytes = await untilInterrupted(`${file} was not written`, (signal) =>
       withClient(connection, async (client) => {
         const pieces = async function* (): AsyncGenerator<Uint8Array> {
-          for await (const { bytes: piece, about } of piecesIn(client.backup({ signal }))) {
+          for await (const { bytes: piece, about, rows } of piecesIn(client.backup({ signal }))) {
             if (about !== undefined) ({ node, begun } = about);
+            lost.add(rows);
             yield piece;
           }
         };
@@ -51,7 +54,8 @@ export const backup = createCommand({
       }),
     );
     stdout.write(json ? `${JSON.stringify({ file, bytes, node, begun })}\n` : `${file}: ${bytesText(bytes)} from ${printable(node)}\n`);
-    return EXIT.done;
+    if (lost.count === 0) return EXIT.done;
+    throw new Failure(EXIT.needsFix, `the backup lacks ${counted(lost.count, "key")} that the disk has lost: keep your older backups`);
   },
 });
 

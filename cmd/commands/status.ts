@@ -173,9 +173,10 @@ function diskRow({ disk }: NodeReport): string[][] {
 /** Shown only for a node with scheduled backups. */
 function backupRow({ backups }: NodeReport, nowMs: number): string[][] {
   if (backups === undefined) return [];
-  const { last, everyMs, folder } = backups;
+  const { last, everyMs, folder, waiting } = backups;
   const made = last === undefined ? "none since the node was started" : `${bytesText(last.bytes)}, ${durationText(nowMs - last.atMs)} ago`;
-  return [["backup", `${made}; one every ${durationText(everyMs)} into ${escaped(folder)}`]];
+  const next = waiting === undefined ? "" : `; the next one waits, because ${escaped(waiting.why)}`;
+  return [["backup", `${made}; one every ${durationText(everyMs)} into ${escaped(folder)}${next}`]];
 }
 
 /** Shown only if the node has rejected something. */

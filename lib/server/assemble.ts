@@ -100,7 +100,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
 
   const keyspace = new Keyspace(kv, parts.routers, stopping, core.firstCopy);
   const broker = brokerOf(resources, core, keyspace, options);
-  const links = createLinks({ node, httpLinks, keyspace, broker, log });
+  const links = createLinks({ node, httpLinks, keyspace, broker, log, isFilling: core.isFilling });
   const { transport } = links;
   const { runner, broadcast } = createCommands({ node, keyspace, transport, policies, valueBytesMax, clock, random, log, later });
   const sentinel =
@@ -110,7 +110,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const follow = agreement && ((onPoll: () => void) => modes.agreed!.followAgreed({ agreement, router: agreed.router }, onPoll));
   const observer = createObserver({ node, replica, kv, clock, view, follow, forwards: primary });
   const backups = { plan: options.backups, agreedRows: agreed.backupRows, clusterRows: ring && (() => ring.backupRows()) };
-  const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, fail: core.fail, ...backups });
+  const maintenance = createMaintenance({ name, node, storage, disk, clock, log, stopping, fail: core.fail, parts, ...backups });
   const mayStop = createMayStop({ node, clock, parts }, options.folder);
   parts.add(createLateRecords({ kv, write: (operations) => keyspace.write(operations, { client: THIS_PROCESS }) }));
   parts.add(resources.voters && modes.primary!.watchVoters({ primary: node.primary!, replica, log }));
@@ -137,7 +137,7 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const reported = { node, kv, keyspace, runner, links: httpLinks, access, time, server, redis, grpc, broker, parts };
   const reports = createReports({ ...self, ...reported, clock, log, notReady, lineOf: modes.ring?.partitionedLineOf ?? lineOf }, options);
   const guards = { access: incoming, browsers: browsersOf(address, options), meter };
-  const data = { keyspace, policies, commands: runner.store, events: observer };
+  const data = { keyspace, policies, commands: runner.store, events: observer, isPartial: () => isPartial(core, parts) };
   const peers = { inbox: agreed.isAlone ? REFUSING_INBOX : links.inbox, takePairs: links.takePairs };
   const preview = previewChange.bind(undefined, { members, ring, agreement });
   const operator = { maintenance, members, primary, preview, mayStop: mayStop.ask };
@@ -208,8 +208,8 @@ function addModes(resources: Resources, core: Core, options: NodeOptions) {
 
 function brokerOf({ broker, access, storage, log, modes }: Resources, core: Core, keyspace: Keyspace, options: NodeOptions) {
   if (broker === undefined) return undefined;
-  const { node, clock, pingEveryMs, timeoutMs } = core;
-  const bridged = { pingEveryMs, timeoutMs, kv: keyspace.copy, confirmed: () => keyspace.gate.confirmed() };
+  const { node, clock, pingEveryMs, timeoutMs, isFilling } = core;
+  const bridged = { pingEveryMs, timeoutMs, isFilling, kv: keyspace.copy, confirmed: () => keyspace.gate.confirmed() };
   return modes.mqtt!.linkToBroker({ broker, options, access, node, replica: node.replica, storage, clock, log, ...bridged });
 }
 
@@ -255,6 +255,10 @@ function startTicking(node: Node, { time, parts }: Resources, options: NodeOptio
   tick();
 }
 
+function isPartial({ kv }: Core, parts: NodeParts): boolean {
+  return parts.whyPartial() !== undefined || kv.stores.all().some(({ quarantine }) => quarantine.size > 0);
+}
+
 /** What Redis clients and HTTP clients get from a full copy, or from a ring. */
 function servicesOf({ kv }: Keyspace, admin: RingOperations | undefined, forwarding: Forwarding | undefined) {
   if (admin === undefined || forwarding === undefined)
@@ -297,7 +301,9 @@ function createCore(resources: Resources, options: NodeOptions) {
     filling && data.ring === undefined && !node.primary
       ? new KeyFetcher({ filling, node, kv, later, firstRound: round.gate.opened })
       : undefined;
-  parts.add(filling && fillingPartOf(filling, firstCopy, replica));
+  parts.add(filling && fillingPartOf(filling, firstCopy, replica, data.ring !== undefined));
+
+  const isFilling = (): boolean => filling?.state === "filling";
 
   let resolveFailed: (error: Error) => void = () => undefined;
   const failed = new Promise<Error>((resolve) => (resolveFailed = resolve));
@@ -308,7 +314,22 @@ function createCore(resources: Resources, options: NodeOptions) {
     resolveFailed(error);
   };
   const [publish, shutdown] = [createBulletin(node), new AbortController()];
-  return { node, kv, httpLinks, round, clock, publish, shutdown, pingEveryMs, timeoutMs, valueBytesMax, failed, fail, firstCopy };
+  return {
+    node,
+    kv,
+    httpLinks,
+    round,
+    clock,
+    publish,
+    shutdown,
+    pingEveryMs,
+    timeoutMs,
+    valueBytesMax,
+    failed,
+    fail,
+    firstCopy,
+    isFilling,
+  };
 }
 
 function browsersOf(address: string, { allowOrigins = [], tokenFile, insecure }: NodeOptions): BrowsersOptions {

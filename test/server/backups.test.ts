@@ -2,9 +2,10 @@
 import { readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import test from "ava";
+import { markAt } from "../../lib/core/data/layout.ts";
 import type { Now } from "../../lib/core/ports.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
-import { backupNames, createBackups } from "../../lib/server/maintenance/backups.ts";
+import { backupNames, backupProblems, createBackups } from "../../lib/server/maintenance/backups.ts";
 import { createCompactions } from "../../lib/server/maintenance/compactions.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
 import { withCopies } from "../../lib/storage/backup/online-copy.ts";
@@ -26,6 +27,7 @@ function createFixture() {
       clock: { now: (): Now => ({ ...now }) },
       log: { write: (_: string, line: string) => void lines.push(line) },
       stopping: new AbortController().signal,
+      whyPartial: (): string | undefined => undefined,
     },
   };
 }
@@ -82,6 +84,51 @@ test("a failed backup is reported, deletes no older backup, and is retried", asy
   await tick();
   t.is(backups.view()?.failed, undefined);
   t.is((await readdir(folder)).length, 1);
+});
+
+test("a backup waits for a partial copy, is reported when it is overdue, and runs as soon as it can", async (t) => {
+  const folder = await temporaryFolder(t);
+  const { common, pass } = createFixture();
+  let why: string | undefined = "it is filling";
+  const options = { ...common, storage: withCopies(createMemoryStorage()), name: "n1", heal: async () => undefined };
+  const backups = createBackups({ ...options, whyPartial: () => why, plan: { folder, everyMs: 24 * HOUR_MS, keep: 1 } });
+  const tick = async (): Promise<unknown[]> => {
+    backups.onTick();
+    await waitFor("the backup to end", () => backups.view()?.running === false);
+    return [(await readdir(folder)).length, ...backupProblems(backups.view()!)];
+  };
+  await tick();
+  t.deepEqual(await tick(), [0]);
+  pass(10 * 60_000);
+  t.deepEqual(await tick(), [0, `the backup into ${folder} is overdue, because it is filling`]);
+  why = undefined;
+  t.deepEqual(await tick(), [1]);
+});
+
+test("no older backup is deleted while the new one lacks keys that the disk has lost", async (t) => {
+  const folder = await temporaryFolder(t);
+  const { common, pass } = createFixture();
+  const storage = withCopies(createMemoryStorage());
+  const backups = createBackups({
+    ...common,
+    storage,
+    name: "n1",
+    heal: async () => undefined,
+    plan: { folder, everyMs: HOUR_MS, keep: 1 },
+  });
+  const next = async (): Promise<number> => {
+    pass(HOUR_MS);
+    backups.onTick();
+    await waitFor("the backup to end", () => backups.view()?.running === false);
+    return (await readdir(folder)).length;
+  };
+  await next();
+  t.is(await next(), 1);
+  await storage.write([{ key: markAt("k"), value: Uint8Array.of(1) }]);
+  t.deepEqual([await next(), await next()], [2, 3]);
+  t.regex(backupProblems(backups.view()!).join(), /lacks keys that the disk has lost \(1\)/);
+  await storage.write([{ key: markAt("k"), value: undefined }]);
+  t.is(await next(), 1);
 });
 
 test("a backup's name contains the node and the time", (t) => {

@@ -5,12 +5,12 @@ import { connect } from "./patience.ts";
 import type { Teardown } from "./teardown.ts";
 
 /** Starts an empty node whose repair waits for `finish`. */
-export async function startFilling(t: Teardown, source: { readonly url: string; tick?(): void }) {
+export async function startFilling(t: Teardown, source: { readonly url: string; tick?(): void }, options: Partial<ServeOptions> = {}) {
   let mayStart = false;
   const tuning = { pingEveryMs: 1, jitterMs: 0, mayStart: () => mayStart } as NonNullable<ServeOptions["tuning"]>;
-  const node = await startTestNode(t, { peers: [source.url], tuning });
+  const node = await startTestNode(t, { peers: [source.url], tuning, ...options });
   const [own, theirs] = [connect(node.url), connect(source.url)];
-  await until("the node knows that it lacks data", async () => (await own.status()).firstCopy === "copying", [node]);
+  await until("the node knows that it lacks data", async () => (await own.status()).peers.some(({ inSync }) => inSync === false), [node]);
   node.tick();
   const finish = async (): Promise<void> => {
     mayStart = true;

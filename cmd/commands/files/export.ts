@@ -1,5 +1,5 @@
 /** `concord export`: writes keys to one file, either losslessly for `concord import` or in a format for people and other programs. */
-import { NativeWriter } from "../../../lib/client/formats/native-format.ts";
+import { NativeWriter, UNCONFIRMED } from "../../../lib/client/formats/native-format.ts";
 import { LOSSY_FORMATS, LossyWriter } from "../../../lib/client/formats/writers.ts";
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import { databasePrefix, OTHER_DATABASES } from "../../../lib/core/data/reserved-keys.ts";
@@ -51,9 +51,11 @@ export const exportCommand = createCommand({
     const progress = createProgress("export", stderr);
     const target = out === undefined ? toOutput(printableOutput(stdout)) : await toFile(out);
     let [keys, lost] = [0, 0];
+    let isUnconfirmed = false;
     try {
       await withFailoverClient(connection, async (client) => {
         const total = stderr.isTTY === true ? await countKeys(client, stored + prefix) : undefined;
+        isUnconfirmed = (await client.store.status().catch(() => undefined))?.firstCopy === "unconfirmed";
         await target.write(writer.begin);
         for await (const received of linesUnder(
           client,
@@ -66,7 +68,7 @@ export const exportCommand = createCommand({
           await target.write(writer.add(lines));
           progress.show("export", (keys += lines.count), total);
         }
-        await target.write(writer.end(lost));
+        await target.write(writer.end(lost, isUnconfirmed));
         const others = isWhole && !writer.keepsDatabases ? await countKeys(client, OTHER_DATABASES) : 0;
         if (others) progress.log(`warning: the databases 1 to 15 were left out (${others}); export each with --database`);
       });
@@ -80,9 +82,9 @@ export const exportCommand = createCommand({
     const warnings = writer.warnings();
     for (const warning of warnings) progress.log(`warning: ${warning}`);
     if (warnings.length > 0) progress.log("an export without --format keeps everything");
-    if (lost === 0) return EXIT.done;
-    progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
-    return EXIT.needsFix;
+    if (isUnconfirmed) progress.log(`keys may be missing: ${UNCONFIRMED} (see concord doctor)`);
+    if (lost > 0) progress.log(`${lost} keys are missing: the node's disk lost them, and no peer has sent them yet (see concord status)`);
+    return lost > 0 || isUnconfirmed ? EXIT.needsFix : EXIT.done;
   },
 });
 
@@ -93,7 +95,7 @@ interface Writer {
   readonly takesParts?: boolean;
   readonly begin: string;
   add(lines: ExportedLines): string | Uint8Array;
-  end(lostKeys: number): string | Uint8Array;
+  end(lostKeys: number, isUnconfirmed: boolean): string | Uint8Array;
   warnings(): string[];
 }
 
@@ -107,7 +109,7 @@ function createWriter(name: string, prefix: string): Writer {
         native.add(bytes, count);
         return bytes;
       },
-      end: (lostKeys) => native.end(lostKeys),
+      end: (lostKeys, isUnconfirmed) => native.end(lostKeys, isUnconfirmed),
       warnings: () => [],
     };
   }

@@ -37,6 +37,8 @@ export interface AppDeps extends Omit<OperationDeps, "bodies"> {
   readonly takePairs: MergePairs;
   /** The hash of all data in the cluster. */
   readonly hash: () => string | Promise<string>;
+  /** Whether this node's copy is not filled, or has lost keys. */
+  readonly isPartial: () => boolean;
   /** Called for each rejected request about keys. */
   readonly onRejected: (request: RejectedRequest) => void;
   readonly log: Log;
@@ -68,6 +70,7 @@ export function createApp(deps: AppDeps): Hono<HttpEnv> {
     enter(match),
     parseUrl,
     match.route?.waits && afterFirstPings,
+    match.route?.coversAll && markPartial(deps, match.route),
     ring.headersOf(match.route?.path ?? ""),
     match.route === undefined ? (c) => rejectUnrouted(c, match) : handlerOf(match.route),
   ]);
@@ -88,6 +91,15 @@ export function registerRoutes(app: Hono<HttpEnv>, chainFor: (match: RouteMatch)
   const longestFirst = [...new Set(ROUTES.map(({ path }) => path))].sort((a, b) => b.length - a.length);
   for (const path of longestFirst) register("ALL", path, { routesOfPath: routesOf(path) });
   register("ALL", "*", { routesOfPath: [] });
+}
+
+/** With a primary, only the hash comes from this node's own copy. */
+function markPartial({ isPartial, keyspace }: AppDeps, { path }: Route): Middleware {
+  const isOwn = !keyspace.isOneServer || path === "/store/hash";
+  return async (c, next) => {
+    await next();
+    if (isOwn && isPartial()) c.res.headers.set("concord-partial", "true");
+  };
 }
 
 /** Middleware for an admitted request: chooses its metrics, error format and budget, and reports it if it is rejected. */

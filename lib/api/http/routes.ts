@@ -40,6 +40,8 @@ interface Common {
   readonly urgent?: true;
   /** Waits for the node's first round of pings, because earlier responses could be stale. */
   readonly waits?: true;
+  /** The response stands for all keys, so it gets the header `Concord-Partial` if this node may lack some. */
+  readonly coversAll?: true;
   /** The status is the result, so 503 is not counted as a rejection. */
   readonly statusIsResult?: true;
   /** Reads before it writes, so earlier pipelined writes must be durable first. */
@@ -85,15 +87,15 @@ export const ROUTES: readonly Route[] = [
   { method: "GET",    path: "/status",       who: "peer or reader", urgent: true, exposesNoData: true, handle: ({ operator }) => operator.status },
   { method: "POST",   path: "/scrub",        who: "writer",  handle: ({ operator }) => operator.scrub },
   { method: "POST",   path: "/repair",       who: "writer",  handle: ({ operator }) => operator.repair },
-  { method: "POST",   path: "/backup",       who: "writer",  endless: true, handle: ({ operator }) => operator.backup },
+  { method: "POST",   path: "/backup",       who: "writer",  waits: true, endless: true, handle: ({ operator }) => operator.backup },
   { method: "POST",   path: "/compact",      who: "writer",  handle: ({ operator }) => operator.compact },
 
   // The base protocol, for clients.
-  { method: "GET",    path: "/store",        who: "reader", waits: true, handle: ({ store }) => store.readAll },
+  { method: "GET",    path: "/store",        who: "reader", waits: true, coversAll: true, handle: ({ store }) => store.readAll },
   { method: "POST",   path: "/store",        who: "writer", waits: true, handle: ({ store }) => store.write },
   { method: "GET",    path: "/store/key",    who: "reader", waits: true, handle: ({ store }) => store.readKey },
   { method: "DELETE", path: "/store/key",    who: "writer", waits: true, handle: ({ store }) => store.removeKey },
-  { method: "GET",    path: "/store/hash",   who: "reader", handle: ({ store }) => store.hash },
+  { method: "GET",    path: "/store/hash",   who: "reader", coversAll: true, handle: ({ store }) => store.hash },
 
   // For programs written for a consensus-based store.
   { method: "POST",   path: "/key",          who: "writer", waits: true, errorField: "message", handle: ({ key }) => key.create },
@@ -108,12 +110,12 @@ export const ROUTES: readonly Route[] = [
   { method: "PUT",    path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "write" },
   { method: "DELETE", path: "/v1/kv/{key}",           who: "writer", waits: true, operation: "remove" },
   { method: "POST",   path: "/v1/kv/{key}/touch",     who: "writer", waits: true, operation: "touch" },
-  { method: "GET",    path: "/v1/kv",                 who: "reader", waits: true, operation: "list" },
-  { method: "GET",    path: "/v1/count",              who: "reader", waits: true, operation: "count" },
+  { method: "GET",    path: "/v1/kv",                 who: "reader", waits: true, coversAll: true, operation: "list" },
+  { method: "GET",    path: "/v1/count",              who: "reader", waits: true, coversAll: true, operation: "count" },
   { method: "DELETE", path: "/v1/kv",                 who: "writer", waits: true, readsBeforeWriting: true, operation: "removeMany" },
   { method: "POST",   path: "/v1/read",               who: "reader", waits: true, operation: "readMany" },
   { method: "POST",   path: "/v1/batch",              who: "writer", waits: true, operation: "batch" },
-  { method: "GET",    path: "/v1/export",             who: "reader", waits: true, operation: "export" },
+  { method: "GET",    path: "/v1/export",             who: "reader", waits: true, coversAll: true, operation: "export" },
   { method: "POST",   path: "/v1/import",             who: "writer", waits: true, readsBeforeWriting: true, operation: "import" },
   { method: "POST",   path: "/v1/kv/{key}/increment", who: "writer", waits: true, operation: "increment" },
   { method: "POST",   path: "/v1/collections/{key}",  who: "writer", waits: true, readsBeforeWriting: true, operation: "changeMembers" },

@@ -13,6 +13,8 @@ const HEADER = '{"concord":"export"';
 const TRAILER = '{"concord":"end"';
 const VERSION = 1;
 
+export const UNCONFIRMED = "the exporting node had started empty, and had not heard from all its peers";
+
 /** Writes the header and the trailer around a node's lines. */
 export class NativeWriter {
   readonly #hash = createHash("sha256");
@@ -36,8 +38,9 @@ export class NativeWriter {
   }
 
   /** `lost`: how many keys the node could not export. */
-  end(lost = 0): string {
-    return `${TRAILER},"keys":${this.#keys},${lost > 0 ? `"lost":${lost},` : ""}"sha256":"${this.#hash.digest("hex")}"}\n`;
+  end(lost = 0, isUnconfirmed = false): string {
+    const gaps = { ...(lost > 0 && { lost }), ...(isUnconfirmed && { unconfirmed: true }) };
+    return `${JSON.stringify({ concord: "end", keys: this.#keys, ...gaps, sha256: this.#hash.digest("hex") })}\n`;
   }
 }
 
@@ -72,13 +75,14 @@ export async function* readNative(text: Text, { incomplete }: Report): AsyncGene
     hash.update(hashed);
     yield batch;
   }
-  const { keys, lost, sha256 } = parseObject(trailer);
+  const { keys, lost, unconfirmed, sha256 } = parseObject(trailer);
   if (sha256 === undefined) throw new FormatError(`the file is truncated: it ends on line ${lastLine}, without the export's last line`);
   const advice = "if you edited it on purpose, delete its first and last lines";
   if (keys !== hashedLines - 1)
     throw new FormatError(`the file has ${hashedLines - 1} keys, but its last line says ${String(keys)}; ${advice}`);
   if (sha256 !== hash.digest("hex")) throw new FormatError(`the file's checksum does not match its content; ${advice}`);
   if (typeof lost === "number") incomplete(`the exporting node had lost ${lost} of its keys`);
+  if (unconfirmed === true) incomplete(UNCONFIRMED);
 }
 
 function parseObject(line: string | undefined): Readonly<Record<string, unknown>> {

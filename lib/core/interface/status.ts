@@ -130,6 +130,10 @@ export interface BackupsView {
   readonly running: boolean;
   /** The last backup made by this process. Earlier backups are in the folder. */
   readonly last?: { readonly file: string; readonly bytes: number; readonly atMs: number; readonly tookMs: number };
+  /** Set if that backup lacks keys that the disk had lost. No older backup is deleted then. */
+  readonly lostKeys?: number;
+  /** Set while a backup is due and cannot begin. */
+  readonly waiting?: { readonly forMs: number; readonly why: string };
   /** Set if a backup has failed since then. */
   readonly failed?: { readonly atMs: number; readonly why: string };
 }

@@ -54,6 +54,8 @@ export interface BrokerLinkDeps {
   readonly confirmed: BridgeDeps["confirmed"];
   /** While this is true, changes wait, because this node's copy may show writes that will be discarded. */
   readonly mayHaveDiverged: () => boolean;
+  /** While this is true, messages wait too, because the node may have half of a collection, or lack the value that a message replaces. */
+  readonly isFilling: () => boolean;
   /** Larger collections are not published. */
   readonly collectionBytesMax: number;
   readonly storage: Pick<StorageReader, "get">;
@@ -214,7 +216,8 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       timer = setInterval(tick, TICK_MS).unref();
       if (!deps.hasBridge) return;
       bridge = new Bridge({
-        ...{ kv: deps.kv, confirmed: deps.confirmed, held: new LocalValues(deps), waiting, isActiveBridge, nowMs },
+        ...{ kv: deps.kv, confirmed: deps.confirmed, held: new LocalValues(deps), waiting, nowMs },
+        isActiveBridge: () => (isActiveBridge() === false || !deps.isFilling() ? isActiveBridge() : undefined),
         received: openReceivedVersions(deps.folder, (problem) =>
           log.write("warn", `cannot save the versions received on ${topic}: ${problem}`),
         ),

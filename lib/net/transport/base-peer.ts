@@ -18,6 +18,8 @@ export interface BasePeersDeps {
   readonly kv: Pick<Kv, "get" | "list" | "watch" | "hash">;
   readonly memory: Pick<BaseMemory, "recordSent">;
   readonly log: Log;
+  /** While this is true nothing is pushed, because the node may have only half of a collection, or an outdated value. */
+  isFilling(): boolean;
   /** Rejects with `peer-failed`. */
   request(to: string, request: PeerRequest): Promise<PeerResponse>;
   /** Reports that the peer has replied to a ping. It sends no summary. */
@@ -105,7 +107,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
 
   /** Pushes until the peer is up to date, and records its hash. */
   const update = async (peer: BasePeer): Promise<void> => {
-    if (peer.working) return;
+    if (peer.working || deps.isFilling()) return;
     peer.working = true;
     try {
       while (!closed && (peer.needsAll || peer.dirty.size > 0)) {

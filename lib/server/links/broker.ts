@@ -7,7 +7,9 @@ import { VALUE_BYTES_MAX } from "../../cluster/config.ts";
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { NodeOptions } from "../options.ts";
 
-export interface BrokerParts extends Pick<BrokerLinkDeps, "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs" | "confirmed"> {
+type Passed = "log" | "node" | "kv" | "storage" | "pingEveryMs" | "timeoutMs" | "confirmed" | "isFilling";
+
+export interface BrokerParts extends Pick<BrokerLinkDeps, Passed> {
   readonly broker: BrokerAccess;
   readonly options: Pick<NodeOptions, "folder" | "mqttCaFile" | "mqttBridge" | "valueBytesMax">;
   readonly access: Pick<NodeAccess, "outgoing">;

@@ -25,6 +25,7 @@ export interface LinksDeps {
   /** Undefined if no broker is configured. */
   readonly broker: BrokerLink | undefined;
   readonly log: Log;
+  readonly isFilling: () => boolean;
 }
 
 export interface Links extends NodePart {
@@ -38,12 +39,12 @@ export interface Links extends NodePart {
   leave(): void;
 }
 
-export function createLinks({ node, httpLinks, keyspace, broker, log }: LinksDeps): Links {
+export function createLinks({ node, httpLinks, keyspace, broker, log, isFilling }: LinksDeps): Links {
   const { http, reversePolling, request, limits } = httpLinks;
   const { neverPolls = false, baseRefusal } = limits;
   const memory = createBaseMemory(keyspace);
   const basePeers = createBasePeers({
-    ...{ kv: keyspace.copy, memory, log, request },
+    ...{ kv: keyspace.copy, memory, log, request, isFilling },
     answered: (from) => node.answeredBase(from),
     receive: (from, message) => node.receive(from, message),
     unreachable: (to, why) => node.unreachable(to, why),

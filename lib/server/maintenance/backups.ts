@@ -2,7 +2,7 @@
  * The backups of a node: streamed on request over HTTP, or written on a schedule.
  *
  * Scheduled backups are stored in one folder and named after the node and their start time. The names determine when the next backup is due
- * and which ones to delete, even after a restart. Only files with such a name are deleted, and only after a new backup has succeeded.
+ * and which ones to delete, even after a restart. Only files with such a name are deleted, and only after a complete backup has succeeded.
  */
 import { mkdir, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -11,6 +11,7 @@ import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import type { BackupsView } from "../../core/interface/status.ts";
 import type { Clock, Log } from "../../core/ports.ts";
 import { backupOf, backupWithErrorReport, type BackupOptions } from "../../storage/backup/backup.ts";
+import { PieceWriter } from "../../storage/backup/backup-format.ts";
 import { fileError, nameOfDraft, writeWholeFile } from "../../storage/atomic-file.ts";
 
 /** The settings for scheduled backups. */
@@ -23,7 +24,7 @@ export interface BackupPlan {
 }
 
 export interface Backups {
-  /** Streams a backup for an HTTP request. Throws `overloaded`. */
+  /** Streams a backup for an HTTP request. Throws `overloaded` or `unavailable`. */
   stream(): ReadableStream<Uint8Array>;
   /** Undefined without scheduled backups. */
   view(): BackupsView | undefined;
@@ -34,6 +35,8 @@ export interface BackupsDeps extends Omit<BackupOptions, "nowMs"> {
   readonly plan: BackupPlan | undefined;
   readonly clock: Clock;
   readonly log: Log;
+  /** Why this node's copy cannot stand for all the data. */
+  readonly whyPartial: () => string | undefined;
 }
 
 /** Limits concurrent streams, because each one reads the whole store. */
@@ -42,11 +45,16 @@ const STREAMS_MAX = 2;
 /** The retry delay after a failure, unless the backup interval is shorter. */
 const RETRY_MS = 10 * 60_000;
 
+/** The same after a partition or etcd was unavailable, which passes by itself. */
+const RETRY_SOON_MS = 10_000;
+
 export function createBackups({ plan, clock, log, ...options }: BackupsDeps): Backups {
   let streams = 0;
   const scheduled = plan === undefined ? undefined : createScheduledBackups({ plan, clock, log, ...options });
   return {
     stream() {
+      const why = options.whyPartial();
+      if (why !== undefined) throw new ConcordError("unavailable", `no backup now, because ${why}. Try again, or ask another node`);
       if (streams >= STREAMS_MAX) throw new ConcordError("overloaded", `${STREAMS_MAX} backups are being taken already; try again`);
       streams++;
       const chunks = backupWithErrorReport({ ...options, nowMs: clock.now().wallMs }, reasonOf);
@@ -77,6 +85,7 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
   const names = backupNames(options.name);
   let [last, failed]: [BackupsView["last"], BackupsView["failed"]] = [undefined, undefined];
   let running = false;
+  let lostKeys = 0;
   /** Monotonic time. Undefined until the folder has been read. */
   let dueMs: number | undefined;
 
@@ -101,26 +110,53 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
     try {
       await mkdir(folder, { recursive: true, mode: 0o700 }).catch((error: unknown) => Promise.reject(fileError(folder, error)));
       await removeDrafts();
-      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs }));
+      const writer = new PieceWriter();
+      const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs }, writer));
       [last, failed] = [{ file, bytes, atMs: nowMs, tookMs: Math.round(clock.now().monotonicMs - monotonicMs) }, undefined];
-      const old = (await listBackups(folder, names)).slice(0, -keep);
+      lostKeys = writer.lostKeys.count;
+      // An older backup may have the only copy of a lost key.
+      const old = lostKeys > 0 ? [] : (await listBackups(folder, names)).slice(0, -keep);
       for (const name of old) await rm(join(folder, name), { force: true });
     } catch (error) {
       if (options.stopping.aborted) return;
-      dueMs = monotonicMs + Math.min(everyMs, RETRY_MS);
-      failed = { atMs: nowMs, why: reasonOf(error) };
-      log.write("warn", `backup failed: ${failed.why}`);
+      const passes = error instanceof ConcordError && error.code === "unavailable";
+      dueMs = monotonicMs + Math.min(everyMs, passes ? RETRY_SOON_MS : RETRY_MS);
+      const why = reasonOf(error);
+      if (!passes || why !== failed?.why) log.write("warn", `backup failed: ${why}`);
+      failed = { atMs: nowMs, why };
     }
   };
 
+  const waitingNow = (): BackupsView["waiting"] => {
+    const forMs = Math.round(clock.now().monotonicMs - (dueMs ?? Infinity));
+    if (forMs < 0) return undefined;
+    const why = running ? "the previous backup is still running" : options.whyPartial();
+    return why === undefined ? undefined : { forMs, why };
+  };
+
   return {
-    view: () => ({ folder, everyMs, keep, running, ...(last && { last }), ...(failed && { failed }) }),
+    view() {
+      const waiting = waitingNow();
+      const problems = { ...(failed && { failed }), ...(waiting && { waiting }), ...(lostKeys > 0 && { lostKeys }) };
+      return { folder, everyMs, keep, running, ...(last && { last }), ...problems };
+    },
     onTick() {
       if (running || options.stopping.aborted || (dueMs !== undefined && clock.now().monotonicMs < dueMs)) return;
+      if (dueMs !== undefined && options.whyPartial() !== undefined) return;
       running = true;
       void (dueMs === undefined ? findDue() : make()).finally(() => (running = false));
     },
   };
+}
+
+/** What an operator must know about the scheduled backups. A short wait, as after the start of a new node, is no problem. */
+export function backupProblems({ folder, everyMs, failed, waiting, lostKeys }: BackupsView): string[] {
+  const problems = failed === undefined ? [] : [`the last backup into ${folder} has failed: ${failed.why}`];
+  if (waiting !== undefined && waiting.forMs >= Math.min(everyMs, RETRY_MS))
+    problems.push(`the backup into ${folder} is overdue, because ${waiting.why}`);
+  if (lostKeys !== undefined)
+    problems.push(`the last backup lacks keys that the disk has lost (${lostKeys}), so ${folder} keeps all older ones; see concord scrub`);
+  return problems;
 }
 
 /** Lists this node's backups, oldest first. */

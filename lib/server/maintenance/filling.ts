@@ -11,11 +11,15 @@ import { writeStateFile } from "../state-file.ts";
 export const FILLING_FILE = "concord-filling";
 
 /** `fetcher`: undefined with a ring or a primary, where a node that is being filled forwards requests. */
-export function fillingPartOf(filling: Filling, fetcher: KeyFetcher | undefined, { membership }: Replica): NodePart {
+export function fillingPartOf(filling: Filling, fetcher: KeyFetcher | undefined, replica: Replica, isRing: boolean): NodePart {
+  /** A peer that is down or refused may have the cluster's data. */
+  const unheard = (): string | undefined =>
+    replica.membership.members().find(({ isUp, wasMet, leadsToSelf }) => !isUp && !wasMet && !leadsToSelf)?.address ??
+    replica.members.otherLayouts[0]?.peer;
   const firstCopy = (): "copying" | "unconfirmed" | undefined => {
     filling.onTick();
     if (filling.state !== "unknown") return filling.state === "filling" ? "copying" : undefined;
-    return membership.members().some(({ isUp, wasMet, leadsToSelf }) => !isUp && !wasMet && !leadsToSelf) ? "unconfirmed" : undefined;
+    return unheard() === undefined ? undefined : "unconfirmed";
   };
   return {
     onEvent(event) {
@@ -27,6 +31,13 @@ export function fillingPartOf(filling: Filling, fetcher: KeyFetcher | undefined,
       fetcher?.update();
     },
     notReady: () => filling.notReady(),
+    whyPartial() {
+      const state = firstCopy();
+      if (state === "unconfirmed")
+        return `this node started empty, and has never compared its data with ${unheard()}; see concord doctor, or forget that node`;
+      // A ring reads each partition from a complete copy.
+      return state === "copying" && !isRing ? filling.notReady() : undefined;
+    },
     about: () => ({ firstCopy: fetcher && firstCopy() }),
   };
 }

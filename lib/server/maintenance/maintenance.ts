@@ -6,8 +6,8 @@ import type { Family } from "../../runtime/metrics.ts";
 import type { DiskStorage } from "../../storage/disk.ts";
 import type { BackupOptions } from "../../storage/backup/backup.ts";
 import type { CopiedStorage } from "../../storage/backup/online-copy.ts";
-import type { NodePart } from "../parts.ts";
-import { createBackups, type BackupPlan } from "./backups.ts";
+import type { NodePart, NodeParts } from "../parts.ts";
+import { backupProblems, createBackups, type BackupPlan } from "./backups.ts";
 import { createCompactions } from "./compactions.ts";
 
 export interface MaintenanceDeps {
@@ -19,6 +19,7 @@ export interface MaintenanceDeps {
   readonly log: Log;
   readonly stopping: AbortSignal;
   readonly node: Node;
+  readonly parts: Pick<NodeParts, "whyPartial">;
   readonly fail: (error: Error) => void;
   readonly clusterRows?: BackupOptions["clusterRows"];
   readonly agreedRows?: BackupOptions["agreedRows"];
@@ -36,10 +37,10 @@ export async function healDamage(node: Node): Promise<void> {
   while (node.replica.scrubber.isRunning && performance.now() < endMs);
 }
 
-export function createMaintenance({ node, plan, disk, fail, ...deps }: MaintenanceDeps): Maintenance & NodePart {
+export function createMaintenance({ node, plan, disk, fail, parts, ...deps }: MaintenanceDeps): Maintenance & NodePart {
   if (disk !== undefined) disk.searches.areChecked = () => node.replica.scrubber.isRunning;
   const heal = (): Promise<void> => healDamage(node);
-  const backups = createBackups({ ...deps, plan, heal });
+  const backups = createBackups({ ...deps, plan, heal, whyPartial: () => parts.whyPartial() });
   const compactions = createCompactions({ ...deps, disk, scrub: () => void node.scrub("damage") });
   let gone: Error | undefined;
   return {
@@ -51,8 +52,8 @@ export function createMaintenance({ node, plan, disk, fail, ...deps }: Maintenan
       return { ...(scheduled && { backups: scheduled }), ...(compaction && { compaction }) };
     },
     attention() {
-      const { failed, folder } = backups.view() ?? {};
-      return failed === undefined ? [] : [`the last backup into ${folder} has failed: ${failed.why}`];
+      const scheduled = backups.view();
+      return scheduled === undefined ? [] : backupProblems(scheduled);
     },
     families: [
       gauge(

@@ -47,6 +47,7 @@ export function guardDroppedVoters(membership: Membership, dropped: DroppedRecor
     router,
     onEvent: () => void refuses(),
     notReady: () => (refuses() ? REFUSAL : undefined),
+    whyPartial: () => (refuses() ? REFUSAL : undefined),
     attention: () => (refuses() ? [REFUSAL] : []),
     close: async () => restored,
   };

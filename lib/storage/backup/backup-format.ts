@@ -19,7 +19,7 @@
 import { crc32, deflateRaw, inflateRawSync } from "node:zlib";
 import { promisify } from "node:util";
 import { putChars } from "../../core/data/bytes.ts";
-import { ENTRY } from "../../core/data/layout.ts";
+import { ENTRY, MARK } from "../../core/data/layout.ts";
 import { isStreamKey } from "../../core/data/reserved-keys.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { kindOfKey, prefixBytesOf } from "../../core/partitions/partition-rows.ts";
@@ -72,6 +72,7 @@ export class PieceWriter {
   #number = 0;
   #rows = 0;
   readonly #unwritten = new Set(NOTICES);
+  readonly lostKeys = new LostKeys();
 
   /** The header line and the first piece. */
   about(about: About): Buffer {
@@ -82,6 +83,7 @@ export class PieceWriter {
   async rows(rows: readonly StorageChange[]): Promise<Buffer> {
     const plain = encodeRows(rows);
     this.#rows += rows.length;
+    this.lostKeys.add(rows);
     const due = [...this.#unwritten].filter((notice) => notice.isDue(rows) && this.#unwritten.delete(notice));
     if (due.length === 0) return this.#rowsPiece(plain);
     const notices = due.map(({ why, needs }) => this.#piece("failed", Buffer.from(JSON.stringify({ why, needs }))));
@@ -115,6 +117,23 @@ export class PieceWriter {
     content.copy(piece, HEAD_BYTES);
     piece.writeUInt32LE(crc32(piece.subarray(4)), 0);
     return piece;
+  }
+}
+
+/** Counts the keys that a backup lacks, because the disk had lost them (core/store/quarantine.ts). */
+export class LostKeys {
+  readonly #marks = new Set<string>();
+
+  get count(): number {
+    return this.#marks.size;
+  }
+
+  add(rows: Rows): void {
+    for (const { key, value } of rows) {
+      if (kindOfKey(key) !== MARK.charCodeAt(0)) continue;
+      if (value === undefined) this.#marks.delete(key);
+      else this.#marks.add(key);
+    }
   }
 }
 
@@ -210,6 +229,7 @@ function checkFirstLine(line: Buffer): void {
   if (line.equals(FIRST_LINE)) return;
   const text = line.toString("latin1");
   if (text.startsWith('{"concord":')) throw new ConcordError("foreign", "it is an export; load it with concord import");
+  if (text.startsWith("\x1f\x8b")) throw new ConcordError("foreign", "it is compressed; run gzip -dc FILE | concord restore -");
   const number = /^Concord backup (\d+)/.exec(text)?.[1];
   if (number === undefined) throw new ConcordError("foreign", "it is not a Concord backup");
   throw new ConcordError("newer-format", `it is a backup of format ${number}, and this program reads format 1: use a newer version`);

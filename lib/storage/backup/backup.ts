@@ -28,9 +28,8 @@ export interface BackupOptions {
 const HEALED_MAX = 3;
 
 /** Throws ConcordError, or the storage's error. */
-export async function* backupOf(options: BackupOptions): AsyncGenerator<Buffer, void, void> {
+export async function* backupOf(options: BackupOptions, writer = new PieceWriter()): AsyncGenerator<Buffer, void, void> {
   const { name, nowMs, stopping, clusterRows } = options;
-  const writer = new PieceWriter();
   const format = clusterRows === undefined ? UNPARTITIONED_BACKUP : PARTITIONED_BACKUP;
   yield writer.about({ node: name, begun: new Date(nowMs).toISOString(), format });
   // First, because etcd keeps a revision only for a while.

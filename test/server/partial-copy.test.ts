@@ -1,0 +1,124 @@
+/** Nothing presents the copy of a node that is filling, refused or damaged as all the data. Listings and watches: first-copy.test.ts. */
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
+import test, { type ExecutionContext } from "ava";
+import { backup } from "../../cmd/commands/backup.ts";
+import { exportCommand } from "../../cmd/commands/files/export.ts";
+import { importCommand } from "../../cmd/commands/files/import.ts";
+import { forget } from "../../cmd/commands/members.ts";
+import { restore } from "../../cmd/commands/restore.ts";
+import { entryAt } from "../../lib/core/data/layout.ts";
+import type { ServeOptions } from "../../lib/server/serve.ts";
+import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { connectLines } from "../api/redis/resp-client.ts";
+import { runCommand, runWithStreams } from "../cmd/terminal.ts";
+import { externalStore, openBroker } from "../net/mqtt/support.ts";
+import { startForeignNode } from "../net/transport/foreign-node.ts";
+import { startFilling } from "../support/filling.ts";
+import { send } from "../support/http.ts";
+import { longTest } from "../support/long.ts";
+import { startTestNode, startTimedNode, until, type TestNode } from "../support/nodes.ts";
+import { freePort } from "../support/ports.ts";
+import { RING } from "../support/rings.ts";
+import { damage } from "../support/stores.ts";
+import { temporaryFolder } from "../support/teardown.ts";
+
+async function startSource(t: ExecutionContext, options: Partial<ServeOptions> = {}): Promise<TestNode> {
+  const source = await startTestNode(t, options);
+  await source.keys.write(["a", "b", "c"].map((key) => ({ key, value: Buffer.from("1") })));
+  return source;
+}
+
+async function takeBackup(t: ExecutionContext, { url }: TestNode) {
+  const folder = await temporaryFolder(t);
+  return { ...(await runCommand(backup, [join(folder, "file"), `--node=${url}`])), files: await readdir(folder) };
+}
+
+/** The values of the header on the routes that stand for all keys. */
+async function marksAt({ url }: TestNode, paths = ["/store", "/store/hash", "/v1/kv", "/v1/count", "/v1/export"]): Promise<unknown[]> {
+  return [...new Set(await Promise.all(paths.map(async (path) => (await send(url, "GET", path)).headers["concord-partial"])))];
+}
+
+for (const [mode, options] of Object.entries({ "without a primary": {}, "with a primary": { primary: true } })) {
+  test(`a filling node ${mode} refuses a backup and marks its hash`, async (t) => {
+    const source = await startSource(t, options);
+    const { node, finish } = await startFilling(t, source, options);
+    const refused = await takeBackup(t, node);
+    t.like(refused, { exitCode: 3, files: [] });
+    t.regex(refused.failure, /still copying the data of its peers/);
+    t.deepEqual(await marksAt(node, ["/store/hash"]), ["true"]);
+    await finish();
+    t.like(await takeBackup(t, node), { exitCode: 0, files: ["file"] });
+    t.deepEqual(await marksAt(node), [undefined]);
+  });
+}
+
+longTest("the first scheduled backup of a new node holds the keys of its peer", async (t) => {
+  const [source, folder, target] = [await startSource(t), await temporaryFolder(t), await startTestNode(t)];
+  let mayStart = false;
+  const tuning = { jitterMs: 0, mayStart: () => mayStart } as NonNullable<ServeOptions["tuning"]>;
+  const node = await startTimedNode(t, { peers: [source.url], tuning, backups: { folder, everyMs: 86_400_000, keep: 1 } });
+  const backups = async () => (await send(node.url, "GET", "/status")).json.backups;
+  await until("the backup has waited through a tick", async () => (await backups()).waiting?.forMs > 1_500);
+  t.deepEqual(await readdir(folder), []);
+  mayStart = true;
+  await until("the backup is made", async () => (await backups()).last);
+  t.regex((await runCommand(restore, [(await backups()).last.file, `--node=${target.url}`])).stdout, /^3 keys restored/);
+});
+
+const UNHEARD: Record<string, (t: ExecutionContext) => Promise<string>> = {
+  "is down": async () => `http://localhost:${await freePort()}`,
+  "belongs to another cluster": async (t) => (await startSource(t, { cluster: "other" })).url,
+  "has another layout": async (t) => (await startTestNode(t, { ...RING, cluster: "own" })).url,
+};
+
+for (const [why, startPeer] of Object.entries(UNHEARD)) {
+  test(`a new node whose peer ${why} refuses a backup, and marks its listings and exports`, async (t) => {
+    const node = await startTestNode(t, { peers: [await startPeer(t)], cluster: "own" });
+    await until("the first round is over", async () => (await send(node.url, "GET", "/readyz")).status === 200, [node]);
+    await node.keys.write([{ key: "own", value: Buffer.from("1") }]);
+    t.regex((await takeBackup(t, node)).failure, /started empty, and has never compared its data with http/);
+    t.deepEqual(await marksAt(node), ["true"]);
+    const exported = await runWithStreams(exportCommand, [`--node=${node.url}`]);
+    t.is(exported.exitCode, 1);
+    const other = await startSource(t);
+    await runCommand(importCommand, ["-", "--replace", `--node=${other.url}`], { stdin: exported.bytes });
+    t.is(other.kv.status().keys, 4);
+  });
+}
+
+test("such a node makes backups once that peer is forgotten", async (t) => {
+  const peer = `http://localhost:${await freePort()}`;
+  const node = await startTestNode(t, { peers: [peer] });
+  await node.ready;
+  t.like(await runCommand(forget, [peer, `--node=${node.url}`]), { exitCode: 0, failure: "" });
+  t.is((await takeBackup(t, node)).exitCode, 0);
+});
+
+test("a node that has lost a key marks its listings, and its backup says so", async (t) => {
+  const storage = createMemoryStorage();
+  const node = await startSource(t, { storage });
+  damage(storage, entryAt("b"), 50);
+  node.kv.scrub();
+  await until("the scrub ends", () => node.kv.status().scrub.last !== undefined, [node]);
+  t.deepEqual(await marksAt(node), ["true"]);
+  const taken = await takeBackup(t, node);
+  t.like(taken, { exitCode: 1, files: ["file"] });
+  t.regex(taken.failure, /lacks 1 key that the disk has lost/);
+});
+
+test("a filling node sends nothing to a base peer or a broker until it is filled", async (t) => {
+  const [source, foreign, broker] = [await startSource(t), await startForeignNode(t), await openBroker(t)];
+  const external = await externalStore(t, broker.url);
+  const { node, finish } = await startFilling(t, source, { peers: [source.url, foreign.url], mqtt: broker.url });
+  await until("the bridge is active", async () => (await send(node.url, "GET", "/status")).json.mqtt.speaks, [node]);
+  await (
+    await connectLines(t, node.port)
+  )("SET early 1");
+  const pingsOf = (): number => foreign.seen.filter((line) => line === "GET /ping").length;
+  const before = pingsOf();
+  await until("more pings have passed", () => pingsOf() > before + 3, [node]);
+  t.deepEqual([foreign.data.size, external.received.length], [0, 0]);
+  await finish();
+  await until("both have all keys", () => foreign.data.size === 4 && external.received.length >= 4, [node]);
+});
