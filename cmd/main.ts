@@ -92,8 +92,9 @@ function subCommand(name: string, description: string, load: () => Promise<Comma
     async run({ args }) {
       prefix = `concord ${name}`;
       for (const stream of [stdout, stderr]) {
-        // As in `concord ls | head`.
-        stream.on("error", ({ code }: NodeJS.ErrnoException) => code === "EPIPE" && !SERVERS.includes(name) && process.exit(EXIT.done));
+        // As in `concord ls | head`. A part of a backup is of no use, though.
+        const onClosed = name === "backup" ? EXIT.brokenPipe : EXIT.done;
+        stream.on("error", ({ code }: NodeJS.ErrnoException) => code === "EPIPE" && !SERVERS.includes(name) && process.exit(onClosed));
       }
       const command = await load();
       await warnOfUnknownVariables(command, SERVERS.includes(name));

@@ -25,6 +25,8 @@ export const EXIT = {
   lockLost: 76,
   /** Interrupted before the work was finished (128 + SIGINT). */
   interrupted: 130,
+  /** The reader of a backup has gone away (128 + SIGPIPE). */
+  brokenPipe: 141,
   /** A bug in this program (EX_SOFTWARE in sysexits.h). */
   bug: 70,
 } as const;

@@ -1,10 +1,12 @@
 /** `concord backup`: downloads a backup from a running node. The file appears only once it is complete and verified. */
+import { stat } from "node:fs/promises";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
-import { EXIT, Failure, filesFailure } from "../cli/exit.ts";
+import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
 import { printable } from "../cli/terminal.ts";
+import { followLinks, namesStream, toFile, toOutput, type Target } from "./files/target.ts";
 import { bytesText, counted } from "./status.ts";
 
 export const backup = createCommand({
@@ -19,7 +21,7 @@ export const backup = createCommand({
     "For scheduled backups, use concord serve … --every=1d --keep=7.",
   ],
   args: {
-    file: { type: "positional", required: true, description: "The file to create. It must not exist." },
+    file: { type: "positional", required: true, description: "The file to create, which must not exist, or - for standard output." },
     json: { type: "boolean", description: "Prints the result as JSON." },
     ...CLIENT_FLAGS,
   },
@@ -29,17 +31,20 @@ export const backup = createCommand({
       "concord backup monday.backup --node=https://n1.example.org:8001 --tls-ca=ca.crt --token-file=tokens",
       "back up a node that uses TLS and access tokens (needs the role rw)",
     ],
+    ["concord backup - | ssh vault 'cat > monday.backup'", "send it to another machine"],
     ["concord restore monday.backup --data=data/node1", "restore the backup"],
   ],
-  async run({ file, json, ...connection }, { stdout }) {
+  async run({ file, json, ...connection }, { stdout, stderr }) {
     // Imported lazily, so that --help does not load the storage engine.
-    const [{ LostKeys, piecesIn }, { writeWholeFile }] = await Promise.all([
-      import("../../lib/storage/backup/backup-format.ts"),
-      import("../../lib/storage/atomic-file.ts"),
-    ]);
+    const { LostKeys, piecesIn } = await import("../../lib/storage/backup/backup-format.ts");
+    const isStdout = await namesStream(file, stdout);
+    if (isStdout && stdout.isTTY === true)
+      throw usageFailure("standard output is a terminal: name a file, or pipe the backup into a command");
+    const name = isStdout ? "standard output" : file;
+    const outcome = isStdout ? "the output is incomplete" : `${file} was not written`;
     let [node, begun] = ["", ""];
     const lost = new LostKeys();
-    const bytes = await untilInterrupted(`${file} was not written`, (signal) =>
+    const bytes = await untilInterrupted(outcome, (signal) =>
       withClient(connection, async (client) => {
         const pieces = async function* (): AsyncGenerator<Uint8Array> {
           for await (const { bytes: piece, about, rows } of piecesIn(client.backup({ signal }))) {
@@ -48,22 +53,41 @@ export const backup = createCommand({
             yield piece;
           }
         };
-        return writeWholeFile(file, pieces()).catch((error: unknown) => {
-          throw failureOf(error, file);
+        return (isStdout ? copyTo(toOutput(stdout), pieces()) : save(file, pieces())).catch((error: unknown) => {
+          throw failureOf(error, outcome);
         });
       }),
     );
-    stdout.write(json ? `${JSON.stringify({ file, bytes, node, begun })}\n` : `${file}: ${bytesText(bytes)} from ${printable(node)}\n`);
+    const result = json ? JSON.stringify({ file, bytes, node, begun }) : `${name}: ${bytesText(bytes)} from ${printable(node)}`;
+    (isStdout ? stderr : stdout).write(`${result}\n`);
     if (lost.count === 0) return EXIT.done;
     throw new Failure(EXIT.needsFix, `the backup lacks ${counted(lost.count, "key")} that the disk has lost: keep your older backups`);
   },
 });
 
+/** Resolves with the number of bytes. */
+async function save(file: string, pieces: AsyncIterable<Uint8Array>): Promise<number> {
+  const found = await stat(file).catch(() => undefined);
+  if (found !== undefined && !found.isFile() && !found.isDirectory()) return copyTo(await toFile(file), pieces);
+  const { writeWholeFile } = await import("../../lib/storage/atomic-file.ts");
+  return writeWholeFile(await followLinks(file), pieces);
+}
+
+async function copyTo(target: Target, pieces: AsyncIterable<Uint8Array>): Promise<number> {
+  let bytes = 0;
+  for await (const piece of pieces) {
+    await target.write(piece);
+    bytes += piece.length;
+  }
+  await target.finish();
+  return bytes;
+}
+
 /** Converts a ConcordError to a Failure. Other errors are returned unchanged, because withClient converts the client's errors. */
-function failureOf(error: unknown, file: string): unknown {
+function failureOf(error: unknown, outcome: string): unknown {
   if (!(error instanceof ConcordError)) return error;
   const { code, message } = error;
   if (code === "invalid" || code === "disk-full") return filesFailure(error);
   const reason = code === "damaged" || code === "foreign" ? `the node sent an incomplete or invalid backup: ${message}` : message;
-  return new Failure(EXIT.refused, `${reason}; ${file} was not written`, { cause: error });
+  return new Failure(EXIT.refused, `${reason}; ${outcome}`, { cause: error });
 }

@@ -16,33 +16,31 @@ import { OTHER_DATABASES } from "../../lib/core/data/reserved-keys.ts";
 import { ConcordError } from "../../lib/core/errors.ts";
 import { parsePolicyRule } from "../../lib/core/policy/names.ts";
 import { createNode } from "../../lib/server/embedded.ts";
-import { restoreBackup } from "../../lib/storage/backup/restore.ts";
+import { restoreBackup, type RestoreOptions } from "../../lib/storage/backup/restore.ts";
 import { filesFailure } from "../cli/exit.ts";
 import { WAITING } from "./files/load-parts.ts";
 import { createLoader, type Tally } from "./files/load.ts";
 
-export interface RestoreInto {
-  readonly file: string;
+export interface RestoreInto extends Pick<RestoreOptions, "file" | "input" | "stopping"> {
   readonly prefix: string;
   /** Also restore keys that have a different value now. */
   readonly overwrites: boolean;
   /** Only counts what would be written. */
   readonly dryRun?: boolean;
-  readonly stopping: AbortSignal;
   /** Called with the reason when the restore has to wait for the node. */
   readonly onWait: (why: string) => void;
 }
 
 export async function restoreInto(
   client: Client,
-  { file, prefix, overwrites, dryRun = false, stopping, onWait }: RestoreInto,
+  { file, input, prefix, overwrites, dryRun = false, stopping, onWait }: RestoreInto,
 ): Promise<Tally> {
   const { merge = [] } = await client.store.status();
   const rules = merge.map((rule) => parsePolicyRule(`${rule.prefix}=${rule.policy}`)).filter((rule) => typeof rule !== "string");
   const home = await mkdtemp(join(tmpdir(), "concord-restore-"));
   try {
     const folder = join(home, "data");
-    await restoreBackup({ file, folder, stopping }).catch((error: unknown) => {
+    await restoreBackup({ file, input, folder, stopping }).catch((error: unknown) => {
       if (!(error instanceof ConcordError)) throw error;
       throw filesFailure(new ConcordError(error.code, error.message.replace(/name another folder$/, "$& with the variable TMPDIR")));
     });

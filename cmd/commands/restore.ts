@@ -1,9 +1,11 @@
 /** `concord restore`: creates a data folder from a backup or a damaged folder, or restores keys from a backup into a running cluster. */
 import { stat } from "node:fs/promises";
+import { addAbortSignal, Readable } from "node:stream";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
 import { createCommand } from "../cli/command.ts";
 import { EXIT, Failure, filesFailure, usageFailure } from "../cli/exit.ts";
 import type { Tally } from "./files/load.ts";
+import { namesStream } from "./files/target.ts";
 import { untilInterrupted } from "../cli/interrupt.ts";
 import { printable } from "../cli/terminal.ts";
 import { counted } from "./status.ts";
@@ -12,7 +14,7 @@ export const restore = createCommand({
   name: "restore",
   summary: "restores a data folder or keys from a backup",
   details: [
-    "The whole backup is verified before anything is written.",
+    "Nothing is restored unless the whole backup is intact.",
     "With --data, the backup is restored into a new or empty folder. A node started on that folder gets a new identity, so it can " +
       "run alongside the original node. It then catches up with its peers, including the deletions made since the backup.",
     "A backup of a partitioned cluster holds all partitions. Restore it into one folder and let new nodes join, or, if it does not " +
@@ -26,7 +28,7 @@ export const restore = createCommand({
     file: {
       type: "positional",
       required: true,
-      description: "A file written by concord backup or by a scheduled backup, or a damaged data folder.",
+      description: "A file written by concord backup or by a scheduled backup, - for standard input, or a damaged data folder.",
     },
     data: { type: "string", required: true, valueHint: "DIR", description: "The folder to restore into. It must be new or empty." },
     share: {
@@ -53,13 +55,21 @@ export const restore = createCommand({
   ],
   examples: [
     ["concord restore monday.backup --data=data/node1", "restore a data folder"],
+    ["gzip -dc monday.gz | concord restore - --data=data/node1", "restore from a pipe"],
     ["concord serve --port=8001 --id=node1 --peers=http://localhost:8002", "start a node on that folder"],
     ["concord restore monday.backup --node=http://localhost:8001 --prefix=user/", "bring back deleted keys under user/ on all nodes"],
     ["concord restore data/node1-damaged --data=data/node1", "rescue the intact keys of a damaged folder"],
   ],
-  async run({ file, data, share, node, prefix = "", overwrite, "dry-run": dryRun, json, ...connection }, { stdout, stderr }) {
+  async run({ file, data, share, node, prefix = "", overwrite, "dry-run": dryRun, json, ...connection }, { stdin, stdout, stderr }) {
     if (data === "" && node === undefined) throw usageFailure("--data must be the name of a folder");
-    if ((await stat(file).catch(() => undefined))?.isDirectory() === true) {
+    const isStdin = await namesStream(file, stdin);
+    if (isStdin && stdin.isTTY === true)
+      throw usageFailure("standard input is a terminal: name a file, or pipe a backup into this command");
+    const sourceOf = (stopping: AbortSignal) => {
+      if (!isStdin) return { file, stopping };
+      return { file: "standard input", stopping, input: stdin instanceof Readable ? addAbortSignal(stopping, stdin) : stdin };
+    };
+    if (!isStdin && (await stat(file).catch(() => undefined))?.isDirectory() === true) {
       if ((node ?? share) !== undefined) throw usageFailure(`${file} is a folder, which can only be rescued whole, with --data`);
       return rescue(file, data, json, stdout);
     }
@@ -68,7 +78,7 @@ export const restore = createCommand({
       const onWait = (why: string): void => void stderr.write(`concord restore: ${printable(why)}; waiting\n`);
       const tally = await untilInterrupted("run the same command again to continue", (stopping) =>
         withClient({ node, ...connection }, (client) =>
-          restoreInto(client, { file, prefix, overwrites: overwrite, dryRun, stopping, onWait }),
+          restoreInto(client, { ...sourceOf(stopping), prefix, overwrites: overwrite, dryRun, onWait }),
         ),
       );
       const { new: added, changed, equal, kept, refused, rejections } = tally;
@@ -84,7 +94,7 @@ export const restore = createCommand({
     const part = share === undefined ? undefined : readShare(share);
     const { restoreBackup } = await import("../../lib/storage/backup/restore.ts");
     const restored = await untilInterrupted(`${data} is unchanged`, (stopping) =>
-      restoreBackup({ file, folder: data, stopping, share: part }).catch((error: unknown) => {
+      restoreBackup({ ...sourceOf(stopping), folder: data, share: part }).catch((error: unknown) => {
         throw filesFailure(error);
       }),
     );

@@ -158,6 +158,14 @@ test("files of RIOT and Cloudflare load with their types and TTLs, and those of 
     ...[record("z", "zset", [{ value: "a", score: 1.5 }]), record("x", "stream", [{ stream: "x", id: "1-0", body: { f: "v" } }])],
   ];
   await load(JSON.stringify(riot, undefined, 2));
+  const sparse = (key: string) => [{ key, ttl: -1, type: "string" }, record(`${key}-z`, "zset", [{ value: "zero" }, { score: 2 }])];
+  await load(JSON.stringify(sparse("array"), undefined, 2));
+  await load(sparse("lines").reduce((text, one) => `${text}${JSON.stringify(one)}\n`, ""));
+  for (const key of ["array", "lines"])
+    t.deepEqual(
+      [await redis("GET", key), await redis("ZSCORE", `${key}-z`, "zero"), await redis("ZSCORE", `${key}-z`, "")],
+      ["$", "$0", "$2"],
+    );
   const lines = ["HINCRBY h n 1", "LINDEX l 0", "SISMEMBER s a", "ZSCORE z a", "XLEN x", "TTL l"];
   t.deepEqual(await Promise.all(lines.map((line) => redis(...line.split(" ")))), [":2", "$b", ":1", "$1.5", ":1", ":-1"]);
   const seconds = Math.round(inAnHourMs / 1000);

@@ -1,10 +1,12 @@
 /** `concord export` and `concord import` against nodes in this process. */
-import { execFileSync } from "node:child_process";
+import { execFile, execFileSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { gzipSync } from "node:zlib";
 import test, { type ExecutionContext } from "ava";
+import { shellWord } from "../../cmd/cli/terminal.ts";
 import { exportCommand } from "../../cmd/commands/files/export.ts";
 import { importCommand } from "../../cmd/commands/files/import.ts";
 import { ls } from "../../cmd/commands/keys/kv.ts";
@@ -13,6 +15,7 @@ import { MEMBER_CHANGES_MAX } from "../../lib/core/interface/collections.ts";
 import { send } from "../support/http.ts";
 import { entryAt } from "../../lib/core/data/layout.ts";
 import { createMemoryStorage } from "../../lib/storage/memory/memory.ts";
+import { LOADER, MAIN, ROOT } from "../support/launch.ts";
 import { openProxy } from "../support/proxy.ts";
 import { damage } from "../support/stores.ts";
 import { startCluster, startTestNode, until, type TestNode } from "../support/nodes.ts";
@@ -351,4 +354,25 @@ test("an export from a node that lost a key says so, and --replace does not dele
   const imported = await healthy.run(["import", "-", "--replace"], { stdin: exported.bytes });
   t.deepEqual([imported.exitCode, Object.keys(healthy.held())], [1, ["a", "b", "c"]]);
   t.regex(imported.stderr, /the exporting node had lost 1 of its keys/);
+});
+
+test("backup, restore, export and import work in pipes, with their messages on standard error", async (t) => {
+  const [{ node, folder: home }, other] = [await start(t), await startTestNode(t)];
+  await node.kv.write(["a", "b"].map((key) => ({ key, value: Buffer.from("1") })));
+  const at = `--node=${node.url}`;
+  const script = `
+    set -e -o pipefail
+    concord() { ${[process.execPath, ...LOADER, join(ROOT, MAIN.at(-1)!)].map(shellWord).join(" ")} "$@"; }
+    concord backup - ${at} | gzip > good.gz
+    gzip -dc good.gz | concord restore /dev/stdin --data=piped
+    concord backup >(concord restore - --data=substituted) ${at}; wait $!
+    concord export --out=- ${at} | concord import /dev/stdin --node=${other.url}
+    echo first > log
+    concord export --format=env --out=/dev/stdout ${at} >> log`;
+  const { stderr } = await promisify(execFile)("bash", ["-c", script], { cwd: home });
+  t.regex(stderr, /^standard output: \d+ bytes from /);
+  t.deepEqual(readdirSync(home), ["good.gz", "log", "piped", "substituted"]);
+  t.regex(readFileSync(join(home, "log"), "utf8"), /^first\na=1\nb=1\n$/);
+  const restored = await Promise.all(["piped", "substituted"].map((name) => startTestNode(t, { folder: join(home, name) })));
+  for (const { kv } of [other, ...restored]) t.is(kv.hash(), node.kv.hash());
 });

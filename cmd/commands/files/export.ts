@@ -10,7 +10,7 @@ import { printableOutput } from "../../cli/terminal.ts";
 import { exportedLines, type ExportedLines } from "./export-lines.ts";
 import { createProgress, type Progress } from "./progress.ts";
 import { RedisWriter } from "./redis-writer.ts";
-import { toFile, toOutput } from "./target.ts";
+import { namesStream, toFile, toOutput } from "./target.ts";
 
 const LOSSY_NAMES = [...Object.keys(LOSSY_FORMATS), "redis"].join(", ");
 
@@ -30,7 +30,7 @@ export const exportCommand = createCommand({
     out: {
       type: "string",
       valueHint: "FILE",
-      description: "Writes to this file instead of standard output. It appears only when it is complete.",
+      description: "Writes to this file instead of standard output (-). It appears only when it is complete, and keeps its owner and mode.",
     },
     format: { type: "string", valueHint: "csv", description: `${LOSSY_NAMES}, or lines, which is the default and keeps everything.` },
     json: { type: "boolean", description: "The same as --format=json." },
@@ -44,12 +44,12 @@ export const exportCommand = createCommand({
     ["concord export --prefix=app/ --format=env --out=.env", "app/PORT as PORT"],
     ["concord export --format=redis | redis-cli --pipe", "into Redis"],
   ],
-  async run({ prefix, database, out, format = "lines", json, ...connection }, { stdout, stderr }) {
+  async run({ prefix, database, out = "-", format = "lines", json, ...connection }, { stdout, stderr }) {
     const stored = databasePrefix(databaseIn(database) ?? 0);
     const isWhole = database === undefined && prefix === "";
     const writer = createWriter(json ? "json" : format, prefix);
     const progress = createProgress("export", stderr);
-    const target = out === undefined ? toOutput(printableOutput(stdout)) : await toFile(out);
+    const target = (await namesStream(out, stdout)) ? toOutput(printableOutput(stdout)) : await toFile(out);
     let [keys, lost] = [0, 0];
     let isUnconfirmed = false;
     try {

@@ -1,4 +1,5 @@
 /** The input of an import. A file is parsed to its end before it is handed out, so a damaged file changes nothing in the store. */
+import { aged } from "../../../lib/client/formats/ageing.ts";
 import { detectFile, type FileOptions } from "../../../lib/client/formats/formats.ts";
 import { FormatError, type Parsed, type Report } from "../../../lib/client/formats/records.ts";
 import type { Terminal } from "../../cli/command.ts";
@@ -33,14 +34,21 @@ export async function openFileInput(
   try {
     const detected = await detectFile(bytes, options);
     let records = 0;
-    for await (const batch of detected.read(SILENT)) onChecked((records += batch.length));
+    let exportedMs = Infinity;
+    const checking: Report = { ...SILENT, onExportTime: (atMs) => (exportedMs = atMs) };
+    for await (const batch of detected.read(checking)) onChecked((records += batch.length));
     return {
       ...detected,
       records,
       close,
       async *read(report) {
         try {
-          yield* detected.read(report);
+          for await (const batch of detected.read(report)) {
+            const ageMs = Date.now() - exportedMs;
+            const left = batch.flatMap((parsed) => aged(parsed, ageMs) ?? []);
+            if (left.length < batch.length) report.warn("keys that have expired since the export were skipped", batch.length - left.length);
+            yield left;
+          }
         } catch (error) {
           throw explain(error);
         }

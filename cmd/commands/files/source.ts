@@ -10,6 +10,7 @@ import { createGunzip } from "node:zlib";
 import { firstBytes, type Bytes } from "../../../lib/client/formats/encoding.ts";
 import type { Terminal } from "../../cli/command.ts";
 import { EXIT, Failure, usageFailure } from "../../cli/exit.ts";
+import { namesStream } from "./target.ts";
 
 export interface ImportInput {
   readonly name: string;
@@ -27,7 +28,7 @@ const IN_MEMORY_BYTES_MAX = 16 * 1024 * 1024;
 /** Throws Failure. */
 export async function openSource(file: string | undefined, { stdin }: Terminal): Promise<ImportInput> {
   if (file === undefined && stdin.isTTY === true) throw usageFailure("the FILE is missing: name one, or - for standard input");
-  const isStdin = file === undefined || file === "-";
+  const isStdin = file === undefined || (await namesStream(file, stdin));
   const name = isStdin ? "standard input" : file;
   const raw = await (isStdin ? copyPipe(stdin) : openFile(file)).catch((error: unknown) => {
     throw readFailure(name, error);

@@ -88,11 +88,15 @@ function typedValueOf(type: string, json: string, warn: Report["warn"]): Readonl
   return inner?.ok === true ? { value: inner.text } : {};
 }
 
-/** From `[{"value":"a","score":1}]` to `{"a":1}`. */
+/** From `[{"value":"a","score":1}]` to `{"a":1}`. RIOT omits a score of 0, and an empty string. */
 function scoresOf(json: string): string | undefined {
-  const scored = elementsOf(json)?.map((element) => membersOf(element));
-  if (scored?.every((one) => one?.get("value")?.startsWith('"') === true && one.has("score")) !== true) return undefined;
-  return `{${scored.map((one) => `${one!.get("value")}:${one!.get("score")!.replace("Infinity", "inf")}`).join(",")}}`;
+  const pairs = elementsOf(json)?.map((element) => {
+    const members = membersOf(element);
+    if (members === undefined || [...members.keys()].some((name) => name !== "value" && name !== "score")) return undefined;
+    const [name = '""', score = "0"] = [members.get("value"), members.get("score")];
+    return name.startsWith('"') ? `${name}:${score.replace("Infinity", "inf")}` : undefined;
+  });
+  return pairs === undefined || pairs.includes(undefined) ? undefined : `{${pairs.join(",")}}`;
 }
 
 /** From `{"id":"1-0","body":{"a":"b"}}` to `{"id":"1-0","fields":["a","b"]}`. */

@@ -4,6 +4,7 @@
  * The checksum covers the lines as text, each ended by LF. A file therefore stays valid when an editor changes its line ends or encoding.
  */
 import { createHash } from "node:crypto";
+import { MAY_EXPIRE } from "./ageing.ts";
 import { isBlank, linesOf } from "./lines.ts";
 import { parseLine } from "./pairs.ts";
 import { EXPORTED_CHARS_MAX, FormatError, type Parsed, type Report, type Text } from "./records.ts";
@@ -19,6 +20,7 @@ export const UNCONFIRMED = "the exporting node had started empty, and had not he
 export class NativeWriter {
   readonly #hash = createHash("sha256");
   #keys = 0;
+  #mayExpire = false;
 
   get keys(): number {
     return this.#keys;
@@ -35,12 +37,15 @@ export class NativeWriter {
   add(lines: Uint8Array, keys: number): void {
     this.#hash.update(lines);
     this.#keys += keys;
+    this.#mayExpire ||= MAY_EXPIRE.test(Buffer.from(lines).toString("latin1"));
   }
 
   /** `lost`: how many keys the node could not export. */
   end(lost = 0, isUnconfirmed = false): string {
     const gaps = { ...(lost > 0 && { lost }), ...(isUnconfirmed && { unconfirmed: true }) };
-    return `${JSON.stringify({ concord: "end", keys: this.#keys, ...gaps, sha256: this.#hash.digest("hex") })}\n`;
+    // The end, so that no key expires early. Only with TTLs, so that equal data otherwise gives equal files.
+    const ended = this.#mayExpire ? new Date().toISOString() : undefined;
+    return `${JSON.stringify({ concord: "end", keys: this.#keys, ...gaps, ended, sha256: this.#hash.digest("hex") })}\n`;
   }
 }
 
@@ -54,7 +59,7 @@ export function readHeader(line: string): string | undefined {
 }
 
 /** Throws FormatError if the file was truncated or edited. */
-export async function* readNative(text: Text, { incomplete }: Report): AsyncGenerator<readonly Parsed[]> {
+export async function* readNative(text: Text, { incomplete, onExportTime }: Report): AsyncGenerator<readonly Parsed[]> {
   const hash = createHash("sha256");
   let hashedLines = 0;
   let lastLine = 0;
@@ -75,13 +80,14 @@ export async function* readNative(text: Text, { incomplete }: Report): AsyncGene
     hash.update(hashed);
     yield batch;
   }
-  const { keys, lost, unconfirmed, sha256 } = parseObject(trailer);
+  const { keys, lost, unconfirmed, ended, sha256 } = parseObject(trailer);
   if (sha256 === undefined) throw new FormatError(`the file is truncated: it ends on line ${lastLine}, without the export's last line`);
   const advice = "if you edited it on purpose, delete its first and last lines";
   if (keys !== hashedLines - 1)
     throw new FormatError(`the file has ${hashedLines - 1} keys, but its last line says ${String(keys)}; ${advice}`);
   if (sha256 !== hash.digest("hex")) throw new FormatError(`the file's checksum does not match its content; ${advice}`);
   if (typeof lost === "number") incomplete(`the exporting node had lost ${lost} of its keys`);
+  if (typeof ended === "string" && Date.parse(ended) > 0) onExportTime?.(Date.parse(ended));
   if (unconfirmed === true) incomplete(UNCONFIRMED);
 }
 

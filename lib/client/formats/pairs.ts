@@ -10,17 +10,29 @@ import { tryParse } from "./values.ts";
 /** The bound keeps a huge key from overflowing the regular expression engine's stack. */
 const KEY_FIRST = /^\{"key":"([^"\\\x00-\x1f]{0,1024})",/;
 
+const RIOT_MEMBERS = ["ttl", "timestamp", "time", "event", "memoryUsage"];
+
 /** A line that starts with its key is passed on unparsed, because the node validates it anyway. */
 export function parseLine(text: string, line: number): Parsed {
   const [start, key = ""] = KEY_FIRST.exec(text) ?? [];
-  return start === undefined ? parsePairRecord(text, line) : { line, key, fields: text.slice(start.length) };
+  return start === undefined || !/"(?:value|waiting)"/.test(text)
+    ? parsePairRecord(text, line)
+    : { line, key, fields: text.slice(start.length) };
 }
 
 function parsePairRecord(text: string, line: number): Parsed {
   const others: string[] = [];
   const pair = parsePair(text, { onMember: (_, name, json) => others.push(`,${JSON.stringify(name)}:${json}`) });
   if (pair.ok) return { line, key: pair.key, fields: `"value":${pair.valueText}${others.join("")}}` };
-  return parseTuple(text, line) ?? { line, why: pair.problem };
+  return parseTuple(text, line) ?? parseEmptyString(text, line) ?? { line, why: pair.problem };
+}
+
+/** RIOT omits the value of an empty string. Any other member might be a misspelt value. */
+function parseEmptyString(text: string, line: number): Parsed | undefined {
+  const { key, type, ...others } = (tryParse(text) ?? {}) as Record<string, unknown>;
+  if (typeof key !== "string" || typeof type !== "string" || type.toLowerCase() !== "string") return undefined;
+  if (Object.keys(others).some((name) => !RIOT_MEMBERS.includes(name))) return undefined;
+  return { line, key, fields: JSON.stringify({ value: "", type, ...others }).slice(1) };
 }
 
 /** `["key", value]`, as `Object.entries` makes them. */

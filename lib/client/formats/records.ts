@@ -38,6 +38,8 @@ export interface Report {
   readonly warn: (message: string, count?: number) => void;
   /** The source holds only some of the keys, so a key's absence is no reason to delete it. */
   readonly incomplete: (reason: string) => void;
+  /** The TTLs count from this time, in Unix milliseconds. It is known only at the end of the file. */
+  readonly onExportTime?: (atMs: number) => void;
 }
 
 /** Yields batches, because one `await` per record would cost more than the parsing. */

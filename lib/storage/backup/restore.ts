@@ -1,13 +1,13 @@
 /**
  * Creates a data folder from a backup.
  *
- * The whole file is verified first. The rows are written to a subfolder and moved into place when they are durable, so an interrupted
+ * The rows are written to a subfolder, and moved into place when they are verified and durable. So a damaged backup or an interrupted
  * restore leaves nothing that a node would open.
  *
  * The restored node draws a new id and incarnation, so its dots cannot collide with writes that the original made after the backup.
  */
 import { createReadStream } from "node:fs";
-import { mkdir, readdir, rename, rm, stat } from "node:fs/promises";
+import { appendFile, mkdir, readdir, rename, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { ConcordError } from "../../core/errors.ts";
 import { partitionOfRow } from "../../core/partitions/partition-rows.ts";
@@ -19,10 +19,12 @@ import { diskSpace } from "../disk-space.ts";
 import { syncFile, syncFolder } from "../fsync.ts";
 import { openLmdbStorage } from "../lmdb/lmdb.ts";
 import { DATA_FILE } from "../lmdb/probe.ts";
-import { fileError, writeWholeFile } from "../atomic-file.ts";
+import { fileError } from "../atomic-file.ts";
 
 export interface RestoreOptions {
   readonly file: string;
+  /** Replaces the content of `file`, which then only names it in messages. */
+  readonly input?: AsyncIterable<Uint8Array> | undefined;
   /** Created if missing. */
   readonly folder: string;
   /** Aborting it ends the restore with the signal's reason. */
@@ -56,21 +58,55 @@ const LARGER_SHARE = 1.3;
 const RESERVE_BYTES = 32 * 1024 * 1024;
 
 /** Rejects with ConcordError, and then leaves the folder unchanged. */
-export async function restoreBackup({ file, folder, stopping, share }: RestoreOptions): Promise<Restored> {
+export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
+  const { file, folder, input } = options;
   await checkEmpty(folder);
-  const { bytes, hasAgreed, hasNewKinds, ...restored } = await checkBackup(file, stopping, share);
-  const isPartitioned = restored.format === PARTITIONED_BACKUP;
-  if (share !== undefined && !isPartitioned)
-    throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
-  await createFolder(folder, bytes, async (unfinished) => {
+  // A pipe can be read only once, so its size is not known in advance.
+  const isPipe = input !== undefined || (await stat(file).catch(() => undefined))?.isFile() === false;
+  const loaded: Loaded = { about: undefined, rows: 0, hasNewKinds: false, agreed: undefined };
+  await createFolder(folder, isPipe ? 0 : await bytesIn(piecesOf(options)), async (unfinished) => {
+    const agreedFile = join(unfinished, RESTORED_AGREED_FILE);
+    const pieces = async function* (): AsyncGenerator<Piece, void, void> {
+      for await (const piece of piecesOf(options)) {
+        if (isPipe) checkSpace(folder, RESERVE_BYTES);
+        await note(piece, loaded, agreedFile);
+        yield piece;
+      }
+    };
     const storage = await openLmdbStorage({ folder: unfinished, isLoading: true });
-    await writeRows(piecesOf(file, stopping, share), storage).finally(() => storage.close());
-    if (hasNewKinds) await setFeatures(unfinished, { hasNewKinds });
-    if (!hasAgreed) return [];
-    await writeWholeFile(join(unfinished, RESTORED_AGREED_FILE), agreedPart(piecesOf(file, stopping, undefined)));
+    await writeRows(pieces(), storage).finally(() => storage.close());
+    if (loaded.hasNewKinds) await setFeatures(unfinished, { hasNewKinds: true });
+    if (loaded.agreed === undefined) return [];
+    await append(agreedFile, loaded.agreed.end());
+    await syncFile(agreedFile);
     return [RESTORED_AGREED_FILE];
   });
-  return restored;
+  return { ...loaded.about!, rows: loaded.rows };
+}
+
+/** What the pieces have held so far. */
+interface Loaded {
+  about: About | undefined;
+  rows: number;
+  hasNewKinds: boolean;
+  /** Encodes the file of the agreed keys, once there are some. */
+  agreed: PieceWriter | undefined;
+}
+
+async function note({ about, rows, agreed }: Piece, loaded: Loaded, agreedFile: string): Promise<void> {
+  loaded.about ??= about;
+  loaded.rows += rows.length;
+  loaded.hasNewKinds ||= hasNewKindRow(rows);
+  if (agreed === undefined) return;
+  if (loaded.agreed === undefined) {
+    loaded.agreed = new PieceWriter();
+    await append(agreedFile, loaded.agreed.about(loaded.about!));
+  }
+  await append(agreedFile, loaded.agreed.agreed(agreed));
+}
+
+function append(file: string, bytes: Buffer): Promise<void> {
+  return appendFile(file, bytes, { mode: 0o600 }).catch((error: unknown) => Promise.reject(fileError(file, error)));
 }
 
 /** Creates a data folder for about `bytes` of rows, whole or not at all. `fill` resolves with the files that it wrote beside the database. */
@@ -87,27 +123,17 @@ export async function createFolder(folder: string, bytes: number, fill: (unfinis
   }
 }
 
-/** Reads the whole file. Rejects with ConcordError if it is not a complete, valid backup. */
-async function checkBackup(
-  file: string,
-  stopping: AbortSignal,
-  share?: Share,
-): Promise<Restored & { readonly bytes: number; readonly hasAgreed: boolean; readonly hasNewKinds: boolean }> {
-  let about: About | undefined;
-  let [rows, bytes, hasAgreed, hasNewKinds] = [0, 0, false, false];
-  for await (const piece of piecesOf(file, stopping, share)) {
-    about ??= piece.about;
-    hasAgreed ||= piece.agreed !== undefined;
-    hasNewKinds ||= hasNewKindRow(piece.rows);
-    rows += piece.rows.length;
-    for (const { key, value } of piece.rows) bytes += key.length + (value?.length ?? 0);
-  }
-  if (about!.format > PARTITIONED_BACKUP)
-    throw new ConcordError(
-      "newer-format",
-      `${file} was made by a newer Concord (storage format ${about!.format}): restore it with that version`,
-    );
-  return { ...about!, rows, bytes, hasAgreed, hasNewKinds };
+async function bytesIn(pieces: AsyncIterable<Piece>): Promise<number> {
+  let bytes = 0;
+  for await (const { rows } of pieces) for (const { key, value } of rows) bytes += key.length + (value?.length ?? 0);
+  return bytes;
+}
+
+function checkFormat({ format }: About, { file, share }: RestoreOptions): void {
+  if (format > PARTITIONED_BACKUP)
+    throw new ConcordError("newer-format", `${file} was made by a newer Concord (storage format ${format}): restore it with that version`);
+  if (share !== undefined && format !== PARTITIONED_BACKUP)
+    throw new ConcordError("invalid", `${file} is not from a partitioned cluster, so it has no shares: restore it whole`);
 }
 
 /** Resolves with whether the folder exists. */
@@ -128,16 +154,22 @@ async function checkEmpty(folder: string): Promise<boolean> {
   return true;
 }
 
-async function* piecesOf(file: string, stopping: AbortSignal, share: Share | undefined): AsyncGenerator<Piece, void, void> {
+async function* piecesOf(options: RestoreOptions): AsyncGenerator<Piece, void, void> {
+  const { stopping, share } = options;
   const isInShare = ({ key }: StorageChange): boolean => {
     const partition = partitionOfRow(key);
     return partition === undefined || partition % share!.of === share!.number - 1;
   };
+  for await (const piece of readPieces(options)) {
+    stopping.throwIfAborted();
+    if (piece.about !== undefined) checkFormat(piece.about, options);
+    yield share === undefined ? piece : { ...piece, rows: piece.rows.filter(isInShare) };
+  }
+}
+
+async function* readPieces({ file, input }: RestoreOptions): AsyncGenerator<Piece, void, void> {
   try {
-    for await (const piece of piecesIn(createReadStream(file, { highWaterMark: 1024 * 1024 }))) {
-      stopping.throwIfAborted();
-      yield share === undefined ? piece : { ...piece, rows: piece.rows.filter(isInShare) };
-    }
+    yield* piecesIn(input ?? createReadStream(file, { highWaterMark: 1024 * 1024 }));
   } catch (error) {
     throw readError(file, error);
   }
@@ -172,15 +204,6 @@ export async function writeRows(pieces: AsyncIterable<Rows> | Iterable<Rows>, st
     [batch, bytes] = [[], 0];
   }
   await storage.write(batch);
-}
-
-async function* agreedPart(pieces: AsyncIterable<Piece>): AsyncGenerator<Buffer, void, void> {
-  const writer = new PieceWriter();
-  for await (const { about, agreed } of pieces) {
-    if (about !== undefined) yield writer.about(about);
-    if (agreed !== undefined) yield writer.agreed(agreed);
-  }
-  yield writer.end();
 }
 
 /** The marker file is moved last. */
