@@ -1,27 +1,18 @@
 /**
  * Checks the session in README.md and the table of flags. Each lesson has its own file in test/examples/, and manual.test.ts there runs
- * the reference pages.
+ * the manual.
  */
 import { existsSync, readdirSync } from "node:fs";
 import test from "ava";
 import { SERVE_GROUPS } from "../cmd/commands/serve.ts";
 import { parseHelp } from "./released/flags.ts";
 import { parseLesson } from "./examples/lesson.ts";
-import { checkSession, sessionIn } from "./examples/readme.ts";
+import { checkFirstExample, checkSession } from "./examples/readme.ts";
 import { cloneFor, readText } from "./examples/test-lesson.ts";
-import { isFree } from "./support/ports.ts";
 
-test("the README's session can be pasted whole", async (t) => checkSession(t, await cloneFor(t, { compiles: false })));
+test("the README's first example prints what it shows", async (t) => checkFirstExample(t, await cloneFor(t, { compiles: false })));
 
-test("a wait that gives up ends the README's session and its nodes, but not the shell", async (t) => {
-  const clone = await cloneFor(t, { compiles: false });
-  clone.write(`data/${clone.firstPort + 2}`, "a file where the third node needs its folder");
-  const lines = await clone.run(`WAIT_SECONDS=3\n${sessionIn(clone)}\necho "exit code $?"`);
-  t.regex(lines[1]!, /^Gave up after 3 s: cat \d+\.log$/);
-  t.notRegex(lines.join("\n"), /pong|curl/);
-  t.is(lines.at(-1), "exit code 1");
-  t.deepEqual([await isFree(clone.firstPort), await isFree(clone.firstPort + 1)], [true, true]);
-});
+test("the README's session prints what it shows", async (t) => checkSession(t, await cloneFor(t, { compiles: false })));
 
 test("each page with commands has a test file, which runs it", (t) => {
   const folders = readdirSync("examples").filter((name) => name !== "manual" && existsSync(`examples/${name}/README.md`));

@@ -9,7 +9,7 @@ import { listFiles, readText } from "./tidy/tree.ts";
 
 /** The package exports, the web page and the command line. */
 const ENTRY_POINTS = /^(lib\/(index|client\/sdk\/connect|client\/adapters\/(keyv|unstorage)|web\/main)|cmd\/bin)\.tsx?$/;
-const INDEX = "examples/manual/README.md";
+const CONTENTS = "examples/manual/README.md";
 
 const sourcesIn = (...folders: string[]): string[] => folders.flatMap(listFiles).filter((path) => /\.tsx?$/.test(path));
 const product = sourcesIn("cmd", "lib");
@@ -79,20 +79,18 @@ test("the project: lib has at most 12 folders, and a folder at most 24 files", (
   t.deepEqual(crowded, []);
 });
 
-test("the manual: the README or the index links every page, and the lessons through their list", (t) => {
-  const lessons = targetsOf("examples/README.md").filter((path) => /^examples\/\d/.test(path));
-  const reached = new Set(["README.md", ...targetsOf("README.md"), ...targetsOf(INDEX), ...lessons]);
-  const missing = pages.filter((page) => !reached.has(page));
-  t.deepEqual(missing, []);
+test("the manual: the table of contents lists all its pages, and every other page is reached from there", (t) => {
+  const listed = targetsOf(CONTENTS, readText(CONTENTS).split("## Common questions")[0]);
+  const unlisted = pages.filter((page) => page.startsWith("examples/manual/") && page !== CONTENTS && !listed.includes(page));
+  t.deepEqual(unlisted, []);
+  const reached = new Set(["README.md"]);
+  for (const page of reached) for (const target of targetsOf(page)) if (target.endsWith(".md")) reached.add(target);
+  const unreached = pages.filter((page) => !reached.has(page));
+  t.deepEqual(unreached, []);
 });
 
-test("the manual: each of the twelve pages in the reading order ends with a link to the next", (t) => {
-  const order = [...readText("README.md").matchAll(/^\d+\. .*/gm)].flatMap(([line]) => targetsOf("README.md", line));
-  t.is(order.length, 12);
-  const linked = new Set(targetsOf("README.md").filter((path) => path.endsWith(".md")));
-  t.deepEqual([...linked].sort(), [...order, INDEX, "examples/build-your-own/README.md"].sort(), "the README links only these pages");
-  const next = order.flatMap((page) => targetsOf(page, readText(page).trimEnd().split("\n").at(-1)));
-  t.deepEqual(next, [...order.slice(1), INDEX]);
+test("the manual: the README has at most 1,000 words", (t) => {
+  t.true(readText("README.md").split(/\s+/).length <= 1_000);
 });
 
 function targetsOf(page: string, text = readText(page)): string[] {

@@ -1,4 +1,4 @@
-/** Runs every command and program of the reference pages (manual.ts). Pages share nodes where they can, because starting one is the main cost. */
+/** Runs every command and program of the manual (manual.ts). Pages share nodes where they can, because starting one is the main cost. */
 import { chmodSync, readFileSync } from "node:fs";
 import test from "ava";
 import type { RingReport } from "../../lib/core/interface/ring-status.ts";
@@ -22,16 +22,6 @@ const NOT_RUN: Readonly<Record<string, string>> = {
   "npm install mqtt aedes": "needs the registry; both packages are development dependencies",
 };
 
-const AGREE = "examples/manual/agreed-keys.md";
-const COMMAND_LINE = "examples/manual/command-line.md";
-const MEMBER = "examples/manual/etcd.md";
-const GRPC = "examples/manual/grpc.md";
-const MEMBERSHIP = "examples/manual/membership.md";
-const MQTT = "examples/manual/mqtt.md";
-const PRIMARY = "examples/manual/voters.md";
-const REDIS = "examples/manual/redis.md";
-const RING = "examples/manual/ring.md";
-
 /** Repeats an action until the command that runs in the background has noticed it. */
 function notices(scene: Scene, text: string, action: () => Promise<unknown>): Promise<unknown> {
   return waitFor(`a line with ${text}`, async () => (await action(), scene.lastLines.find((line) => line.includes(text))));
@@ -46,108 +36,104 @@ const put = (scene: Scene, key: string): Promise<Response> =>
 
 test.serial("the pages for clients, files and storage, on a small cluster", async (t) => {
   const scene = await Scene.open(t);
-  const second = await scene.node(8002, { name: "node2" });
-  await scene.page(REDIS, { before: "SUBSCRIBE" });
-  await waitFor("the nodes to meet", () => second.kv.status().peers[0]?.status === "alive");
-  await scene.page(REDIS, { from: "SUBSCRIBE", before: "PUBLISH" });
-  await notices(scene, "hello", () => scene.page(REDIS, { from: "PUBLISH", before: "$TOKEN" }));
-  await scene.page("examples/manual/collections.md");
+  const first = await scene.node(8001, { name: "node1", folder: scene.path("data/8001") });
+  const second = await scene.node(8002, { name: "node2", folder: scene.path("data/8002"), peers: [first.url] });
+  await waitFor("the nodes to meet", () => [first, second].every(({ kv }) => kv.status().peers[0]?.status === "alive"));
+  await scene.page("redis", { before: "--tls" });
+  await scene.page("redis", { from: "SUBSCRIBE", before: "PUBLISH" });
+  await notices(scene, "hello", () => scene.page("redis", { from: "PUBLISH" }));
+  await scene.page("collections");
   await waitFor("BLPOP to return", () => scene.lastLines.includes("send mail"));
-  await scene.page("examples/manual/scripts.md");
-  // The page's session would expire if this machine paused between two commands.
-  scene.replace({ "ttl=1.5": "ttl=90.5" });
-  await scene.page("examples/manual/http.md");
-  await scene.page("examples/manual/http-v1.md");
-  await scene.page("examples/manual/monitoring.md");
+  for (const page of ["default-mode", "scripts", "http", "http-v1", "expiry", "retries", "restarting", "disks", "monitoring"])
+    await scene.page(page);
   await notices(scene, "event: push", () => put(scene, "hello"));
+  await scene.page("command-line", { before: "concord console" });
+  await scene.page("upgrading");
 
   await scene.node(8003);
-  t.deepEqual(await scene.page("examples/manual/javascript.md", { before: "Keyv" }), ["Ada", "user/ada { name: 'Ada' }"]);
+  t.deepEqual(await scene.page("javascript", { before: "Keyv" }), ["Ada", "user/ada { name: 'Ada' }"]);
   t.deepEqual(await scene.page("README.md"), ["{ name: 'Ada' }"]);
   const use = "await cache.set('a', 1); await storage.setItem('b', 2); console.log(await cache.get('a'), await storage.getItem('b'));";
-  t.deepEqual(await scene.page("examples/manual/javascript.md", { from: "Keyv", around: ["", use] }), ["1 2"]);
+  t.deepEqual(await scene.page("javascript", { from: "Keyv", around: ["", use] }), ["1 2"]);
 
   scene.write("users.csv", "email,name\nann@localhost,Ann\n");
   // Consul is not installed, so a file stands for its output. Any node serves as the Redis to import from.
   scene.write("consul.json", '[{"key":"from/consul","flags":0,"value":"MQ=="}]');
   scene.replace({ "consul kv export": "cat consul.json", "localhost:6379": "localhost:8002" });
-  await scene.page("examples/manual/import-export.md");
-  await scene.page(MEMBERSHIP, { before: "10.0.0.3" });
-  await scene.page("examples/manual/backups.md", { before: "concord restore" });
-  await scene.stop();
-  await second.stop();
+  await scene.page("import-export");
+  await scene.page("membership", { before: "10.0.0.3" });
+  await scene.page("backups", { before: "--node" });
+  await scene.prepare("concord del user/ada");
+  await scene.page("backups", { from: "--node", before: "--data" });
+  t.deepEqual(await getJson(scene, "/v1/kv/user/ada"), { name: "Ada" });
+  await Promise.all([scene.stop(), first.stop(), second.stop()]);
   await scene.prepare("rm -r data");
-  await scene.page("examples/manual/backups.md", { from: "concord restore" });
+  await scene.page("backups", { from: "--data" });
+  t.deepEqual(await getJson(scene, "/v1/kv/user/ada"), { name: "Ada" });
 });
 
-test.serial("the first page: the command in a clone, and two nodes", async (t) => {
+test.serial("the pages that use npm start: the first steps, a conflict and a cut link", async (t) => {
   const scene = await Scene.open(t);
+  await scene.prepare("npm start");
   // Each example has its own shell, so this one must also call the function. The quotes keep the scene from replacing its name.
   scene.replace({ '"$@"; }': '"$@"; }; "concord" put --help' });
-  t.regex((await scene.page(COMMAND_LINE, { before: "concord serve" })).join(), /concord put/);
-  await scene.page(COMMAND_LINE, { from: "concord serve", before: "concord console" });
+  t.regex((await scene.page("getting-started", { before: "concord serve" })).join(), /concord put/);
+  await scene.page("conflicts");
+  await scene.page("local-cluster");
+  await notices(scene, "data: ", () => put(scene, "hello"));
+  await scene.stop();
+  await scene.page("getting-started", { from: "concord serve" });
 });
 
 test.serial("the pages that start one node: the console, embedding and gRPC", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "--port=8081": "--port=8001 --first-port=8001", "3000": "8004" });
-  await scene.page(COMMAND_LINE, { from: "concord console" });
-  t.deepEqual(await scene.page("examples/manual/embedding.md", { before: "createNode" }), ["world"]);
+  await scene.page("command-line", { from: "concord console" });
+  t.deepEqual(await scene.page("embedding", { before: "createNode" }), ["world"]);
   const show = "await node.ready; console.log(node.kv.status().address); process.exit();";
-  const embedded = await scene.page("examples/manual/embedding.md", { from: "createNode", around: ["", show] });
+  const embedded = await scene.page("embedding", { from: "createNode", around: ["", show] });
   t.is(embedded.at(-1), `http://localhost:${scene.port(8004)}/kv`);
-  t.regex((await scene.page(GRPC, { before: "RunCommand" })).join(), /^world by /);
-  await scene.page(GRPC, { from: "RunCommand", before: "$TOKEN" });
+  await scene.prepare("concord serve --port=8001 --peers=");
+  t.regex((await scene.page("grpc", { before: "RunCommand" })).join(), /^world by /);
+  await scene.page("grpc", { from: "RunCommand", before: "$TOKEN" });
 });
 
 test.serial("the pages with keys, tokens and TLS", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "n2.example.org:8001": "127.0.0.1:8002", "n2.example.org": "127.0.0.1", "n1.example.org": "localhost" });
   scene.replace({ "0.0.0.0": "127.0.0.1", "10.0.0.1:8001": "127.0.0.1:8002", "10.0.0.3": "127.0.0.1" });
-  const auth = "examples/manual/security.md";
-  await scene.page(auth, { before: "concord get" });
+  await scene.page("security", { before: "concord get" });
   const token = /^rw (\S+)/m.exec(readFileSync(scene.path("tokens"), "utf8"))![1]!;
   scene.replace({ $TOKEN: token });
   await scene.prepare('redis-cli -p 8001 --tls --cacert certs/ca.crt -a "$TOKEN" SET hello world');
-  await scene.page(auth, { from: "concord get" });
-  await scene.page(GRPC, { from: "$TOKEN" });
-  t.is((await scene.page(REDIS, { from: "--tls" })).at(-1), "world");
+  await scene.page("security", { from: "concord get" });
+  await scene.page("grpc", { from: "$TOKEN" });
+  t.is((await scene.page("redis", { from: "--tls", before: "SUBSCRIBE" })).at(-1), "world");
   await scene.stop();
   await scene.prepare("rm -r data");
   await scene.node(8002, { clusterKeyFile: scene.path("cluster.key") });
-  await scene.page(MEMBERSHIP, { from: "10.0.0.3" });
-  await scene.page(REDIS, { from: "$TOKEN", before: "--tls" });
+  await scene.page("membership", { from: "10.0.0.3" });
 });
 
 test.serial("the MQTT page", async (t) => {
   const scene = await Scene.open(t);
   scene.replace({ "1883": "8003", "--mqtt=embedded": "--mqtt=embedded:8003", " -t kvstore": " -h 127.0.0.1 -p 8003 -t kvstore" });
-  await scene.page(MQTT, { from: "--mqtt=embedded" });
+  await scene.page("mqtt", { from: "--mqtt=embedded" });
   await notices(scene, '"Key":"seen"', () => fetch(`http://127.0.0.1:${scene.port(8001)}/v1/kv/seen`, { method: "PUT", body: "1" }));
   t.is((await getJson<{ readonly value: string }>(scene, "/store/key?key=town")).value, "Bern");
 });
 
-test.serial("the pages of concord up and of agreed keys, on three nodes with etcd", async (t) => {
+test.serial("the pages of agreed keys, on three nodes with etcd", async (t) => {
   const scene = await Scene.open(t);
-  await scene.page(MEMBER, { from: "npm start", before: "concord serve" });
-  await scene.page(MEMBER, { from: "concord status", before: "concord serve" });
+  await scene.page("etcd", { from: "concord up", before: "concord serve" });
   t.regex(scene.lastLines.join("\n"), /^Mode: default\..* Keys under "lock:" are agreed\.$/m);
+  await scene.stop();
+  await scene.prepare("rm -r data");
+  await scene.page("agreed-keys", { before: "redis-cli" });
   await waitFor("the prefix to be agreed", async () => (await put(scene, "lock:first")).ok);
-  scene.replace({ "name:ada": "lock:ada" });
-  const reserve = () => scene.page(AGREE, { from: "If-None-Match", before: "concord lock" });
-  await reserve();
-  await t.throwsAsync(reserve, { message: /error: 412/ });
-  for (const script of ["make-report.sh", "nightly.sh"]) {
-    scene.write(script, "#!/bin/sh\necho fence $CONCORD_FENCE\n");
-    chmodSync(scene.path(script), 0o755);
-  }
-  const given = `import { connect } from "concord/client"; const client = connect("http://localhost:8001");
-    const makeReport = ({ fence }) => console.log("fence", String(fence));`;
-  t.regex((await scene.page(AGREE, { from: "concord lock", before: "concord export", around: [given, ""] })).join(), /^fence \d+$/);
-  await scene.page(AGREE, { from: "concord export" });
+  await scene.page("agreed-keys", { from: "redis-cli", before: "concord serve" });
+  await scene.page("agreed-keys", { from: "concord export" });
   t.is(await getJson(scene, "/v1/kv/lock:first"), 1);
-  await scene.page("examples/manual/local-cluster.md");
-  await notices(scene, "data: ", () => put(scene, "hello"));
 });
 
 test.serial("the other ways to start agreed keys", async (t) => {
@@ -157,8 +143,7 @@ test.serial("the other ways to start agreed keys", async (t) => {
     await scene.stop();
     await scene.prepare("rm -r data");
   };
-  await restart(AGREE, "concord serve", "If-None-Match");
-  await restart(MEMBER, "concord serve", "concord status");
+  await restart("agreed-keys", "concord serve", "concord export");
 
   const { cert, key, ca } = (await certificatesFor(t, ["localhost"])).paths("localhost");
   const [port, ...raftPorts] = await freePorts(4);
@@ -172,9 +157,9 @@ test.serial("the other ways to start agreed keys", async (t) => {
   scene.replace({ "=etcd-login": `=${await secretFile(t, "root:secret\n")}` });
   for (const n of [1, 2, 3])
     scene.replace({ [`https://etcd${n}:2379`]: url, [`808${n}`]: `800${n}`, [`:700${n}`]: `:${raftPorts[n - 1]}` });
-  await restart(MEMBER, "--agree-login-file", "RAFT_BIND_ADDR");
+  await restart("etcd", "--agree-login-file", "RAFT_BIND_ADDR");
 
-  await scene.page(MEMBER, { from: "RAFT_BIND_ADDR" });
+  await scene.page("etcd", { from: "RAFT_BIND_ADDR" });
   await waitFor("an agreed write", async () => (await put(scene, "key1")).ok);
   t.is(await getJson(scene, "/v1/kv/key1"), 1);
 });
@@ -182,13 +167,14 @@ test.serial("the other ways to start agreed keys", async (t) => {
 /** ioredis waits one second for the slots, which a busy machine can miss. */
 const PATIENT = "slotsRefreshTimeout: 60_000";
 
-test.serial("the ring page", async (t) => {
+test.serial("the pages of the ring", async (t) => {
   const scene = await Scene.open(t);
-  t.regex((await scene.page(RING, { before: "createCluster" })).join("\n"), /3 copies of each/);
+  await scene.page("ring", { before: "createCluster" });
   scene.replace({ "}]);": `}], { ${PATIENT} });` });
   const imports = 'import { Cluster } from "ioredis"; import { createCluster } from "redis";';
   const use = 'console.log(await ioredis.ping(), await nodeRedis.sendCommand(undefined, true, ["PING"])); process.exit();';
-  t.deepEqual(await scene.page(RING, { from: "createCluster", before: "dnsLookup", around: [imports, use] }), ["PONG PONG"]);
+  t.deepEqual(await scene.page("ring", { from: "createCluster", before: "dnsLookup", around: [imports, use] }), ["PONG PONG"]);
+  await scene.page("operating-a-ring", { before: "concord forget" });
   await scene.stop();
 
   // With one copy of each key, the loss of one node loses partitions.
@@ -209,7 +195,7 @@ test.serial("the ring page", async (t) => {
     return peers.every(({ status }) => status === "dead");
   });
   scene.replace({ "7,12": held.join() });
-  await scene.page(RING, { from: "concord forget" });
+  await scene.page("operating-a-ring", { from: "concord forget" });
   t.is((await getJson<unknown[]>(scene, "/store")).length, keys.length);
 });
 
@@ -234,9 +220,7 @@ test.serial("the cluster client with TLS and a token", async (t) => {
     const { nodes = [], moves = [] } = JSON.parse((await scene.prepare(`${status} || echo {}`)).at(-1)!) as Partial<RingReport>;
     return moves.length === 0 && nodes.filter(({ partitions }) => partitions.length === 4).length === 2;
   });
-  t.deepEqual(await scene.page(RING, { from: "dnsLookup", before: "concord forget", around: [imports, use] }), [
-    "localhost,localhost Bern",
-  ]);
+  t.deepEqual(await scene.page("ring", { from: "dnsLookup", around: [imports, use] }), ["localhost,localhost Bern"]);
 });
 
 test.serial("the page that replaces Redis and Sentinel", async (t) => {
@@ -245,27 +229,39 @@ test.serial("the page that replaces Redis and Sentinel", async (t) => {
     await connectLines(t, redisPort)
   )("RPUSH jobs imported");
   scene.replace({ "localhost:6379": `127.0.0.1:${redisPort}` });
-  await scene.page(PRIMARY, { from: "--primary=mymaster", before: "SENTINEL" });
+  await scene.page("from-redis", { before: "concord status" });
   const urls = [8001, 8002, 8003].map((port) => ({ url: `http://127.0.0.1:${scene.port(port)}` }));
   const allFollow = async () => (await Promise.all(urls.map(primaryStatus))).every(({ copies }) => copies.length === 2);
   await waitFor("two followers", allFollow);
   await waitFor("a voter to spare", async () => (await primaryStatus(urls[0]!)).voters?.spare === 1);
-  await scene.page(PRIMARY, { from: "SENTINEL", around: ["", "redis.disconnect(); process.exit();"] });
+  await scene.page("from-redis", { from: "concord status", around: ["", "redis.disconnect(); process.exit();"] });
   t.deepEqual(await getJson(scene, "/v1/kv/jobs"), ["imported", "send mail"]);
   t.like(await primaryStatus(urls[0]!), { role: "primary" });
-  await scene.page("examples/manual/applications.md", { around: ["", "process.exit();"] });
+  await scene.page("sentinel");
+  t.deepEqual(await scene.page("applications", { around: ["", "process.exit();"] }), ["welcome-7"]);
   t.deepEqual(await getJson(scene, "/v1/kv/bull:mail:wait"), ["welcome-7"]);
 });
 
-test.serial("the section about voters", async (t) => {
+test.serial("the pages of voters and locks", async (t) => {
   const scene = await Scene.open(t);
-  await scene.page(PRIMARY, { before: "--primary=mymaster" });
-  const voters = async () => (await primaryStatus({ url: `http://127.0.0.1:${scene.port(8001)}` })).voters;
-  await waitFor("three voters", async () => (await voters())?.spare === 1);
-  t.like(await voters(), { isInEffect: true, needed: 2 });
+  await scene.page("voters");
+  await scene.page("operating-voters");
+  scene.write("nightly.sh", "#!/bin/sh\n");
+  chmodSync(scene.path("nightly.sh"), 0o755);
+  const given = `import { connect } from "concord/client"; const client = connect("http://localhost:8001");
+    const makeReport = ({ fence }) => console.log("fence", String(fence));`;
+  t.regex((await scene.page("locks", { before: "If-None-Match", around: [given, ""] })).join(), /^fence \d+$/);
+  const reserve = () => scene.page("locks", { from: "If-None-Match" });
+  await reserve();
+  await t.throwsAsync(reserve, { message: /error: 412/ });
 });
 
-test.serial("every command and program in the reference pages has run", (t) => {
+test.serial("the page of two nodes", async (t) => {
+  const scene = await Scene.open(t);
+  t.regex((await scene.page("two-nodes")).join("\n"), /with a second copy on node/);
+});
+
+test.serial("every command and program in the manual has run", (t) => {
   const left = EXAMPLES.filter((example) => !DONE.has(example));
   t.true(DONE.size > 50);
   const unexplained = left.filter(({ text }) => !Object.hasOwn(NOT_RUN, text)).map(({ page, text }) => `${page}: ${text}`);

@@ -1,7 +1,7 @@
 /**
  * Runs the commands of the pages in examples/manual. Unlike a lesson, such a page is not one session and rarely shows output, so
  * manual.test.ts gives each command its surroundings, and this file checks that it succeeds. Output is compared where the page shows it:
- * in a console block, or as a comment that is JSON or one word.
+ * in a console block, or as a comment that is JSON or one word. There, … stands for any text.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,6 +19,7 @@ import { readFences } from "./lesson.ts";
 import { cloneFor, readText } from "./test-lesson.ts";
 
 export interface Example {
+  /** The file's name without `.md`, or its path if it is not in examples/manual. */
   readonly page: string;
   /** `program`: JavaScript or TypeScript. `unknown`: a block of another language, which no test can run. */
   readonly kind: "command" | "program" | "unknown";
@@ -59,7 +60,7 @@ const RUN_ELSEWHERE = /\/(?:deploying|rotating-secrets)\.md$/;
 export const EXAMPLES: readonly Example[] = ["examples/manual", "cmd", "lib"]
   .flatMap(listFiles)
   .filter((path) => path.endsWith(".md") && !RUN_ELSEWHERE.test(path))
-  .flatMap((page) => examplesIn(page, readText(page)))
+  .flatMap((page) => examplesIn(page.replace(/^examples\/manual\/(.*)\.md$/, "$1"), readText(page)))
   // readme.ts runs the README's commands.
   .concat(examplesIn("README.md", readText("README.md")).filter(({ kind }) => kind === "program"));
 
@@ -187,7 +188,7 @@ export class Scene {
       try {
         const lines = await this.#toEnd(example, input.length > 0 ? `${command} < input` : command);
         const printed = lines.map((line) => masked(this.#ports.output(line)));
-        const missing = shown.find((line) => !printed.includes(masked(line)));
+        const missing = shown.find((line) => !printed.some((one) => fits(one, masked(line))));
         if (missing === undefined) return lines;
         throw new Error(`${example.page}: ${text} did not print ${missing}\n${lines.join("\n")}`);
       } catch (error) {
@@ -231,7 +232,12 @@ export class Scene {
   }
 }
 
-/** Also masks what etcd chooses: its leader, and its ports if the usual ones are in use. */
+/** Also masks the leader, which etcd chooses. */
 function masked(line: string): string {
-  return plain(line.replace(/leader is \w+|\b(?:leader|voter)\b|:\d{5}\b/g, "…"));
+  return plain(line.replace(/leader is \w+/g, "…"));
+}
+
+function fits(printed: string, shown: string): boolean {
+  const parts = shown.split("…").map((part) => part.replace(/[^\w ]/g, "\\$&"));
+  return new RegExp(`^${parts.join(".*")}$`).test(printed);
 }

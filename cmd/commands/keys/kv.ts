@@ -37,7 +37,8 @@ export const put = createCommand({
       "byte order mark before JSON is removed.",
     `--type takes a media type, or a type of key: ${KEY_TYPES.join(", ")}. With a type of key, VALUE is what concord get prints, ` +
       "and the write is refused if the key holds another type. --member and --add write one member and leave the others.",
-    "OK means that the value is durable on this node's disk. The node then replicates it to its peers.",
+    "OK means that the value is synced to disk: on this node in the default mode, on a holder in a ring, on the primary and a " +
+      "reachable follower with --primary, and on a majority with voters.",
   ],
   args: {
     key: KEY,

@@ -1,5 +1,5 @@
 /**
- * Executes an operation that changes a collection, or whose key has member entries ("Collections" in examples/manual/default-mode.md).
+ * Executes an operation that changes a collection, or whose key has member entries ("Collections" in examples/manual/conflicts.md).
  *
  * Planning validates the operation and changes nothing. Each case has a function that returns how to apply it.
  */

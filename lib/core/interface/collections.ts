@@ -1,5 +1,5 @@
 /**
- * Hashes, sets, sorted sets, lists and streams, as commands read and change them ("Collections" in examples/manual/default-mode.md).
+ * Hashes, sets, sorted sets, lists and streams, as commands read and change them ("Collections" in examples/manual/conflicts.md).
  *
  * Read: `collectionOf(kv.get(key), policy)` (lib/core/collections/whole.ts). The value's `tag` and `expiresAtMs` are the collection's.
  * Write: `kv.write([{ key, collection: { type, changes } }])`, with a condition if the changes depend on a read. The receipt reports what

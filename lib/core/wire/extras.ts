@@ -36,7 +36,7 @@ export interface Extras {
   readonly reads?: number | undefined;
   /** In a pong: the sender accepts counters as deltas in pushes (lib/core/policy/counter-delta.ts). */
   readonly takesDeltas?: boolean | undefined;
-  /** In a pong: the sender shows member entries as collections ("Collections" in examples/manual/default-mode.md). */
+  /** In a pong: the sender shows member entries as collections ("Collections" in examples/manual/conflicts.md). */
   readonly storesMembers?: boolean | undefined;
   /** In a ping and in a repair request: the sender knows streams. */
   readonly storesStreams?: boolean | undefined;

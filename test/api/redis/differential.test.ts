@@ -136,7 +136,7 @@ test("corner cases get the same replies", async (t) => {
 test("the manual lists exactly the differences that this test knows", (t) => {
   const manual = readFileSync("examples/manual/redis-differences.md", "utf8");
   const section = manual.split("\n## ").find((text) => text.startsWith("What differs from Redis"))!;
-  const [, , ...names] = [...section.matchAll(/^\| (.+?) +\|/gm)].map(([, name]) => name!);
+  const names = [...section.matchAll(/^\| (?!name |-)(.+?) +\|/gm)].map(([, name]) => name!);
   t.deepEqual(names.toSorted(), Object.keys(DIFFERENCES).toSorted());
 });
 

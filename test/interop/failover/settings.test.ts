@@ -112,7 +112,7 @@ test("ioredis with failoverDetector and no handler, as the manual of 0.5.0 advis
 
 test("the manual gives these settings", (t) => {
   const read = (...files: string[]) => files.map((file) => readFileSync(file, "utf8").replace(/[\s,]/g, "")).join();
-  const manual = read("examples/manual/voters.md", "examples/manual/applications.md");
+  const manual = read("examples/manual/from-redis.md", "examples/manual/applications.md");
   const settings = read(`${FOLDER}/settings.ts`, `${FOLDER}/list_queue.py`).match(
     /(?<=[A-Z]=\{).*?(?=\};)|redis\.on\(.*?\}\);|socket_timeout=\d+\)/g,
   )!;

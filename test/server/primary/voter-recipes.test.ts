@@ -1,4 +1,4 @@
-/** The recipes of "Operating voters" in examples/manual/voters.md, with real processes. */
+/** The recipes of examples/manual/operating-voters.md, with real processes. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";

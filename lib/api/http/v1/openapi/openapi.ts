@@ -62,8 +62,9 @@ export interface OpenApi {
 
 const DESCRIPTION = [
   "A replicated key-value store: any node accepts reads and writes, and nodes repair their differences. Errors under /v1 are RFC 9457 problem documents.",
-  "A write is durable on the node that responds. That node alone checks ETags and conditions, so two nodes may both accept concurrent",
-  "writes, and the key then has siblings. A key appears in the path as it is, including its slashes; other special characters are percent-encoded once, as UTF-8.",
+  "An acknowledged write is synced to disk. In the default mode and on a ring, one node checks ETags and conditions, so two nodes may both",
+  "accept concurrent writes, and the key then has siblings. With voters, and for agreed keys, conditions hold for the whole cluster.",
+  "A key appears in the path as it is, including its slashes; other special characters are percent-encoded once, as UTF-8.",
   "The same keys are available over gRPC (with server reflection) and the Redis protocol.",
 ].join(" ");
 
@@ -91,7 +92,7 @@ export function describeApi(routes: readonly DescribedRoute[], version: string, 
     info: {
       title: "Concord",
       version,
-      summary: "An eventually consistent, replicated key-value store",
+      summary: "A replicated key-value store",
       description: DESCRIPTION,
       license: { name: "MIT", identifier: "MIT" },
     },
