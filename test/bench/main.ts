@@ -11,6 +11,7 @@ const benches: Readonly<Record<string, () => Promise<{ run(): Promise<void> }>>>
   collections: () => import("./collections/main.ts"),
   groups: () => import("./collections/groups.ts"),
   repair: () => import("./repair.ts"),
+  recovery: () => import("./recovery/main.ts"),
   wire: () => import("./wire.ts"),
   ring: () => import("./ring/ring.ts"),
 };
