@@ -143,9 +143,10 @@ function repairOf({ lastRepair, repairingWith, repairing }: NodeReport): string 
   return running === "" ? last : `${running}; previous: ${last}`;
 }
 
-function progressText({ entriesIn, entriesExpected }: NonNullable<NodeReport["repairing"]>): string {
+function progressText({ entriesIn, entriesExpected, leftMs }: NonNullable<NodeReport["repairing"]>): string {
   if (entriesExpected === undefined) return `${counted(entriesIn, "entry", "entries")} received`;
-  return `${entriesIn} of about ${counted(entriesExpected, "entry", "entries")} received`;
+  const left = leftMs === undefined ? "" : `, about ${durationText(Math.max(leftMs, 1_000))} left`;
+  return `${entriesIn} of about ${counted(entriesExpected, "entry", "entries")} received${left}`;
 }
 
 function stalledOf({ peer, sinceMs, why }: NonNullable<NodeReport["stalledRepairs"]>[number], nowMs: number): string {

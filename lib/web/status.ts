@@ -90,6 +90,7 @@ export interface Repairing {
   readonly entriesIn: number;
   readonly bytesIn: number;
   readonly entriesExpected?: number;
+  readonly leftMs?: number;
 }
 
 /** Covers the last hour. */

@@ -130,12 +130,13 @@ test("status: disk usage and repair progress", (t) => {
     sinceMs: 0,
     entriesIn: 41,
     entriesExpected: 680,
+    leftMs: 7_400,
     bytesIn: 1,
   } as const;
   const disk = { usedBytes: 283_095, grownBytes: 0, freeBytes: 83_981_369_344, sizeBytes: 1 };
   const text = renderStatus({ ...report, disk, repairing, repairingWith: repairing.peer, lastRepair: undefined }, 0, plain);
   t.regex(text, /^disk {9}283 kB of data, 84 GB free$/m);
-  t.regex(text, /^last repair {2}in progress with http:\/\/localhost:8002, 41 of about 680 entries received$/m);
+  t.regex(text, /^last repair {2}in progress with http:\/\/localhost:8002, 41 of about 680 entries received, about 7 s left$/m);
 });
 
 test("durations and sizes are rounded", (t) => {

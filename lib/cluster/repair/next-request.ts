@@ -132,6 +132,10 @@ export class RequestPlanner {
     this.#previousExchange = this.#theirCells === cells ? exchange : undefined;
   }
 
+  dotsLeftIn(theirs: Context): number {
+    return theirs.minus(this.#seen).dotCount() + this.#wanted.dotCount();
+  }
+
   /** Records the last page. */
   end({ namesDeletions }: RepairAnswer): void {
     this.#note(namesDeletions);

@@ -11,7 +11,9 @@
  *
  * A repair can be aborted at any point. Merged entries are kept, and the next repair continues from there.
  */
+import { firstRangeEndingAtOrAfter } from "../../core/data/ranges.ts";
 import type { Context } from "../../core/data/context.ts";
+import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import { ConcordError } from "../../core/errors.ts";
@@ -36,8 +38,14 @@ export type PullResult = "joined" | "behind" | "differs" | "too-many-drops";
 /** Bytes of entries merged per step: a few hundred microseconds of hashing. */
 const STEP_BYTES_MAX = 128 * 1024;
 
-/** Limit on entries × context gaps per step. Gaps make each merge slower, so a step merges fewer entries when there are many. */
+/** Limit on entries × the context's ranges behind them, per step. Adding a dot moves those ranges. */
 const STEP_GAP_WORK_MAX = 1_000_000;
+
+/**
+ * The dots of replaced values are gaps in the context until the repair ends, and each batch stores the whole context. That takes about half
+ * as long as a step with this many gaps. Steps grow with more gaps, or the time of a refill would be quadratic.
+ */
+const GAPS_PER_STEP = 16_384;
 
 /** Backpressure: no further page is requested while this many wait to be merged. */
 const PAGES_AHEAD = 2;
@@ -98,6 +106,8 @@ export class Pull {
   #rewind: RewindSteps | undefined;
   /** How many entries the next step merges. */
   #stepEntries = 0;
+  /** The peer's dots that no page has covered yet. */
+  #dotsLeft = 0;
 
   /**
    * `canWait`: the repair may end as `behind`, so that the peer repairs itself first. Without `sketches`, the only fallback is a full
@@ -116,6 +126,11 @@ export class Pull {
 
   get counts(): PullFigures & { readonly kind: RepairKind; readonly why: string } {
     return { ...this.#counts, kind: this.#requests.kind, why: this.#requests.why };
+  }
+
+  /** An upper bound on the entries that remain to be merged: a dot that was replaced has none. 0 before the first page. */
+  get entriesLeft(): number {
+    return this.#pages.reduce((sum, { answer, merged }) => sum + answer.entries.length - merged, this.#dotsLeft);
   }
 
   /** The mark under which the peer's data was frozen when it sent the last page (handoff.ts). */
@@ -159,19 +174,22 @@ export class Pull {
     this.mirror?.checkPage(answer, theirs);
     this.#pages.push({ answer, theirs, nowMs, merged: 0 });
     if (answer.more && answer.found === undefined) this.#requests.cover(answer);
+    this.#dotsLeft = answer.more ? this.#requests.dotsLeftIn(theirs) : 0;
     return this.#mergeSlice(this.#pages[0]!, merged);
   }
 
   #mergeSlice(page: Page, merged: MergeOutcome[]): PullResult | undefined {
     const { entries } = page.answer;
     const { stepEntriesMax, firstStepEntries } = this.#options;
+    const { context } = this.#store;
+    const scale = Math.max(1, context.exceptionCount / GAPS_PER_STEP);
     this.#stepEntries = Math.min(stepEntriesMax, this.#stepEntries + firstStepEntries);
-    const stepEntries = Math.min(this.#stepEntries, Math.ceil(STEP_GAP_WORK_MAX / (1 + this.#store.context.exceptionCount)));
-    const end = Math.min(entries.length, page.merged + stepEntries);
-    for (let bytes = 0; page.merged < end && bytes < STEP_BYTES_MAX;) {
+    const end = Math.min(entries.length, page.merged + scale * this.#stepEntries);
+    for (let bytes = 0, gapWork = 0; page.merged < end && bytes < scale * STEP_BYTES_MAX && gapWork < STEP_GAP_WORK_MAX;) {
       const entry = entries[page.merged++]!;
       bytes += entry.key.length + entry.record.length;
       this.#merge(entry, page.theirs, page.nowMs, merged);
+      gapWork += rangesBehind(context, entry, merged.at(-1));
     }
     if (page.merged < entries.length) return undefined;
     this.#pages.shift();
@@ -332,6 +350,14 @@ export class Pull {
     this.#received.stop();
     this.#received = new ReceivedDots(this.#store);
   }
+}
+
+/** Pages are in the order of their dots, so this is at most 1 unless the repair fills gaps. */
+function rangesBehind(context: Context, { gone }: WireEntry, outcome: MergeOutcome | undefined): number {
+  const dot = outcome instanceof Arrival ? outcome.dot : (outcome?.theirs[0]?.dot ?? gone[0]);
+  if (dot === undefined) return 0;
+  const ranges = context.rangesOf(dot.incarnation);
+  return (ranges.length - firstRangeEndingAtOrAfter(ranges, dot.counter)) / 2;
 }
 
 /** Limits of one repair. */

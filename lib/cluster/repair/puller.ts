@@ -27,6 +27,8 @@ export interface PullerOptions extends PullOptions {
   readonly jitterMs: number;
   /** Returns false while it is another copy's turn to repair. */
   readonly mayStart?: () => boolean;
+  /** How many values the peer held at its last ping. */
+  readonly countOf?: (peer: string) => number | undefined;
 }
 
 /** The repair is aborted after this many attempts for one page. */
@@ -43,6 +45,9 @@ const SKETCH_WAITS_MAX = 60;
 
 /** Longer than a peer takes to merge the last page. */
 const POSTPONED_MS = 5_000;
+
+/** A repair that lasts this long reports its progress, and then again at this interval. */
+const REPORT_EVERY_MS = 5_000;
 
 /** Upper limit of the exponential backoff. */
 const BACKOFF_MAX_MS = 60_000;
@@ -76,8 +81,9 @@ interface Session {
   readonly peer: string;
   readonly pull: Pull;
   readonly startedMs: number;
-  /** How many more values than this node the peer held at the start. */
-  readonly expected: number;
+  /** How many values the peer held at the start. */
+  readonly peerCount: number;
+  reportedMs: number;
   /** The mark for which the peer awaited a receipt when the repair began. */
   readonly mark: string | undefined;
   /** The gap in its pushes that the peer had announced when the repair began. */
@@ -133,10 +139,14 @@ export class Puller {
 
   progress({ monotonicMs, wallMs }: Now): RepairProgress | undefined {
     if (this.#session === undefined) return undefined;
-    const { peer, pull, startedMs, expected } = this.#session;
+    const { peer, pull, startedMs, peerCount } = this.#session;
     const { kind, why, entriesIn, bytesIn } = pull.counts;
-    const entriesExpected = expected > entriesIn ? expected : undefined;
-    return { peer, kind, why, entriesIn, bytesIn, sinceMs: Math.round(wallMs - monotonicMs + startedMs), entriesExpected };
+    const progress = { peer, kind, why, entriesIn, bytesIn, sinceMs: Math.round(wallMs - monotonicMs + startedMs) };
+    if (entriesIn === 0) return { ...progress, entriesExpected: peerCount > this.#store.count ? peerCount - this.#store.count : undefined };
+    // Keys that are written during the repair arrive again, so there may be more entries than the peer has.
+    const left = Math.min(pull.entriesLeft, peerCount > entriesIn ? peerCount - entriesIn : Infinity);
+    if (left === 0) return progress;
+    return { ...progress, entriesExpected: entriesIn + left, leftMs: Math.round(((monotonicMs - startedMs) * left) / entriesIn) };
   }
 
   get endedCount(): number {
@@ -256,6 +266,14 @@ export class Puller {
     return [this.#sendRequest(session, now)];
   }
 
+  /** Returns the event to log for a long repair. */
+  reportProgress(now: Now): Output[] {
+    const session = this.#session;
+    if (session === undefined || now.monotonicMs - session.reportedMs < REPORT_EVERY_MS || session.pull.entriesLeft === 0) return [];
+    session.reportedMs = now.monotonicMs;
+    return [{ type: "event", event: { kind: "repair-progress", progress: this.progress(now)! } }];
+  }
+
   onPeerDown(peer: string, now: Now): Output[] {
     const isManual = this.#scheduled.get(peer)?.isManual === true;
     this.#scheduled.delete(peer);
@@ -349,13 +367,13 @@ export class Puller {
       pull.acceptsRemovals = acceptsRemovals || mirror !== undefined;
       pull.mirror = mirror;
       pull.waitsForSketch ||= mirror !== undefined && waits < SKETCH_WAITS_MAX;
-      const expected = (summary?.count ?? 0) - this.#store.count;
       const mark = this.receipts.awaitedBy(peer);
       this.#session = {
         peer,
         pull,
         startedMs: now.monotonicMs,
-        expected,
+        peerCount: summary?.count ?? this.#options.countOf?.(peer) ?? 0,
+        reportedMs: now.monotonicMs,
         mark,
         gap: this.#gaps.awaitedBy(peer),
         exchange: 0,

@@ -195,7 +195,14 @@ export class Copy {
   /** The timeouts of pushes, repairs and comparisons. */
   onTick(now: Now): Output[] {
     this.#sketchBuilder.onTick();
-    return [...this.pusher.onTick(now), ...this.puller.onTick(now), ...this.puller.stalls.onTick(now), ...this.comparer.onTick(now)];
+    const { pusher, puller, comparer } = this;
+    return [
+      ...pusher.onTick(now),
+      ...puller.onTick(now),
+      ...puller.reportProgress(now),
+      ...puller.stalls.onTick(now),
+      ...comparer.onTick(now),
+    ];
   }
 
   scrubSlice(now: Now): Output[] {

@@ -33,7 +33,8 @@ export class FullCopy implements Placement {
 
   constructor(store: Store, node: PlacementDeps, now: Now) {
     const { membership, members, pings } = node;
-    this.copy = new Copy(store, allMembers(node), node, now);
+    const countOf = (peer: string) => membership.find(peer)?.summary?.count;
+    this.copy = new Copy(store, allMembers(node), { ...node, options: { ...node.options, countOf } }, now);
     this.data = store;
     this.reader = store.reader;
     this.scrubber = this.copy.scrubber;

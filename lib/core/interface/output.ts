@@ -93,6 +93,8 @@ export interface RepairProgress extends Pick<RepairReceipt, "peer" | "kind" | "w
   readonly sinceMs: number;
   /** An estimate of the total number of entries; missing if unknown. */
   readonly entriesExpected?: number | undefined;
+  /** An estimate of the time until the last entry, at the speed so far; missing if unknown. */
+  readonly leftMs?: number | undefined;
 }
 
 /** A peer's data differs, and repair has made no progress for minutes. */
@@ -141,6 +143,7 @@ export type ReplicaEvent =
   | { readonly kind: "in-sync"; readonly peer: string }
   | { readonly kind: "differs"; readonly peer: string }
   | { readonly kind: "repair-started"; readonly peer: string }
+  | { readonly kind: "repair-progress"; readonly progress: RepairProgress }
   | { readonly kind: "repair-ended"; readonly receipt: RepairReceipt }
   | { readonly kind: "repair-stalled"; readonly peer: string; readonly forMs: number; readonly why: string }
   /** The result of a comparison, or the reason why it failed. The ticket is that of the request. */

@@ -1,5 +1,5 @@
 /** Turns each event of a node into one log line, or none. The base protocol fixes the wording of the lines about peers and hashes. */
-import type { RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
+import type { RepairProgress, RepairReceipt, ReplicaEvent } from "../../core/interface/output.ts";
 import { printableKey } from "../../core/rows/damaged.ts";
 import type { LogLevel } from "../../core/ports.ts";
 import type { ScrubReport } from "../../core/interface/status.ts";
@@ -94,6 +94,8 @@ function lineOfReplication(event: EventOf<ReplicationKind>): Line | undefined {
       return info(`${event.peer}: store hashes differ, replicating`);
     case "repair-started":
       return debug(`${event.peer}: repair started`);
+    case "repair-progress":
+      return lineOfProgress(event.progress);
     case "repair-ended":
       return lineOfRepair(event.receipt);
     case "repair-stalled":
@@ -187,6 +189,12 @@ function scrubText({ records, bytes, damaged, remade, lost, tablesWrong, tookMs 
 function lineOfScrub(report: ScrubReport): Line {
   const text = `scrub: ${scrubText(report)}`;
   return report.damaged + report.remade + report.lost > 0 || report.tablesWrong ? warn(text) : info(text);
+}
+
+function lineOfProgress({ peer, kind, entriesIn, entriesExpected, leftMs }: RepairProgress): Line {
+  const total = entriesExpected === undefined ? "" : ` of about ${entriesExpected}`;
+  const left = leftMs === undefined ? "" : `, about ${Math.ceil(leftMs / 1_000)} s left`;
+  return info(`${peer}: repairing by ${kind}: ${entriesIn}${total} entries received${left}`);
 }
 
 function lineOfRepair(receipt: RepairReceipt): Line {

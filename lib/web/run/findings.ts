@@ -142,9 +142,10 @@ function differences({ nodes }: Cluster): Finding[] {
 function progressOf({ status, address }: ClusterNode, nodes: readonly ClusterNode[]): string {
   const repairing = status?.repairing ?? nodes.find((node) => node.status?.repairing?.peer === address)?.status?.repairing;
   if (repairing !== undefined) {
-    const { entriesIn, entriesExpected, bytesIn } = repairing;
+    const { entriesIn, entriesExpected, bytesIn, leftMs } = repairing;
     const of = entriesExpected === undefined ? "" : ` of about ${count(entriesExpected)}`;
-    return `A repair is running: ${count(entriesIn)}${of} entries received, ${size(bytesIn)}.`;
+    const left = leftMs === undefined ? "" : `, about ${duration(Math.max(leftMs, 1_000))} left`;
+    return `A repair is running: ${count(entriesIn)}${of} entries received, ${size(bytesIn)}${left}.`;
   }
   if (status?.stalledRepairs !== undefined) return "Its repairs are stalled. See the node's log for the reason.";
   return "The next pings will start a repair.";

@@ -82,6 +82,20 @@ test("a slice is also limited by bytes", async (t) => {
   t.true(pull.isBusy);
 });
 
+test("slices grow with the gaps in the context, and shrink only if their dots come before those gaps", async (t) => {
+  const firstSlice = async (gapsFrom: number, ofWriter: boolean): Promise<number> => {
+    const [a, b] = await createPair(1_500);
+    const gaps = new Context();
+    for (let n = 0; n <= 65_536; n++) gaps.add({ incarnation: ofWriter ? b.incarnation! : "zzzzzzzz", counter: gapsFrom + 2 * n });
+    a.joinContext(gaps);
+    const [pull, merged] = [new Pull(a, "full", PULL_OPTIONS, true), [] as MergeOutcome[]];
+    pull.onAnswer(exchanged({ ...pull.request(1), bytesMax: 1e6 }, b), NOW, merged);
+    return merged.length;
+  };
+  t.is(await firstSlice(1, false), 4 * SLICE_ENTRIES_MAX);
+  t.is(await firstSlice(2_000, true), 16);
+});
+
 /** Anything that may happen between two steps of a pull. */
 const happening = fc.oneof(
   { weight: 3, arbitrary: fc.constant({ type: "answer" as const }) },

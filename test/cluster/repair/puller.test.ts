@@ -5,6 +5,7 @@ import { summaryOf, type RepairAnswer, type RepairRequest } from "../../../lib/c
 import type { Output, RepairReceipt } from "../../../lib/core/interface/output.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import { Puller, type PullerStep } from "../../../lib/cluster/repair/puller.ts";
+import { lineOf } from "../../../lib/server/observability/log-lines.ts";
 import { at, createRandom, START_MS } from "../../support/deterministic.ts";
 import { json, openTestStore, stateOf } from "../../support/stores.ts";
 import { exchanged, pullToEnd } from "../../support/world.ts";
@@ -111,6 +112,23 @@ test("progress reports the entries received and an estimate of the total", async
   const { entriesIn, entriesExpected, bytesIn } = puller.progress(at(20))!;
   t.true(entriesIn > 0 && entriesIn < 50 && bytesIn > 0, `${entriesIn} entries, ${bytesIn} bytes`);
   t.is(entriesExpected, 50);
+});
+
+test("a long catch-up logs its progress and the time left, although both nodes have as many keys", async (t) => {
+  const { mine, theirs, puller } = await createBench({ answerBytesMax: 400, countOf: () => 50 });
+  for (let n = 0; n < 50; n++) theirs.put(`k${n}`, json("1"), NOW);
+  pullToEnd(mine, theirs);
+  for (let n = 0; n < 150; n++) theirs.put(`k${n % 50}`, json("2"), NOW);
+  puller.schedule("b", true, at(0));
+  puller.onAnswer(exchanged(requestIn(puller.onTick(at(0))), theirs), at(10));
+  t.deepEqual(puller.reportProgress(at(4_000)), []);
+  const { entriesIn } = puller.progress(at(5_000))!;
+  const lines = puller.reportProgress(at(5_000)).map((output) => output.type === "event" && lineOf(output.event));
+  const seconds = Math.ceil((5 * (50 - entriesIn)) / entriesIn);
+  t.deepEqual(lines, [
+    { level: "info", text: `b: repairing by delta: ${entriesIn} of about 50 entries received, about ${seconds} s left` },
+  ]);
+  t.deepEqual(puller.reportProgress(at(9_000)), []);
 });
 
 test("an empty replica requests everything", async (t) => {
