@@ -19,7 +19,7 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["repairs merge", "the-old-primary-is-rewound", ELECTION, 'this.#role.is === "candidate" && this.#role.way === "by-merging"', "true"],
   ["a push of any claim is taken", "a-deposed-primary-is-refused", FLOW, "isFromPrimary && extras.history ===", "extras.history ==="],
   ["a cut push confirms", "a-cut-push-confirms-nothing", MODE, "this.#deps.copy.store.history === undefined", "true"],
-  ["a point is taken unchecked", "a-cut-push-confirms-nothing", HISTORY, " || point.digest !== this.#digest", ""],
+  ["a point is taken unchecked", "a-cut-push-confirms-nothing", HISTORY, " || !this.#equals(point)", ""],
   [
     "equal data keeps its old claim",
     "equal-data-stores-the-new-claim",

@@ -427,10 +427,16 @@ test("the WAL is truncated after a rest, and keeps the records that are not chec
 });
 
 test("a large batch bypasses the WAL only if its keys are in order", async (t) => {
-  for (const step of [1, 7]) {
+  for (const [step, isPacked] of [
+    [1, true],
+    [1, false],
+    [7, true],
+    [7, false],
+  ] as const) {
     const disk = new SimulatedDisk(1);
     const storage = await disk.open({ ...LIMITS, rowsMax: 1_000 });
-    await storage.write(RowPack.of(Array.from({ length: 16 }, (_, i) => put(`e${10 + ((step * i) % 16)}`, "v".repeat(500)))));
+    const rows = Array.from({ length: 16 }, (_, i) => put(`e${10 + ((step * i) % 16)}`, "v".repeat(500)));
+    await storage.write(isPacked ? RowPack.of(rows) : rows);
     t.is(rowsOf(disk.tree, "e", "f").length, step === 1 ? 16 : 0);
     t.is(rowsOf(await disk.open(), "e", "f").length, 16);
   }

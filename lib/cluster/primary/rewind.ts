@@ -24,14 +24,20 @@ export class Rewind implements Mirror {
   readonly #report: (event: Discarded) => void;
   /** Pushes go on during a repair and overtake it, so only what the copy had before can have diverged. */
   readonly #before: Context;
-  readonly #removedSince = new Context();
+  /** Unsorted counters. They come in random order, in which adding them to a context would take quadratic time. */
+  readonly #removedSince = new Map<Incarnation, number[]>();
 
   constructor(store: Store, stepEntries: number, report: (event: Discarded) => void) {
     this.#store = store;
     this.#stepEntries = stepEntries;
     this.#report = report;
     this.#before = store.context.clone();
-    this.stop = store.listen((dot, live) => void (live || this.#removedSince.add(dot)));
+    this.stop = store.listen((dot, live) => (live ? undefined : this.#onRemoved(dot)));
+  }
+
+  #onRemoved({ incarnation, counter }: Dot): void {
+    if (!this.#removedSince.has(incarnation)) this.#removedSince.set(incarnation, []);
+    this.#removedSince.get(incarnation)!.push(counter);
   }
 
   /** Writes from outside the primary's history may have been acknowledged, so a copy that has any is left as it is. */
@@ -48,7 +54,8 @@ export class Rewind implements Mirror {
 
   plan(theirs: Context, onlyTheirs: readonly Dot[]): RewindSteps | undefined {
     const discarded = this.#before.minus(theirs);
-    const replaced = Context.of(onlyTheirs.filter((dot) => this.#before.has(dot) && !this.#removedSince.has(dot)));
+    const replaced = Context.of(onlyTheirs.filter((dot) => this.#before.has(dot)));
+    for (const [incarnation, counters] of this.#removedSince) for (const counter of counters) replaced.remove({ incarnation, counter });
     return discarded.isEmpty && replaced.isEmpty ? undefined : this.#steps(discarded, replaced);
   }
 

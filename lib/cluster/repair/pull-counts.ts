@@ -1,4 +1,5 @@
 /** Counts the traffic and the changes of one repair, for its receipt. */
+import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { holds } from "../../core/data/entry.ts";
 import { encodeFrame, entriesBytes } from "../../core/wire/frame.ts";
@@ -45,7 +46,7 @@ export class PullCounts {
   }
 
   onMerged(outcome: MergeOutcome): void {
-    if (outcome.arrived !== undefined) return void this.differences++;
+    if (outcome instanceof Arrival) return void (this.differences += outcome.old === undefined ? 1 : 2);
     const { before, after } = outcome;
     if (before === after) return;
     for (const sibling of after) if (!holds(before, sibling)) this.differences++;

@@ -18,6 +18,7 @@ import { dotOfKey, sameDot, type Dot } from "../../core/data/dot.ts";
 import { dotAtEnd, indexAt, type EntryKey } from "../../core/data/layout.ts";
 import type { Summary, WireEntry } from "../../core/wire/message.ts";
 import type { Store } from "../../core/store/store.ts";
+import { Arrival } from "../../core/store/arrival.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import { checkDiskSpace } from "../../core/rows/disk-space.ts";
 import { dotsOf } from "../../core/data/entry.ts";
@@ -167,7 +168,7 @@ export class ReceivedDots {
   /** Per key, the dots that the peer holds and this node does not. */
   readonly #superseded = new Map<EntryKey, Dot[]>();
   readonly #stopListening: () => void;
-  /** Keys with a value that was recently replaced or deleted here. */
+  /** Keys with a value that was recently replaced or deleted here, other than by the peer's entries: it holds none of those values. */
   readonly #removedFrom: Set<EntryKey>;
   /** The keys in `#removedFrom` that the peer has sent. */
   readonly #keys = new Set<EntryKey>();
@@ -177,8 +178,9 @@ export class ReceivedDots {
     this.#store = store;
     this.#removedFrom = store.recentRemovals.keys();
     this.#stopListening = store.listen((dot, live, key) => {
-      if (!live) this.#removedFrom.add(key);
-      if (!live && !this.#merging && this.dots.has(dot)) this.#supersede(key, dot);
+      if (live || this.#merging) return;
+      this.#removedFrom.add(key);
+      if (this.dots.has(dot)) this.#supersede(key, dot);
     });
   }
 
@@ -197,10 +199,13 @@ export class ReceivedDots {
     checkDiskSpace(this.#store.reader, entry);
     this.#merging = true;
     try {
+      const { counter } = this.#store;
       const outcome = this.#store.merge(entry, theirContext, nowMs);
+      // Resolving concurrent touches is a write of this node.
+      if (this.#store.counter !== counter) this.#removedFrom.add(entry.key);
       if (this.#removedFrom.size > 0 && this.#removedFrom.has(entry.key)) this.#keys.add(entry.key);
-      if (outcome.arrived !== undefined) {
-        this.dots.add(outcome.arrived);
+      if (outcome instanceof Arrival) {
+        this.dots.add(outcome.dot);
         if (this.#superseded.size > 0) this.#superseded.delete(entry.key);
         return outcome;
       }

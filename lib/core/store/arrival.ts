@@ -1,6 +1,6 @@
 /**
  * Fast path for merging the most common entries from a peer: one value without a TTL, whose key is new here or holds just the value that
- * the entry names as replaced.
+ * the entry names as replaced. An entry of a repair names none, but the peer's context shows that it has seen the value.
  *
  * Nothing has to be compared, so only the new value's dot and hash are checked, and its bytes are stored as received. All other entries,
  * including those that must be rejected, take the general path (Store.merge). Without the fast path, a SET takes about a fifth more
@@ -85,10 +85,11 @@ export function arrivalOf(
   store: ArrivalStore,
   nowMs: number,
   held?: Uint8Array,
+  theirContext?: Context,
 ): ArrivalParts | undefined {
-  if (gone.length !== (held === undefined ? 0 : 1) || record.length === 0 || record.length > MERGED_BYTES_MAX) return undefined;
+  if (gone.length > (held === undefined ? 0 : 1) || record.length === 0 || record.length > MERGED_BYTES_MAX) return undefined;
   const old = held && lastingValueIn(held);
-  if (held !== undefined && (old === undefined || !sameDot(old.dot, gone[0]!))) return undefined;
+  if (held !== undefined && (old === undefined || !isReplaced(old.dot, gone[0], theirContext))) return undefined;
   const single = singleSibling(record);
   if (single === undefined) return undefined;
   const { dot, stamp, expiresAtMs, contentType, touched } = single.head;
@@ -100,6 +101,10 @@ export function arrivalOf(
   const digest = contentHashIn(store.options.digestKey, key, contentType, record, single.valueAt);
   for (let i = 0; i < 16; i++) if (digest.charCodeAt(i) !== record[single.digestAt + i]) return undefined;
   return { arrival: new Arrival(key, record, dot, old), stamp, digest };
+}
+
+function isReplaced(old: Dot, gone: Dot | undefined, theirContext: Context | undefined): boolean {
+  return gone === undefined ? theirContext?.has(old) === true : sameDot(old, gone);
 }
 
 /** Whether the media type at `typeAt` belongs to a merge policy. */

@@ -7,6 +7,7 @@
 import { ByteReader, bytesOfChars, ByteWriter, charsOfBytes } from "../data/bytes.ts";
 import { encodeSiblings, NO_RECORD, readContext, siblingsIn, writeContext } from "../data/codec.ts";
 import { Context } from "../data/context.ts";
+import type { Digest } from "../data/digest.ts";
 import { dotsOf, type Siblings } from "../data/entry.ts";
 import { HISTORY, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
 import type { Overlay } from "../rows/overlay.ts";
@@ -15,11 +16,13 @@ import type { Summary } from "../wire/message.ts";
 import { comparePoints, DIGEST_BYTES, readPoint, writePoint, type Point } from "../wire/point.ts";
 import type { MergeOutcome } from "./change.ts";
 import type { Stamps } from "./dots-and-stamps.ts";
+import { NewKeys } from "./new-keys.ts";
 import type { Quarantine } from "./quarantine.ts";
 
 /** The part of the store that the history needs. */
 export interface HistoryStore {
   readonly context: Context;
+  readonly dotRoot: Digest;
   readonly quarantine: Quarantine;
   readonly stamps: Stamps;
   losses: number;
@@ -38,7 +41,7 @@ type Standing =
   | { readonly is: "leading"; readonly end: () => Pick<Point, "term" | "id" | "position"> };
 
 /** Void undo rows that one call removes: a few milliseconds. */
-const SWEEP_ROWS = 4_096;
+const SWEEP_ROWS = 1_024;
 
 export class History {
   /** This copy is merging those of all voters, so it meets concurrent writes. */
@@ -50,7 +53,10 @@ export class History {
   #id: string | undefined;
   /** The entries that the open batch has changed, as they were before it. */
   readonly #old = new Map<EntryKey, Siblings | Uint8Array>();
-  #mayHaveUndoRows = true;
+  /** Where the sweep goes on; undefined if there are no undo rows. From the start, it would pass all rows that it has removed. */
+  #sweepFrom: string | undefined = UNDO;
+  /** The keys with an undo row for this point, which saves a read for each other key. Unknown for a copy that was opened torn. */
+  #saved: NewKeys | "none" | "unknown" = "unknown";
 
   /** `touch` makes the store write a batch. */
   constructor(store: HistoryStore, overlay: Overlay, touch: () => void) {
@@ -58,6 +64,7 @@ export class History {
     this.#overlay = overlay;
     this.#touch = touch;
     this.#standing = this.#load();
+    if (!this.isTorn) this.#saved = "none";
     // The id is in two rows, so that it outlasts the damage of one.
     this.#id = this.#storedId() ?? this.point?.history;
   }
@@ -81,7 +88,12 @@ export class History {
   }
 
   get isTorn(): boolean {
-    return this.#standing.is === "following" && this.#standing.point.digest !== this.#digest;
+    return this.#standing.is === "following" && !this.#equals(this.#standing.point);
+  }
+
+  /** Hashing the context comes last, because it has many gaps during a repair. */
+  #equals({ digest }: Point): boolean {
+    return digest.startsWith(this.#store.dotRoot.toHash()) && digest === this.#digest;
   }
 
   get #digest(): string {
@@ -107,7 +119,7 @@ export class History {
 
   /** Takes the primary's point if it is later than this copy's, and the copy equals it. */
   take(point: Point): void {
-    if (comparePoints(point, this.point) <= 0 || point.digest !== this.#digest) return;
+    if (comparePoints(point, this.point) <= 0 || !this.#equals(point)) return;
     this.#id = point.history;
     this.#standAt(point);
     this.#dropMarks(point);
@@ -165,10 +177,11 @@ export class History {
 
   /** Frees some undo rows, and returns whether more remain to be freed. A whole copy needs none of them. */
   sweepSome(): boolean {
-    if (!this.#mayHaveUndoRows || this.isTorn) return false;
-    const { rows, damaged, next } = readPastDamage(this.#overlay, UNDO, prefixEnd(UNDO), SWEEP_ROWS);
+    if (this.#sweepFrom === undefined || this.isTorn) return false;
+    const { rows, damaged, next } = readPastDamage(this.#overlay, this.#sweepFrom, prefixEnd(UNDO), SWEEP_ROWS);
     this.#remove(rows, damaged);
-    return (this.#mayHaveUndoRows = next !== undefined);
+    this.#sweepFrom = next;
+    return next !== undefined;
   }
 
   #endUndo(point: Point, context: Context): void {
@@ -189,12 +202,21 @@ export class History {
   /** An undo row begins with the digest of its point, so a new point voids all rows at once. */
   #saveOld(point: Point): void {
     for (const [key, old] of this.#old) {
-      if (isFor(point, valueAt(this.#overlay, UNDO + key))) continue;
+      if (!this.#isFirstSave(key) && isFor(point, valueAt(this.#overlay, UNDO + key))) continue;
       const record = old instanceof Uint8Array ? old : old.length === 0 ? NO_RECORD : encodeSiblings(old);
       this.#overlay.set(UNDO + key, Buffer.concat([bytesOfChars(point.digest), record]));
-      this.#mayHaveUndoRows = true;
+      this.#sweepFrom = UNDO;
     }
     this.#old.clear();
+  }
+
+  /** True only if the key has certainly no undo row for this point. Notes that it gets one. */
+  #isFirstSave(key: EntryKey): boolean {
+    if (this.#saved === "unknown") return false;
+    if (this.#saved === "none") this.#saved = new NewKeys();
+    const isFirst = this.#saved.isNew(key);
+    this.#saved.note(key);
+    return isFirst;
   }
 
   #remove(rows: readonly { readonly key: string }[], damaged: string | undefined): void {
@@ -209,6 +231,7 @@ export class History {
 
   #stand(standing: Standing): void {
     this.#standing = standing;
+    this.#saved = "none";
     this.#old.clear();
     this.#touch();
   }

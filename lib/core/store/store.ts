@@ -234,7 +234,7 @@ export class Store {
    */
   merge(incoming: WireEntry, theirContext: Context, nowMs: number, why: "told" | "asked" = "told"): MergeOutcome {
     const held = this.#live.recordOf(incoming.key);
-    const arrived = arrivalOf(incoming, this, nowMs, held);
+    const arrived = arrivalOf(incoming, this, nowMs, held, theirContext);
     if (arrived !== undefined) return this.#addArrival(arrived, nowMs);
     const before = siblingsIn(held);
     const theirs = siblingsIn(incoming.record);

@@ -16,7 +16,10 @@ export interface ScrubPace {
 }
 
 export interface PacedNode {
-  readonly replica: { readonly scrubber: { readonly slices: number; readonly isRunning: boolean } };
+  readonly replica: {
+    readonly scrubber: { readonly slices: number; readonly isRunning: boolean };
+    readonly repairingWith: string | undefined;
+  };
   tick(type: "scrub-slice"): void;
 }
 
@@ -34,9 +37,11 @@ export function createScrubPace(node: PacedNode): ScrubPace {
     done = slices;
     node.tick("scrub-slice");
   };
+  // A node that has just started should catch up first.
+  const requestStartupSlice = (): void => (node.replica.repairingWith === undefined ? requestSlice() : undefined);
   return {
     start() {
-      if (node.replica.scrubber.isRunning) timer ??= setInterval(requestSlice, STARTUP_PAUSE_MS);
+      if (node.replica.scrubber.isRunning) timer ??= setInterval(requestStartupSlice, STARTUP_PAUSE_MS);
     },
     onEvent({ kind }) {
       if (kind !== "scrub-started") return;

@@ -87,9 +87,13 @@ export async function openWalStorage(options: WalOptions): Promise<WalStorage> {
   return new LoggedStorage(options, mark);
 }
 
+/** Writing a row of this size twice costs much less than copying a page of LMDB for it. */
+const SMALL_ROW_BYTES = 1_024;
+
 /** Whether the entry keys are in random order, in which case about half are smaller than their predecessor. */
 function isScattered(batch: StorageBatch): boolean {
-  if (!(batch instanceof RowPack)) return false;
+  // One large row, such as a context with many gaps, makes a list of a batch.
+  if (!(batch instanceof RowPack)) return packedBytes(batch) < SMALL_ROW_BYTES * batch.length && isScattered(RowPack.of(batch));
   let [entries, smaller, last] = [0, 0, 0];
   for (let row = 0; row < batch.end; row = batch.after(row)) {
     if (batch.kindOf(row) !== ENTRY.charCodeAt(0)) continue;

@@ -46,7 +46,7 @@ test("all other entries take the general path", async (t) => {
   t.false(isPlain(a.wireEntry("s", [])), "it was seen before");
 });
 
-test("a replacement takes the fast path only if it names exactly the one plain value that is held", async (t) => {
+test("a replacement takes the fast path only if it replaces exactly the one plain value that is held", async (t) => {
   const { store: a } = await openTestStore("a");
   const { store: b } = await openTestStore("b");
   const [first, second, third] = ["1", "2", "3"].map((text) => a.put("k", json(text), NOW).entry);
@@ -54,6 +54,8 @@ test("a replacement takes the fast path only if it names exactly the one plain v
   t.true(isPlain(second!, first!));
   t.false(isPlain(third!, first!), "it replaces another value");
   t.false(isPlain({ ...second!, gone: [] }, first!), "it may be concurrent");
+  t.truthy(arrivalOf({ ...third!, gone: [] }, b, NOW, first!.record, a.context), "the peer has seen the held value");
+  t.falsy(arrivalOf({ ...third!, gone: [] }, b, NOW, first!.record, NOTHING_SEEN));
   t.false(isPlain({ ...third!, gone: [...second!.gone, ...third!.gone] }, first!), "it replaces more");
   const expiring = a.put("k", json("4", { expiresAtMs: NOW + 1000 }), NOW).entry;
   t.false(isPlain(a.put("k", json("5"), NOW).entry, expiring), "the held value expires");
@@ -68,6 +70,8 @@ const step = fc.record({
   reachesOther: fc.boolean(),
   reachesFollowers: fc.constantFrom(true, true, true, false),
   withContext: fc.boolean(),
+  /** As in a repair, the entry does not name what it has replaced. */
+  isRepair: fc.boolean(),
 });
 
 const INPUTS = {
@@ -90,7 +94,7 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
         store.listenToSiblings((...args) => seen.push([...args, store.keyCount]));
         return seen;
       });
-      for (const { writer, key, what, reachesOther, reachesFollowers, withContext } of steps) {
+      for (const { writer, key, what, reachesOther, reachesFollowers, withContext, isRepair } of steps) {
         const store = writers[writer]!;
         if (what === "increment" && store.read(key).length > 0) continue;
         const entry = (what === "remove" ? store.remove(key, undefined, NOW) : store.put(key, INPUTS[what], NOW))?.entry;
@@ -98,9 +102,11 @@ test("both paths produce identical outcomes, rows, notifications and recent remo
         if (reachesOther) writers[1 - writer]!.merge(entry, store.context, NOW);
         if (!reachesFollowers) continue;
         const context = withContext ? store.context : NOTHING_SEEN;
-        const got = fast.store.merge(entry, context, NOW);
-        // Naming each dot twice changes nothing, but rules out the fast path for a replacement.
-        const expected = general.store.merge({ ...entry, gone: [...entry.gone, ...entry.gone] }, context, NOW);
+        const sent = isRepair ? store.wireEntry(key, []) : entry;
+        const got = fast.store.merge(sent, context, NOW);
+        // Naming each dot twice changes nothing, but rules out the fast path for a replacement. So does naming one that was replaced anyway.
+        const gone = got instanceof Arrival && got.old !== undefined && context.has(got.old.dot) ? [got.old.dot] : sent.gone;
+        const expected = general.store.merge({ ...sent, gone: [...gone, ...gone] }, context, NOW);
         assert.deepEqual(
           [got.before, got.after, got.theirs, got.arrived],
           [expected.before, expected.after, expected.theirs, expected.arrived],

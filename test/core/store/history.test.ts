@@ -132,6 +132,31 @@ test("the next point voids the undo rows, and a sweep frees them only then", asy
   t.is(undoRowsOf(follower), 0);
 });
 
+test("a copy that was opened torn keeps its first undo row of a key", async (t) => {
+  const { follower, write, push, whole } = await createTornPair();
+  const copy = await restart(follower);
+  push(write("k", "4"), copy.store);
+  await copy.persist();
+  undo(copy.store);
+  t.deepEqual(stateOf(copy.store), whole);
+});
+
+test("a sweep that was interrupted also frees the rows that were added before its position", async (t) => {
+  const { primary, follower, write, push } = await createPair();
+  const history = follower.store.history!;
+  const tearAndTake = async (keys: readonly string[]): Promise<void> => {
+    for (const key of keys) push(write(key, "2"));
+    await follower.persist();
+    history.take(primary.history!.point!);
+  };
+  await tearAndTake(Array.from({ length: 1_500 }, (_, n) => `n${n}`));
+  t.true(history.sweepSome());
+  await tearAndTake(["a"]);
+  t.false(history.sweepSome());
+  await follower.persist();
+  t.is(undoRowsOf(follower), 0);
+});
+
 test("a copy with a damaged undo row drops its point, and stays sound", async (t) => {
   const { follower } = await createTornPair();
   const { store } = follower;
