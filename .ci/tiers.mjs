@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 /** The few tests with real processes that `npm test` runs. */
 const SMOKE = /^test\/smoke\//;
 
-/** These belong to the full tier although they start no process. */
-const SLOW = /^test\/(e2e\/|released\/|api\/redis\/large-collections)/;
+/** These belong to the full tier although they start no process themselves. */
+const SLOW = /^test\/(e2e\/|cmd\/course\/wrong-nodes|released\/|api\/redis\/large-collections)/;
 
 /** So do these, which race against real timers, and can fail on a starved machine. */
 const TIMED =

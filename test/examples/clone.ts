@@ -44,7 +44,7 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
   const folder = mkdtempSync(join(tmpdir(), "concord-lesson-"));
   const names = readdirSync(ROOT).filter((name) => !/^(\.git|data|.*\.log)$/.test(name));
   for (const name of names) symlinkSync(join(ROOT, name), join(folder, name));
-  const adapt = compiles ? (command: string) => command : withoutNpm;
+  const adapt = (command: string): string => withPatience(compiles ? command : withoutNpm(command));
   // curl prints a progress meter when its output is a pipe, which a reader at a terminal would not see.
   writeFileSync(join(folder, ".curlrc"), "no-progress-meter\n");
   const ports = await reservePorts();
@@ -78,6 +78,11 @@ export async function makeClone({ compiles }: { readonly compiles: boolean }): P
 /** npm would add half a second to each start. */
 function withoutNpm(command: string): string {
   return command.replace(/^npm start( --)?/, "exec node cmd/concord up");
+}
+
+/** The course's checker would take a busy machine for a slow node. */
+function withPatience(command: string): string {
+  return command.replace("concord lesson --step=", `concord lesson --wait=${PATIENCE_MS / 4_000} --step=`);
 }
 
 function environment(folder: string, firstPort: number): NodeJS.ProcessEnv {

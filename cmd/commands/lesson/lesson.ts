@@ -18,29 +18,34 @@ function withProgram(command: readonly string[]): Command {
       "Without a number, lists the lessons and their paths in the repository. With a number, shows that lesson's exercises. With " +
         "--check, inspects the running nodes and reports what is still missing for each goal.",
       "With --step, checks a node that you have written in any language (examples/build-your-own/README.md). It runs the command after " +
-        "-- three times, and then writes, kills, restarts and cuts.",
+        "-- three times, and then writes, kills, restarts and cuts. A step includes the steps before it, and --step=all prints a score.",
       "Exit code 1: a goal is not reached yet.",
     ],
     args: {
       number: { type: "positional", required: false, description: "The number of the lesson." },
       check: { type: "boolean", description: "Checks the exercises against the running nodes. Changes nothing." },
       rule: { type: "string", valueHint: "FILE", default: "data/rule.ts", description: "For lesson 11: your merge rule." },
-      step: { type: "string", valueHint: "1", description: "Checks your own node against this step of the course, 1 to 5." },
+      step: { type: "string", valueHint: "1", description: "Checks your own node against this step of the course: 1 to 5, or all." },
+      only: { type: "string", valueHint: "NAME", description: "With --step: runs only the checks with these names, separated by commas." },
+      json: { type: "boolean", description: "With --step: prints the score and all results as one line of JSON." },
       seed: { type: "string", valueHint: "42", description: "With --step: repeats the requests of an earlier run." },
       wait: { type: "string", valueHint: "6", default: "6", description: "With --step: seconds that an answer or a repair may take." },
       ...CLIENT_FLAGS,
     },
     conflicts: [["step", "check"]],
+    typed: ["only", "json"],
     examples: [
       ["concord lesson", "list all lessons"],
       ["concord lesson 1 --check", "check lesson 1 against the node on port 8001 and its peers"],
       ["concord lesson 11 --check --rule=data/rule.ts", "test your merge rule in the simulator"],
       ["concord lesson --step=3 -- python3 node.py", "check your own node against step 3"],
+      ["concord lesson --step=all --json -- ./node", "grade a node"],
     ],
-    async run({ step, seed, wait, ...values }, { stdout }) {
-      if (step !== undefined && values.number === undefined) return checkStep({ step, seed, wait, command }, stdout);
-      if (step !== undefined || command.length > 0) throw usageFailure("to check your own node, write: concord lesson --step=1 -- COMMAND");
-      return runLesson(values, stdout);
+    async run({ step, only, seed, wait, json, ...values }, terminal) {
+      if (step !== undefined && values.number === undefined) return checkStep({ step, only, seed, wait, json, command }, terminal);
+      if (step !== undefined || only !== undefined || json || command.length > 0)
+        throw usageFailure("to check your own node, write: concord lesson --step=1 -- COMMAND");
+      return runLesson(values, terminal.stdout);
     },
   });
 }

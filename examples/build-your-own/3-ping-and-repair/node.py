@@ -1,6 +1,7 @@
 """Step 3 in Python, with the standard library only. Its hash is its own, so it differs from that of a real node."""
 import argparse, hashlib, json, threading, time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
+from socketserver import ThreadingTCPServer
 from urllib.parse import parse_qs, urlparse
 from urllib.request import ProxyHandler, build_opener
 
@@ -47,7 +48,7 @@ def watch(peer):
 
 class Handler(BaseHTTPRequestHandler):
     def answer(self, status, body):
-        self.send_response(status)
+        self.send_response_only(status)  # send_response would log each request
         self.send_header("Content-Type", "application/json")
         self.end_headers()
         self.wfile.write(json.dumps(body).encode())
@@ -69,14 +70,22 @@ class Handler(BaseHTTPRequestHandler):
             return self.answer(404, {"error": "no such route"})
         try:
             pair = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            if not isinstance(pair["key"], str):
+                raise TypeError
             store[pair["key"]] = pair["value"]
         except (ValueError, KeyError, TypeError):
-            return self.answer(400, {"error": "the body must have a key and a value"})
+            return self.answer(400, {"error": "the body must have a string key and a value"})
         for peer in peers if self.path == "/store" else []:
             threading.Thread(target=push, args=(peer, pair)).start()
         self.answer(200, {"stored": True})
 
 
+# ThreadingHTTPServer would first look up this machine's name, which takes half a minute on some.
+class Server(ThreadingTCPServer):
+    allow_reuse_address = daemon_threads = True
+    request_queue_size = 128
+
+
 for peer in peers:
     threading.Thread(target=watch, args=(peer,), daemon=True).start()
-ThreadingHTTPServer(("127.0.0.1", flags.port), Handler).serve_forever()
+Server(("127.0.0.1", flags.port), Handler).serve_forever()

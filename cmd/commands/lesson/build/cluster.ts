@@ -1,19 +1,35 @@
-/** Three processes of the student's program, with a link for each direction between them. */
+/** Three processes of the student's program, and the network between them. */
 import { randomInt } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { isTaken } from "../../up/ports.ts";
-import { Link } from "./link.ts";
+import { Network } from "./network.ts";
 import { Program } from "./program.ts";
+
+/**
+ * How the nodes exchange data, which decides the rules that apply to them.
+ * - `pairs`: by POST /replicate, as in steps 2 to 4.
+ * - `dots`: by states of their own, as in step 5.
+ * - `real`: they are Concord's nodes. These have a protocol of their own, and learn addresses that lead around the proxies.
+ */
+export type Design = "pairs" | "dots" | "real";
 
 /** Below the ports that systems give to outgoing connections. */
 const [PORT_MIN, PORT_MAX] = [20_000, 30_000];
 
+export const [PING_MS, TIMEOUT_MS] = [1_000, 2_000];
+
 export class StudentCluster {
   readonly nodes: Program[] = [];
-  readonly #links: { readonly from: Program; readonly to: Program; readonly link: Link }[] = [];
+  readonly network = new Network();
+  /** Set once all three nodes run. */
+  joined: { readonly design: Design; readonly atMs: number } | undefined;
   readonly #command: readonly string[];
+  readonly #folder: string;
 
-  constructor(command: readonly string[]) {
+  /** `folder` gets the logs. */
+  constructor(command: readonly string[], folder: string) {
     this.#command = command;
+    this.#folder = folder;
   }
 
   /** Starts no process yet. */
@@ -21,31 +37,21 @@ export class StudentCluster {
     while (this.nodes.length < 3) {
       const port = randomInt(PORT_MIN, PORT_MAX);
       if (this.nodes.every((node) => node.port !== port) && !(await isTaken(port)))
-        this.nodes.push(new Program(`node${this.nodes.length + 1}`, port));
+        this.nodes.push(new Program(`node${this.nodes.length + 1}`, port, this.#folder));
     }
-    for (const from of this.nodes)
-      for (const to of this.nodes) if (from !== to) this.#links.push({ from, to, link: await Link.open(to.port) });
+    await this.network.open(this.nodes);
   }
 
-  get links(): Link[] {
-    return this.#links.map(({ link }) => link);
-  }
-
-  linksFrom(node: Program): Link[] {
-    return this.#links.flatMap(({ from, link }) => (from === node ? link : []));
-  }
-
-  linksTo(node: Program): Link[] {
-    return this.#links.flatMap(({ to, link }) => (to === node ? link : []));
-  }
-
-  start(node: Program): Promise<void> {
-    const peers = this.linksFrom(node).map(({ url }) => url);
-    return node.start([...this.#command, `--port=${node.port}`, `--peers=${peers.join()}`, "--pingfreq=1", "--timeout=2"]);
+  async start(node: Program, { isLone }: { readonly isLone: boolean }): Promise<void> {
+    // The killed child of a launcher such as `go run` can keep its port a moment longer.
+    for (let tries = 0; tries < 100 && (await isTaken(node.port)); tries++) await sleep(50);
+    const peers = isLone ? [] : this.network.peersOf(node);
+    const flags = [`--port=${node.port}`, `--peers=${peers.join()}`, `--pingfreq=${PING_MS / 1_000}`, `--timeout=${TIMEOUT_MS / 1_000}`];
+    await node.start([...this.#command, ...flags]);
   }
 
   async close(): Promise<void> {
-    for (const link of this.links) link.close();
     await Promise.all(this.nodes.map((node) => node.kill()));
+    this.network.close();
   }
 }

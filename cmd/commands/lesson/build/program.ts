@@ -1,74 +1,78 @@
-/** One process of the student's program. It gets a process group of its own, so that it ends together with whatever it has started. */
-import { spawn, type ChildProcess } from "node:child_process";
+/** One process of the student's program, and its log. It ends together with whatever it has started. */
+import { spawn, spawnSync, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { request, type IncomingMessage } from "node:http";
+import { appendFileSync, closeSync, fstatSync, openSync, readSync } from "node:fs";
+import { join } from "node:path";
 import { usageFailure } from "../../../cli/exit.ts";
 
-export interface Answer {
-  readonly status: number;
-  readonly text: string;
-}
-
-export interface Request {
-  readonly method: string;
-  readonly path: string;
-  readonly body?: string;
-}
-
-const OUTPUT_CHARS_KEPT = 4_000;
-const ANSWER_CHARS_MAX = 100_000;
+const TAIL_BYTES = 32_768;
 
 export class Program {
   readonly name: string;
   readonly port: number;
-  /** The end of what it has printed. */
-  output = "";
   /** Set if it has ended by itself. */
   exit: string | undefined;
+  readonly #logPath: string;
+  /** Where the output of the latest process begins. */
+  #logStart: number | undefined;
   #child: ChildProcess | undefined;
-  #closed: Promise<unknown> = Promise.resolve();
+  #exited: Promise<unknown> = Promise.resolve();
 
-  constructor(name: string, port: number) {
+  constructor(name: string, port: number, folder: string) {
     this.name = name;
     this.port = port;
+    this.#logPath = join(folder, `${name}.log`);
   }
 
   get isStarted(): boolean {
     return this.#child !== undefined;
   }
 
+  /** The end of what the latest process has printed. Undefined before the first start. */
+  get output(): string | undefined {
+    if (this.#logStart === undefined) return undefined;
+    const [log, tail] = [openSync(this.#logPath, "r"), Buffer.alloc(TAIL_BYTES)];
+    const bytes = readSync(log, tail, { position: Math.max(this.#logStart, fstatSync(log).size - TAIL_BYTES) });
+    closeSync(log);
+    return tail.toString("utf8", 0, bytes);
+  }
+
   async start([command = "", ...words]: readonly string[]): Promise<void> {
-    const child = spawn(command, words, { detached: true, stdio: ["ignore", "pipe", "pipe"] });
+    const log = openSync(this.#logPath, "a");
+    appendFileSync(log, `--- ${[command, ...words].join(" ")}\n`);
+    this.#logStart = fstatSync(log).size;
+    // Python would keep its output in a buffer, which a kill discards.
+    const env = { ...process.env, PYTHONUNBUFFERED: "1" };
+    const child = spawn(command, words, { env, detached: process.platform !== "win32", stdio: ["ignore", log, log] });
+    closeSync(log);
     await once(child, "spawn").catch(({ code }: NodeJS.ErrnoException) => {
-      throw usageFailure(`${JSON.stringify(command)} cannot be started (${code}): write the program and its arguments as separate words`);
+      const advice = "write the program and its arguments as separate words, and build it first if it is compiled";
+      throw usageFailure(`${JSON.stringify(command)} cannot be started (${code}): ${advice}`);
     });
-    [this.#child, this.output, this.exit] = [child, "", undefined];
-    for (const stream of [child.stdout, child.stderr])
-      stream.setEncoding("utf8").on("data", (text: string) => (this.output = (this.output + text).slice(-OUTPUT_CHARS_KEPT)));
-    this.#closed = once(child, "exit");
-    child.on("close", (code, signal) => void (this.#child === child && (this.exit = signal ?? `exit code ${code}`)));
+    this.#child = child;
+    this.exit = undefined;
+    this.#exited = once(child, "exit");
+    child.on("exit", (code, signal) => {
+      if (this.#child === child) this.exit = signal ?? `exit code ${code}`;
+    });
   }
 
   async kill(): Promise<void> {
     const child = this.#child;
     this.#child = undefined;
     if (child === undefined) return;
-    try {
-      process.kill(-child.pid!, "SIGKILL");
-    } catch {
-      // The group has ended already.
-    }
-    await this.#closed;
+    killTree(child);
+    await this.#exited;
   }
+}
 
-  /** Each request has its own connection, so none outlives a restart. Rejects if there is no whole answer. */
-  async send({ method, path, body }: Request, signal: AbortSignal): Promise<Answer> {
-    const headers = body === undefined ? {} : { "content-type": "application/json", "content-length": Buffer.byteLength(body) };
-    const sent = request({ host: "127.0.0.1", port: this.port, method, path, headers, agent: false, signal }).end(body);
-    const [response] = (await once(sent, "response")) as [IncomingMessage];
-    sent.on("error", () => undefined);
-    let text = "";
-    for await (const chunk of response.setEncoding("utf8")) if ((text += chunk as string).length > ANSWER_CHARS_MAX) break;
-    return { status: response.statusCode!, text };
+function killTree(child: ChildProcess): void {
+  try {
+    // Windows has no process groups.
+    if (process.platform !== "win32") process.kill(-child.pid!, "SIGKILL");
+    else if (child.exitCode === null) spawnSync("taskkill", ["/T", "/F", "/PID", String(child.pid)]);
+  } catch {
+    // The group has ended already.
   }
+  child.kill("SIGKILL");
 }

@@ -2,89 +2,119 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import type { Prng } from "../../../../lib/sim/prng.ts";
-import type { StudentCluster } from "./cluster.ts";
-import type { Link } from "./link.ts";
-import type { Answer, Program, Request } from "./program.ts";
+import type { Design, StudentCluster } from "./cluster.ts";
+import { answerText, deletionOf, jsonIn, PING, post, readOf, requestText, send, shortened, type Answer, type Request } from "./http.ts";
+import { touches, type Message, type Network, type Rule } from "./network.ts";
+import type { Program } from "./program.ts";
 
-/** `last`: the action whose outcome is wrong. */
+export interface Finding {
+  /** The action whose outcome is wrong. */
+  readonly last: string;
+  readonly expected: string;
+  readonly seen: string;
+  readonly hint: string;
+}
+
 export class Mistake extends Error {
-  readonly details: { readonly last: string; readonly expected: string; readonly seen: string; readonly hint: string };
-  /** The program does not run or answer, so no further check can tell anything. */
+  readonly finding: Finding;
+  /** The program does not start, so no further check can tell anything. */
   readonly isFatal: boolean;
 
-  constructor(details: Mistake["details"], isFatal = false) {
-    super(details.hint);
-    this.details = details;
+  constructor(finding: Finding, isFatal = false) {
+    super(finding.hint);
+    this.finding = finding;
     this.isFatal = isFatal;
   }
 }
 
-/** A status, and the JSON of the body if that matters. */
+/** `json` is the whole body, or "any" for a body that only has to be JSON. */
 export interface Wanted {
   readonly status: number;
-  readonly json?: unknown;
+  readonly json?: object | "any";
 }
 
 export interface SceneOptions {
-  readonly cluster: StudentCluster;
-  readonly prng: Prng;
   /** How long an answer may take, and a write on its way to the peers. */
   readonly waitMs: number;
   readonly stopping: AbortSignal;
+  /** Tells the student why nothing seems to happen. */
+  notify(text: string): void;
 }
 
-const POLL_MS = 50;
-/** The nodes ping every second, so a whole round lies between two uses of a link that are this far apart. */
-const ROUND_MS = 1_500;
-/** An interpreter or a compiler may take long to start. */
-const START_FACTOR = 3;
+const POLL_MS = 40;
+/** A compiler may take long. */
+const START_FACTOR = 20;
+/** A crash breaks the connection before the process has ended. */
+const CRASH_MS = 500;
 
 const KEYS = ["city", "colour", "fruit", "river", "song", "tree", "tool", "bird", "game", "dish", "boat", "lamp"];
 
 export class Scene {
   readonly story: string[] = [];
   readonly cluster: StudentCluster;
+  readonly network: Network;
+  readonly options: SceneOptions;
   /** The nodes, in an order that the seed chooses. */
   readonly nodes: readonly [Program, Program, Program];
-  readonly #options: SceneOptions;
+  readonly #prng: Prng;
   readonly #number: number;
   #keys = 0;
-  #cutOff: Program | undefined;
 
   /** `number` keeps the keys of the scenes apart. */
-  constructor(options: SceneOptions, number: number) {
-    const { cluster, prng } = options;
+  constructor(cluster: StudentCluster, options: SceneOptions, prng: Prng, number: number) {
     const first = prng.below(3);
     this.cluster = cluster;
+    this.network = cluster.network;
+    this.options = options;
     this.nodes = [0, 1, 2].map((at) => cluster.nodes[(first + at) % 3]!) as [Program, Program, Program];
-    this.#options = options;
+    this.#prng = prng;
     this.#number = number;
   }
 
+  get design(): Design | undefined {
+    return this.cluster.joined?.design;
+  }
+
+  get later(): string {
+    return `${this.#spreadMs / 1_000} s later`;
+  }
+
+  /** Real nodes also use each other's proxies. A cut then hits unexpected links, and they need some rounds to find other ways. */
+  get #spreadMs(): number {
+    return this.options.waitMs * (this.design === "real" ? 3 : 1);
+  }
+
+  /** No key is a part of another, so a message can be searched for one. */
   newKey(): string {
-    return `${this.#options.prng.pick(KEYS)}-${this.#number}${++this.#keys}`;
+    return `${this.#prng.pick(KEYS)}-${this.#number}${String.fromCodePoint(0x61 + this.#keys++)}`;
+  }
+
+  /** Returns a function that lists the messages between the nodes from now on. */
+  watch(): () => Message[] {
+    const from = this.network.messages.length;
+    return () => this.network.messages.slice(from);
   }
 
   /** Sends one request, whose answer must be as wanted. */
   async ask(node: Program, request: Request, wanted: Wanted, hint: string): Promise<Answer> {
-    const answer = await this.#send(node, request);
-    if (!fits(answer, wanted))
-      throw new Mistake({ last: textOf(node, request), expected: wantedText(wanted), seen: answerText(answer), hint });
-    this.story.push(`${textOf(node, request)}: ${answer.status}`);
+    const answer = await this.send(node, request);
+    const last = `${node.name}: ${requestText(request)}`;
+    if (!fits(answer, wanted)) throw new Mistake({ last, expected: wantedText(wanted), seen: seenText(answer), hint });
+    this.story.push(`${last}: ${answer.status}`);
     return answer;
   }
 
-  put(node: Program, key: string, value: unknown, hint = "POST /store stores the pair of its body, and answers 200."): Promise<Answer> {
-    return this.ask(node, { method: "POST", path: "/store", body: JSON.stringify({ key, value }) }, { status: 200 }, hint);
+  put(node: Program, key: string, value: unknown, hint = "POST /store stores its pair, and answers 200 with any JSON."): Promise<Answer> {
+    return this.ask(node, post("/store", JSON.stringify({ key, value })), { status: 200, json: "any" }, hint);
   }
 
-  delete(node: Program, key: string): Promise<Answer> {
-    return this.ask(
-      node,
-      { ...readOf(key), method: "DELETE" },
-      { status: 200 },
-      "DELETE /store/key?key=… removes the key, and answers 200.",
-    );
+  replicate(node: Program, key: string, value: unknown): Promise<Answer> {
+    const hint = "POST /replicate takes a pair, as POST /store does.";
+    return this.ask(node, post("/replicate", JSON.stringify({ key, value })), { status: 200 }, hint);
+  }
+
+  delete(node: Program, key: string, hint = "DELETE /store/key?key=… removes the key, and answers 200."): Promise<Answer> {
+    return this.ask(node, deletionOf(key), { status: 200 }, hint);
   }
 
   /** `value`: undefined for a key that must be missing. */
@@ -92,42 +122,55 @@ export class Scene {
     return this.ask(node, readOf(key), wantedOf(value), hint);
   }
 
-  /** All running nodes come to show the value, apart from one that is cut off. */
-  async spreads(key: string, value: unknown, hint: string): Promise<void> {
-    const nodes = this.cluster.nodes.filter((node) => node.isStarted && node !== this.#cutOff);
-    for (const node of nodes) if (!(await this.#until(() => this.#hasValue(node, key, value)))) await this.#late(node, key, value, hint);
-    const names = nodes.map(({ name }) => name).join(", ");
-    this.story.push(`${names}: ${key} is ${value === undefined ? "missing" : JSON.stringify(value)}`);
+  /** Like `shows`, but adds to the story only if it fails. */
+  async stillShows(node: Program, key: string, value: unknown, hint: string): Promise<void> {
+    await this.shows(node, key, value, hint);
+    this.story.pop();
   }
 
-  /** All nodes come to give one answer, which is returned. */
+  async has(node: Program, key: string, value: unknown): Promise<boolean> {
+    return fits(await this.send(node, readOf(key)), wantedOf(value));
+  }
+
+  /** The nodes come to show the value. */
+  async spreads(key: string, value: unknown, hint: string, nodes: readonly Program[] = this.cluster.nodes): Promise<void> {
+    for (const node of nodes) {
+      if (await this.until(() => this.has(node, key, value))) continue;
+      this.story.push(`${this.later}:`);
+      await this.shows(node, key, value, hint);
+    }
+    const names = nodes.map(({ name }) => name).toSorted();
+    this.story.push(`${names.join(", ")}: ${key} is ${value === undefined ? "missing" : shortened(JSON.stringify(value))}`);
+  }
+
+  /** All nodes come to give one answer with status 200, which is returned. */
   async agree(request: Request, hint: string): Promise<Answer> {
     const { nodes } = this.cluster;
     let answers: Answer[] = [];
     const isEqual = async (): Promise<boolean> => {
-      answers = await Promise.all(nodes.map((node) => this.#send(node, request)));
-      return answers.every((answer) => fits(answer, { status: 200, json: jsonIn(answers[0]!) ?? null }));
+      answers = await Promise.all(nodes.map((node) => this.send(node, request)));
+      return answers.every((answer) => fits(answer, { status: 200, json: jsonIn(answers[0]!) ?? {} }));
     };
-    if (await this.#until(isEqual)) return answers[0]!;
-    const seen = answers.map((answer, at) => `${nodes[at]!.name}: ${answerText(answer)}`).join(", ");
-    throw new Mistake({
-      last: `${this.#later}, all nodes: ${request.method} ${request.path}`,
-      expected: "200, and one answer",
-      seen,
-      hint,
-    });
+    if (await this.until(isEqual)) return answers[0]!;
+    const seen = answers.map((answer, at) => `${nodes[at]!.name}: ${seenText(answer)}`).join("\n");
+    throw new Mistake({ last: `${this.later}, all nodes: ${requestText(request)}`, expected: "200, and one answer", seen, hint });
   }
 
-  async start(nodes: readonly Program[]): Promise<void> {
-    for (const node of nodes) await this.cluster.start(node);
-    for (const node of nodes) {
-      const ping = () => node.send(PING, this.#deadline()).then(Boolean, () => node.exit !== undefined);
-      const isUp = await this.#until(ping, START_FACTOR * this.#options.waitMs);
-      const last = `${node.name} is started with --port, --peers, --pingfreq and --timeout`;
-      this.#checkRuns(last);
-      const hint = "Listen on 127.0.0.1, at the port of --port=…, and answer GET /ping.";
-      if (!isUp) throw new Mistake({ last, expected: "an answer to GET /ping", seen: `none. ${outputOf(node)}`, hint }, true);
-    }
+  /** Waits for something to happen between the nodes. */
+  async awaits(isMet: () => boolean, expected: string, hint: string, limitMs = this.options.waitMs): Promise<void> {
+    if (await this.until(isMet, limitMs)) return;
+    throw new Mistake({ last: `${limitMs / 1_000} s later, between the nodes`, expected, seen: "it has not happened", hint });
+  }
+
+  /** There must be no such message. */
+  forbid(message: Message | undefined, expected: string, hint: string): void {
+    if (message === undefined) return;
+    throw new Mistake({ last: `${message.from.name} calls ${message.to.name}`, expected, seen: requestText(message.request), hint });
+  }
+
+  async start(nodes: readonly Program[], how = { isLone: false }): Promise<void> {
+    for (const node of nodes) await this.cluster.start(node, how);
+    for (const node of nodes) await this.#awaitStart(node);
   }
 
   async kill(node: Program): Promise<void> {
@@ -135,152 +178,121 @@ export class Scene {
     this.story.push(`${node.name} is killed.`);
   }
 
-  async restart(node: Program): Promise<void> {
-    this.story.push(`${node.name} starts again, with an empty memory.`);
-    await this.start([node]);
+  async restart(node: Program, how = { isLone: false }): Promise<void> {
+    this.story.push(`${node.name} starts again.`);
+    await this.start([node], how);
   }
 
-  /** Resolves when the nodes have noticed the cut. */
-  async cut(node: Program): Promise<void> {
-    const links = [...this.cluster.linksFrom(node), ...this.cluster.linksTo(node)];
-    for (const link of links) link.cut();
-    this.#cutOff = node;
-    this.story.push(`${node.name} is cut off from the others.`);
-    await this.round(links);
+  setRule(rule: Rule, line: string): void {
+    this.network.setRule(rule);
+    this.story.push(line);
   }
 
-  /** The node's own messages get through first, and must not change the value that the others show. */
-  async returns(node: Program, key: string, value: unknown, hint: string): Promise<void> {
-    const [links, others] = [this.cluster.linksFrom(node), this.nodes.filter((other) => other !== node)];
-    for (const link of links) link.join();
-    this.story.push(`${node.name} reaches the others again.`);
-    await this.round(links, async () => {
-      for (const other of others) if (!(await this.#hasValue(other, key, value))) await this.shows(other, key, value, hint);
-    });
-    this.heal();
-    await this.spreads(key, value, `${node.name} has missed the change. A repair must bring it, also if it is a deletion.`);
+  cut(node: Program): void {
+    this.setRule((link) => (touches(link, node) ? "cut" : "pass"), `${node.name} is cut off from the others.`);
   }
 
   heal(): void {
-    for (const link of this.cluster.links) link.join();
-    this.#cutOff = undefined;
-    this.story.push("All links work again.");
+    this.setRule(() => "pass", "All links work again.");
   }
 
-  /** Waits until a round of pings has used the links. A node that sends none is caught by a later step. */
-  async round(links: readonly Link[], meanwhile?: () => Promise<void>): Promise<void> {
-    for (const link of links) link.uses = [];
-    await this.#until(async () => {
-      const isOver = links.every(({ uses }) => uses.length > 0 && uses.at(-1)! - uses[0]! >= ROUND_MS);
-      await meanwhile?.();
-      return isOver;
-    });
+  repeat(message: Message): Promise<void> {
+    return this.network.repeat(message, this.#deadline());
   }
 
-  /** Gives a loop of requests the time to show. */
-  async watchLinks(): Promise<void> {
-    await this.#until(async () => false, ROUND_MS);
+  /** Gives something that must not happen the time to happen. */
+  async pause(ms: number): Promise<void> {
+    await this.until(() => false, ms);
   }
 
-  get #later(): string {
-    return `${this.#options.waitMs / 1_000} s later`;
-  }
-
-  async #late(node: Program, key: string, value: unknown, hint: string): Promise<void> {
-    this.story.push(`${this.#later}:`);
-    await this.shows(node, key, value, hint);
-  }
-
-  async #hasValue(node: Program, key: string, value: unknown): Promise<boolean> {
-    return fits(await this.#send(node, readOf(key)), wantedOf(value));
-  }
-
-  async #until(isMet: () => Promise<boolean>, limitMs = this.#options.waitMs): Promise<boolean> {
+  async until(isMet: () => boolean | Promise<boolean>, limitMs = this.#spreadMs): Promise<boolean> {
     const endMs = performance.now() + limitMs;
     while (!(await isMet())) {
       if (performance.now() >= endMs) return false;
-      await sleep(POLL_MS, undefined, { signal: this.#options.stopping });
-      this.#checkLinks();
+      await sleep(POLL_MS, undefined, { signal: this.options.stopping });
+      this.checkHealth();
     }
     return true;
   }
 
-  #deadline(): AbortSignal {
-    return AbortSignal.any([this.#options.stopping, AbortSignal.timeout(this.#options.waitMs)]);
-  }
-
-  async #send(node: Program, request: Request): Promise<Answer> {
-    const [last, signal] = [textOf(node, request), this.#deadline()];
+  async send(node: Program, request: Request): Promise<Answer> {
+    const [last, signal] = [`${node.name}: ${requestText(request)}`, this.#deadline()];
     try {
-      return await node.send(request, signal);
+      return await send(node.port, request, signal);
     } catch (error) {
-      // A crash breaks the connection before the process has ended.
-      if (!signal.aborted) await this.#until(async () => node.exit !== undefined, ROUND_MS);
-      this.#options.stopping.throwIfAborted();
-      this.#checkLinks();
-      this.#checkRuns(last);
-      const seen = signal.aborted ? `none within ${this.#options.waitMs / 1_000} s` : (error as Error).message;
-      const hint = signal.aborted
+      const hangs = signal.aborted;
+      await sleep(CRASH_MS, undefined, { signal: this.options.stopping });
+      this.checkHealth(last);
+      const seen = hangs ? `none within ${this.options.waitMs / 1_000} s` : (error as Error).message;
+      const hint = hangs
         ? "The program hangs. Answer each request, and do not wait for a peer first."
-        : "Answer each request in HTTP.";
-      throw new Mistake({ last, expected: "an answer", seen, hint }, true);
+        : "The connection ended without a whole answer. If a handler has failed, the node's log says why.";
+      throw new Mistake({ last, expected: "an answer", seen, hint });
     }
   }
 
-  #checkLinks(): void {
-    if (!this.cluster.links.some(({ isFlooded }) => isFlooded)) return;
-    const hint = "The nodes send one pair round and round. POST /replicate must not push it on.";
-    throw new Mistake({ last: "Between the nodes", expected: "a few requests", seen: "hundreds", hint }, true);
-  }
-
-  #checkRuns(last: string): void {
+  checkHealth(last = "Meanwhile"): void {
+    if (this.network.isFlooded) {
+      const hint = "The nodes send requests round and round. What a node gets from a peer, it must not push on.";
+      throw new Mistake({ last: "Between the nodes", expected: "a few requests", seen: "a flood", hint });
+    }
     const ended = this.cluster.nodes.find(({ isStarted, exit }) => isStarted && exit !== undefined);
     if (ended === undefined) return;
-    const hint = "The program has crashed. Catch the errors of requests to peers, and of bad input.";
-    throw new Mistake(
-      { last, expected: "a running node", seen: `${ended.name} has ended with ${ended.exit}. ${outputOf(ended)}`, hint },
-      true,
-    );
+    const hint = "The program has crashed, and its log says why. Neither a failed request to a peer nor bad input may end it.";
+    throw new Mistake({ last, expected: "a running node", seen: `${ended.name} has ended with ${ended.exit}`, hint });
   }
-}
 
-export const PING: Request = { method: "GET", path: "/ping" };
+  async #awaitStart(node: Program): Promise<void> {
+    const { waitMs, stopping } = this.options;
+    const [startedMs, limitMs] = [performance.now(), START_FACTOR * waitMs];
+    const fail = (seen: string, hint: string): Mistake => {
+      const last = `${node.name} is started with --port, --peers, --pingfreq and --timeout`;
+      return new Mistake({ last, expected: "an answer to GET /ping", seen, hint }, true);
+    };
+    let isAnnounced = false;
+    while (!(await send(node.port, PING, this.#deadline()).then(Boolean, () => false))) {
+      const tookMs = performance.now() - startedMs;
+      if (node.exit !== undefined) {
+        const hint =
+          "The program ended before it answered, and its log says why. It must compile, accept all four flags, and keep running.";
+        throw fail(`it has ended with ${node.exit}`, hint);
+      }
+      if (tookMs > limitMs) {
+        const hint =
+          "Listen on 127.0.0.1, at the port of --port=…, and answer GET /ping. If the program is still compiling, build it first.";
+        throw fail(`none within ${limitMs / 1_000} s`, hint);
+      }
+      if (tookMs > waitMs && !isAnnounced) {
+        isAnnounced = true;
+        this.options.notify(`${node.name} is still starting: nothing answers at port ${node.port}. Waiting up to ${limitMs / 1_000} s.`);
+      }
+      await sleep(POLL_MS, undefined, { signal: stopping });
+    }
+  }
 
-export function readOf(key: string): Request {
-  return { method: "GET", path: `/store/key?key=${encodeURIComponent(key)}` };
+  #deadline(): AbortSignal {
+    // Node 20 may collect the signal of AbortSignal.timeout while only AbortSignal.any refers to it.
+    const late = new AbortController();
+    setTimeout(() => late.abort(), this.options.waitMs).unref();
+    return AbortSignal.any([this.options.stopping, late.signal]);
+  }
 }
 
 function wantedOf(value: unknown): Wanted {
   return value === undefined ? { status: 404 } : { status: 200, json: { value } };
 }
 
-/** Undefined if the body is no JSON. */
-export function jsonIn({ text }: Answer): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
-}
-
 function fits(answer: Answer, { status, json }: Wanted): boolean {
-  return answer.status === status && (json === undefined || isDeepStrictEqual(jsonIn(answer), json));
-}
-
-function textOf({ name }: Program, { method, path, body }: Request): string {
-  return `${name}: ${method} ${path}${body === undefined ? "" : ` ${body}`}`;
+  if (answer.status !== status) return false;
+  if (json === "any") return jsonIn(answer) !== undefined;
+  return json === undefined || isDeepStrictEqual(jsonIn(answer), json);
 }
 
 function wantedText({ status, json }: Wanted): string {
-  return json === undefined ? String(status) : `${status} ${JSON.stringify(json)}`;
+  if (json === undefined) return String(status);
+  return `${status} ${json === "any" ? "with any JSON" : shortened(JSON.stringify(json))}`;
 }
 
-export function answerText(answer: Answer): string {
-  return `${answer.status} ${answer.text.trim().slice(0, 120)}${jsonIn(answer) === undefined ? " (which is not JSON)" : ""}`;
-}
-
-/** Leaves out stack frames and the properties of errors, which would push the message out of sight. Python names its files there. */
-function outputOf({ output }: Program): string {
-  const lines = output.split("\n").filter((line) => /^[^\s}]|^ +File /.test(line));
-  return lines.length === 0 ? "It has printed nothing." : ["Its last lines:", ...lines.slice(-12)].join("\n");
+export function seenText(answer: Answer): string {
+  return `${answerText(answer)}${jsonIn(answer) === undefined ? " (which is not JSON)" : ""}`;
 }

@@ -1,0 +1,90 @@
+/** What a check is, and the parts that several steps use. */
+import type { Prng } from "../../../../../lib/sim/prng.ts";
+import type { Design } from "../cluster.ts";
+import { fieldIn, HASH, requestText } from "../http.ts";
+import { carriesData } from "../network.ts";
+import type { Program } from "../program.ts";
+import { Mistake, seenText, type Scene } from "../scene.ts";
+
+export type Play = (scene: Scene) => Promise<unknown>;
+
+export interface Check {
+  /** For --only and --json. */
+  readonly name: string;
+  readonly goal: string;
+  /** The designs for which its rule holds. Default: all. */
+  readonly designs?: readonly Design[];
+  /** A run of this step leaves the check out, because one of its own covers it. */
+  readonly replacedIn?: number;
+  play(scene: Scene, prng: Prng): Promise<unknown>;
+  /** After a failure, looks for a shorter story. `fails` plays one on new nodes. */
+  shrink?(prng: Prng, mistake: Mistake, fails: (play: Play) => Promise<boolean>): Promise<void>;
+}
+
+/** For checks that depend on a cut, or that read the messages. */
+export const STUDENTS: readonly Design[] = ["pairs", "dots"];
+
+/** How long a request that must not be sent is waited for. */
+export const QUIET_MS = 300;
+
+export const PUSHED = "After it has stored a write, a node sends it to every address in --peers.";
+export const DELETION_PUSHED = "Push a deletion to the peers, as you push a write.";
+export const SAME_HASH = 'GET /store/hash answers {"hash":"…"}. Equal pairs must give one hash, in any order: sort them first.';
+
+/** Values and keys that a careless encoding changes or drops. */
+export function awkwardPairs(scene: Scene): [key: string, value: unknown][] {
+  const key = scene.newKey();
+  return [
+    [`${key} a&b=c+d`, null],
+    [`${key}/é%41?#😀`, { list: [0, false, "", -1.5], text: 'a "b"\n\\é' }],
+  ];
+}
+
+/** Resolves with a new key that all nodes have. */
+export async function shared(scene: Scene, value: unknown, writer = scene.nodes[0]): Promise<string> {
+  const key = scene.newKey();
+  await scene.put(writer, key, value);
+  await scene.spreads(key, value, PUSHED);
+  return key;
+}
+
+/** With dots every ping can start a repair, which would hide a missing push. */
+export function holdRepairs(scene: Scene): void {
+  if (scene.design !== "dots") return;
+  scene.setRule((message) => (carriesData(message) ? "pass" : "hold"), "Pings are delayed, so that only pushes arrive.");
+}
+
+export async function hashAt(scene: Scene, node: Program): Promise<string> {
+  const answer = await scene.send(node, HASH);
+  const hash = fieldIn(answer, "hash");
+  if (answer.status === 200 && typeof hash === "string") return hash;
+  const hint = 'GET /store/hash answers {"hash":"…"}, with the hash as a string.';
+  throw new Mistake({ last: `${node.name}: ${requestText(HASH)}`, expected: '200 {"hash":"…"}', seen: seenText(answer), hint });
+}
+
+/** The node's hash must be none of these. It is returned. */
+export async function newHashAt(scene: Scene, node: Program, others: readonly string[], hint: string): Promise<string> {
+  const hash = await hashAt(scene, node);
+  if (!others.includes(hash)) return hash;
+  const seen = `${hash}, which other data has had too`;
+  throw new Mistake({ last: `${node.name}: ${requestText(HASH)}`, expected: "a new hash", seen, hint });
+}
+
+/** A node that waits for its peers is slow every time. A busy machine rarely is, and then also for the read. */
+const [TRIES, SLOW_MS] = [3, 200];
+
+/** Requires that `write` is answered at once, while the node's peers are silent. */
+export async function answersAtOnce(scene: Scene, read: () => Promise<unknown>, write: (at: number) => Promise<unknown>): Promise<void> {
+  const timed = async (action: () => Promise<unknown>): Promise<number> => {
+    const startMs = performance.now();
+    await action();
+    return performance.now() - startMs;
+  };
+  let tookMs = 0;
+  for (let at = 0; at < TRIES; at++) {
+    tookMs = await timed(() => write(at));
+    if (tookMs < SLOW_MS * (scene.options.waitMs / 6_000) || tookMs < 3 * (await timed(read))) return;
+  }
+  const hint = "Do not let the client wait for the peers. Answer first, and push in the background.";
+  throw new Mistake({ last: "Each of these requests", expected: "an answer at once", seen: `one after ${Math.round(tookMs)} ms`, hint });
+}
