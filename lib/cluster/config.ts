@@ -25,8 +25,8 @@ export const REPLICA_DEFAULTS: ReplicaDefaults = {
   firstStepEntries: 16,
   /** A few milliseconds when joining into a context with 100,000 ranges. */
   stepRangesMax: 16_384,
-  /** A few seconds of writes at full speed. The log holds no values, so it then takes about 15 MB. */
-  pushKeysMax: 65_536,
+  /** More than the keys of the largest transaction, and a few seconds of writes. The log holds no values, so it then takes about 35 MB. */
+  pushKeysMax: 150_000,
   /**
    * Applies only under load, and not to writes that wait for copies. Each batch costs a request and a disk write on the peer: at 25 ms,
    * three nodes on one machine accepted about 6% fewer writes.

@@ -3,9 +3,19 @@
  * disconnected, so a client that does not read cannot get the commands of others refused.
  */
 import { UNREAD_BYTES_MAX } from "../../core/interface/reply-budget.ts";
+import { CommandError } from "../commands/reply.ts";
 
 /** For the commands in one MULTI, and the keys that it watches. */
 export const TRANSACTION_BYTES_MAX = 128 * 1024 * 1024;
+
+/** A queued command counts as at least this much, because running it takes far more memory than its text. */
+export const QUEUED_BYTES_MIN = 1_024;
+
+/** A constant, because every further command of the transaction gets it. */
+export const TRANSACTION_TOO_LARGE = new CommandError(
+  `ERR the commands and watched keys of a transaction are limited to ${TRANSACTION_BYTES_MAX} bytes, ` +
+    `at least ${QUEUED_BYTES_MIN} for each command: split it, or send a pipeline without MULTI`,
+);
 
 const TOTAL_BYTES_MAX = UNREAD_BYTES_MAX + TRANSACTION_BYTES_MAX;
 

@@ -22,9 +22,9 @@ import type { Activity, NodeInfo, Session, SessionCommand } from "./session-type
 import { SESSION_COMMANDS } from "./session.ts";
 import { Transaction } from "../commands/transactions/transaction.ts";
 import { isTurnOver, nextTurn } from "../commands/turns.ts";
-import { TRANSACTION_BYTES_MAX, type Client, type ClientMemory } from "./client-memory.ts";
+import { QUEUED_BYTES_MIN, TRANSACTION_BYTES_MAX, TRANSACTION_TOO_LARGE, type Client, type ClientMemory } from "./client-memory.ts";
 import { Login, type ConnectionAccess } from "./login.ts";
-import { hasNoResult, Output, runOrPage } from "./output.ts";
+import { hasNoResult, NO_REPLY, Output, runOrPage } from "./output.ts";
 import { WriteTracker } from "./wait.ts";
 
 /** Commands since startup. A failed command is counted under its kind and also in `refused`. */
@@ -194,6 +194,10 @@ export class Connection implements Session, Subscriber, Client {
 
   setProtocol(protocol: Protocol): void {
     this.#output.protocol = protocol;
+  }
+
+  setReplies(mode: "ON" | "OFF" | "SKIP"): void {
+    this.#output.setReplies(mode);
   }
 
   authenticate(token: string, namesUser: boolean): void {
@@ -443,7 +447,7 @@ export class Connection implements Session, Subscriber, Client {
   /** Between MULTI and EXEC. */
   #queue(name: string, command: Command | undefined, args: readonly Buffer[]): void {
     try {
-      this.#holdForTransaction(args);
+      this.#holdForTransaction(Math.max(QUEUED_BYTES_MIN, sizeOfReply(args)));
       const session = QUEUED_SESSION_COMMANDS.has(name) ? SESSION_TABLE.get(name)! : undefined;
       if (session !== undefined) {
         checkArity(session, args);
@@ -465,11 +469,9 @@ export class Connection implements Session, Subscriber, Client {
   }
 
   /** Throws CommandError. */
-  #holdForTransaction(args: readonly Buffer[]): void {
-    const bytes = this.#transactionBytes + sizeOfReply(args);
-    if (bytes > TRANSACTION_BYTES_MAX)
-      throw new CommandError(`ERR the commands and watched keys of a transaction are limited to ${TRANSACTION_BYTES_MAX} bytes`);
-    this.#transactionBytes = bytes;
+  #holdForTransaction(bytes: number): void {
+    if (this.#transactionBytes + bytes > TRANSACTION_BYTES_MAX) throw TRANSACTION_TOO_LARGE;
+    this.#transactionBytes += bytes;
   }
 
   #run(command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
@@ -515,7 +517,7 @@ export class Connection implements Session, Subscriber, Client {
     if (command?.allowedBeforeAuth !== true) this.#login.check("read");
     if (command === undefined) throw new CommandError(unknownCommandMessage(name));
     checkArity(command, args);
-    if (name === "WATCH") this.#holdForTransaction(args);
+    if (name === "WATCH") this.#holdForTransaction(sizeOfReply(args));
     const endsTransaction = name === "UNWATCH" || (this.transaction.isOpen && (name === "EXEC" || name === "DISCARD"));
     if (endsTransaction) this.#transactionBytes = 0;
     const reply = this.#measure(name, undefined, () => command.run(this, argumentsIn(this.store.database, command, args)));
@@ -536,6 +538,7 @@ export class Connection implements Session, Subscriber, Client {
   }
 
   #reply(reply: Reply): void {
+    if (this.#output.omitsNext(reply)) return;
     if (this.#slots.length > 0) this.#slots.push({ reply });
     else this.#output.send(reply);
   }
@@ -547,8 +550,9 @@ export class Connection implements Session, Subscriber, Client {
     const slot: ReplySlot = { reply: undefined, position: this.#reader.position };
     this.#slots.push(slot);
     this.#isExclusive = isExclusive;
+    const isOmitted = this.#output.omitsNext();
     const onReply = (reply: Reply): void => {
-      slot.reply = reply;
+      slot.reply = isOmitted ? NO_REPLY : reply;
       if (isExclusive) [this.#isExclusive, this.#exclusiveBytes] = [false, 0];
       this.#bytesBehindWait = undefined;
       this.#flushSoon();

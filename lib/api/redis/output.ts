@@ -26,6 +26,8 @@ export class Output {
   #pagedBytes = 0;
   /** This connection's share of what it has written since the socket was last empty. */
   #writtenBytes = 0;
+  /** How many commands get no reply, from the current one on (CLIENT REPLY). */
+  #omitted = 0;
 
   constructor(socket: Socket, events: OutputEvents) {
     this.#socket = socket;
@@ -47,6 +49,21 @@ export class Output {
 
   get unreadBytes(): number {
     return this.#pagedBytes + Math.min(this.#writtenBytes, this.#socket.writableLength);
+  }
+
+  get isOmitting(): boolean {
+    return this.#omitted > 0;
+  }
+
+  setReplies(mode: "ON" | "OFF" | "SKIP"): void {
+    this.#omitted = { ON: 0, OFF: Infinity, SKIP: Math.max(2, this.#omitted) }[mode];
+  }
+
+  /** Call once for each command, when it begins. As in Redis, the confirmations of subscriptions are sent anyway. */
+  omitsNext(reply?: Reply): boolean {
+    if (this.#omitted === 0) return false;
+    this.#omitted--;
+    return !(reply instanceof MultiReply);
   }
 
   send(reply: Reply): void {
@@ -125,15 +142,16 @@ export function hasNoResult(reply: Reply): boolean {
   return reply === NULL_ARRAY || (reply instanceof CommandError && /^(?:CLUSTERDOWN|LOADING|READONLY|UNKNOWN) /.test(reply.message));
 }
 
-const ALREADY_SENT = new MultiReply([]);
+export const NO_REPLY = new MultiReply([]);
 
 /** Runs a command, and sends its reply in pages if it is too large for one piece. */
 export function runOrPage(output: Output, store: CommandContext, command: Command, args: readonly Buffer[]): Reply | Promise<Reply> {
+  if (output.isOmitting) return runRouted(store, command, args);
   const inPages = (error: unknown): Promise<Reply> => {
     if (!(error instanceof OverBudgetError) || command.inPages === undefined) throw error;
     // A read starts only after all earlier replies, so it can write its own.
     const pages = command.inPages(store, args);
-    return output.sendPages(async (onPage) => store.keyspace.gate.confirming("read", () => pages(onPage))).then(() => ALREADY_SENT);
+    return output.sendPages(async (onPage) => store.keyspace.gate.confirming("read", () => pages(onPage))).then(() => NO_REPLY);
   };
   try {
     const reply = runRouted(store, command, args);

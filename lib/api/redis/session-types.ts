@@ -31,6 +31,8 @@ export interface Session {
   store: CommandContext;
   /** Throws CommandError. */
   select(database: Buffer): void;
+  /** CLIENT REPLY. */
+  setReplies(mode: "ON" | "OFF" | "SKIP"): void;
   /** EXEC. */
   execute(): Promise<Reply>;
   /** Closes the connection after all earlier replies. */

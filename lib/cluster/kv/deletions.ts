@@ -66,8 +66,10 @@ export class Deletions {
   async #step(keys: readonly EntryKey[], copies: number): Promise<boolean> {
     const steps = keys.map((key): Operation => ({ key, write: undefined, collection: { peers: "ready", continuesClearing: true } }));
     const result = await this.#node.write(steps, copies);
-    if (!result.ok && result.error.code === "elsewhere" && this.#node.primary !== undefined) return false;
-    if (!result.ok) throw result.error;
+    if (!result.ok && result.error.code !== "elsewhere") throw result.error;
+    if (!result.ok && this.#node.primary !== undefined) return false;
+    // The write is committed. `elsewhere` would promise that nothing was done, and its script would run again.
+    if (!result.ok) throw new ConcordError("unknown-outcome", "a key has moved to another node during its deletion; repeat the deletion");
     // Otherwise the steps would outrun the followers, and all other replies would wait behind them. The caller reports a lost role.
     const { primary } = this.#node;
     if (primary?.current?.isSelf === true) await primary.confirmed(primary.current.term)?.catch(() => undefined);

@@ -35,8 +35,8 @@ interface Entry extends DraftedKey {
   isCounted: boolean;
 }
 
-/** Bounds on the memory that one transaction can hold. */
-const KEYS_MAX = 100_000;
+/** Bounds on the memory that one transaction can hold. The largest MULTI has as many commands. */
+const KEYS_MAX = 131_072;
 const BYTES_MAX = 128 * 1024 * 1024;
 
 /** A key that does not exist counts only as this many bytes, besides its name. Clients delete many keys that may exist. */

@@ -11,6 +11,7 @@ import type { Call, ClientAddress, KeyCall, CallOutcome, ResultOf, WatchCall } f
 import { decode, encode } from "./codec.ts";
 import { RequestQueue } from "./request-queue.ts";
 import { Session, type TaskListener } from "./session.ts";
+import { atOnce } from "../../core/steps.ts";
 
 /** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
 const [READ_MS, WRITE_MS] = [3_000, 8_000];
@@ -139,7 +140,7 @@ export class ForwardingPeer {
 
 function namesBinaryKey(call: KeyCall): boolean {
   if (call.method === "commands")
-    return decodeForwarded(call.request).commands.some((words) => words.some((word) => isBinaryKey(word.toString("latin1"))));
+    return atOnce(decodeForwarded(call.request)).commands.some((words) => words.some((word) => isBinaryKey(word.toString("latin1"))));
   const keys = call.method === "write" ? call.operations.map(({ key }) => key) : call.method === "read" ? call.keys : [];
   return keys.some((key) => isBinaryKey(keyToBytes(key)));
 }

@@ -46,6 +46,22 @@ test.serial("one port serves HTTP, RESP and inline commands", async (t) => {
   for (const line of ["  SET a 1", "SET\ta\t1", "SET /a/b 1"]) t.is((await sendRaw(url, `${line}\nQUIT\n`)).text, "+OK\r\n+OK\r\n", line);
 });
 
+test.serial("CLIENT REPLY leaves out replies, and scans leave out values and scores", async (t) => {
+  const { url } = await startTestNode(t);
+  const repliesTo = async (lines: string) =>
+    (await sendRaw(url, `${lines.replaceAll("; ", "\r\n")}\r\nQUIT\r\n`)).text.replaceAll("\r\n", " ").replace(/ \+OK $/, "");
+  t.is(
+    await repliesTo("CLIENT REPLY OFF; INCR n; NONSENSE; MULTI; INCR n; EXEC; CLIENT REPLY SKIP; GET n; CLIENT REPLY ON; INCR n"),
+    "+OK :3",
+  );
+  t.is(await repliesTo("INCR n; CLIENT REPLY SKIP; INCR n; INCR n; CLIENT REPLY SKIP; CLIENT REPLY SKIP; GET n; GET n"), ":4 :6 $1 6");
+  t.is(await repliesTo("CLIENT REPLY SKIP; SUBSCRIBE c"), "*3 $9 subscribe $1 c :1");
+  t.regex(await repliesTo("CLIENT REPLY MAYBE"), /^-ERR syntax error/);
+  t.is(await repliesTo("HSET h f v; HSCAN h 0 NOVALUES COUNT 5 MATCH f"), ":1 *2 $1 0 *1 $1 f");
+  t.is(await repliesTo("ZADD z 1 m; ZSCAN z 0 MATCH m NOSCORES"), ":1 *2 $1 0 *1 $1 m");
+  for (const line of ["HSCAN h 0 NOSCORES", "ZSCAN z 0 NOVALUES"]) t.regex(await repliesTo(line), /^-ERR syntax error/);
+});
+
 test.serial("pipelined writes fail individually and keep their order", async (t) => {
   const { port } = await startTestNode(t);
   const { roundTrip } = await rawClient(t, connect(port, "127.0.0.1"));
@@ -142,7 +158,6 @@ test.serial("Redis uses the same tokens and roles as HTTP", async (t) => {
   t.is(await roundTrip(`AUTH ${READ_TOKEN}\r\n`), "+OK\r\n");
   t.is(await roundTrip("GET a\r\n"), "$-1\r\n");
   t.regex(await roundTrip("CLIENT TRACKING ON\r\n"), /^-ERR .*clientSideCache.*DisableCache/);
-  t.regex(await roundTrip("CLIENT REPLY OFF\r\n"), /^-ERR .*send a pipeline/);
   t.regex(await roundTrip("RESET\r\n"), /^-ERR .*new connection/);
   t.regex(await roundTrip("SET a b\r\n"), /^-NOPERM /);
   t.regex(await roundTrip("CLIENT KILL TYPE normal\r\n"), /^-NOPERM /);

@@ -2,6 +2,9 @@
 import { connect } from "node:net";
 import test, { type ExecutionContext } from "ava";
 import { Redis } from "ioredis";
+import { QUEUED_BYTES_MIN, TRANSACTION_BYTES_MAX } from "../../../lib/api/redis/client-memory.ts";
+import { primaryStatus, startVoters } from "../../server/primary/support.ts";
+import { sendRaw } from "../../support/http.ts";
 import { startTestNode } from "../../support/nodes.ts";
 import { waitFor } from "../../support/wait.ts";
 
@@ -75,4 +78,25 @@ test.serial("of a closed connection, the reads stop and the writes run", async (
   const calls = async (): Promise<number> => Number(/cmdstat_sintercard:calls=(\d+)/.exec(await client.info("commandstats"))?.[1] ?? 0);
   await waitFor("the last write", async () => (await client.get("late")) === "1");
   t.true((await calls()) < 10);
+});
+
+test.serial("a MULTI of 12,000 deletions runs through a follower, and the primary keeps its role", async (t) => {
+  const [primary, follower] = (await startVoters(t, 3, () => ({ failoverMs: 30_000 }))).nodes;
+  const client = new Redis(follower.port, "127.0.0.1");
+  t.teardown(() => client.disconnect());
+  const keys = NAMES.slice(0, 12_000);
+  await client.mset(keys.flatMap((key) => [key, "v"]));
+  const { term } = await primaryStatus(primary);
+  const replies = await client.multi(keys.map((key) => ["del", key])).exec();
+  t.deepEqual([replies!.filter(([, count]) => count === 1).length, await client.dbsize()], [keys.length, 0]);
+  t.like(await primaryStatus(primary), { role: "primary", term });
+});
+
+test.serial("a MULTI is refused at its limit in bytes, and nothing of it runs", async (t) => {
+  const { url } = await startTestNode(t);
+  const commandsMax = TRANSACTION_BYTES_MAX / QUEUED_BYTES_MIN;
+  const { text } = await sendRaw(url, `MULTI\r\n${"INCR n\r\n".repeat(commandsMax + 1)}EXEC\r\nGET n\r\nQUIT\r\n`);
+  const replies = text.split("\r\n");
+  t.is(replies.lastIndexOf("+QUEUED"), commandsMax);
+  t.regex(replies.slice(commandsMax + 1).join(), /^-ERR .* limited to \d+ bytes.*,-EXECABORT .*,\$-1,\+OK,$/);
 });

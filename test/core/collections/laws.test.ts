@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import test from "ava";
 import fc from "fast-check";
 import { encodeReplies, type Reply } from "../../../lib/api/commands/reply.ts";
+import { Deletions } from "../../../lib/cluster/kv/deletions.ts";
+import { ConcordError } from "../../../lib/core/errors.ts";
 import { PUSH_ENTRIES_MAX } from "../../../lib/cluster/push/push.ts";
 import { flushMicrotasks, type DrivenNode } from "../../support/driven-nodes.ts";
 import { longTest } from "../../support/long.ts";
@@ -210,6 +212,16 @@ test("repeating a deletion that was interrupted finishes it", async (t) => {
   await SESSION(a);
   await a.node.write([{ key: "k", write: undefined, onlyHides: true }], 1);
   t.deepEqual([rowKeys(a, "kx"), await write(a), rowKeys(a, "e")], [["kxk"], false, []]);
+});
+
+test("a deletion whose key moves away after its commit has an unknown outcome, so nobody runs it again", async (t) => {
+  const [a] = (await startNodes(1)).nodes as [DrivenNode];
+  await SESSION(a);
+  const hiding = [{ key: "k", write: undefined, onlyHides: true }];
+  await a.node.write(hiding, 1);
+  a.node.write = async () => ({ ok: false, error: new ConcordError("elsewhere", "this node does not serve partition 3"), copies: 0 });
+  const deletions = new Deletions(a.node, a.kv.stores, hiding);
+  await t.throwsAsync(deletions.finish(deletions.unfinished(), 1), { code: "unknown-outcome" });
 });
 
 test("a watcher of some keys gets their events only while it wants them, and a second expiry is not taken for the first", async (t) => {

@@ -60,7 +60,7 @@ export const HASH_COMMANDS: readonly Command[] = [
     (hash, [field]) => valueIn(hash, field!)?.length ?? 0,
   ),
   randomCommand("hash", "HRANDFIELD", "WITHVALUES", ({ value }) => value),
-  scanCommand("hash", "HSCAN", ({ name, value }) => [name, value]),
+  scanCommand("hash", "HSCAN", "NOVALUES", ({ value }) => value),
 ];
 
 function allFieldsCommand(name: string, about: string, replyOf: Listing["replyOf"]): Command {

@@ -229,15 +229,22 @@ export function randomCommand(type: CollectionType, name: string, option?: strin
 /** A collection up to this size is returned in one page, as in Redis, and needs no cursor. */
 const SMALL_MEMBERS_MAX = 128;
 
-export function scanCommand(type: CollectionType, name: string, wordsOf: (member: CollectionMember) => readonly Reply[]): Command {
-  const head: Head = [name, "key cursor [MATCH pattern] [COUNT count]", [2, 6], "Returns a page of members and the next cursor"];
+/** Each name is followed by `valueOf`, unless the client gives the option `without`. */
+export function scanCommand(type: CollectionType, name: string, without?: string, valueOf?: (member: CollectionMember) => Reply): Command {
+  const usage = `key cursor [MATCH pattern] [COUNT count]${without === undefined ? "" : ` [${without}]`}`;
+  const head: Head = [name, usage, [2, without === undefined ? 6 : 7], "Returns a page of members and the next cursor"];
   return readCommand(type, head, (collection, [cursor, ...options], { cursors }) => {
     let pattern: KeyPattern | undefined;
     let limit = 10;
-    for (let at = 0; at < options.length; at += 2) {
-      const [word, value] = [optionName(options[at]), options[at + 1]];
-      if (value === undefined || (word !== "MATCH" && word !== "COUNT"))
-        throw syntaxError(`${name} takes MATCH and COUNT, each with a value`);
+    let shown = valueOf;
+    for (let at = 0; at < options.length; at++) {
+      const word = optionName(options[at]);
+      if (word === without) {
+        shown = undefined;
+        continue;
+      }
+      const value = options[++at];
+      if (value === undefined || (word !== "MATCH" && word !== "COUNT")) throw syntaxError(`${name} takes ${usage}`);
       if (word === "MATCH") pattern = parseKeyPattern(value);
       else limit = Math.min(parseIndex(value), PAGE_MEMBERS_MAX);
     }
@@ -248,7 +255,8 @@ export function scanCommand(type: CollectionType, name: string, wordsOf: (member
     const { members, isLast } = firstPage(collection.members({ by: "name", min }), isSmall ? Infinity : limit);
     const page = isSmall && isLast ? [...collection.members()] : members;
     const next = isLast ? undefined : members.at(-1)!.name.toString("latin1");
-    return [cursors.issue(next), page.filter((member) => pattern?.matches(nameOfBytes(member.name)) !== false).flatMap(wordsOf)];
+    const matching = page.filter((member) => pattern?.matches(nameOfBytes(member.name)) !== false);
+    return [cursors.issue(next), matching.flatMap((member) => (shown === undefined ? [member.name] : [member.name, shown(member)]))];
   });
 }
 

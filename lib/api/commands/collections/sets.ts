@@ -70,7 +70,7 @@ export const SET_COMMANDS: readonly Command[] = [
     about: "Moves an element from one set to another",
     run: (store, args) => store.groups.run(store, args.slice(0, 2), (draft) => move(draft, args)),
   },
-  scanCommand("set", "SSCAN", ({ name }) => [name]),
+  scanCommand("set", "SSCAN"),
 ];
 
 /** An element that is named twice is written once, at its first position. */

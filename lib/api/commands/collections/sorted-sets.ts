@@ -43,7 +43,7 @@ export const SORTED_SET_COMMANDS: readonly Command[] = [
   rankCommand("ZRANK", "lowest", (rank) => rank),
   rankCommand("ZREVRANK", "highest", (rank, count) => count - 1 - rank),
   randomCommand("zset", "ZRANDMEMBER", "WITHSCORES", scoreOf),
-  scanCommand("zset", "ZSCAN", ({ name, score }) => [name, new Double(score).text]),
+  scanCommand("zset", "ZSCAN", "NOSCORES", ({ score }) => new Double(score).text),
 ];
 
 export type Scored = Pick<CollectionMember, "name" | "score">;

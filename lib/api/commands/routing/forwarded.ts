@@ -1,5 +1,6 @@
 /** The format in which a command, a pipeline or a transaction travels to the node that holds its keys, and in which the reply returns. */
 import { ConcordError } from "../../../core/errors.ts";
+import { collect, type Steps } from "../../../core/steps.ts";
 import { parseDatabase } from "../databases.ts";
 import { CommandError, Double, LargeInteger, MultiReply, NestedMap, NULL_ARRAY, OK, Pairs, Push, Status, type Reply } from "../reply.ts";
 
@@ -40,20 +41,22 @@ interface Encoded extends Pick<Forwarded, "databases" | "claim" | "isPipeline" |
 }
 
 /** Throws `malformed`. */
-export function decodeForwarded(bytes: Uint8Array): Forwarded {
-  return decode(bytes, (json) => {
-    const { sequence, commands = sequence!, databases, watched, notes, claim, isPipeline, shas, scan } = json as Partial<Encoded>;
+export function* decodeForwarded(bytes: Uint8Array): Steps<Forwarded> {
+  try {
+    const { sequence, commands = sequence!, databases, watched, notes, claim, isPipeline, shas, scan } = parse(bytes) as Partial<Encoded>;
     return {
       claim,
       isPipeline,
       shas,
       scan,
-      commands: commands.map((command) => command.map((word) => Buffer.from(word, "base64"))),
-      databases: commands.map((_, at) => parseDatabase(Buffer.from(String(databases![at])))),
+      commands: yield* collect(commands, (command) => command.map((word) => Buffer.from(word, "base64"))),
+      databases: yield* collect(commands, (_, at) => parseDatabase(Buffer.from(String(databases![at])))),
       watched: watched && new Map(watched.map(([key, tag]) => [key, tag ?? undefined])),
       notes: new Map(notes),
     };
-  });
+  } catch (cause) {
+    throw unreadable(cause);
+  }
 }
 
 /** JSON has null, numbers and text. Every other reply is an array that starts with its type. */
@@ -65,7 +68,11 @@ export function encodeForwardedReply(reply: Reply): Uint8Array {
 
 /** Throws `malformed`. */
 export function decodeForwardedReply(bytes: Uint8Array): Reply {
-  return decode(bytes, unpack);
+  try {
+    return unpack(parse(bytes));
+  } catch (cause) {
+    throw unreadable(cause);
+  }
 }
 
 function pack(reply: Reply): Packed {
@@ -106,10 +113,10 @@ function unpack(packed: unknown): Reply {
   throw new Error(`unknown reply type ${type}`);
 }
 
-function decode<T>(bytes: Uint8Array, read: (json: unknown) => T): T {
-  try {
-    return read(JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("utf8")));
-  } catch (cause) {
-    throw new ConcordError("malformed", "a forwarded command or its reply is not in the expected format", { cause });
-  }
+function parse(bytes: Uint8Array): unknown {
+  return JSON.parse(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("utf8"));
+}
+
+function unreadable(cause: unknown): ConcordError {
+  return new ConcordError("malformed", "a forwarded command or its reply is not in the expected format", { cause });
 }

@@ -1,12 +1,14 @@
 /** Runs the commands that another node has forwarded (send.ts). */
 import { ConcordError } from "../../../core/errors.ts";
 import { ElsewhereError } from "../../../core/routing/spread.ts";
+import { collect, type Steps } from "../../../core/steps.ts";
 import { CHANGE_MEMBERS, READ_MEMBERS } from "../collections/member-requests.ts";
 import { checkArity, keysOf, type CommandContext } from "../command.ts";
 import { COMMANDS } from "../commands.ts";
 import { CommandError, NULL_ARRAY, type Reply } from "../reply.ts";
 import { runTogether } from "../transactions/together.ts";
 import { WATCH_AT_HOLDER } from "../transactions/transaction.ts";
+import { inTurns } from "../turns.ts";
 import { WAIT_AT_HOLDER } from "./copies.ts";
 import { decodeForwarded, encodeForwardedReply, MISSING_SCRIPT, type Forwarded } from "./forwarded.ts";
 import { errorReplyOf, runInOrder, type Piped } from "./in-order.ts";
@@ -15,10 +17,13 @@ const BETWEEN_NODES = new Map([WAIT_AT_HOLDER, WATCH_AT_HOLDER, READ_MEMBERS, CH
 
 /** Rejects with `elsewhere`, having written nothing, if this node does not store the keys. */
 export async function runForwarded(store: CommandContext, request: Uint8Array): Promise<Uint8Array> {
-  const forwarded = decodeForwarded(request);
+  // A small request starts without a pause, in the order of its arrival.
+  const decoding = inTurns(decodeForwarded(request));
+  const forwarded = decoding instanceof Promise ? await decoding : decoding;
   let declared: readonly string[] = [];
   try {
-    const queue = queueOf(store, forwarded);
+    const queueing = inTurns(queueOf(store, forwarded));
+    const queue = queueing instanceof Promise ? await queueing : queueing;
     declared = [...(forwarded.watched?.keys() ?? []), ...queue.flatMap(({ keys }) => keys.map(String))];
     const away = declared.find((key) => !store.keyspace.isLocal(key));
     if (away !== undefined) throw new ElsewhereError(away);
@@ -33,8 +38,8 @@ export async function runForwarded(store: CommandContext, request: Uint8Array): 
 type Received = Piped & { readonly keys: readonly Buffer[]; readonly database: number };
 
 /** Throws CommandError. */
-function queueOf({ scripts }: CommandContext, { commands, databases, shas }: Forwarded): Received[] {
-  return commands.map(([name, ...args], at) => {
+function queueOf({ scripts }: CommandContext, { commands, databases, shas }: Forwarded): Steps<Received[]> {
+  return collect(commands, ([name, ...args], at) => {
     const command = BETWEEN_NODES.get(String(name)) ?? COMMANDS.get(String(name));
     if (command === undefined) throw new CommandError(`ERR the node that holds the key does not know ${String(name).slice(0, 40)}`);
     checkArity(command, args);

@@ -12,6 +12,8 @@ import type { Piped, Replies } from "./in-order.ts";
 type Args = readonly Buffer[];
 type Sent = Omit<Queued, "keys">;
 
+const LARGE_QUEUE = 5_000;
+
 const NO_TEXT = Buffer.alloc(0);
 
 export async function forward(source: Source, store: CommandContext, command: Command, args: Args): Promise<Reply> {
@@ -71,7 +73,8 @@ async function send(
   options: { readonly isWrite: boolean; readonly signal?: AbortSignal | undefined },
 ): Promise<Reply> {
   const databases = queue.map(({ database = store.database }) => database);
-  const hasScript = queue.some(({ command }) => isScript(command));
+  // A large transaction needs as much time as a script, and must not hold up other calls either.
+  const hasScript = queue.length > LARGE_QUEUE || queue.some(({ command }) => isScript(command));
   const scripts: (Script | undefined)[] = [];
   for (const sent of queue) scripts.push(isScript(sent.command) || sent.command.name === "SCRIPT" ? await cache(store, sent) : undefined);
   // Field by field, because object spreads took a tenth of a forwarded GET.

@@ -13,10 +13,6 @@ import { WATCHED_HERE } from "./watch-notes.ts";
 
 const QUEUED = new Status("QUEUED");
 
-/** A much larger transaction keeps a follower busy for so long that the primary goes on without it. */
-const QUEUED_MAX = 10_000;
-const WITHOUT_MULTI = "split it, or send a pipeline without MULTI, in redis-py with pipeline(transaction=False)";
-
 const WATCHED_MAX = 100_000;
 
 /** The keys that a connection has named in WATCH. An absent key or a collection can get its tag back, so its source looks out for writes. */
@@ -72,8 +68,7 @@ export class Transaction {
   }
 
   queue(command: Pick<Command, "name" | "keys" | "keyPositions" | "run">, args: readonly Buffer[], database = 0): Reply {
-    if (this.#queue!.length >= QUEUED_MAX)
-      throw new CommandError(`ERR a transaction is limited to ${QUEUED_MAX} commands: ${WITHOUT_MULTI}`);
+    if (this.#isBroken) return QUEUED;
     // Copied, because a view would keep the whole network packet in memory.
     const copies = args.map((one) => Buffer.from(one));
     this.#queue!.push({ command, args: copies, keys: keysOf(command, copies), database });
@@ -82,6 +77,7 @@ export class Transaction {
 
   break(): void {
     this.#isBroken = true;
+    this.#queue &&= [];
   }
 
   discard(): Reply {

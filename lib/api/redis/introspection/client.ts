@@ -9,7 +9,7 @@ const WITHOUT_TRACKING = "turn the client's cache off: remove clientSideCache in
 
 export const CLIENT: SessionCommand = {
   name: "CLIENT",
-  usage: "ID | GETNAME | SETNAME name | SETINFO name value | INFO | LIST | KILL filter value ...",
+  usage: "ID | GETNAME | SETNAME name | SETINFO name value | REPLY value | INFO | LIST | KILL filter value ...",
   count: [1, MANY],
   keys: NO_KEYS,
   about: "Describes this connection or all, sets its name, or closes connections",
@@ -25,12 +25,19 @@ function run(session: Session, [subcommand, ...args]: readonly Buffer[]): Reply 
   if (word === "KILL" && args.length > 0) return kill(session, args);
   if (word === "SETINFO" && args.length === 2) return OK;
   if (word === "TRACKING" || word === "CACHING") throw new CommandError(`ERR CLIENT ${word} is not supported: ${WITHOUT_TRACKING}`);
-  if (word === "REPLY") throw new CommandError("ERR CLIENT REPLY is not supported: send a pipeline, and discard its replies");
+  if (word === "REPLY") return setReplies(session, args);
   if (word !== "SETNAME" || args.length !== 1) {
-    const advice = "CLIENT takes ID, INFO, LIST, KILL filter value, GETNAME, SETNAME name, and SETINFO name value";
+    const advice = "CLIENT takes ID, INFO, LIST, KILL filter value, GETNAME, SETNAME name, REPLY mode, and SETINFO name value";
     throw new CommandError(`ERR unknown subcommand '${word.slice(0, 40)}': ${advice}`);
   }
   session.name = clientName(args[0]!);
+  return OK;
+}
+
+function setReplies(session: Session, args: readonly Buffer[]): Reply {
+  const mode = optionName(args[0]);
+  if (args.length > 1 || (mode !== "ON" && mode !== "OFF" && mode !== "SKIP")) throw syntaxError("CLIENT REPLY takes ON, OFF or SKIP");
+  session.setReplies(mode);
   return OK;
 }
 
