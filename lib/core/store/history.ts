@@ -40,8 +40,11 @@ type Standing =
   /** Each state between two writes is a point. */
   | { readonly is: "leading"; readonly end: () => Pick<Point, "term" | "id" | "position"> };
 
-/** Void undo rows that one call removes: a few milliseconds. */
-const SWEEP_ROWS = 1_024;
+/** The void undo rows that one call removes: a few milliseconds. Each row counts as its value and 4 kB more. */
+const [SWEEP_BYTES, ROW_BYTES] = [4 * 1024 * 1024, 4_096];
+
+/** A row is read with its value, which may have a megabyte. */
+const SWEEP_PAGE_ROWS = 32;
 
 export class History {
   /** This copy is merging those of all voters, so it meets concurrent writes. */
@@ -178,10 +181,13 @@ export class History {
   /** Frees some undo rows, and returns whether more remain to be freed. A whole copy needs none of them. */
   sweepSome(): boolean {
     if (this.#sweepFrom === undefined || this.isTorn) return false;
-    const { rows, damaged, next } = readPastDamage(this.#overlay, this.#sweepFrom, prefixEnd(UNDO), SWEEP_ROWS);
-    this.#remove(rows, damaged);
-    this.#sweepFrom = next;
-    return next !== undefined;
+    for (let bytes = 0; this.#sweepFrom !== undefined && bytes < SWEEP_BYTES;) {
+      const { rows, damaged, next } = readPastDamage(this.#overlay, this.#sweepFrom, prefixEnd(UNDO), SWEEP_PAGE_ROWS);
+      this.#remove(rows, damaged);
+      this.#sweepFrom = next;
+      bytes += rows.reduce((sum, { value }) => sum + ROW_BYTES + value.length, ROW_BYTES);
+    }
+    return this.#sweepFrom !== undefined;
   }
 
   #endUndo(point: Point, context: Context): void {

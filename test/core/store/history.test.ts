@@ -157,6 +157,19 @@ test("a sweep that was interrupted also frees the rows that were added before it
   t.is(undoRowsOf(follower), 0);
 });
 
+test("a sweep reads few undo rows at once if their values are large", async (t) => {
+  const { primary, follower, write, push } = await createPair();
+  const history = follower.store.history!;
+  for (const text of [`"${"x".repeat(150_000)}"`, "1"]) {
+    for (let n = 0; n < 40; n++) push(write(`n${n}`, text));
+    await follower.persist();
+    history.take(primary.history!.point!);
+  }
+  t.true(history.sweepSome());
+  await follower.persist();
+  t.is(undoRowsOf(follower), 8);
+});
+
 test("a copy with a damaged undo row drops its point, and stays sound", async (t) => {
   const { follower } = await createTornPair();
   const { store } = follower;
