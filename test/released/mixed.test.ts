@@ -10,7 +10,7 @@ import { allDown, allUp, createProcessCluster, sameHash } from "../support/proce
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { MERGE, readData, writeData } from "./data.ts";
-import { NEWEST, PEER_RELEASES, releasedProgram } from "./releases.ts";
+import { PEER_RELEASES, releasedProgram, SIXTH } from "./releases.ts";
 
 const extra = [`--merge=${MERGE}`];
 
@@ -94,8 +94,8 @@ for (const release of PEER_RELEASES) {
   });
 }
 
-test("an empty node fetches values from the newest release, and refuses a collection until the repair has brought it", async (t) => {
-  const old = (await createProcessCluster(t, { count: 1, program: await releasedProgram(t, NEWEST) })).nodes[0]!;
+test("an empty node fetches values from 0.6.0, and refuses a collection until the repair has brought it", async (t) => {
+  const old = (await createProcessCluster(t, { count: 1, program: await releasedProgram(t, SIXTH) })).nodes[0]!;
   await old.start();
   for (const line of ["set k 1", "hset h a 1 b 2"]) await runRemoteCommand({ url: old.url }, line);
   const { node, finish } = await startFilling(t, old);
