@@ -10,7 +10,7 @@ import { allDown, allUp, createProcessCluster, sameHash } from "../support/proce
 import type { NodeProcess } from "../support/processes.ts";
 import { waitFor } from "../support/wait.ts";
 import { MERGE, readData, writeData } from "./data.ts";
-import { PEER_RELEASES, releasedProgram, SIXTH } from "./releases.ts";
+import { NEWEST, PEER_RELEASES, releasedProgram, SIXTH } from "./releases.ts";
 
 const extra = [`--merge=${MERGE}`];
 
