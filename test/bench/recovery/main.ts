@@ -14,13 +14,26 @@ const USAGE = `Usage: npm run bench -- recovery [flags]
   --sizes=100000             numbers of keys, such as 100000,1000000
   --bytes=80                 the size of a value; --sizes=10000 --bytes=100000 is 1 GB
   --overwritten=50           first overwrite this percentage of the keys, which leaves gaps among the live dots. Default: none
-  --cases=${CASES.join()}  the node is emptied, or has missed a write of every key, or of every tenth
+  --cases=${CASES.join()}
+                             the node is emptied, or has missed a write of every key, of 10 %, or of ten keys
   --systems=${SYSTEMS.join()}
   --rtt=20                   milliseconds of a round trip between the servers. Default: no delay
   --writes=1000              writes per second during the recovery, for the p99. Default: none
 ${PROGRAM_USAGE}`;
 
-const HEADS = ["keys", "system", "case", "time", "its CPU", "source's CPU", "its memory", "source's memory", "p99 before", "p99 during"];
+const HEADS = [
+  "keys",
+  "system",
+  "case",
+  "time",
+  "bytes",
+  "its CPU",
+  "source's CPU",
+  "its memory",
+  "source's memory",
+  "p99 before",
+  "p99 during",
+];
 
 interface Plan extends Program, Omit<Workload, "keys"> {
   readonly sizes: readonly number[];
@@ -82,10 +95,12 @@ async function start(t: Teardown, name: Plan["systems"][number], plan: Plan, fol
   return startNodes(t, program, folder, plan.rttMs, name.endsWith("voters"));
 }
 
-function cellsOf({ tookMs, own, source, p99 }: Figures): string[] {
-  const seconds = [tookMs, own.cpuMs, source.cpuMs].map((ms) => `${(ms / 1_000).toFixed(1)} s`);
+function cellsOf({ tookMs, repairBytes, own, source, p99 }: Figures): string[] {
+  const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
+  const bytes = repairBytes === undefined ? "" : repairBytes < 1e6 ? `${(repairBytes / 1_000).toFixed(1)} kB` : megabytes(repairBytes);
+  const usage = [seconds(own.cpuMs), seconds(source.cpuMs), megabytes(own.peakBytes), megabytes(source.peakBytes)];
   const latencies = p99 === undefined ? [] : [p99.beforeMs, p99.duringMs].map((ms) => `${ms.toFixed(1)} ms`);
-  return [...seconds, megabytes(own.peakBytes), megabytes(source.peakBytes), ...latencies];
+  return [seconds(tookMs), bytes, ...usage, ...latencies];
 }
 
 function printRow(cells: readonly string[]): void {

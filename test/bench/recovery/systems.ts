@@ -24,6 +24,8 @@ export interface Recoverable {
   isSettled(): Promise<boolean>;
   /** Whether it holds all earlier writes. For a steady load, under which the servers are never equal. */
   hasRecovered(server: Server): Promise<boolean>;
+  /** Waits for the receipt of its repair. */
+  repairBytes(server: Server): Promise<number | undefined>;
 }
 
 /** Chunks of up to 64 KiB in flight, which is about the largest window of Linux's TCP. */
@@ -57,6 +59,10 @@ export async function startNodes(
     },
     isSettled: async () => new Set(await Promise.all(servers.map(async (server) => (await statusOf(server)).hash))).size === 1,
     hasRecovered: async (server) => (await statusOf(server)).lastRepair?.result === "joined",
+    async repairBytes(server) {
+      const { bytesIn, bytesOut } = await waitFor("a receipt", async () => (await statusOf(server)).lastRepair);
+      return bytesIn + bytesOut;
+    },
   };
 }
 
@@ -80,6 +86,7 @@ export async function startValkey(t: Teardown, { program }: RedisProgram, parent
     },
     isSettled: () => (servers[1] === undefined ? isDurable(source) : hasRecovered(servers[1])),
     hasRecovered,
+    repairBytes: () => Promise.resolve(undefined),
   };
 }
 

@@ -7,7 +7,7 @@ import { cpuUs, memoryBytes, untilQuiet } from "../cluster/usage.ts";
 import type { Server } from "../servers.ts";
 import type { Recoverable } from "./systems.ts";
 
-export const CASES = ["emptied", "all", "tenth"] as const;
+export const CASES = ["emptied", "all", "tenth", "ten"] as const;
 export type Case = (typeof CASES)[number];
 
 export interface Workload {
@@ -23,6 +23,8 @@ interface Usage {
 
 export interface Figures {
   readonly tookMs: number;
+  /** What the repair has sent and received. */
+  readonly repairBytes: number | undefined;
   readonly own: Usage;
   /** The CPU time of all other servers, and the memory of the one that takes the writes. */
   readonly source: Usage;
@@ -62,7 +64,8 @@ function shuffled(count: number): Uint32Array {
 
 export async function runTrial(system: Recoverable, which: Case, workload: Workload): Promise<Figures> {
   await system.stop(which === "emptied");
-  if (which !== "emptied") await fill(system, workload, which === "all" ? workload.keys : Math.ceil(workload.keys / 10));
+  const { keys } = workload;
+  await fill(system, workload, { emptied: 0, all: keys, tenth: Math.ceil(keys / 10), ten: Math.min(keys, 10) }[which]);
   const hasLoad = workload.writesPerSecond > 0;
   if (!hasLoad) return { ...(await recover(system, () => system.isSettled())), p99: undefined };
   const before = await load(system, workload, sleep(BEFORE_MS));
@@ -87,6 +90,7 @@ async function recover(system: Recoverable, isDone: (server: Server) => Promise<
     tookMs: performance.now() - beganMs,
     own: { cpuMs: cpuUs([server]) / 1_000, peakBytes: ownBytes },
     source: { cpuMs: (cpuUs(others) - othersUs) / 1_000, peakBytes: sourceBytes },
+    repairBytes: await system.repairBytes(server),
   };
 }
 
