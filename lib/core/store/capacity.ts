@@ -49,7 +49,8 @@ export function checkMergeCapacity(merged: Siblings, gone: number, context: Cont
     throw new ConcordError("overloaded", message);
   }
   if (context.incarnationCount + context.exceptionCount + merged.length + gone > RANGES_MAX) {
-    throw new ConcordError("overloaded", "too many dots were seen out of order; repair must fill the gaps first");
+    const fix = "if repairs keep ending like this, restore a backup of the peer as this node's folder";
+    throw new ConcordError("overloaded", `over ${RANGES_MAX} writes have arrived out of order, which is the limit; ${fix}`);
   }
 }
 
