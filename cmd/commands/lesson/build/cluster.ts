@@ -2,7 +2,7 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isTaken } from "../../up/ports.ts";
-import { Network } from "./network.ts";
+import { carriesData, Network } from "./network.ts";
 import { Program } from "./program.ts";
 
 /**
@@ -18,11 +18,17 @@ const [PORT_MIN, PORT_MAX] = [20_000, 30_000];
 
 export const [PING_MS, TIMEOUT_MS] = [1_000, 2_000];
 
+/** What the fourth node gets for both flags. */
+export const LONG_SECONDS = 30;
+
 export class StudentCluster {
   readonly nodes: Program[] = [];
   readonly network = new Network();
+  /** A fourth node shows whether the program reads --pingfreq and --timeout. None of its requests is delivered. */
+  readonly aside = new Network();
   /** Set once all three nodes run. */
   joined: { readonly design: Design; readonly atMs: number } | undefined;
+  readonly #programs: Program[] = [];
   readonly #command: readonly string[];
   readonly #folder: string;
 
@@ -32,26 +38,41 @@ export class StudentCluster {
     this.#folder = folder;
   }
 
+  get fourth(): Program {
+    return this.#programs[3]!;
+  }
+
   /** Starts no process yet. */
   async open(): Promise<void> {
-    while (this.nodes.length < 3) {
+    while (this.#programs.length < 4) {
       const port = randomInt(PORT_MIN, PORT_MAX);
-      if (this.nodes.every((node) => node.port !== port) && !(await isTaken(port)))
-        this.nodes.push(new Program(`node${this.nodes.length + 1}`, port, this.#folder));
+      if (this.#programs.every((node) => node.port !== port) && !(await isTaken(port)))
+        this.#programs.push(new Program(`node${this.#programs.length + 1}`, port, this.#folder));
     }
+    this.nodes.push(...this.#programs.slice(0, 3));
     await this.network.open(this.nodes);
+    await this.aside.open(this.#programs.slice(1));
+    this.aside.setRule((message) => (carriesData(message) ? "hold" : "cut"));
   }
 
   async start(node: Program, { isLone }: { readonly isLone: boolean }): Promise<void> {
     // The killed child of a launcher such as `go run` can keep its port a moment longer.
     for (let tries = 0; tries < 100 && (await isTaken(node.port)); tries++) await sleep(50);
-    const peers = isLone ? [] : this.network.peersOf(node);
-    const flags = [`--port=${node.port}`, `--peers=${peers.join()}`, `--pingfreq=${PING_MS / 1_000}`, `--timeout=${TIMEOUT_MS / 1_000}`];
-    await node.start([...this.#command, ...flags]);
+    const isFourth = node === this.fourth;
+    const peers = isLone ? [] : (isFourth ? this.aside : this.network).peersOf(node);
+    const [pingfreq, timeout] = isFourth ? [LONG_SECONDS, LONG_SECONDS] : [PING_MS / 1_000, TIMEOUT_MS / 1_000];
+    await node.start([
+      ...this.#command,
+      `--port=${node.port}`,
+      `--peers=${peers.join()}`,
+      `--pingfreq=${pingfreq}`,
+      `--timeout=${timeout}`,
+    ]);
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.kill()));
+    await Promise.all(this.#programs.map((node) => node.kill()));
     this.network.close();
+    this.aside.close();
   }
 }

@@ -30,6 +30,8 @@ const [REQUESTS_MAX, COPIES_MAX] = [1_500, 40];
 export class Network {
   readonly messages: Message[] = [];
   isFlooded = false;
+  /** When a node last sent data that it had not sent before in this check. */
+  progressMs = -Infinity;
   readonly #proxies: (Link & { readonly server: Server })[] = [];
   readonly #held = new Map<Message, ServerResponse>();
   readonly #counts = new Map<string, number>();
@@ -118,14 +120,19 @@ export class Network {
   }
 
   #count(message: Message): void {
-    const add = (name: string, max: number): void => {
+    const add = (name: string): number => {
       const count = (this.#counts.get(name) ?? 0) + 1;
       this.#counts.set(name, count);
-      this.isFlooded ||= count > max;
+      return count;
     };
     const { from, to, request } = message;
-    add(from.name + to.name, REQUESTS_MAX);
-    if (carriesData(message) && jsonLike(request)) add(`${from.name}${to.name} ${request.path} ${String(request.body)}`, COPIES_MAX);
+    const link = `${from.name} ${to.name}`;
+    if (add(link) > REQUESTS_MAX) this.isFlooded = true;
+    // A real node repeats some frames on purpose.
+    if (!carriesData(message) || isOfRealNode(message)) return;
+    const copies = add(`${link} ${request.path} ${String(request.body)}`);
+    if (copies === 1) this.progressMs = message.atMs;
+    if (copies > COPIES_MAX) this.isFlooded = true;
   }
 }
 
@@ -138,13 +145,8 @@ async function deliver(message: Message, signal: AbortSignal): Promise<void> {
   }
 }
 
-/** A real node's frames are binary, and it repeats some of them on purpose. */
-function jsonLike({ headers }: Request): boolean {
-  return headers?.["content-type"] !== "application/octet-stream";
-}
-
 export function isOfRealNode({ request }: Message): boolean {
-  return request.path === "/peer" && !jsonLike(request);
+  return request.path === "/peer" && request.headers?.["content-type"] === "application/octet-stream";
 }
 
 /** A push or a repair. The pages ask for data to travel only in such requests. */

@@ -44,6 +44,8 @@ export interface SceneOptions {
 const POLL_MS = 40;
 /** A compiler may take long. */
 const START_FACTOR = 20;
+/** On a busy machine, a repair that sends one pair at a time takes long. */
+const PROGRESS_FACTOR = 5;
 /** A crash breaks the connection before the process has ended. */
 const CRASH_MS = 500;
 
@@ -157,9 +159,14 @@ export class Scene {
   }
 
   /** Waits for something to happen between the nodes. */
-  async awaits(isMet: () => boolean, expected: string, hint: string, limitMs = this.options.waitMs): Promise<void> {
+  async awaits(isMet: () => boolean, expected: string, hint: string, limitMs?: number): Promise<void> {
     if (await this.until(isMet, limitMs)) return;
-    throw new Mistake({ last: `${limitMs / 1_000} s later, between the nodes`, expected, seen: "it has not happened", hint });
+    throw new Mistake({
+      last: `${(limitMs ?? this.#spreadMs) / 1_000} s later, between the nodes`,
+      expected,
+      seen: "it has not happened",
+      hint,
+    });
   }
 
   /** There must be no such message. */
@@ -205,10 +212,16 @@ export class Scene {
     await this.until(() => false, ms);
   }
 
-  async until(isMet: () => boolean | Promise<boolean>, limitMs = this.#spreadMs): Promise<boolean> {
-    const endMs = performance.now() + limitMs;
+  /** Without a limit of its own, the wait goes on for a while if a repair is making progress. */
+  async until(isMet: () => boolean | Promise<boolean>, limitMs?: number): Promise<boolean> {
+    const startMs = performance.now();
+    const endMs = (): number => {
+      if (limitMs !== undefined) return startMs + limitMs;
+      const extendedMs = Math.max(startMs + this.#spreadMs, this.network.progressMs + this.#spreadMs / 2);
+      return Math.min(extendedMs, startMs + PROGRESS_FACTOR * this.#spreadMs);
+    };
     while (!(await isMet())) {
-      if (performance.now() >= endMs) return false;
+      if (performance.now() >= endMs()) return false;
       await sleep(POLL_MS, undefined, { signal: this.options.stopping });
       this.checkHealth();
     }

@@ -14,7 +14,7 @@ type Rules = "pairs" | "dots";
 
 const HINTS: Readonly<Record<Rules, string>> = {
   pairs: "A pair must reach every node as long as the node that took it lives: by a push, or by the repair after a failed ping.",
-  dots: "A value stays until a node that has seen it replaces or deletes it, and then it is gone for good. Compare your merge with the table.",
+  dots: "A value stays until a node that has seen it replaces or deletes it, and never returns. Compare your merge with the table.",
 };
 
 const OTHER_KEYS = "The nodes show the same for these keys. So they differ in an older key or a hidden sibling, or the hash is wrong.";

@@ -2,7 +2,7 @@
 import type { Prng } from "../../../../../lib/sim/prng.ts";
 import type { Design } from "../cluster.ts";
 import { fieldIn, HASH, requestText } from "../http.ts";
-import { carriesData } from "../network.ts";
+import { carriesData, is, isOn, type Message } from "../network.ts";
 import type { Program } from "../program.ts";
 import { Mistake, seenText, type Scene } from "../scene.ts";
 
@@ -52,6 +52,12 @@ export async function shared(scene: Scene, value: unknown, writer = scene.nodes[
 export function holdRepairs(scene: Scene): void {
   if (scene.design !== "dots") return;
   scene.setRule((message) => (carriesData(message) ? "pass" : "hold"), "Pings are delayed, so that only pushes arrive.");
+}
+
+/** Leaves out repairs, which follow a comparison. On a busy machine a ping can time out, and cause one at any time. */
+export function pushesIn(messages: readonly Message[]): Message[] {
+  const comparisons = messages.filter(({ request, answer }) => is(request, HASH) && answer !== undefined);
+  return messages.filter((message) => carriesData(message) && !comparisons.some((one) => isOn(one)(message) && one.atMs < message.atMs));
 }
 
 export async function hashAt(scene: Scene, node: Program): Promise<string> {

@@ -1,9 +1,20 @@
 /** The checks of step 4. */
 import { deletionOf, HASH, PING } from "../http.ts";
-import { carriesData } from "../network.ts";
+import { carriesData, isOn, type Message } from "../network.ts";
 import { untilCalm } from "../pings.ts";
-import { Mistake } from "../scene.ts";
-import { answersAtOnce, awkwardPairs, DELETION_PUSHED, hashAt, holdRepairs, PUSHED, SAME_HASH, shared, type Check } from "./check.ts";
+import { Mistake, type Scene } from "../scene.ts";
+import {
+  answersAtOnce,
+  awkwardPairs,
+  DELETION_PUSHED,
+  hashAt,
+  holdRepairs,
+  PUSHED,
+  pushesIn,
+  SAME_HASH,
+  shared,
+  type Check,
+} from "./check.ts";
 
 export const DELETE: readonly Check[] = [
   {
@@ -14,6 +25,7 @@ export const DELETE: readonly Check[] = [
       await untilCalm(scene);
       await scene.agree(HASH, SAME_HASH);
       holdRepairs(scene);
+      const sent = scene.watch();
       const [plain, kept] = [scene.newKey(), scene.newKey()];
       await scene.put(one, `${plain}s`, "kept");
       await scene.put(one, kept, "here");
@@ -31,6 +43,7 @@ export const DELETE: readonly Check[] = [
         await scene.stillShows(node, `${plain}s`, "kept", "A deletion removes one key only.");
         await scene.stillShows(node, kept, "here", "A deletion removes one key only.");
       }
+      if (scene.design !== "real") checkNothingIsPushedOn(scene, pushesIn(sent()));
       for (const key of [plain, scene.newKey()])
         await scene.ask(other, deletionOf(key), { status: 404 }, "Answer 404 if there is nothing to delete.");
       const after = await hashAt(scene, one);
@@ -56,6 +69,24 @@ export const DELETE: readonly Check[] = [
       await scene.spreads(keys[0]!, undefined, DELETION_PUSHED);
       await scene.put(other, keys[0]!, "first");
       await scene.spreads(keys[0]!, "first", "A deletion removes one value. It must not ban its key.");
+      const last = [await shared(scene, "last"), await shared(scene, "last")];
+      for (const [at, dead] of scene.nodes.slice(1).entries()) {
+        const key = last[at]!;
+        scene.setRule((message) => (carriesData(message) && message.to === dead ? "cut" : "pass"), `Pushes to ${dead.name} fail.`);
+        await scene.delete(one, key);
+        await scene.spreads(key, undefined, "A push that fails must not keep the deletion from the other peer.", [scene.nodes[2 - at]!]);
+      }
     },
   },
 ];
+
+/** The second and the third node have made one change each. With dots, a repair that had begun before may be among their requests. */
+function checkNothingIsPushedOn(scene: Scene, pushes: readonly Message[]): void {
+  const allowed = scene.design === "dots" ? 2 : 1;
+  for (const link of scene.network.links.filter(({ from }) => from !== scene.nodes[0]))
+    scene.forbid(
+      pushes.filter(isOn(link))[allowed],
+      "no request",
+      "Only the node that took a change pushes it. A peer must not push it on.",
+    );
+}

@@ -24,7 +24,7 @@ export const DOTS: readonly Check[] = [
       await returns(scene, key, undefined, `${away.name} has sent the key back. A node must tell "deleted here" from "never seen here".`);
       const sent = scene.watch();
       scene.cut(one);
-      const hint = `Only ${witness.name} can tell ${away.name} of the deletion. A repair carries the whole context, and a merge goes through all keys.`;
+      const hint = `${witness.name} must pass the deletion on. A repair carries the whole context, and a merge goes through all keys.`;
       await scene.spreads(key, undefined, hint);
       const tombstone = sent().find((message) => message.from === witness && mentions(message, key));
       if (scene.design === "dots")

@@ -5,7 +5,8 @@ import { carriesData, is, mentions, type Message } from "../network.ts";
 import { untilCalm } from "../pings.ts";
 import type { Program } from "../program.ts";
 import { Mistake, type Scene } from "../scene.ts";
-import { answersAtOnce, awkwardPairs, holdRepairs, PUSHED, QUIET_MS, shared, STUDENTS, type Check } from "./check.ts";
+import { answersAtOnce, awkwardPairs, holdRepairs, PUSHED, pushesIn, QUIET_MS, shared, STUDENTS, type Check } from "./check.ts";
+import { checkTimeoutFlag, startFourth } from "./flags.ts";
 
 const REPLICATE = { method: "POST", path: "/replicate" };
 const OLD_DOTS = "The context of a push has the new dot, and those of the values that it replaces.";
@@ -44,7 +45,7 @@ export const PUSH: readonly Check[] = [
       const sent = scene.watch();
       const key = await shared(scene, "one");
       await scene.pause(QUIET_MS);
-      const pushes = sent().filter(carriesData);
+      const pushes = pushesIn(sent());
       const isPair = ({ request }: Message): boolean => is(request, REPLICATE) && fieldIn(request, "key") === key;
       const isFirst = (push: Message): boolean => push.from === scene.nodes[0] && push === pushes.find(({ to }) => to === push.to);
       const hint = 'Only the node that took the write sends it, once to each peer: POST /replicate with {"key":"…","value":…}.';
@@ -91,6 +92,7 @@ export const PUSH: readonly Check[] = [
     goal: "A silent peer holds up neither the client nor the other peer.",
     designs: STUDENTS,
     async play(scene) {
+      await startFourth(scene);
       const [writer, ...peers] = scene.nodes;
       const keys = [scene.newKey(), scene.newKey(), scene.newKey()];
       const [sent, startMs] = [scene.watch(), performance.now()];
@@ -117,6 +119,7 @@ export const PUSH: readonly Check[] = [
         throw new Mistake({ last: `${writer.name} gives up`, expected: "after 2 s", seen: `${tookMs} ms`, hint });
       scene.heal();
       for (const key of [keys[0]!, later]) await scene.spreads(key, "soon", PUSHED);
+      await checkTimeoutFlag(scene);
     },
   },
 ];

@@ -7,6 +7,7 @@ import type { Program } from "../program.ts";
 import type { Scene } from "../scene.ts";
 import { randomCheck } from "../random/play.ts";
 import { awkwardPairs, hashAt, newHashAt, PUSHED, QUIET_MS, SAME_HASH, shared, STUDENTS, type Check } from "./check.ts";
+import { checkPingFlag } from "./flags.ts";
 
 const REPAIRED = "When a peer is back with another hash, send it all your pairs.";
 
@@ -30,7 +31,7 @@ export const PING_AND_REPAIR: readonly Check[] = [
   },
   {
     name: "pings",
-    goal: "Each node pings each peer once a second.",
+    goal: "Each node pings each peer, as often as --pingfreq says.",
     designs: STUDENTS,
     async play(scene) {
       const { links, messages } = scene.network;
@@ -40,9 +41,9 @@ export const PING_AND_REPAIR: readonly Check[] = [
         const isPinged = (): boolean => isRegular("/ping") || (scene.design === "dots" && isRegular(HASH.path));
         await scene.awaits(isPinged, `pings from ${link.from.name} to ${link.to.name}, one second apart`, hint);
       }
-      if (scene.design !== "pairs") return;
       await untilCalm(scene);
-      for (const link of links) checkComparisons(scene, link);
+      if (scene.design === "pairs") for (const link of links) checkComparisons(scene, link);
+      await checkPingFlag(scene);
     },
   },
   {
