@@ -7,7 +7,7 @@
 import { streamSSE, type SSEStreamingApi } from "hono/streaming";
 import { ConcordError } from "../../../core/errors.ts";
 import type { HttpContext } from "./context.ts";
-import { endWithInput, respondWithStream } from "./response.ts";
+import { endWithInput, EVENT_STREAM, respondWithStream } from "./response.ts";
 import type { EventLog, LoggedEvent } from "./event-log.ts";
 
 /** Shorter than the idle timeout of proxies and the listener's own stall timeout. */
@@ -43,8 +43,8 @@ export interface StreamOptions<E extends LoggedEvent> {
   readonly pick: (event: E) => Uint8Array | undefined;
   /** The hint in a `reset` event. */
   readonly resetHint: string;
-  /** Initial events for a reader that is not resuming. */
-  readonly greeting?: ((lastId: string) => string) | undefined;
+  /** Initial events for a reader that is not resuming. `position` is a block that only tells the reader this id. */
+  readonly greeting?: ((lastId: string, position: string) => string) | undefined;
 }
 
 export interface EventStreams {
@@ -64,14 +64,16 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
   return {
     closeAll,
     open(c, options) {
-      const headers = { "content-type": "text/event-stream", "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
+      const headers = { "content-type": EVENT_STREAM, "cache-control": "no-store, no-transform", "x-accel-buffering": "no" };
       if (c.req.method === "HEAD") return c.body(null, 200, headers);
       if (stopping.aborted) throw new ConcordError("stopping", "this node is stopping");
       if (closers.size >= limits.watchersMax)
         throw new ConcordError("overloaded", `the limit of ${limits.watchersMax} watchers is reached`);
       endWithInput(c.env.incoming, c.env.outgoing);
+      // Firefox and Safari ignore an id without data. Programs that read lines do not send this header, and expect no such event.
+      const filler = c.req.header("accept") === EVENT_STREAM ? "event: position\ndata: {}\n" : "";
       // Only the body is used: the helper's headers include some that HTTP/2 forbids.
-      return respondWithStream(c, streamSSE(c, (stream) => sendEvents(stream, options, limits, closers)).body!, headers);
+      return respondWithStream(c, streamSSE(c, (stream) => sendEvents(stream, { ...options, filler }, limits, closers)).body!, headers);
     },
   };
 }
@@ -79,7 +81,7 @@ export function createEventStreams(stopping: AbortSignal, limits: StreamLimits):
 /** Resolves when the stream should end. While it runs, `closers` holds a function that ends it. */
 async function sendEvents<E extends LoggedEvent>(
   stream: SSEStreamingApi,
-  { log: logOf, lastEventId, fromOldest = false, pick, resetHint, greeting }: StreamOptions<E>,
+  { log: logOf, lastEventId, fromOldest = false, pick, resetHint, greeting, filler }: StreamOptions<E> & { readonly filler: string },
   limits: StreamLimits,
   closers: Set<() => void>,
 ): Promise<void> {
@@ -107,6 +109,7 @@ async function sendEvents<E extends LoggedEvent>(
     write(`event: overrun\ndata: {"hint":"the client reads too slowly; reconnect with the id of the last event"}\n\n`);
     close();
   };
+  const position = (): string => `id: ${log.lastId}\n${filler}\n`;
   closers.add(close);
   stream.onAbort(close);
 
@@ -115,12 +118,12 @@ async function sendEvents<E extends LoggedEvent>(
   const missed = lastEventId === undefined ? known : log.since(lastEventId);
   if (missed === undefined) write(`id: ${log.lastId}\nevent: reset\ndata: ${JSON.stringify({ hint: resetHint })}\n\n`);
   for (const event of missed ?? known) send(event);
-  if (greeting !== undefined && (missed === undefined || lastEventId === undefined)) write(greeting(log.lastId));
-  else if (missed !== undefined) write(`id: ${log.lastId}\n\n`);
+  if (greeting !== undefined && (missed === undefined || lastEventId === undefined)) write(greeting(log.lastId, position()));
+  else if (missed !== undefined) write(position());
 
   const unlisten = log.listen(send);
   // The heartbeat carries the latest id, so that a reader whose filter matches few events keeps its position.
-  const heartbeat = setInterval(() => write(`: \nid: ${log.lastId}\n\n`), limits.heartbeatMs).unref();
+  const heartbeat = setInterval(() => write(`: \n${position()}`), limits.heartbeatMs).unref();
   await closed;
   clearInterval(heartbeat);
   unlisten();

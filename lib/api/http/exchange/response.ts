@@ -33,7 +33,7 @@ export function errorResponse(c: HttpContext, error: HttpError, format = c.get("
   return respond(c, text, error.status, headers);
 }
 
-const EVENT_STREAM = "text/event-stream";
+export const EVENT_STREAM = "text/event-stream";
 
 /** An EventSource gives up for good on any status but 200, and reconnects when a stream ends. */
 function reconnectLater({ message, details }: HttpError): Response {

@@ -68,7 +68,7 @@ export function createWatch({ keyspace, commands, stopping }: OperationDeps, lim
           log: () => feedOf().log,
           lastEventId,
           pick: (event) => (event.concerns(prefix) && narrowed.some(event.concerns) ? bytesOf(event) : undefined),
-          greeting: (id) => `id: ${id}\n\n${feedOf().greeting(prefix, id)}`,
+          greeting: (id, position) => position + feedOf().greeting(prefix, id),
           resetHint: RESET_HINT,
         }),
       );
