@@ -28,7 +28,8 @@ const paths = words.filter((word) => !word.startsWith("-"));
 const isQuickRun = !isFull && paths.length === 0;
 
 // Node parses these certificates at every start, and the tests only talk to loopback. Installations need them.
-const { NODE_EXTRA_CA_CERTS: _, ...env } = process.env;
+const { NODE_EXTRA_CA_CERTS: certificates, ...env } = process.env;
+env.INSTALL_CA_CERTS = certificates;
 env.SEED ??= String(isFull ? seedOfCommit() : 1);
 if (isQuickRun) Object.assign(env, { TEST_TIER: "quick", PROPERTY_RUNS: env.PROPERTY_RUNS ?? "0.25" });
 env.TEST_TIMES = join(mkdtempSync(join(tmpdir(), "concord-times-")), "times");

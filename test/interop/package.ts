@@ -15,13 +15,17 @@ import { temporaryFolder, type Teardown } from "../support/teardown.ts";
 import { needTool } from "../torture/tools.ts";
 import { runChecks, type Check, type Section } from "./section.ts";
 
+/** npm 12 refuses git URLs without it. As a variable, because older versions do not know the flag. */
+const WITH_GIT = { npm_config_allow_git: "all" };
+
 const OTHER_NODE = parseInt(process.versions.node) >= 24 ? "node20" : "node24";
 
 /** Writes at one node, and reads at a second one that starts later. Then it tries the parts that load further files of the package. */
-const MAIN_JOB = `
+export const MAIN_JOB = `
 import { deepStrictEqual as equal, ok } from "node:assert";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
+import { get } from "node:http";
 import { connect } from "concord/client";
 
 const BIN = "node_modules/.bin/concord";
@@ -44,6 +48,12 @@ await (await start(a, b)).put("user/ada", { name: "Ada" });
 const second = await start(b, a);
 while ((await second.get("user/ada")) === undefined) await new Promise((resolve) => setTimeout(resolve, 100));
 equal(JSON.parse(execFileSync(BIN, ["get", "user/ada", "--node=" + url(b)])), { name: "Ada" });
+for (const key of ["..", "a/./b"]) {
+  execFileSync(BIN, ["put", key, "dots", "--node=" + url(b)]);
+  equal(await (await fetch(url(b) + "/store/key?key=" + key)).json(), { value: "dots" });
+}
+const [escaped] = await once(get(url(b), { path: "/v1/kv/%2E%2E" }), "response");
+equal(escaped.resume().statusCode, 200);
 equal(String(execFileSync(BIN, ["console", "--node=" + url(b)], { input: 'eval "return 6*7" 0' })), "(integer) 42\\n");
 ok((await (await fetch(url(b), { headers: { accept: "text/html" } })).text()).includes("<script"));
 for (const child of children) {
@@ -78,14 +88,14 @@ async function checksIn(home: string): Promise<Check[]> {
     mkdirSync(join(home, name));
     writeFileSync(join(home, name, "package.json"), '{ "private": true }\n');
     writeFileSync(join(home, name, "job.mjs"), MAIN_JOB);
-    await run("npm", ["install", "--no-audit", "--no-fund", what], join(home, name), { NODE_OPTIONS: `--require=${counter}` });
+    await run("npm", ["install", "--no-audit", "--no-fund", what], join(home, name), { NODE_OPTIONS: `--require=${counter}`, ...WITH_GIT });
   };
   const fromGit = async (): Promise<void> => {
     await install("git", url);
     strictEqual(readFileSync(builds, "utf8"), ".", "the package was built more than once");
   };
   // Packing builds too, so it runs beside the first installation. Its failure is reported by the check that awaits it.
-  const packed = run("npm", ["pack", url], home);
+  const packed = run("npm", ["pack", url], home, WITH_GIT);
   packed.catch(() => undefined);
   const fromTarball = async (): Promise<void> => {
     await packed;

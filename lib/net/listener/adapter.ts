@@ -16,7 +16,14 @@ export function installLightweightGlobals(): void {
 /** The listener is created per request because its error handler does not receive the request that failed. */
 export function handleRequest(app: FetchApp, env: Bindings): void {
   const { incoming, outgoing } = env;
-  const listener = getRequestListener((request) => app.fetch(request, env), {
+  const url = incoming.url ?? "/";
+  // Newer versions of the adapter refuse an escaped `..`, which is a valid key. Routes use the raw target, and never the adapter's URL.
+  if (url.includes("%2")) Object.assign(incoming, { url: url.replace(/%2e/gi, "%252e") });
+  const fetch = (request: Request) => {
+    Object.assign(incoming, { url });
+    return app.fetch(request, env);
+  };
+  const listener = getRequestListener(fetch, {
     // See installLightweightGlobals. Once installed, the lightweight classes are used regardless of this option.
     overrideGlobalObjects: false,
     // HTTP/1.0 needs no Host header.
@@ -24,7 +31,6 @@ export function handleRequest(app: FetchApp, env: Bindings): void {
     // On HTTP/2 the adapter's cleanup can reset a stream before its response is flushed; see http2/messages.ts.
     autoCleanupIncoming: incoming.httpVersionMajor !== 2,
     errorHandler(error) {
-      const url = incoming.url ?? "/";
       const { status, message } = error instanceof RequestError ? whyInvalid(url) : { status: 500, message: "internal error" };
       const { text, headers } = formatError(new HttpError(status, message), errorFormatOf(pathOf(url)));
       return new Response(text, { status, headers });

@@ -150,6 +150,22 @@ test("if the connection breaks within a page, that page is requested again and n
   t.is(bench.counts.requests, 2);
 });
 
+// Before 7.30.5, undici threw an uncaught assertion here.
+test("a proxy that closes its connection while pages are unread ends only that stream", async (t) => {
+  let isClosed = false;
+  const bench: Bench = await createBench(t, (outgoing, request, first) => {
+    if (bench.counts.requests > 1) return inPages(outgoing, request, first, bench.store);
+    const headers = Object.entries({ ...PAGES_FOLLOW, connection: "close" }).map(([name, value]) => `${name}: ${value}\r\n`);
+    const socket = outgoing.socket!.once("close", () => (isClosed = true));
+    socket.write(Buffer.concat([Buffer.from(`HTTP/1.1 200 OK\r\n${headers.join("")}\r\n`), atOnce(framePartSteps(first))]));
+    void until("the first page is read", () => firstPage).then(() => socket.end(Buffer.alloc(65_536)));
+  });
+  let firstPage: unknown = undefined;
+  firstPage = await bench.ask(new Context(), false);
+  await until("the connection has closed", () => isClosed);
+  t.deepEqual((await pullAll(bench)).keys, ALL);
+});
+
 test("a damaged, oversized or unexpected part is discarded, and the page is requested again", async (t) => {
   const flipped = atOnce(pagePartSteps([{ key: "no", record: Buffer.from("x"), gone: [] }]));
   flipped[6]! ^= 1;
