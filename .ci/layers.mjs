@@ -58,6 +58,7 @@ const layers = {
   "client/sdk": {
     from: [
       "lib/net/auth/tls-reason.ts",
+      "lib/net/auth/proxy-reason.ts",
       "lib/core/data/binary-keys.ts",
       "lib/core/errors.ts",
       "lib/core/json/json.ts",

@@ -6,6 +6,7 @@
  */
 import type { Client } from "../../../lib/client/sdk/client.ts";
 import { ClientError, type ClientErrorCode } from "../../../lib/client/sdk/error.ts";
+import { isGatewayStatus } from "../../../lib/net/auth/proxy-reason.ts";
 import { EXIT, Failure } from "../../cli/exit.ts";
 import { exportedLines } from "./export-lines.ts";
 
@@ -66,7 +67,7 @@ export function createRequests({ client, hasFailover, onWait }: RequestOptions, 
         return result;
       } catch (error) {
         const cause = error instanceof Error ? error.cause : undefined;
-        if (!(cause instanceof ClientError) || !TRANSIENT.has(cause.code)) throw error;
+        if (!(cause instanceof ClientError) || !isTransient(cause)) throw error;
         // A mistyped address should fail at once. A node that received the request and then stopped was not mistyped.
         if (!hasAnswered && cause.code === "unreachable" && !(hasFailover && cause.mayBeStored)) throw error;
         failingSinceMs ??= performance.now();
@@ -98,6 +99,10 @@ export function createRequests({ client, hasFailover, onWait }: RequestOptions, 
     post: (body, mode) => withRetries(() => post(body, mode), !mode.dryRun && body.includes('"merge":"counter"')),
     exported: (key) => withRetries(() => exported(key), false),
   };
+}
+
+function isTransient({ code, status }: ClientError): boolean {
+  return TRANSIENT.has(code) || (code === "not-a-node" && isGatewayStatus(status));
 }
 
 function resumeAdvice({ message }: ClientError, imported: number, mayDoubleCount: boolean): Failure {

@@ -2,13 +2,14 @@
  * The client's single error class. `code` identifies the failure, whether the client or the node detected it. Nodes send errors as RFC 9457
  * problem details, whose type, detail, hint and field are passed through.
  */
+import { proxyReason } from "../../net/auth/proxy-reason.ts";
 
 export type ClientErrorCode =
   /** No node could be reached, or the connection broke. */
   | "unreachable"
   /** The request timed out. */
   | "timeout"
-  /** The server that responded is not a Concord node. */
+  /** The server that responded is not a Concord node. It may be a proxy in front of one: see `status`. */
   | "not-a-node"
   /** Rejected for a reason that this client has no code for. The message contains the node's explanation. */
   | "refused"
@@ -104,7 +105,7 @@ export function parseErrorResponse(node: string, status: number, text: string, t
   const { type, detail, error, hint, field } = body;
   const kind = typeof type === "string" ? type.replace(/^.*#/, "") : "";
   const message = typeof detail === "string" ? detail : typeof error === "string" ? error : undefined;
-  if (message === undefined) return new ClientError("not-a-node", `the server at ${node} is not a Concord node`, { status, node });
+  if (message === undefined) return new ClientError("not-a-node", foreignResponseText(node, status), { status, node });
   const code = PROBLEM_KINDS.has(kind) ? (kind as ClientErrorCode) : (CODE_BY_STATUS[status] ?? "refused");
   const advice = message === `${JSON.stringify(field)} is unknown` ? "; if the node runs an older version, upgrade it" : "";
   return new ClientError(code, `${node} refused: ${message}${advice}`, {
@@ -114,6 +115,12 @@ export function parseErrorResponse(node: string, status: number, text: string, t
     field: asString(field),
     token,
   });
+}
+
+function foreignResponseText(node: string, status: number): string {
+  const reason = proxyReason(status);
+  if (reason !== undefined) return `the server at ${node} answered ${status}: ${reason}`;
+  return `the server at ${node} is not a Concord node, or a proxy has answered ${status} for it`;
 }
 
 function parse(text: string): Readonly<Record<string, unknown>> {

@@ -4,7 +4,7 @@
  * A failure reports whether the node may have received the request. That is ruled out only if no connection was established, which browsers
  * never reveal.
  */
-import { TLS_REASONS, tlsCureFor } from "../../net/auth/tls-reason.ts";
+import { isHandshakeError, TLS_REASONS, tlsCureFor } from "../../net/auth/tls-reason.ts";
 import { ClientError, parseErrorResponse } from "./error.ts";
 import { createGate, type Gate } from "./gate.ts";
 import { onAbort } from "./signals.ts";
@@ -241,7 +241,6 @@ function guessCure(node: string, code: string): string | undefined {
 function neverConnected(cause: unknown): boolean {
   const { errors, syscall, code } = cause as { errors?: readonly unknown[]; syscall?: unknown; code?: unknown };
   if (errors !== undefined && errors.length > 0) return errors.every(neverConnected);
-  // EPROTO can also end a connection that was in use.
-  if (typeof code === "string" && code !== "EPROTO" && Object.hasOwn(TLS_REASONS, code)) return true;
+  if (typeof code === "string" && isHandshakeError(code)) return true;
   return syscall === "connect" || syscall === "getaddrinfo" || code === "UND_ERR_CONNECT_TIMEOUT";
 }

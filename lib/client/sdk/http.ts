@@ -58,7 +58,7 @@ export function createHttp({ ca, idleTimeoutMs }: HttpOptions): Http {
       return new Promise((resolve, reject) => {
         const sent = send(options);
         sent.setTimeout(idleTimeoutMs, () => sent.destroy(idleTimeoutError(origin, idleTimeoutMs)));
-        sent.on("error", (error) => reject(toReadableError(error)));
+        sent.on("error", (error) => reject(toReadableError(error, (sent.socket as { authorized?: boolean } | null)?.authorized === true)));
         sent.on("response", (incoming) => {
           sent.setTimeout(0);
           resolve(responseOf(incoming, idleTimeoutMs, () => idleTimeoutError(origin, idleTimeoutMs)));
@@ -101,10 +101,12 @@ function idleTimeoutError(origin: string, ms: number): ClientError {
 /** Makes the message readable, and keeps the properties that exchange.ts uses to detect that nothing was sent. */
 function toReadableError(
   error: Error & { readonly code?: string; readonly syscall?: string; readonly errors?: readonly unknown[] },
+  hadHandshake: boolean,
 ): Error {
   if (error instanceof ClientError) return error;
   const { code = "", errors } = error;
   const tlsReason = TLS_REASONS[code];
+  if (tlsReason !== undefined && hadHandshake) return new Error("the connection broke after its TLS handshake");
   const syscall = tlsReason === undefined ? error.syscall : "connect";
   return Object.assign(new Error(tlsReason ?? REASONS[code] ?? (error.message || code)), { code, syscall, errors });
 }

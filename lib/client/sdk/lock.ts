@@ -8,6 +8,7 @@ import type { Nodes } from "./nodes.ts";
 import { pause } from "./signals.ts";
 import type { Lock, LockOptions } from "./types.ts";
 import { encodeKey } from "./value.ts";
+import { isGatewayStatus } from "../../net/auth/proxy-reason.ts";
 
 /** Longer than an election or the restart of a node. */
 const OUTAGE_MS_MAX = 10_000;
@@ -31,7 +32,7 @@ export function createLock(nodes: Nodes): (name: string, options?: LockOptions) 
       try {
         return { ...(parseJsonReply(await node.request({ kind: "repeatable write", request })) as { fence: number }), sentMs };
       } catch (error) {
-        if (!(error instanceof ClientError) || PERMANENT.test(error.code)) throw error;
+        if (!(error instanceof ClientError) || (PERMANENT.test(error.code) && !isGatewayStatus(error.status))) throw error;
         if (error.code !== "condition-failed") at++;
         return error;
       }

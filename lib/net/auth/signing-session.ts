@@ -9,6 +9,7 @@ import { ConcordError } from "../../core/errors.ts";
 import type { ClusterKeys } from "./cluster-key.ts";
 import { responseMac, digestOf, NAME_BYTES, requestMac, sameMac, writeAuthorization, type RequestLine } from "./signature.ts";
 import type { Challenge } from "./verifier.ts";
+import { proxyReason } from "./proxy-reason.ts";
 
 export interface SignedResponse {
   readonly status: number;
@@ -86,5 +87,6 @@ function readChallenge(body: Uint8Array): Challenge {
 function signatureProblem({ status, seal }: SignedResponse): string {
   if (seal !== "") return "its response was signed with a different cluster key, or was modified in transit";
   if (status === 401) return "it does not know this node's cluster key";
-  return `it answered ${status}, not signed with the cluster key: it belongs to another cluster, or runs without the key`;
+  const reason = proxyReason(status) ?? "it belongs to another cluster, or runs without the key";
+  return `it answered ${status}, not signed with the cluster key: ${reason}`;
 }

@@ -24,6 +24,11 @@ export const TLS_REASONS: Readonly<Record<string, string>> = {
   ERR_SSL_UNSUPPORTED_PROTOCOL: NO_TLS_13,
 };
 
+/** Whether only a handshake fails with this code. Bytes that are not TLS can also arrive after a request was delivered. */
+export function isHandshakeError(code: string): boolean {
+  return Object.hasOwn(TLS_REASONS, code) && TLS_REASONS[code] !== NO_TLS && code !== "EPROTO";
+}
+
 /** What a client's user can do about a failed handshake. `trustCa`: how this client is given a CA. Undefined for other errors. */
 export function tlsCureFor(code: string, trustCa: string): string | undefined {
   const cures = {

@@ -11,7 +11,9 @@ import { ConcordError } from "../../core/errors.ts";
 import type { Kv, KvValue } from "../../core/interface/kv.ts";
 import type { Message } from "../../core/wire/message.ts";
 import type { Log } from "../../core/ports.ts";
+import { isGatewayStatus } from "../auth/proxy-reason.ts";
 import type { BaseMemory } from "./base-memory.ts";
+import { reasonOfResponse } from "./http-reason.ts";
 import type { PeerResponse, PeerRequest } from "./http.ts";
 
 export interface BasePeersDeps {
@@ -152,6 +154,7 @@ export function createBasePeers(deps: BasePeersDeps): BasePeers {
 async function checkProtocol(deps: BasePeersDeps, peer: BasePeer): Promise<void> {
   const { status, body } = await deps.request(peer.address, { method: "GET", path: "/ping" });
   const isPage = Buffer.from(body).toString("latin1", 0, 100).trimStart().startsWith("<");
+  if (isGatewayStatus(status)) throw new ConcordError("peer-failed", reasonOfResponse({ status, body }));
   if (status !== 200 || isPage) {
     const response = isPage && status === 200 ? "a page" : String(status);
     throw new ConcordError("peer-failed", `the server at this address is not a Concord node; it answers GET /ping with ${response}`);

@@ -1,5 +1,6 @@
 /** Explains why a request to a peer failed, for log lines such as "Peer … is down: connection refused". */
 import { TLS_REASONS } from "../auth/tls-reason.ts";
+import { proxyReason } from "../auth/proxy-reason.ts";
 
 /** Error codes of the operating system and of undici. Other errors are shown with their own message. */
 const REASONS: Readonly<Record<string, string>> = {
@@ -35,6 +36,12 @@ export function reasonOf(error: unknown): string | undefined {
   const known = codes.find((code) => REASONS[code] !== undefined);
   if (known !== undefined) return REASONS[known];
   return error instanceof Error ? error.message : String(error);
+}
+
+/** A node says why it refuses a request. */
+export function reasonOfResponse({ status, body }: { readonly status: number; readonly body: Uint8Array }): string {
+  const detail = /"error":"([^"\\]{1,200})/.exec(Buffer.from(body).toString("latin1", 0, 300))?.[1] ?? proxyReason(status);
+  return `it answered ${status}${detail === undefined ? "" : `: ${detail}`}`;
 }
 
 /** True if the peer had closed the connection, possibly long before this request. */

@@ -25,7 +25,7 @@ import { STREAM_FRAME_BYTES_MAX, STREAM_HEADER, STREAM_PATH } from "../../core/w
 import type { Transport } from "../../core/wire/transport.ts";
 import { connectorOf } from "./connector.ts";
 import { requestOf, type Exchange } from "./frame-request.ts";
-import { reasonOf, wasStale } from "./http-reason.ts";
+import { reasonOf, reasonOfResponse, wasStale } from "./http-reason.ts";
 import { nextStreamedPage, PageStream, readWhole, type BodyReadable, type Paging } from "./pages.ts";
 import { inChunks, IdleTimeout, type OnProgress } from "./idle-timeout.ts";
 import { PeerStream, StreamClosed } from "./stream.ts";
@@ -190,7 +190,7 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
     peer.isBase = BASE_STATUSES.has(response.status);
     if (peer.isBase) return listeners?.sendToBasePeer(to, message);
     if (response.status === 204 || (response.status === 503 && response.isBusy === true)) return;
-    if (response.status !== 200) return listeners?.unreachable(to, `it answered ${response.status}${errorDetailOf(response.body)}`);
+    if (response.status !== 200) return listeners?.unreachable(to, reasonOfResponse(response));
     if (response.rest !== undefined) {
       peer.pages?.close();
       const pages = new PageStream(response.rest, options.timeoutMs, (exchangeNumber) => moving(exchangeNumber, true));
@@ -348,10 +348,4 @@ async function retryStale<T>(attempt: () => Promise<T>): Promise<T> {
     if (!wasStale(error)) throw error;
     return attempt();
   }
-}
-
-/** Extracts a short reason from the error response of a Concord node. */
-function errorDetailOf(body: Uint8Array): string {
-  const detail = /"error":"([^"\\]{1,200})/.exec(Buffer.from(body).toString("latin1", 0, 300))?.[1];
-  return detail === undefined ? "" : `: ${detail}`;
 }

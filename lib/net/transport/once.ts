@@ -7,7 +7,7 @@ import type { ClusterKeys } from "../auth/cluster-key.ts";
 import { SigningSession, type SignedResponse } from "../auth/signing-session.ts";
 import type { TlsTexts } from "../auth/tls-files.ts";
 import { connectorOf } from "./connector.ts";
-import { reasonOf } from "./http-reason.ts";
+import { reasonOf, reasonOfResponse } from "./http-reason.ts";
 import { IdleTimeout, inChunks } from "./idle-timeout.ts";
 
 export interface OnceOptions {
@@ -65,8 +65,7 @@ export class OnceClient {
       const response = await (link.session?.exchange(line, body, send) ?? send(line, body));
       if (response.status === 200) return response.body;
       mayHaveActed = response.status >= 500 && !(response.status === 503 && response.isBusy === true);
-      const detail = /"error":"([^"\\]{1,200})/.exec(Buffer.from(response.body).toString("latin1", 0, 300))?.[1];
-      throw new Error(`it answered ${response.status}${detail === undefined ? "" : `: ${detail}`}`);
+      throw new Error(reasonOfResponse(response));
     } catch (error) {
       throw new DeliveryError(reasonOf(error) ?? "no answer in time", mayHaveActed && !this.#connectErrors.has(error as object), error);
     } finally {

@@ -71,7 +71,7 @@ test("entries streams all keys in order, across several chunks", async (t) => {
 
 test("a server that is not a node is distinguished from a missing key", async (t) => {
   const client = await clientOf(t, (_incoming, outgoing) => outgoing.writeHead(404).end("<h1>Not found</h1>"));
-  const notANode = failure("peer-failed", /^the server at http:\/\/127\.0\.0\.1:\d+ is not a Concord node$/);
+  const notANode = failure("peer-failed", /^the server at http:\/\/127\.0\.0\.1:\d+ is not a Concord node/);
   await t.throwsAsync(client.get("k"), notANode);
   await t.throwsAsync(client.delete("k"), notANode);
   await t.throwsAsync(client.status(), notANode);
@@ -79,6 +79,13 @@ test("a server that is not a node is distinguished from a missing key", async (t
   const liar = await clientOf(t, (_incoming, outgoing) => outgoing.end("[]"));
   await t.throwsAsync(liar.get("k"), notANode);
   await t.throwsAsync(liar.hash(), notANode);
+});
+
+test("a proxy's error page is reported with its status, and not blamed on the node", async (t) => {
+  for (const [status, advice] of Object.entries({ 413: "client_max_body_size", 502: "the node behind it is down" })) {
+    const client = await clientOf(t, (_incoming, outgoing) => outgoing.writeHead(Number(status)).end("<html>nginx</html>"));
+    await t.throwsAsync(client.get("k"), { message: new RegExp(`answered ${status}: a proxy may have sent that.*${advice}`) });
+  }
 });
 
 test("errors keep the node's message and have the right code", async (t) => {

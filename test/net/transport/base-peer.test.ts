@@ -1,11 +1,15 @@
 /** Concord nodes next to an independent implementation of the base protocol. */
 import { createServer } from "node:http";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import test from "ava";
+import { keygen } from "../../../cmd/commands/keygen.ts";
+import { runCommand } from "../../cmd/terminal.ts";
 import { startForeignNode } from "./foreign-node.ts";
 import { send } from "../../support/http.ts";
 import { startTestNode, until, type TestNode } from "../../support/nodes.ts";
 import { freePort, serveDuring } from "../../support/ports.ts";
+import { temporaryFolder } from "../../support/teardown.ts";
 
 const put = (node: TestNode, key: string, value: unknown, query = "") =>
   send(node.url, "POST", `/store${query}`, { body: JSON.stringify({ key, value }) });
@@ -140,4 +144,16 @@ test("changes that the base protocol cannot express are skipped, with one warnin
   await until("the peer has b", () => foreign.data.has("b"), [node]);
   t.false(foreign.data.has("picture"));
   t.is(node.lines.filter((line) => line.includes("does not support deletions")).length, 1);
+});
+
+test("a proxy's 502 is blamed neither on another cluster nor on the peer", async (t) => {
+  const server = createServer((_incoming, outgoing) => outgoing.writeHead(502).end("<html>Bad Gateway</html>"));
+  const url = `http://localhost:${await serveDuring(t, server)}`;
+  const clusterKeyFile = join(await temporaryFolder(t), "key");
+  await runCommand(keygen, [clusterKeyFile]);
+  for (const options of [{}, { clusterKeyFile }]) {
+    const node = await startTestNode(t, { peers: [url], ...options });
+    await until("the peer is down", () => node.kv.status().peers[0]!.why, [node]);
+    t.regex(node.kv.status().peers[0]!.why!, /^it answered 502.*: a proxy may have sent that/);
+  }
 });
