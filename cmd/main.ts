@@ -185,9 +185,21 @@ function report(error: unknown): void {
   if (error instanceof Failure)
     return fail(error.exitCode, error.message.replace(/\s*\n\s*/g, " ") + (error.seeHelp ? ` (${prefix} --help)` : ""));
   const { code = "", stack = String(error) } = (error ?? {}) as NodeJS.ErrnoException;
+  const native = whyNoNativeCode(stack);
+  if (native !== undefined) return fail(EXIT.storage, native);
   if (!/^E[MN]FILE$/.test(code)) return fail(EXIT.bug, `internal error: ${stack}`);
   const advice = "raise the limit to at least 1024, with ulimit -n 1024 in the shell or LimitNOFILE=1024 in the systemd unit";
   fail(EXIT.bug, `too many files are open (${code}): ${advice}`);
+}
+
+/** Explains why lmdb, the only package with native code, did not load. */
+function whyNoNativeCode(stack: string): string | undefined {
+  const glibc = /GLIBC_([\d.]+)' not found/.exec(stack)?.[1];
+  const elsewhere = "Use a newer system or a container, such as Debian 12, Ubuntu 22.04 or RHEL 9.";
+  if (glibc !== undefined) return `the storage engine needs glibc ${glibc}, and this system has an older one.\n${elsewhere}`;
+  if (!/No native build was found|lmdb.*\.node\b/.test(stack)) return undefined;
+  const cure = "Delete node_modules, and install again on this machine, without --omit=optional.";
+  return `the storage engine lmdb has no usable native package for ${process.platform}-${process.arch} here.\n${cure}`;
 }
 
 void main(process.argv.slice(2))

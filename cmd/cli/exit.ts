@@ -21,6 +21,8 @@ export const EXIT = {
   storage: 4,
   /** `lock` did not get the lock in time (EX_TEMPFAIL). */
   lockBusy: 75,
+  /** The address of `--host` has not appeared in time. It may still come (EX_TEMPFAIL). */
+  noAddress: 75,
   /** `lock` lost the lock while its command ran. */
   lockLost: 76,
   /** Interrupted before the work was finished (128 + SIGINT). */

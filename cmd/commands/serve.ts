@@ -1,6 +1,7 @@
 /** `concord serve`: runs one node until it is stopped or its storage fails. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { CLUSTERPB_SCHEMAS } from "../../lib/server/clusterpb.ts";
 import type { LogFormat } from "../../lib/runtime/log.ts";
 import type { ServeOptions } from "../../lib/server/serve.ts";
@@ -229,6 +230,8 @@ export const SERVE_GROUPS: HelpGroups<keyof typeof SERVE_ARGS> = {
   "other protocols": ["mqtt", "mqtt-bridge", "mqtt-ca", "clusterpb", "notify-keyspace-events"],
 };
 
+const ADDRESS_SECONDS = 30;
+
 /** How the flags of `concord serve` depend on each other and on variables. */
 export const SERVE_RULES: Pick<CommandOptions<typeof SERVE_ARGS>, "conflicts" | "unless" | "otherVariables" | "lists" | "typedIfEmpty"> = {
   conflicts: [["data", "memory"]],
@@ -291,7 +294,8 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   const [{ startNode }, { createLog }] = await Promise.all([import("../../lib/server/serve.ts"), import("../../lib/runtime/log.ts")]);
   (await import("../../lib/net/listener/adapter.ts")).installLightweightGlobals();
   const { isLocked, startWithRaftVariables } = await import("../cli/raft-variables.ts");
-  const raft = { env: usesSeedVariables(env, sources) ? env : {}, flags: values, start: startNode };
+  const start = (options: ServeOptions) => whenAddressExists(() => startNode(options), stop, stderr);
+  const raft = { env: usesSeedVariables(env, sources) ? env : {}, flags: values, start };
   const { node, options, warnings } = await startWithRaftVariables(given, raft).catch((error: unknown) => {
     if (!isLocked(error) || sources.get("id") !== "NODE_ID") throw nodeFailure(error);
     throw new Failure(EXIT.storage, `${error.message}. Each node needs its own NODE_ID: does another have NODE_ID=${values.id}?`, {
@@ -322,6 +326,23 @@ async function runNode(values: Values<typeof SERVE_ARGS>, { env, exit, stdout, s
   const reasons = node.whyKeepFolder().join("; ");
   logInfo(reasons === "" ? line : `${line}. Keep ${options.folder}, which may hold the only copy of some writes: ${reasons}`);
   return EXIT.done;
+}
+
+/** At boot, an interface may get its address after the node has started. The exit code must then let systemd try again. */
+async function whenAddressExists<T>(start: () => Promise<T>, stop: { readonly isRequested: boolean }, stderr: Output): Promise<T> {
+  for (let seconds = 0; ; seconds++) {
+    try {
+      return await start();
+    } catch (error) {
+      const { message, cause } = error as Error & { readonly cause?: NodeJS.ErrnoException };
+      const isOfListening = cause?.syscall === "listen" || cause?.syscall === "getaddrinfo";
+      if (!isOfListening || !/^(?:EADDRNOTAVAIL|ENOTFOUND|EAI_AGAIN)$/.test(cause.code ?? "")) throw error;
+      if (stop.isRequested) throw new Failure(EXIT.done, "stopped");
+      if (seconds === ADDRESS_SECONDS) throw new Failure(EXIT.noAddress, `${message}: check --host and --peer-host`);
+      if (seconds === 0) stderr.write(`concord serve: ${message}; waiting up to ${ADDRESS_SECONDS} s for it\n`);
+      await sleep(1_000);
+    }
+  }
 }
 
 /** Returns a function that removes the file. Write errors are ignored: the storage will report a failing disk. */

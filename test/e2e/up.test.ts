@@ -1,10 +1,12 @@
 /** `concord up` from a user's view: start it, read its output, kill a node, restart the node with the printed command, and press Ctrl-C. */
 import { spawn, type ChildProcess } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, readFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import test, { type ExecutionContext } from "ava";
+import { isTaken } from "../../cmd/commands/up/ports.ts";
 import { waitUntilServing } from "../../cmd/commands/up/startup.ts";
 import { readEvents } from "../../lib/client/sdk/watch.ts";
 import { savePrefixes } from "../../lib/server/agreed/folder.ts";
@@ -211,14 +213,16 @@ test.serial("up: the suggested commands work when they are pasted as one block",
   await find(up, "the last line of the guide", /^Ctrl-C stops all of them\.$/);
   const from = up.lines.findIndex((line) => line.startsWith("Try these commands in another terminal"));
   const commands = up.lines.slice(from).filter((line) => line.startsWith("  "));
-  // Also stop the node that the commands start.
-  const shell = spawn("sh", ["-c", [...commands, "kill $!", "wait"].join("\n")], { cwd: ROOT, env: plainEnvironment() });
+  const shell = spawn("sh", ["-c", commands.join("\n")], { cwd: ROOT, env: plainEnvironment() });
   const output: string[] = [];
   for (const stream of [shell.stdout, shell.stderr]) keepLines(stream, output);
   await new Promise((resolve) => shell.once("close", resolve));
   const text = output.join("\n");
   for (const expected of ['"copies":3', '{"value":"world"}', '{"value":"while away"}'])
     t.true(text.includes(expected), `${expected} in:\n${text}`);
+  up.child.kill("SIGINT");
+  await once(up.child, "exit");
+  t.false(await isTaken(port + 1), "Ctrl-C has also stopped the node that the commands started");
 });
 
 interface View {

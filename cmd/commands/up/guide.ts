@@ -14,7 +14,7 @@ export function renderGuide(
 ): string {
   const alone = children.length === 1;
   const nodes = children.map(({ plan, pid }) => [`  ${plan.name}`, plan.url, `pid ${pid}`, plan.folder ?? "in memory"]);
-  const steps = alone ? stepsAlone(children, program) : stepsTogether(children, program);
+  const steps = alone ? stepsAlone(children, program) : stepsTogether(children, program, page);
   return [
     "",
     ...mode,
@@ -47,7 +47,7 @@ function stepsAlone([child]: readonly ChildNode[], { shown }: Program): Step[] {
   ];
 }
 
-function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step[] {
+function stepsTogether(children: readonly ChildNode[], { shown }: Program, page: string): Step[] {
   const [first, second] = children;
   const last = children.at(-1);
   if (first === undefined || second === undefined || last === undefined) return [];
@@ -66,8 +66,12 @@ function stepsTogether(children: readonly ChildNode[], { shown }: Program): Step
       commands: [`kill -9 ${second.pid}`, writeCommand(here, "missed", "while away")],
     },
     {
-      description: "restart it in the background and read the write that it missed",
-      commands: [`${second.plan.commandLine} &`, readCommand(away, "missed", "-s --retry 30 --retry-delay 1 --retry-connrefused ")],
+      description: "start it again and read the write that it missed",
+      // Through this process, so that Ctrl-C stops it too.
+      commands: [
+        `curl -fsS -o /dev/null -X POST ${page}/up/nodes/${second.plan.name}/start`,
+        readCommand(away, "missed", "-s --retry 30 --retry-delay 1 --retry-connrefused "),
+      ],
     },
     ...(copies === Infinity
       ? []
