@@ -80,7 +80,7 @@ const layers = {
     },
   },
   // Runs only in browsers, and uses only the node's HTTP API.
-  web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts"] },
+  web: { from: ["lib/client/sdk/json-text.ts", "lib/client/sdk/watch.ts", "lib/core/interface/voters.ts"] },
   server: {
     from: [
       ...[...PURE, "cluster/maintenance", "cluster/config", "storage", "runtime", "client/sdk", "agree"],

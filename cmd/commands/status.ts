@@ -3,6 +3,7 @@ import type { NodeReport } from "../../lib/client/sdk/client.ts";
 import { agreementLines } from "../cli/agreement-text.ts";
 import { rangesText } from "../../lib/web/format.ts";
 import { primarySummary, splitText } from "../../lib/web/run/primary.ts";
+import { strangerText } from "../../lib/core/interface/voters.ts";
 import { NO_HISTORY_YET, pendingText, votersInEffect, votersSummary, voterStates } from "../../lib/web/run/voters.ts";
 import type { VotersReport } from "../../lib/web/status.ts";
 import { CLIENT_FLAGS, withClient } from "../cli/client.ts";
@@ -100,6 +101,7 @@ function voterRows(voters: VotersReport, paint: Paint): string[][] {
   return [
     ["voters", escaped(voterStates(voters.members))],
     ["majority", paint(colour, votersSummary(voters))],
+    ...(voters.strangers ?? []).map((stranger) => ["ignored", paint("red", escaped(strangerText(stranger)))]),
     ...(voters.hasOneHistory !== false ? [] : [["late merges", paint("yellow", NO_HISTORY_YET)]]),
     ...(voters.discardedWrites ? [["discarded", `${voters.discardedWrites} of this node's writes, which no majority had confirmed`]] : []),
   ];

@@ -71,7 +71,14 @@ groups:
         labels: { severity: urgent }
         annotations:
           summary: "One more failure of a voter stops the cluster of {{ $labels.instance }}"
-          description: "concord doctor names the voters that are down or catching up. Stop no other node until they count again."
+          description: "concord doctor names the voters that are down, behind or full. Stop no other node until they are up to date."
+      - alert: ConcordVoterDiskFull
+        expr: concord_voter_disk_full == 1 and on (instance) concord_primary == 1
+        for: 2m
+        labels: { severity: urgent }
+        annotations:
+          summary: "The disk of the voter {{ $labels.voter }} is full"
+          description: "It stores no new values. Free some space on its disk, or delete keys."
       - alert: ConcordVotersPending
         expr: concord_voters_pending == 1
         for: 1h

@@ -90,7 +90,10 @@ export async function startOn({ server, access, peers, address: given }: StartCo
     const { random } = resources;
     const id = options.folder === undefined ? undefined : await readNodeId(options.folder, random);
     const storeOptions = { name, digestKey: DEFAULT_DIGEST_KEY, random, recentDeletionsMax: RECENT_DELETIONS_MAX, policies };
-    const data = await openData({ storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions()) } }, options);
+    const data = await openData(
+      { storage, disk, log, storeOptions: { ...storeOptions, ...(await voters?.storeOptions(storage)) } },
+      options,
+    );
     const primary = options.primary || voters !== undefined;
     if (server.sentinelPort !== undefined) checkSentinelPort(primary !== false, data.ring !== undefined);
     const settled = { ...options, primary };

@@ -16,7 +16,7 @@ import { openWalStorage, type WalStorage } from "./wal/wal-storage.ts";
 import { openLmdbStorage, type LmdbStorageOptions } from "./lmdb/lmdb.ts";
 import { DATA_FILE } from "./lmdb/probe.ts";
 import { ballastBytes, keptForDeletions, walSegmentBytes, reservedBytes } from "./lmdb/reserve.ts";
-import { suspendVoter } from "./voter-record.ts";
+import { doubtRowsOf, suspendVoter } from "./voter-record.ts";
 
 export interface DiskStorage extends WalStorage, Pick<CompactableStorage, "compact" | "usage" | "searches"> {
   /** An error if the files are no longer in the folder. Writes to a deleted file succeed, so nothing else would notice. */
@@ -50,6 +50,7 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
       prepare: (batches) =>
         !hasNewKinds && (hasNewKinds = batches.some(hasNewKindRow)) ? setFeatures(folder, { hasNewKinds }) : undefined,
       whyGone: () => whyGone(),
+      onBrokenRecord: () => doubtRowsOf(folder),
       keystone: META,
       salt: [a, b],
       damaged: (detail) => damagedWal(folder, path, detail),

@@ -4,6 +4,8 @@ import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { formatIncarnation, incarnationIn } from "../core/data/dot.ts";
 import type { VoterRecord } from "../core/interface/voters.ts";
+import type { StorageChange } from "../core/ports.ts";
+import { doubtRow } from "../core/store/history.ts";
 import { replaceFileDurably } from "./atomic-file.ts";
 import { storageError } from "./failure.ts";
 import { featuresOf, makeRoomForSmallFile, setFeatures } from "./folder.ts";
@@ -38,6 +40,12 @@ export async function writeVoterRecord(folder: string, record: VoterRecord): Pro
 export async function suspendVoter(folder: string): Promise<void> {
   const record = await readVoterRecord(folder);
   if (typeof record !== "string") await writeVoterRecord(folder, { ...record, admittedAs: undefined });
+}
+
+/** The rows that make a voter doubt its last confirmation. Rejects with ConcordError. */
+export async function doubtRowsOf(folder: string): Promise<StorageChange[]> {
+  const record = await readVoterRecord(folder);
+  return typeof record === "string" || record.list.hasOneHistory !== true ? [] : [doubtRow({ term: record.term, id: record.primary })];
 }
 
 /** Rejects with ConcordError. */

@@ -1,4 +1,5 @@
 /** The parts of a node's status response that the page uses. See "Status" in examples/manual/monitoring.md. */
+import type { Stranger, VoterStatus } from "../core/interface/voters.ts";
 export interface NodeReport {
   /** Only on a partitioned node. */
   readonly partitions?: PartitionsReport;
@@ -48,7 +49,8 @@ export interface PrimaryReport {
 
 export interface VotersReport {
   readonly isInEffect: boolean;
-  readonly members: readonly { readonly name: string; readonly state: "counts" | "joining" | "down" }[];
+  readonly members: readonly VoterStatus[];
+  readonly strangers?: readonly Stranger[] | undefined;
   readonly needed: number;
   /** How many more voters may fail. Negative without a majority. */
   readonly spare: number;

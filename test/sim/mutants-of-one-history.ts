@@ -12,6 +12,11 @@ const OLDER = "lib/cluster/replica/older-peers.ts";
 const SWEEP = "lib/cluster/replica/background-work.ts";
 const DERIVED = "lib/core/collections/derived.ts";
 const WRITER = "lib/core/collections/writer.ts";
+const GATE = "lib/cluster/node/primary.ts";
+const STRANGERS = "lib/cluster/primary/strangers.ts";
+const LINEAGE = "lib/core/store/lineage.ts";
+const ADMISSIONS = "lib/cluster/primary/admissions.ts";
+const PULL = "lib/cluster/repair/pull.ts";
 const STORE = "lib/core/store/store.ts";
 
 /** The bug, its scenario, its file, the text, and its replacement. */
@@ -27,8 +32,14 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "comparePoints(point, this.point) <= 0",
     "point.digest === this.point?.digest",
   ],
-  ["any vote counts", "a-later-claim-beats-a-longer-log", RULES, "comparePoints(point, own) <= 0", "true"],
-  ["the longest log wins", "a-later-claim-beats-a-longer-log", RULES, "comparePoints(point, own) <= 0", "point.position <= own.position"],
+  ["any vote counts", "a-later-claim-beats-a-longer-log", RULES, "comparePoints(point, own.point) <= 0", "true"],
+  [
+    "the longest log wins",
+    "a-later-claim-beats-a-longer-log",
+    RULES,
+    "comparePoints(point, own.point) <= 0",
+    "point.position <= own.point.position",
+  ],
   ["any point lets a follower stop", "a-follower-may-stop-under-writes", MODE, " && peer.point.position >= point.position", ""],
   ["a copy of another history leaves", "writes-from-outside-are-kept", FLOW, " && point.history === this.#history!.id", ""],
   ["a torn node leads", "a-torn-winner-undoes", ELECTION, "history.isTorn ?", "false ?"],
@@ -44,8 +55,8 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "a rewind drops the point",
     "a-rewind-keeps-the-point",
     REWIND,
-    "const named = new Set<EntryKey>();",
-    "const named = new Set(); this.#store.history.dropPoint();",
+    "this.#store.forgetDots(replaced);",
+    "this.#store.forgetDots(replaced); this.#store.history.dropPoint();",
   ],
   ["a rewind leaves replaced values deleted", "the-old-primary-is-rewound", REWIND, "this.#store.forgetDots(replaced);", ""],
   ["a rewind discards nothing", "a-member-without-a-vote-is-rewound", REWIND, "this.#before.minus(theirs)", "new Context()"],
@@ -54,7 +65,7 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "a-damaged-majority-is-merged",
     RULES,
     "lacksPoint && !voters",
-    "voters.names.length === reached.filter(({ point }) => !point).length + Number(!own) && !voters",
+    "voters.names.length === reached.filter(({ point }) => !point).length + Number(!own.point) && !voters",
   ],
   ["damage keeps the point", "a-damaged-primary-is-refilled", STORE, "this.history?.dropPoint();", ";"],
   ["half a write becomes a point", "half-a-write-is-no-point", "lib/cluster/replica/write.ts", "pusher.position > start", "false"],
@@ -73,12 +84,40 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
   ["a follower goes on with a deletion", "the-next-primary-finishes-a-deletion", SWEEP, " || this.#store.history?.isLeading === false", ""],
   ["it begins without a member", "a-conversion-waits-for-a-member", START, "this.#awaitsMember(peers, nowMs) ||", ""],
   ["0.6.0 gets data", "an-upgrade-merges-first", OLDER, "this.#own = own;", "this.#own = () => ({ ...own(), keepsHistory: undefined });"],
-  ["a survivor of a restore is rewound", "a-survivor-of-a-restore-is-kept", REWIND, "history.id === id", "true"],
+  ["a survivor of a restore is rewound", "a-survivor-of-a-restore-is-kept", REWIND, "lineage.id !== history", "false"],
+  ["any term confirms a request", "a-request-outlasts-its-term", GATE, "depositions !== this.depositions", "false"],
+  ["a handover counts as a deposition", "a-request-outlasts-its-term", ELECTION, '?.end === "deposed") this.dep', "?.end) this.dep"],
+  ["a candidate ignores its own doubt", "a-damaged-last-record-is-a-doubt", RULES, "sure, own.doubt === undefined", "notAhead"],
+  ["a vote in doubt counts", "a-follower-in-doubt-elects-no-other", RULES, "covers(own, copy.doubt)", "true"],
+  ["any point under the claim covers a doubt", "a-follower-in-doubt-elects-no-other", RULES, " && claim.id === id", ""],
+  ["a vote in doubt never counts", "a-follower-in-doubt-serves-beside-its-primary", RULES, "covers(own, copy.doubt)", "false"],
+  ["following ends a doubt", "a-doubt-ends-with-the-primarys-point", FLOW, " && comparePoints(history.point, this.#endOfDoubt) >= 0", ""],
+  ["voters in doubt never elect", "all-voters-in-doubt-elect-by-points", RULES, " || voters.isEveryone(notAhead)", ""],
+  ["an old machine is no stranger", "an-old-machine-does-not-undo-a-restore", STRANGERS, "areRelated(own.announced, history)", "true"],
+  ["two clusters are related", "two-clusters-stay-apart", STRANGERS, "areRelated(own.announced, history)", "true"],
+  ["a restore keeps its family", "a-restore-merges-no-old-folder", LINEAGE, "this.#mark ?? this.#id", "this.#id"],
+  ["a restore merges a running member", "a-restore-merges-no-running-member", ELECTION, "if (this.isStranger(peer)) return false;", ""],
+  ["a merge repairs from any peer", "a-restore-merges-no-old-machine", FLOW, "this.#election.mergesFrom(peer)", "true"],
+  ["a copy without a history leads the merge", "a-restore-merges-no-old-folder", RULES, "own.history === undefined &&", "false &&"],
+  ["a new cluster merges an old member", "a-new-cluster-merges-no-old-member", ELECTION, " && !isUnrelated(peer)", ""],
+  ["a merge begins a new family", "an-interrupted-restore-finishes", LINEAGE, "(this.announced ?? fresh)", "fresh"],
+  ["restored voters keep their own marks", "an-interrupted-restore-finishes", LINEAGE, "mark < this.#mark", "false"],
+  ["a restored voter follows nobody", "a-restored-voter-catches-up", STRANGERS, 'own.isRestored && state.role === "primary"', "false"],
+  ["a full follower keeps its undo rows", "a-full-follower-drops-its-point", FLOW, "this.needsRoom && this.#mayDropPoint", "false"],
+  ["a full follower needs no leave", "full-followers-recover-one-by-one", FLOW, " && this.#mayDropPoint", ""],
+  ["a needed point is released", "a-full-follower-keeps-a-needed-point", ADMISSIONS, "!this.#voters.isMajority(others)", "false"],
+  ["a voter that counts is up to date", "a-lagging-voter-is-no-spare", "lib/cluster/primary/lag.ts", "this.#caughtUpMs >= ms", "true"],
+  ["a discarded value blocks its successor", "a-discarded-value-makes-room", PULL, "this.mirror === undefined ||", "true ||"],
 ];
 
 /** These need messages that overtake each other, or show that the simulator's checks work. */
 const simulated: readonly Mutant[] = [
   { name: "a torn node leads in the simulator", file: ELECTION, find: "history.isTorn ?", replace: "false ?" },
+  { name: "any term confirms a request in the simulator", file: GATE, find: "depositions !== this.depositions", replace: "false" },
+  { name: "a doubt is ignored in the simulator", file: RULES, find: "sure, own.doubt === undefined", replace: "notAhead" },
+  { name: "undo rows stay in the simulator", file: FLOW, find: "this.needsRoom && this.#mayDropPoint", replace: "false" },
+  { name: "a refused entry ends the rewind in the simulator", file: PULL, find: "this.mirror === undefined ||", replace: "true ||" },
+  { name: "slow disks end the heartbeats in the simulator", file: MODE, find: "unsavedMs >= this.#beatMs", replace: "false" },
   {
     name: "a rewind discards what came during its repair",
     file: REWIND,

@@ -20,9 +20,12 @@ const bugs: readonly (readonly [string, string, string, string, string])[] = [
     "a vote is announced before it is synced",
     "a-vote-is-synced-first",
     "primary-mode",
-    "this.#isCurrent(this.#durable) && ",
+    "(this.#isCurrent(this.#durable) || this.#isSaving(nowMs)) && ",
     "this.#durable !== undefined && ",
   ],
+  ["a heartbeat shows a vote that is being saved", "a-vote-is-synced-first", "primary-mode", "isSaving ? asDurable", "false ? asDurable"],
+  ["heartbeats wait for a slow vote", "slow-disks-elect-in-one-term", "primary-mode", "unsavedMs >= this.#beatMs", "false"],
+  ["a candidate does not wait for slow disks", "slow-disks-elect-in-one-term", "election", "this.#awaitsDisks(votes, view)", "false"],
   [
     "a voter is admitted without a quorum",
     "a-replaced-machine-does-not-count",

@@ -44,6 +44,8 @@ class SimulatedDisk {
   lengthens = 1;
   /** The number of disk writes that complete before the crash. */
   stepsLeft = Infinity;
+  /** What an opening stores if the last record is broken. */
+  doubtRows: readonly StorageChange[] = [];
   /** Each LMDB write waits for this. */
   beforeTreeWrite = (): Promise<void> | void => undefined;
   /** Called at the crash. */
@@ -65,6 +67,7 @@ class SimulatedDisk {
       salt: [this.#life, 1],
       damaged: (detail) => new ConcordError("damaged", `the journal ${detail}`),
       failed: (cause) => (cause instanceof ConcordError ? cause : new ConcordError("storage-failed", String(cause))),
+      onBrokenRecord: async () => this.doubtRows,
       limits,
       hasSpace: () => this.#prng.chance(0.5),
       partRows: 3,
@@ -290,6 +293,43 @@ test("a gap in the records is damage, but a torn last record is not", async (t) 
   await t.throwsAsync(disk.open(), { code: "damaged", message: "the journal is missing" });
   disk.journal = without(3);
   t.deepEqual(rowsOf(await disk.open(), ...ALL), [["k", "2"]]);
+});
+
+test("after a flipped bit at any byte of the WAL, the opening has every write, or stores a doubt, or fails", async (t) => {
+  const written = new SimulatedDisk(1);
+  // The first opening leaves checkpointed records with another salt behind those of the second.
+  const earlier = await written.open({ ...LIMITS, rowsMax: 1_000 });
+  for (let i = 1; i <= 4; i++) await earlier.write([put("k", "0")]);
+  const storage = await written.open({ ...LIMITS, rowsMax: 1_000 });
+  for (let i = 1; i <= 3; i++) await storage.write([put("k", String(i))]);
+  const tree = written.tree.range(...ALL, 100).rows;
+  const outcomeOf = async (at: number, bit: number): Promise<string> => {
+    const disk = Object.assign(new SimulatedDisk(1), { journal: Buffer.from(written.journal!), doubtRows: [put("doubt", "")] });
+    await disk.tree.write(tree);
+    disk.journal[at]! ^= 1 << bit;
+    return disk.open().then((opened) => rowsOf(opened, ...ALL).join(" "), String);
+  };
+  const recordBytes = written.journal!.readUInt32LE(4);
+  const inRecord = ["lacks record 5", "lacks record 6", "^doubt, k,2$"];
+  for (let at = 0; at < written.journal!.length; at++) {
+    const expected = at % 4_096 < recordBytes ? inRecord[at >> 12] : undefined;
+    const bits = expected === undefined ? [at % 8] : [0, 1, 2, 3, 4, 5, 6, 7];
+    for (const bit of bits) assert.match(await outcomeOf(at, bit), new RegExp(expected ?? "^k,3$"), `byte ${at}, bit ${bit}`);
+  }
+  t.true(written.journal!.length > 3 * 4_096);
+});
+
+test("records that were checkpointed raise no doubt, and a doubt outlasts the next opening", async (t) => {
+  const disk = Object.assign(new SimulatedDisk(1), { doubtRows: [put("doubt", "")] });
+  for (let opening = 0; opening < 20; opening++) {
+    const storage = await disk.open();
+    t.is(storage.get("doubt"), undefined);
+    for (let i = 0; i < opening; i++) await storage.write([put(`a${i}`, "1"), put(`b${i}`, "2".repeat(200 * i))]);
+  }
+  await (await disk.open()).write([put("k", "1")]);
+  disk.journal![30]! ^= 1;
+  await disk.open();
+  t.not((await disk.open()).get("doubt"), undefined);
 });
 
 test("a corrupted WAL yields a prefix of the writes or is rejected", async (t) => {

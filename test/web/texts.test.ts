@@ -304,6 +304,9 @@ test("the findings name voters that do not count, an even number, and a list tha
   const of = (voters: VotersReport): string => findingsOf(withPrimary("a", "a", { voters }));
   t.regex(of(votersOf("counts", "counts", "joining")), /^! One more failure stops the cluster: c is catching up\./);
   t.regex(of(votersOf("counts", "counts", "counts", "counts", "down")), /^Not all voters count: e is out of reach\./);
+  const lagging = { name: "c", state: "counts", behind: 500_000, isFull: true } as const;
+  const withLag = of({ ...votersOf("counts", "counts", "counts"), members: [...votersOf("counts", "counts").members, lagging], spare: 0 });
+  t.regex(withLag, /^! The disk of c is full: .*\n! One more failure stops the cluster: c counts \(500,000 writes behind, disk full\)\./);
   t.regex(of(votersOf("counts", "counts", "counts", "counts")), /^There are 4 voters: .* than 3 would/);
   const waiting = { ...votersOf("counts", "counts", "counts"), pending: { names: ["a", "b", "d"], why: "d is down" } };
   t.regex(of(waiting), /^! a waits for a new list of voters: --voters=a,b,d is not in effect yet: d is down\. Until then the old list/);

@@ -74,11 +74,13 @@ export function createFilling(replica: Replica, mark: FillingMark | undefined, r
 const RECEIVED_ALL: readonly RepairReceipt["result"][] = ["joined", "too-many-drops", "differs"];
 
 /** Counts only choose the peers to wait for. The wait ends with a complete repair, or with an equal digest and context. */
-function fullShare({ membership, placement }: Replica, wasFilling: boolean): Omit<Share, "isEmpty"> {
+function fullShare({ membership, placement, store }: Replica, wasFilling: boolean): Omit<Share, "isEmpty"> {
   /** The processes that have been compared, and those that had more values then. Under writes, later counts differ all the time. */
   const met = new WeakMap<ClusterMember, string>();
   const ahead = new Set<ClusterMember>();
   let hasCopied = false;
+  /** From before the first write of the cluster, which may have gone on without this node. */
+  const pointWhenEmpty = store.context.isEmpty ? store.history?.point : undefined;
   const hasMore = ({ summary }: ClusterMember): boolean => (summary?.count ?? 0) > placement.summary().count;
 
   const onCopied = (source: ClusterMember): void => {
@@ -104,14 +106,19 @@ function fullShare({ membership, placement }: Replica, wasFilling: boolean): Omi
       if (source !== undefined) onCopied(source);
     },
     progress() {
+      // A point proves a whole copy of the voters' history, and nothing else does.
+      if (store.history !== undefined && store.history.point === undefined) return { kind: "filling", why: COPYING };
+      if (store.history?.point !== pointWhenEmpty && store.history !== undefined) return { kind: "filled" };
       const members = membership.members();
       for (const member of members) compare(member);
       for (const member of ahead) if (!members.includes(member)) ahead.delete(member);
       if (ahead.size === 0) return { kind: hasCopied && members.every(({ status }) => status !== "unknown") ? "filled" : "unknown" };
       const isStuck = [...ahead].every(({ isUp }) => !isUp);
-      return { kind: "filling", why: `this node is still copying the data of its peers${isStuck ? SOURCE_DOWN : ""}` };
+      return { kind: "filling", why: `${COPYING}${isStuck ? SOURCE_DOWN : ""}` };
     },
   };
 }
+
+const COPYING = "this node is still copying the data of its peers";
 
 export const SOURCE_DOWN = ", from a node that is down; start that node, or forget it";

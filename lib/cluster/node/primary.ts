@@ -54,6 +54,14 @@ export class NodePrimary implements Primary {
     return this.#deps.mode.whyCutOff;
   }
 
+  get copies(): number {
+    return this.#deps.mode.election.leaderStates.at(-1)?.copies ?? 1;
+  }
+
+  get depositions(): number {
+    return this.#deps.mode.election.depositions;
+  }
+
   get #nowMs(): number {
     return this.#deps.clock.now().monotonicMs;
   }
@@ -74,6 +82,12 @@ export class NodePrimary implements Primary {
     this.#gates.push({ ...waiter, term, position, opened });
     this.#settleGates();
     return opened;
+  }
+
+  confirmedSince(depositions: number): Promise<void> | undefined {
+    if (depositions !== this.depositions) return Promise.reject(unknownOutcome());
+    // The request may have seen the writes of each term since it began, and the newest term covers them all.
+    return this.confirmed(this.#deps.mode.election.leaderStates.at(-1)!.claim.term);
   }
 
   async handOver(to?: string): Promise<PrimaryNode> {

@@ -1,6 +1,6 @@
 /** The primary's changes of the voters: it puts a new list into effect, and admits the voters that are new or have lost data. */
 import { epochOf } from "../../core/interface/voters.ts";
-import { isUnder } from "../../core/wire/point.ts";
+import { comparePoints, isUnder } from "../../core/wire/point.ts";
 import type { Admission } from "../../core/wire/voter-state.ts";
 import type { Self } from "../membership/pinger.ts";
 import type { Pusher } from "../push/pusher.ts";
@@ -14,6 +14,8 @@ type Begun = Admission & { readonly position: number };
 export class Admissions {
   /** The admissions that the heartbeats announce. */
   granted: readonly Admission[] = [];
+  /** The processes that may drop their point. The heartbeats announce them too. */
+  released: readonly string[] = [];
   readonly #self: Self;
   readonly #voters: Voters;
   readonly #leader: LeaderState;
@@ -31,6 +33,7 @@ export class Admissions {
   review(peers: readonly ElectionPeer[], nowMs: number): void {
     const followers = peers.filter((peer) => this.#leader.isFollowing(peer, nowMs));
     if (this.#voters.isPending && this.areVotersReady(peers, nowMs)) this.#changeList(nowMs);
+    this.released = followers.flatMap((peer) => (this.#release(peer, followers) ? peer.state!.instance : []));
     this.granted = this.#voters.isInEffect ? this.#voters.names.flatMap((name) => this.#admit(name, followers, nowMs) ?? []) : [];
   }
 
@@ -66,6 +69,23 @@ export class Admissions {
     const admission = this.#begin(name, peer.state!.instance, peer.voter!.losses, peer);
     const hasCaughtUp = this.#leader.confirmedBy(peer, nowMs) >= 0 && this.#hasPointFor(peer, admission);
     return hasCaughtUp && this.#isStored(name, followers) ? admission : undefined;
+  }
+
+  /**
+   * A voter whose undo rows leave no room to catch up is treated like a replaced disk. Returns true once it may drop its point: a quorum
+   * knows that it does not count, and a majority has that point or a later one without it.
+   */
+  #release(peer: ElectionPeer, followers: readonly ElectionPeer[]): boolean {
+    if (peer.copy?.needsRoom !== true) return false;
+    const { name, losses } = peer.voter!;
+    const { instance } = peer.state!;
+    const others = followers.filter((other) => other.voter?.name !== name && comparePoints(other.point, peer.point) >= 0);
+    if (!this.#voters.isMajority(others)) return false;
+    if (this.#voters.isCounted(peer)) {
+      this.#begun.delete(name);
+      this.#begin(name, instance, losses, peer);
+    }
+    return this.#begun.get(name)?.instance === instance && this.#isStored(name, followers);
   }
 
   #hasPointFor({ point }: ElectionPeer, { position }: Begun): boolean {

@@ -37,6 +37,11 @@ export class CatchUp {
     this.#hasQuorum = hasQuorum;
   }
 
+  /** Whether the node at this address has voted. */
+  isSource(address: string): boolean {
+    return this.#fetches.has(address);
+  }
+
   isDone({ member }: ElectionPeer): boolean {
     return this.#fetches.get(member.address)?.state === "done";
   }

@@ -13,10 +13,12 @@ import type { Now } from "../../core/ports.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
 import { isNearlyFull } from "../../core/rows/disk-space.ts";
 import type { History } from "../../core/store/history.ts";
+import type { Lineage } from "../../core/store/lineage.ts";
 import type { Store } from "../../core/store/store.ts";
 import { compareClaims, NOBODY, sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Remembered } from "../../core/wire/member-gossip.ts";
-import type { Admission, VoterState } from "../../core/wire/voter-state.ts";
+import type { Heartbeat } from "../../core/wire/message.ts";
+import type { Admission } from "../../core/wire/voter-state.ts";
 import type { Self } from "../membership/pinger.ts";
 import { damageFound, type Puller } from "../repair/puller.ts";
 import type { Pusher } from "../push/pusher.ts";
@@ -26,20 +28,22 @@ import { answer, Handover } from "./handover.ts";
 import { HistoryStart, type StartStep } from "./history-start.ts";
 import { LastPrimary } from "./last-primary.ts";
 import { LeaderState } from "./leader-state.ts";
-import { isAnyAwaited, SLOW_FACTOR, type ElectionPeer, type Reached } from "./peer.ts";
+import { historyIn, isAnyAwaited, SLOW_FACTOR, type ElectionPeer, type Reached } from "./peer.ts";
 import {
   bestOf,
   compareStrength,
   contenderOf,
   followerOfUnreached,
-  notAhead,
+  hasWon,
   PRIORITY,
   strongestClaimant,
   wayToWin,
+  type OwnCopy,
   type Strength,
   type WayToWin,
 } from "./rules.ts";
 import { Splits } from "./splits.ts";
+import { isStranger } from "./strangers.ts";
 import { leaseMsOf, Vote } from "./vote.ts";
 import { Voters } from "./voters.ts";
 
@@ -62,7 +66,7 @@ type Candidate = {
   readonly is: "candidate";
   readonly way: WayToWin;
   readonly catchUp: CatchUp;
-  readonly sinceMs: number;
+  sinceMs: number;
   supportedMs: number;
 };
 /** `outbidMs`: since when it has known of a higher claim. */
@@ -93,7 +97,10 @@ export class Election {
   current: PrimaryNode | undefined;
   /** Of the last two terms in which this node led. A request may outlast the term in which it began. */
   leaderStates: readonly LeaderState[] = [];
+  /** See `Primary`. */
+  depositions = 0;
   readonly #deps: ElectionDeps;
+  readonly #isSaving: (nowMs: number) => boolean;
   readonly #vote: Vote;
   #role: Follower | Candidate | Leader = { is: "follower" };
   #cause: PrimaryCause = "election";
@@ -108,10 +115,12 @@ export class Election {
   #demotedUntilMs = -Infinity;
   #outputs: Output[] = [];
 
-  constructor(deps: ElectionDeps, nowMs: number) {
+  /** `isSaving`: this node's heartbeats go on with an older vote, until the new one is synced. */
+  constructor(deps: ElectionDeps, isSaving: (nowMs: number) => boolean, nowMs: number) {
     const { self, options, voters } = deps;
     const stored = [deps.stored, voters?.record].map((one) => ({ term: one?.term ?? 0, id: one?.primary ?? NOBODY, instance: NOBODY }));
     this.#deps = deps;
+    this.#isSaving = isSaving;
     this.voters = voters && new Voters(self, voters);
     // A voter has forgotten its promises, and may have made them with another failover time.
     const promisedMs = voters?.record?.leaseMs ?? this.#leaseMs;
@@ -142,12 +151,33 @@ export class Election {
     return this.#role.is === "candidate" && this.#role.way === "by-merging";
   }
 
+  /** A merge takes the data of those who have voted for it, and so none of a stranger. */
+  mergesFrom(address: string): boolean {
+    return this.#role.is === "candidate" && this.#role.catchUp.isSource(address);
+  }
+
   get hasMerged(): boolean {
     return this.#role.is === "leader" && this.#role.way === "by-merging";
   }
 
   get admissions(): readonly Admission[] {
     return (this.#role.is === "leader" ? this.#role.admissions?.granted : undefined) ?? [];
+  }
+
+  /** See `CopyReport`. */
+  get released(): readonly string[] {
+    return (this.#role.is === "leader" ? this.#role.admissions?.released : undefined) ?? [];
+  }
+
+  /** Undefined for a node that knows no history. */
+  get #lineage(): Lineage | undefined {
+    const { voters, copy } = this.#deps;
+    return voters === undefined || voters.isOlder === true ? undefined : copy.store.lineage;
+  }
+
+  get #ownCopy(): OwnCopy {
+    const { lineage, history } = this.#deps.copy.store;
+    return { id: this.#deps.self.id, history: lineage.announced, point: history!.point, doubt: history!.doubt };
   }
 
   get #leaseMs(): number {
@@ -176,12 +206,19 @@ export class Election {
     };
   }
 
-  /** Once a list is in effect, a node without one takes no part. Nor does 0.6.0 in a history. */
+  /** Once a list is in effect, a node without one takes no part. Nor does 0.6.0 in a history, or a stranger. */
   reachedOf(peers: readonly ElectionPeer[], nowMs: number): Reached[] {
     return peers.filter((peer): peer is Reached => peer.isReached(nowMs) && this.#takesPart(peer));
   }
 
-  #takesPart({ voter, knowsHistory }: ElectionPeer): boolean {
+  isStranger({ history, state }: Pick<ElectionPeer, "history" | "state">): boolean {
+    const own = this.#lineage;
+    return own !== undefined && isStranger(own, this.claim, history, state);
+  }
+
+  #takesPart(peer: ElectionPeer): boolean {
+    const { voter, knowsHistory } = peer;
+    if (this.isStranger(peer)) return false;
     return this.voters?.isInEffect !== true || (voter?.list !== undefined && (knowsHistory || !this.voters.hasOneHistory));
   }
 
@@ -193,9 +230,13 @@ export class Election {
   }
 
   /** A claim does not outlast the list under which it was made. */
-  onVoterState(theirs: VoterState, hasOneHistory: boolean | undefined): void {
+  onVoterState({ state, extras = {} }: Heartbeat): void {
     const { voters } = this;
-    if (voters === undefined) return;
+    const { voter: theirs, hasOneHistory, copy } = extras;
+    if (voters === undefined || theirs === undefined) return;
+    const history = historyIn(extras);
+    if (history !== undefined && copy?.isRestored === true && voters.names.includes(theirs.name)) this.#lineage?.onRestoredPeer(history);
+    if (this.isStranger({ history, state })) return;
     const [term, hadOneHistory] = [voters.list?.term, voters.hasOneHistory];
     voters.merge(theirs, hasOneHistory === true && this.#deps.voters!.isOlder !== true);
     if (voters.list?.term !== term || voters.hasOneHistory !== hadOneHistory) this.#stepDown("the voters have changed");
@@ -261,7 +302,7 @@ export class Election {
 
   #wayToWin({ reached }: View): WayToWin {
     const { history } = this.#deps.copy.store;
-    return history === undefined ? "by-merging" : wayToWin(this.quorum!, history.point, reached);
+    return history === undefined ? "by-merging" : wayToWin(this.quorum!, this.#ownCopy, reached);
   }
 
   #priority(nowMs: number): number {
@@ -317,6 +358,7 @@ export class Election {
     if (leader === undefined || !this.#vote.mayAccept(leader.state.claim, view.nowMs)) return;
     const { claim } = leader.state;
     this.#accept(claim);
+    if (this.leaderStates.at(-1)?.end === "deposed") this.depositions++;
     this.#role = { is: "follower", of: leader };
     this.current = { ...leader.named, term: claim.term, id: claim.id, isSelf: false };
   }
@@ -328,7 +370,10 @@ export class Election {
     if (isBeaten || this.#priority(nowMs) === PRIORITY.never) return this.#becomeFollower();
     if (candidate.way === "none" || candidate.way !== this.#wayToWin(view)) return this.#becomeFollower();
     if (this.#isOutbid(view)) return this.#becomeCandidate(this.#cause, view);
-    const votes = reached.filter(({ state }) => sameClaim(state.claim, this.claim));
+    // A member with a history must not bring its data into a new cluster, whose copies have none.
+    const isUnrelated = ({ history }: Reached): boolean => history !== undefined && this.#lineage?.announced === undefined;
+    const votes = reached.filter((peer) => sameClaim(peer.state.claim, this.claim) && !isUnrelated(peer));
+    if (this.#awaitsDisks(votes, view)) candidate.supportedMs = candidate.sinceMs = nowMs;
     if (candidate.way === "by-points") return this.#countVotes(candidate, votes, view);
     this.#outputs.push(...catchUp.fetch(votes, peers, now));
     if (!catchUp.isBlocked(peers, nowMs) && this.#isElected(candidate, votes, view)) return this.#becomeLeader(candidate, votes, view);
@@ -336,10 +381,16 @@ export class Election {
     if (why !== undefined) this.#giveUp(why, nowMs);
   }
 
+  /** A vote takes several syncs. That time does not count against the candidate, because any other would need it too. */
+  #awaitsDisks(votes: readonly Reached[], { reached, nowMs }: View): boolean {
+    const saving = reached.filter((peer) => peer.copy?.isSaving === true && !votes.includes(peer));
+    return this.#isSaving(nowMs) || (saving.length > 0 && this.quorum?.isQuorum([...votes, ...saving]) === true);
+  }
+
   /** The candidate fetches nothing. If it is torn, it first returns to the point with which it has won. */
   #countVotes(candidate: Candidate, votes: readonly Reached[], view: View): void {
     const history = this.#deps.copy.store.history!;
-    if (this.quorum!.isQuorum(notAhead(votes, history.point))) {
+    if (hasWon(this.quorum!, this.#ownCopy, votes)) {
       candidate.supportedMs = view.nowMs;
       return history.isTorn ? this.#undoSome(history) : this.#becomeLeader(candidate, votes, view);
     }

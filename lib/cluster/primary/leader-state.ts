@@ -69,6 +69,13 @@ export class LeaderState {
     return this.commitPosition >= this.#pusher.position;
   }
 
+  /** The nodes that hold the commit position. */
+  get copies(): number {
+    let copies = 1;
+    for (const { confirmed } of this.#progress.values()) if (confirmed >= Math.max(0, this.commitPosition)) copies++;
+    return copies;
+  }
+
   /** From now on, replies need a quorum of this list. */
   requireQuorum(quorum: Voters, nowMs: number): void {
     this.#quorum = quorum;

@@ -3,9 +3,9 @@
  * its points, and a follower confirms by storing them. VOTERS.md gives the rules. They apply once the list of voters says so.
  */
 import { clearingKeysIn, CollectionWriter } from "../../core/collections/writer.ts";
-import { newIncarnation } from "../../core/data/dot.ts";
 import type { Output } from "../../core/interface/output.ts";
 import type { Now, Random } from "../../core/ports.ts";
+import { isNearlyFull, REFUSED_AS_FULL } from "../../core/rows/disk-space.ts";
 import type { History } from "../../core/store/history.ts";
 import type { Extras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim } from "../../core/wire/heartbeat.ts";
@@ -29,6 +29,10 @@ export class OneHistory implements RepairSources, PushRights {
   #repairClaim: Claim | undefined;
   /** The latest point of the primary. A running repair may still arrive there. */
   #offered: Point | undefined;
+  /** A point that a primary has had after this process began. A copy that reaches it has all that it may have confirmed. */
+  #endOfDoubt: Point | undefined;
+  /** The copy has refused a value for lack of space while it had this point. `isFull`: no space has been freed since. */
+  #refusal: { readonly point: Point | undefined; isFull: boolean } | undefined;
   readonly #events: Output[] = [];
 
   constructor(election: Election, deps: ElectionDeps, random: Random) {
@@ -56,6 +60,16 @@ export class OneHistory implements RepairSources, PushRights {
     return this.#upstream === undefined || !isUnder(this.#history.point, this.#election.claim);
   }
 
+  /** It has refused a value for lack of space, and has not caught up since. */
+  get lacksSpace(): boolean {
+    return this.#refusal !== undefined;
+  }
+
+  /** See `CopyReport`. */
+  get needsRoom(): boolean {
+    return this.lacksSpace && this.#history?.isTorn === true;
+  }
+
   get mayPush(): boolean {
     return this.#election.serving !== undefined;
   }
@@ -64,8 +78,10 @@ export class OneHistory implements RepairSources, PushRights {
     return { claim: this.#election.claim, history: this.#history!.id, point: isComplete ? this.#history!.point : undefined };
   }
 
+  /** The pages of a candidate have no point, so a repair from it would only wait for its timeout. */
   mayRepairFrom(peer: string): boolean {
-    return this.#election.isMerging || peer === this.#upstream;
+    if (this.#election.isMerging) return this.#election.mergesFrom(peer);
+    return peer === this.#upstream && this.#election.followed!.state?.role === "primary";
   }
 
   /** A primary holds all acknowledged writes of its history. */
@@ -93,7 +109,7 @@ export class OneHistory implements RepairSources, PushRights {
     history.isMerging = this.#election.isMerging;
     if (serving !== this.#leader) this.#changeLeader(history, serving);
     const isOutdated = puller.activePeer !== undefined && (claim !== this.#repairClaim || !this.mayRepairFrom(puller.activePeer));
-    return isOutdated ? this.#election.observe(puller.abandon(now)) : [];
+    return isOutdated ? this.#election.observe(puller.abandon(now)) : this.#makeRoom(history, now);
   }
 
   /** Returns undefined if the copy may handle the message. */
@@ -103,7 +119,7 @@ export class OneHistory implements RepairSources, PushRights {
   }
 
   /** Call this after each step. `message`: its input, if that is one. */
-  afterStep(from: string, message: Message | undefined, now: Now): Output[] {
+  afterStep(from: string, message: Message | undefined, outputs: readonly Output[], now: Now): Output[] {
     const [history, { claim }, point] = [this.#history, this.#election, message?.extras?.point];
     if (history === undefined) return [];
     history.sweepSome();
@@ -113,6 +129,8 @@ export class OneHistory implements RepairSources, PushRights {
     if (isOffered) history.take(point);
     if (isOffered && comparePoints(point, this.#offered) > 0) this.#offered = point;
     if (isUnder(this.#offered, claim)) history.take(this.#offered);
+    this.#reviewDoubt(history);
+    this.#reviewRefusal(history, outputs);
     const hasDiverged = isOffered && message!.kind === "push" && comparePoints(point, history.point) > 0;
     return hasDiverged ? [...events, ...this.#repair(from, now)] : events;
   }
@@ -129,10 +147,46 @@ export class OneHistory implements RepairSources, PushRights {
     const { store, puller, pusher } = this.#deps.copy;
     puller.sources = pusher.rights = this;
     const history = store.keepHistory();
+    // Version 0.7.0 takes points without removing the mark of a restore.
+    if (history.point !== undefined) store.lineage.join(history.point.history);
     // This comes before the node's next vote, so the merge of all voters includes it.
     if (history.id === undefined)
       for (const key of clearingKeysIn(store)) new CollectionWriter(store, key, store.latestMs).announceClearing();
     return history;
+  }
+
+  /** A push may be older than this process, but the state of the primary is not. */
+  #reviewDoubt(history: History): void {
+    const { followed, claim } = this.#election;
+    if (history.doubt === undefined) return;
+    if (isUnder(followed?.point, claim)) this.#endOfDoubt ??= followed.point;
+    if (this.#endOfDoubt !== undefined && comparePoints(history.point, this.#endOfDoubt) >= 0) history.endDoubt();
+  }
+
+  #reviewRefusal({ point }: History, outputs: readonly Output[]): void {
+    if (this.lacksSpace && comparePoints(point, this.#refusal?.point) > 0) this.#refusal = undefined;
+    if (outputs.some(isRefusalAsFull)) this.#refusal = { point, isFull: isNearlyFull(this.#deps.copy.store.reader) };
+  }
+
+  /** Drops the point and so the undo rows, if the primary allows it. When there is space again, the repair need not wait for its backoff. */
+  #makeRoom(history: History, now: Now): Output[] {
+    const { store, puller } = this.#deps.copy;
+    const primary = this.#upstream;
+    if (this.#refusal === undefined || primary === undefined || puller.activePeer !== undefined) return [];
+    if (this.needsRoom && this.#mayDropPoint) {
+      history.dropPoint();
+      this.#refusal = { point: undefined, isFull: true };
+    }
+    if (!this.#refusal.isFull || isNearlyFull(store.reader)) return [];
+    this.#refusal.isFull = false;
+    puller.onEqual(primary);
+    return this.#repair(primary, now);
+  }
+
+  get #mayDropPoint(): boolean {
+    const { voters, followed } = this.#election;
+    const { name, instance } = this.#deps.self;
+    return !voters!.names.includes(name) || (!voters!.counts && followed?.copy?.released.includes(instance) === true);
   }
 
   #changeLeader(history: History, leader: LeaderState | undefined): void {
@@ -140,8 +194,9 @@ export class OneHistory implements RepairSources, PushRights {
     history.stopLeading();
     this.#leader = leader;
     if (leader === undefined) return;
+    this.#refusal = undefined;
     // A member that did not take part in the merge may hold the last copy of an acknowledged write.
-    if (this.#election.hasMerged) history.join(newIncarnation(this.#random));
+    if (this.#election.hasMerged) this.#deps.copy.store.lineage.descend(this.#random);
     history.lead(() => ({ term: leader.claim.term, id: leader.claim.id, position: pusher.position }));
   }
 
@@ -164,4 +219,8 @@ export class OneHistory implements RepairSources, PushRights {
     puller.schedule(primary, true, now);
     return puller.onTick(now);
   }
+}
+
+function isRefusalAsFull(output: Output): boolean {
+  return output.type === "event" && output.event.kind === "refused" && output.event.why === REFUSED_AS_FULL;
 }

@@ -1,10 +1,12 @@
 /** A member as the heartbeats show it. All times are monotonic. */
 import type { NamedNode, PrimaryOptions } from "../../core/interface/primary.ts";
+import type { Extras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import { sameSummary, type Heartbeat, type Summary } from "../../core/wire/message.ts";
 import type { Point } from "../../core/wire/point.ts";
-import type { VoterState } from "../../core/wire/voter-state.ts";
+import type { CopyReport, VoterState } from "../../core/wire/voter-state.ts";
 import type { ClusterMember } from "../membership/member.ts";
+import { Lag } from "./lag.ts";
 
 /** A heartbeat that has not been answered yet. */
 export interface SentHeartbeat {
@@ -22,6 +24,7 @@ export type Reached = ElectionPeer & { readonly state: ElectionState };
 
 export class ElectionPeer {
   readonly member: ClusterMember;
+  readonly lag = new Lag();
   /** From its pings. Undefined if it runs without a primary, or has not answered. */
   options: PrimaryOptions | undefined;
   /** The process whose ping has shown `options`. */
@@ -31,6 +34,8 @@ export class ElectionPeer {
   voter: VoterState | undefined;
   /** Also from that message. Only with one history. */
   point: Point | undefined;
+  /** Also from that message. Versions before 0.8.0 do not send it. */
+  copy: CopyReport | undefined;
   /** It runs with voters, and a later version than 0.6.0. */
   knowsHistory = false;
   /** Its address refuses connections, so its process has ended. */
@@ -76,6 +81,11 @@ export class ElectionPeer {
   /** Changes whenever it may have lost data: with each start, and with each disk damage that a voter finds. */
   get dataId(): string {
     return `${this.state?.instance}${this.voter?.losses}`;
+  }
+
+  /** See `Lineage.announced`. */
+  get history(): string | undefined {
+    return historyIn(this);
   }
 
   get lastSent(): SentHeartbeat | undefined {
@@ -143,6 +153,7 @@ export class ElectionPeer {
     this.state = state;
     this.voter = extras?.voter;
     this.point = extras?.point;
+    this.copy = extras?.copy;
     this.knowsHistory = extras?.hasOneHistory !== undefined;
     this.#summary = summary;
   }
@@ -163,6 +174,10 @@ export class ElectionPeer {
     this.#sinceMs = this.#pinged === "" ? Math.max(this.#sinceMs, nowMs) : nowMs;
     this.#unanswered = [];
   }
+}
+
+export function historyIn({ copy, point }: Pick<Extras, "copy" | "point">): string | undefined {
+  return copy?.history ?? point?.history;
 }
 
 export function isAnyAwaited(peers: readonly ElectionPeer[], nowMs: number): boolean {

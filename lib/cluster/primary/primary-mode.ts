@@ -10,16 +10,18 @@ import type { Extras, VoterExtras } from "../../core/wire/extras.ts";
 import { sameClaim, type Claim, type ElectionState } from "../../core/wire/heartbeat.ts";
 import type { Heartbeat, Ping, PushAck, Summary } from "../../core/wire/message.ts";
 import { isUnder, type Point } from "../../core/wire/point.ts";
-import type { VoterState } from "../../core/wire/voter-state.ts";
+import type { CopyReport, VoterState } from "../../core/wire/voter-state.ts";
 import type { ClusterMember } from "../membership/member.ts";
 import type { Membership } from "../membership/membership.ts";
 import { Election, type ElectionDeps } from "./election.ts";
 import { answer } from "./handover.ts";
+import { Lag } from "./lag.ts";
 import { OneHistory } from "./one-history.ts";
-import { isAnyAwaited, ElectionPeer } from "./peer.ts";
+import { historyIn, isAnyAwaited, ElectionPeer } from "./peer.ts";
+import { whyStranger } from "./strangers.ts";
 import { TimestampFence } from "./timestamp-fence.ts";
 import { leaseMsOf } from "./vote.ts";
-import { votersStatusOf, whyNoQuorum, type VotersView } from "./voters-status.ts";
+import { votersStatusOf, whyNoPrimary, whyNoQuorum, type VotersView } from "./voters-status.ts";
 import type { Voters } from "./voters.ts";
 
 export interface PrimaryModeDeps extends ElectionDeps {
@@ -38,6 +40,9 @@ const BEAT_MS_MAX = 500;
 /** Timers may fire this much too early. */
 const TIMER_SLACK_MS = 2;
 
+/** A new record is durable after this many syncs at most: of the batch in flight, of the file and its folder, and of the next batch. */
+const SYNCS_PER_RECORD = 5;
+
 /** Identifies what the node must have saved before it says so. */
 interface Saved {
   readonly claim: Claim;
@@ -48,12 +53,21 @@ interface Saved {
 /** What a heartbeat has said about this node that must be durable first. */
 interface Stored extends Saved {
   readonly summary: Summary;
+  readonly voter: News["voter"];
+  readonly leaseMs: number | undefined;
+}
+
+/** What a heartbeat says about the copy. */
+interface Standing {
+  readonly point: Point | undefined;
+  readonly doubt: CopyReport["doubt"];
 }
 
 /** The content of a heartbeat. Peers get one at once when it changes. */
 interface News {
   readonly state: Omit<ElectionState, "number">;
   readonly voter: Omit<VoterState, "clockMs"> | undefined;
+  readonly copy: Omit<CopyReport, "doubt" | "writes"> | undefined;
 }
 
 export class PrimaryMode {
@@ -75,9 +89,12 @@ export class PrimaryMode {
   /** This node's state when it built its last heartbeat. It is durable once the batch of that time is. */
   #latest: Stored | undefined;
   #durable: Stored | undefined;
-  #durablePoint: Point | undefined;
+  #durableStanding: Standing = { point: undefined, doubt: undefined };
+  /** Since when the claim or the list has differed from the durable one. */
+  #unsavedMs: number | undefined;
+  readonly #lag = new Lag();
   /** The batch that the storage is writing. */
-  #writing: { readonly sinceMs: number; readonly stored: Stored | undefined; readonly point: Point | undefined } | undefined;
+  #writing: { readonly sinceMs: number; readonly stored: Stored | undefined; readonly standing: Standing } | undefined;
   #recorded: Saved;
   readonly #fence: TimestampFence;
   /** When this node last had a claim or followed one. */
@@ -91,7 +108,7 @@ export class PrimaryMode {
 
   constructor(deps: PrimaryModeDeps, { monotonicMs }: Now) {
     this.options = deps.options;
-    this.election = new Election(deps, monotonicMs);
+    this.election = new Election(deps, (nowMs) => this.#isSaving(nowMs), monotonicMs);
     this.#deps = deps;
     this.oneHistory =
       deps.voters === undefined || deps.voters.isOlder === true ? undefined : new OneHistory(this.election, deps, deps.random);
@@ -120,7 +137,7 @@ export class PrimaryMode {
 
   /** Whether heartbeats may overtake the write batches, so that a slow disk does not look like a dead node. */
   mayOvertake(nowMs: number): boolean {
-    return this.#isCurrent(this.#durable) && this.#writingMs(nowMs) < this.options.failoverMs;
+    return (this.#isCurrent(this.#durable) || this.#isSaving(nowMs)) && this.#writingMs(nowMs) < this.options.failoverMs;
   }
 
   /** The record that must be durable before the batch that ends now, if it has changed. */
@@ -133,7 +150,8 @@ export class PrimaryMode {
   /** The batch that ended last is durable. */
   onDurable(): void {
     this.#durable = this.#writing?.stored;
-    this.#durablePoint = this.#writing?.point;
+    this.#durableStanding = this.#writing?.standing ?? this.#durableStanding;
+    if (this.#isCurrent(this.#durable)) this.#unsavedMs = undefined;
     this.#writing = undefined;
   }
 
@@ -160,6 +178,7 @@ export class PrimaryMode {
     const { current, followed, serving, voters } = election;
     const peers = this.#peers(nowMs);
     const report = serving?.report(peers, nowMs) ?? followed?.state?.report;
+    this.#reviewLags(peers, nowMs);
     const nodes = [this.#deps.self, ...this.#deps.membership.members()];
     return {
       name: options.name,
@@ -194,11 +213,12 @@ export class PrimaryMode {
     const { kind, exchange, state, extras } = heartbeat;
     const nowMs = now.monotonicMs;
     const peer = this.#peerAt(from, nowMs);
-    if (peer !== undefined && extras?.voter !== undefined) this.election.onVoterState(extras.voter, extras.hasOneHistory);
+    if (peer !== undefined) this.election.onVoterState(heartbeat);
     if (kind === "heartbeat-ack") {
       const sent = peer?.onAnswer(heartbeat, nowMs);
       const leader = this.election.serving;
-      if (sent !== undefined && leader !== undefined && state.role === "follower" && sameClaim(state.claim, leader.claim))
+      const isFollower = state.role === "follower" && !this.election.isStranger({ history: historyIn(extras ?? {}), state });
+      if (sent !== undefined && leader !== undefined && isFollower && sameClaim(state.claim, leader.claim))
         leader.onPromise(peer!, { ...sent, held: this.#pointHeld(extras, leader.claim) ?? sent.held }, nowMs);
       return [];
     }
@@ -301,6 +321,7 @@ export class PrimaryMode {
     const peers = this.#peers(nowMs);
     // A handover in the middle of a write would count that write as confirmed.
     const outputs = isWriting || (peers.length === 0 && nowMs < this.#startMs) ? [] : this.#elect(peers, now);
+    if (!this.#isCurrent(this.#durable)) this.#unsavedMs ??= nowMs;
     const news = this.#news(peers, nowMs);
     const text = JSON.stringify(news);
     const isNews = text !== this.#published;
@@ -308,6 +329,7 @@ export class PrimaryMode {
     const isBeat = nowMs >= this.#nextBeatMs - TIMER_SLACK_MS;
     for (const peer of peers) if (this.#isDue(peer, isBeat, isNews, nowMs)) outputs.push(...this.#ask(peer, news, now));
     if (!isBeat) return outputs;
+    this.#reviewLags(peers, nowMs);
     this.#nextBeatMs = nowMs + this.#beatMs;
     return [...outputs, { type: "wake", afterMs: this.#beatMs }];
   }
@@ -319,7 +341,7 @@ export class PrimaryMode {
     const wasPaused = this.#isPaused(nowMs);
     if (wasPaused) this.#restartTimers(nowMs);
     this.#activeMs = nowMs;
-    this.#writing = { sinceMs: nowMs, stored: this.#latest, point: this.#deps.copy.store.history?.point };
+    this.#writing = { sinceMs: nowMs, stored: this.#latest, standing: this.#standing };
     leader?.hurry(now);
     const outputs = flush();
     leader?.endBatch(nowMs);
@@ -346,14 +368,68 @@ export class PrimaryMode {
   #reviewReach(view: VotersView, hasQuorum: boolean, nowMs: number): string | undefined {
     if (this.election.role(nowMs) !== "searching") return void (this.#claimedMs = nowMs);
     const isLong = nowMs - this.#claimedMs >= 2 * this.options.failoverMs;
-    if (hasQuorum) return isLong ? "this node reaches a majority of the voters, but no primary" : undefined;
+    if (hasQuorum) return isLong ? whyNoPrimary(view) : undefined;
     return isLong || this.whyCutOff !== undefined || !isAnyAwaited(view.peers, nowMs) ? whyNoQuorum(view) : undefined;
   }
 
   #viewOf(voters: Voters, peers: readonly ElectionPeer[], nowMs: number): VotersView {
     const { election } = this;
     const own = { ownName: this.#deps.self.name, discardedWrites: this.oneHistory?.discardedWrites ?? 0 };
-    return { ...own, voters, peers, reached: election.reachedOf(peers, nowMs), primaryName: election.current?.name };
+    const strangers = peers.filter((peer) => peer.isReached(nowMs) && election.isStranger(peer));
+    return {
+      ...own,
+      voters,
+      peers,
+      reached: election.reachedOf(peers, nowMs),
+      primaryName: election.current?.name,
+      strangers: strangers.map((peer) => ({ ...peer.named, why: whyStranger(this.#deps.copy.store.lineage, peer) })),
+      hasSpace: this.#hasSpace,
+      isInDoubt: this.#deps.copy.store.history?.doubt !== undefined,
+      behindOf: (peer) => this.#behindOf(peer, nowMs),
+    };
+  }
+
+  /** The last durable point of the primary. Undefined without one history, and during a takeover. */
+  get #primaryPoint(): Point | undefined {
+    const { followed, serving, claim } = this.election;
+    const point = serving === undefined ? followed?.point : this.#durableStanding.point;
+    return isUnder(point, claim) ? point : undefined;
+  }
+
+  #reviewLags(peers: readonly ElectionPeer[], nowMs: number): void {
+    const primary = this.#primaryPoint;
+    if (primary === undefined) return;
+    this.#lag.update(this.#durableStanding.point, primary, nowMs);
+    for (const { lag, point } of peers) lag.update(point, primary, nowMs);
+  }
+
+  /** How many writes the peer lacks, or this node. Undefined if it keeps up with the primary, or if there is none. */
+  #behindOf(peer: ElectionPeer | undefined, nowMs: number): number | undefined {
+    if (this.#primaryPoint === undefined || (peer?.lag ?? this.#lag).hasAllUntil(nowMs - this.options.failoverMs)) return undefined;
+    const writesOf = (node: ElectionPeer | undefined): number => (node === undefined ? this.#writes : (node.copy?.writes ?? NaN));
+    // Version 0.7.0 gives no number.
+    return Math.max(0, writesOf(this.election.followed) - writesOf(peer)) || 0;
+  }
+
+  get #writes(): number {
+    const { count, gone } = this.#deps.copy.store.tally;
+    return count + gone;
+  }
+
+  get #hasSpace(): boolean {
+    return !isNearlyFull(this.#deps.copy.store.reader) && this.oneHistory?.lacksSpace !== true;
+  }
+
+  get #standing(): Standing {
+    const { history } = this.#deps.copy.store;
+    return { point: history?.point, doubt: history?.doubt };
+  }
+
+  /** Whether a new record takes so long that the heartbeats go on with the old one. The peers would otherwise give up on this node. */
+  #isSaving(nowMs: number): boolean {
+    if (this.oneHistory === undefined || this.#durable === undefined || this.#isCurrent(this.#durable)) return false;
+    const unsavedMs = nowMs - (this.#unsavedMs ?? nowMs);
+    return unsavedMs >= this.#beatMs && unsavedMs < SYNCS_PER_RECORD * this.options.failoverMs;
   }
 
   get #toSave(): Saved {
@@ -400,21 +476,34 @@ export class PrimaryMode {
   }
 
   #news(peers: readonly ElectionPeer[], nowMs: number): News {
-    const { self, copy } = this.#deps;
-    const [state, { voters, admissions }] = [this.election.state(peers, nowMs), this.election];
-    if (voters === undefined) return { state, voter: undefined };
-    const { wanted, list, counts, losses } = voters;
-    return { state, voter: { name: self.name, wanted, list, counts, losses, hasSpace: !isNearlyFull(copy.store.reader), admissions } };
+    const { voters, released } = this.election;
+    const state = this.election.state(peers, nowMs);
+    if (voters === undefined) return { state, voter: undefined, copy: undefined };
+    const { announced: history, isRestored } = this.#deps.copy.store.lineage;
+    const isSaving = this.#isSaving(nowMs);
+    const copy = this.oneHistory && { history, isRestored, needsRoom: this.oneHistory.needsRoom, released, isSaving };
+    const news = { state, voter: this.#voterState, copy };
+    return isSaving ? asDurable(news, this.#durable!, voters) : news;
   }
 
-  #heartbeat(kind: Heartbeat["kind"], exchange: number, { state, voter }: News, now: Now): Heartbeat {
-    this.#latest = { ...this.#toSave, summary: this.#deps.copy.store.summary() };
+  get #voterState(): News["voter"] {
+    const { voters, admissions } = this.election;
+    if (voters === undefined) return undefined;
+    const { wanted, list, counts, losses } = voters;
+    return { name: this.#deps.self.name, wanted, list, counts, losses, hasSpace: this.#hasSpace, admissions };
+  }
+
+  #heartbeat(kind: Heartbeat["kind"], exchange: number, news: News, now: Now): Heartbeat {
+    const { state, voter, copy } = news;
+    const stored = { summary: this.#deps.copy.store.summary(), leaseMs: this.election.voters?.leaseMs };
+    this.#latest = { ...this.#toSave, ...stored, voter: copy?.isSaving === true ? this.#voterState : voter };
     // An equal summary counts as a copy, so one that overtakes the batches must be durable already.
     const { summary } = this.mayOvertake(now.monotonicMs) ? this.#durable! : this.#latest;
     // The same holds for a point, and the middle of a write is none.
-    const point = this.mayOvertake(now.monotonicMs) || this.#deps.isWriting() ? this.#durablePoint : this.#deps.copy.store.history?.point;
+    const { point, doubt } = this.mayOvertake(now.monotonicMs) || this.#deps.isWriting() ? this.#durableStanding : this.#standing;
     const hasOneHistory = this.oneHistory && voter?.list?.hasOneHistory === true;
-    const extras = voter && { voter: { ...voter, clockMs: this.#fence.clockMs(now) }, hasOneHistory, point };
+    const report = copy && { ...copy, doubt, writes: this.#writes };
+    const extras = voter && { voter: { ...voter, clockMs: this.#fence.clockMs(now) }, hasOneHistory, point, copy: report };
     return { kind, exchange, state: { ...state, number: ++this.#number }, summary, ...(extras && { extras }) };
   }
 
@@ -433,6 +522,16 @@ export class PrimaryMode {
       this.#byMember.set(member, (peer = new ElectionPeer(member, this.options.failoverMs, Math.max(nowMs, this.#warmMs))));
     return peer;
   }
+}
+
+/** The news without what is not synced yet. A node with a new vote promises nothing, and neither does one with a longer lease. */
+function asDurable({ state, copy }: News, durable: Stored, { counts, leaseMs = 0 }: Voters): News {
+  const hasSameVote = state.claim === durable.claim && (state.role !== "follower" || leaseMs <= (durable.leaseMs ?? 0));
+  return {
+    state: hasSameVote ? state : { ...state, claim: durable.claim, role: "searching", report: undefined },
+    voter: { ...durable.voter!, counts: durable.voter!.counts && counts },
+    copy: { ...copy!, released: [] },
+  };
 }
 
 function differenceOf(peer: ElectionPeer, own: PrimaryOptions, voters: Voters | undefined): string | undefined {

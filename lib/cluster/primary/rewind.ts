@@ -2,15 +2,17 @@
  * The end of a follower's repair from its primary. Where Raft truncates the log, this discards the writes that the primary lacks, and
  * forgets that they had replaced other values. The next repair fetches those values again.
  */
+import { siblingsIn } from "../../core/data/codec.ts";
 import { Context } from "../../core/data/context.ts";
-import { dotOfKey, type Dot, type Incarnation } from "../../core/data/dot.ts";
+import { dotOfKey, includesDot, type Dot, type Incarnation } from "../../core/data/dot.ts";
+import { dotsOf } from "../../core/data/entry.ts";
 import { dotAtEnd, indexAt, type EntryKey } from "../../core/data/layout.ts";
 import { nameOfEntry } from "../../core/data/reserved-keys.ts";
 import type { VoterEvent } from "../../core/interface/voters.ts";
 import type { MergeOutcome } from "../../core/store/change.ts";
 import type { Store } from "../../core/store/store.ts";
 import { PeerFault } from "../../core/wire/fault.ts";
-import type { RepairAnswer } from "../../core/wire/message.ts";
+import type { RepairAnswer, WireEntry } from "../../core/wire/message.ts";
 import type { Mirror, RewindSteps } from "../repair/pull.ts";
 
 const KEYS_NAMED_MAX = 5;
@@ -26,6 +28,8 @@ export class Rewind implements Mirror {
   readonly #before: Context;
   /** Unsorted counters. They come in random order, in which adding them to a context would take quadratic time. */
   readonly #removedSince = new Map<Incarnation, number[]>();
+  /** A few of the keys that the discarded writes had changed. */
+  readonly #named = new Set<EntryKey>();
 
   constructor(store: Store, stepEntries: number, report: (event: Discarded) => void) {
     this.#store = store;
@@ -42,14 +46,26 @@ export class Rewind implements Mirror {
 
   /** Writes from outside the primary's history may have been acknowledged, so a copy that has any is left as it is. */
   checkPage({ extras }: RepairAnswer, theirs: Context): void {
-    const [history, { history: id }] = [this.#store.history!, extras!.point!];
-    if (history.id === id) return;
-    if (!theirs.covers(this.#store.context))
+    const { lineage } = this.#store;
+    const { history } = extras!.point!;
+    if (lineage.id !== history && !theirs.covers(this.#store.context))
       throw new PeerFault(
         "context",
         "this node holds writes from outside the primary's history; take a backup of it, and then empty its folder",
       );
-    history.join(id);
+    lineage.join(history);
+  }
+
+  /** One merge removes the old value and adds the new one, so an interrupted repair leaves the key with one of them. */
+  replace(entry: WireEntry, theirs: Context, merge: (entry: WireEntry) => MergeOutcome): MergeOutcome {
+    const kept = dotsOf(siblingsIn(entry.record));
+    const stale = dotsOf(this.#store.read(entry.key)).filter((dot) => this.#before.has(dot) && !includesDot(kept, dot));
+    const outcome = merge({ ...entry, gone: [...entry.gone, ...stale] });
+    const discarded = Context.of(stale).minus(theirs);
+    if (discarded.isEmpty) return outcome;
+    this.#store.forgetDots(discarded);
+    this.#name(entry.key);
+    return outcome;
   }
 
   plan(theirs: Context, onlyTheirs: readonly Dot[]): RewindSteps | undefined {
@@ -60,19 +76,21 @@ export class Rewind implements Mirror {
   }
 
   *#steps(discarded: Context, replaced: Context): RewindSteps {
-    const named = new Set<EntryKey>();
-    const name = (key: EntryKey): void => void (named.size < KEYS_NAMED_MAX && named.add(nameOfEntry(key)));
-    for (const { dot, key } of this.#store.recentDeletions) if (discarded.has(dot)) name(key);
+    for (const { dot, key } of this.#store.recentDeletions) if (discarded.has(dot)) this.#name(key);
     this.#store.forgetDots(replaced);
     for (const dots of this.#liveDotsIn(discarded)) {
       const dropped = dots.flatMap((dot): MergeOutcome | [] => this.#store.drop(dot) ?? []);
       // Left in the context, they would count as deleted.
       this.#store.forgetDots(Context.of(dots));
-      for (const { key } of dropped) name(key);
+      for (const { key } of dropped) this.#name(key);
       yield dropped;
     }
     this.#store.forgetDots(discarded);
-    if (!discarded.isEmpty) this.#report({ kind: "writes-discarded", writes: discarded.dotCount(), keys: [...named] });
+    if (!discarded.isEmpty) this.#report({ kind: "writes-discarded", writes: discarded.dotCount(), keys: [...this.#named] });
+  }
+
+  #name(key: EntryKey): void {
+    if (this.#named.size < KEYS_NAMED_MAX) this.#named.add(nameOfEntry(key));
   }
 
   *#liveDotsIn(dots: Context): Generator<Dot[]> {

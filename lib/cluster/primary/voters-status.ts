@@ -1,5 +1,5 @@
 /** Describes the voters for operators. */
-import type { VotersStatus } from "../../core/interface/voters.ts";
+import { strangerText, type VotersStatus, type VoterStatus } from "../../core/interface/voters.ts";
 import type { ElectionPeer } from "./peer.ts";
 import type { Voters } from "./voters.ts";
 
@@ -10,16 +10,20 @@ export interface VotersView {
   readonly peers: readonly ElectionPeer[];
   readonly reached: readonly ElectionPeer[];
   readonly primaryName: string | undefined;
+  readonly strangers: NonNullable<VotersStatus["strangers"]>;
+  /** These two are of this node. */
+  readonly hasSpace: boolean;
+  readonly isInDoubt: boolean;
+  /** See `VoterStatus.behind`. Undefined stands for this node. */
+  behindOf(peer: ElectionPeer | undefined): number | undefined;
 }
 
 export function votersStatusOf(view: VotersView): VotersStatus {
-  const { voters, ownName, reached, discardedWrites } = view;
-  const members = voters.names.map((name): VotersStatus["members"][number] => {
-    if (name === ownName) return { name, state: voters.counts ? "counts" : "joining" };
-    const named = reached.filter(({ member }) => member.name === name);
-    return { name, state: named.length === 0 ? "down" : named.some((peer) => voters.isCounted(peer)) ? "counts" : "joining" };
-  });
-  const spare = members.filter(({ state }) => state === "counts").length - voters.majority;
+  const { voters, discardedWrites, strangers } = view;
+  const members = voters.names.map((name) => voterStatusOf(name, view));
+  const counting = members.filter(({ state }) => state === "counts");
+  const fit = counting.filter(({ behind, isFull }) => behind === undefined && isFull !== true);
+  const spare = Math.max(fit.length - voters.majority, Math.min(0, counting.length - voters.majority));
   return {
     isInEffect: voters.isInEffect,
     members,
@@ -27,12 +31,32 @@ export function votersStatusOf(view: VotersView): VotersStatus {
     spare,
     hasOneHistory: voters.hasOneHistory,
     discardedWrites,
+    ...(strangers.length > 0 && { strangers }),
     pending: voters.isPending ? { names: voters.wanted, why: whyNoRestart(view, members, spare) ?? whyPending(view) } : undefined,
   };
 }
 
+function voterStatusOf(name: string, view: VotersView): VoterStatus {
+  const { voters, ownName, reached } = view;
+  const named = reached.filter(({ member }) => member.name === name);
+  const peer = name === ownName ? undefined : (named.find((one) => voters.isCounted(one)) ?? named[0]);
+  if (name !== ownName && peer === undefined) return { name, state: "down" };
+  const counts = peer === undefined ? voters.counts : voters.isCounted(peer);
+  const isFull = peer === undefined ? !view.hasSpace : peer.voter?.hasSpace === false;
+  const behind = view.behindOf(peer);
+  return { name, state: counts ? "counts" : "joining", ...(behind !== undefined && { behind }), ...(isFull && { isFull }) };
+}
+
+export function whyNoPrimary({ ownName, isInDoubt, reached }: VotersView): string {
+  const why = "this node reaches a majority of the voters, but no primary";
+  const doubting = isInDoubt ? ownName : reached.find(({ copy }) => copy?.doubt !== undefined)?.member.name;
+  return doubting === undefined ? why : `${why}: ${doubting} may have lost its last write, so the election needs the other voters too`;
+}
+
 export function whyNoQuorum(view: VotersView): string {
   const { isInEffect, members, needed } = votersStatusOf(view);
+  const stranger = view.strangers.find(({ name }) => members.some((voter) => voter.name === name && voter.state === "down"));
+  if (stranger !== undefined) return `this node reaches no majority of the voters. ${strangerText(stranger)}`;
   if (!isInEffect) return `all voters must meet once before they serve: ${whyPending(view)}`;
   const others = members.flatMap(({ name, state }) => {
     if (state === "counts") return [];

@@ -110,6 +110,11 @@ export class Voters {
     return this.names.filter((name) => counted.includes(name) || (name === this.#self.name && this.counts)).length >= this.majority;
   }
 
+  /** Whether these peers and this node are all voters. */
+  isEveryone(peers: readonly ElectionPeer[]): boolean {
+    return this.names.every((name) => name === this.#self.name || peers.some(({ voter }) => voter?.name === name));
+  }
+
   /** Whether this node and all other voters have new or restored folders, and know one history. */
   areAllNew(reached: readonly ElectionPeer[]): boolean {
     return this.list?.term === 0 && this.isQuorum(reached.filter(({ voter, knowsHistory }) => knowsHistory && voter?.list?.term === 0));
@@ -177,7 +182,7 @@ export class Voters {
     const list = this.list!;
     this.list = { ...list, seats: list.seats.map((seat) => (seat.name === name ? { name, epoch } : seat)) };
     this.revision++;
-    if (name === this.#self.name) this.suspend("another process has run under its name");
+    if (name === this.#self.name) this.suspend("another process has run under its name, or it needs room to catch up");
   }
 }
 

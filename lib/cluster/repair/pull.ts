@@ -60,6 +60,8 @@ const NON_FATAL_FAULTS: ReadonlySet<FaultReason> = new Set(["no-room", "dot"]);
 export interface Mirror {
   /** Throws PeerFault if the page must not be merged. */
   checkPage(answer: RepairAnswer, theirs: Context): void;
+  /** Merges an entry that does not fit beside the key's old values, and removes those in the same step. */
+  replace(entry: WireEntry, theirs: Context, merge: (entry: WireEntry) => MergeOutcome): MergeOutcome;
   /** `onlyTheirs`: the values that the peer holds and this node has removed. Returns undefined if nothing has diverged. */
   plan(theirs: Context, onlyTheirs: readonly Dot[]): RewindSteps | undefined;
   stop(): void;
@@ -275,12 +277,22 @@ export class Pull {
   #merge(entry: WireEntry, theirs: Context, nowMs: number, merged: MergeOutcome[]): void {
     this.#counts.entriesIn++;
     try {
-      const outcome = this.#received.merge(entry, theirs, nowMs);
+      const outcome = this.#mergeOrReplace(entry, theirs, nowMs);
       this.#counts.onMerged(outcome);
       merged.push(outcome);
     } catch (error) {
       if (!(error instanceof ConcordError) || !NON_FATAL_FAULTS.has(faultOf(error))) throw error;
       this.refused ??= error;
+    }
+  }
+
+  /** A rewind comes after the last page, which is too late for a discarded value that leaves no room for its successor. */
+  #mergeOrReplace(entry: WireEntry, theirs: Context, nowMs: number): MergeOutcome {
+    try {
+      return this.#received.merge(entry, theirs, nowMs);
+    } catch (error) {
+      if (this.mirror === undefined || !(error instanceof ConcordError) || faultOf(error) !== "no-room") throw error;
+      return this.mirror.replace(entry, theirs, (whole) => this.#received.merge(whole, theirs, nowMs));
     }
   }
 

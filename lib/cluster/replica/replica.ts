@@ -193,7 +193,7 @@ export class Replica {
     // With one history the primary has everything, so a read of several copies needs no peer.
     const isComplete = input.type === "read" && this.store.history?.isLeading === true;
     const own = this.#dispatch(isComplete ? { ...input, copies: 1, seen: [] } : input, sender, now);
-    own.push(...(primary.oneHistory?.afterStep(sender, input.type === "message" ? input.message : undefined, now) ?? []));
+    own.push(...(primary.oneHistory?.afterStep(sender, input.type === "message" ? input.message : undefined, own, now) ?? []));
     if (this.store.history !== undefined) own.push(...this.copy.reads.onCaughtUp());
     const outputs = primary.observe(own, now);
     const isPush = input.type === "message" && (input.message.kind === "push" || input.message.kind === "push-ack");

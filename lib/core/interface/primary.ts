@@ -45,6 +45,12 @@ export interface Primary {
    * have seen, or rejects with `unknown-outcome`. Promises settle in the order of the calls.
    */
   confirmed(term: number): Promise<void> | undefined;
+  /** How many nodes hold all that this node has confirmed as the primary, including itself. */
+  readonly copies: number;
+  /** Grows whenever this node follows another after it has lost the role. Its unconfirmed writes may be discarded from then on. */
+  readonly depositions: number;
+  /** Like `confirmed`, for a request that may outlast a term. `depositions`: their number when the request began. */
+  confirmedSince(depositions: number): Promise<void> | undefined;
   /**
    * Hands the role to the member with this name, address or id, or else to the best one. Resolves when the successor serves. Rejects with
    * `elsewhere` if this node is not the primary, `invalid` for an unknown member, and `unavailable` if no successor caught up in time.

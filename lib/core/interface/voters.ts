@@ -57,14 +57,36 @@ export function epochOf(list: VoterList | undefined, name: string): number | und
   return list?.seats.find((seat) => seat.name === name)?.epoch;
 }
 
+export interface VoterStatus {
+  readonly name: string;
+  /** `joining`: it answers, but is new or has lost data, and counts once it has caught up. `down`: this node does not reach it. */
+  readonly state: "counts" | "joining" | "down";
+  /** Set if it lacks what the primary had one failover time ago: about how many writes it lacks. */
+  readonly behind?: number;
+  /** Its disk has no space for new values. */
+  readonly isFull?: boolean;
+}
+
+/** A node in reach whose data is of another cluster, or from the other side of a restore. It and this node ignore each other. */
+export interface Stranger {
+  readonly name: string;
+  readonly address: string;
+  readonly why: string;
+}
+
+export function strangerText({ name, address, why }: Stranger): string {
+  const cure = "Stop the node whose data is outdated, and start it with an empty folder. If the address is wrong, correct it";
+  return `${name} at ${address} is ignored, because ${why}. ${cure}`;
+}
+
 export interface VotersStatus {
   /** False until all voters have met for the first time. */
   readonly isInEffect: boolean;
-  /** `joining`: it answers, but is new or has lost data, and counts once it has caught up. `down`: this node does not reach it. */
-  readonly members: readonly { readonly name: string; readonly state: "counts" | "joining" | "down" }[];
+  readonly members: readonly VoterStatus[];
+  readonly strangers?: readonly Stranger[];
   /** The size of a majority. */
   readonly needed: number;
-  /** How many more voters may fail. Negative if fewer than a majority count. */
+  /** How many more voters may fail without a pause for a catch-up, or a lack of space. Negative if fewer than a majority count. */
   readonly spare: number;
   /** Whether a write that no majority has confirmed is discarded. Otherwise it may merge late, as long as a member runs 0.6.0. */
   readonly hasOneHistory: boolean;

@@ -35,6 +35,7 @@ export function openGate(kv: LocalKv): Gate {
     isOpen: true,
     local,
     confirming: (_, run) => run(),
+    withCopies: (receipt) => receipt,
     confirmed: () => undefined,
     claim: () => undefined,
     keyless: () => local,

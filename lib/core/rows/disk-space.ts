@@ -45,10 +45,12 @@ export function isNearlyFull(storage: StorageReader): boolean {
   return !hasDiskSpace(storage, 1024 * 1024);
 }
 
+export const REFUSED_AS_FULL = "this node's disk is full: it accepts only deletions until space is freed";
+
 /** Throws `overloaded` if a peer's value does not fit. Deletions are always accepted. */
 export function checkDiskSpace(storage: StorageReader, { key, record }: WireEntry, usesReserve = false): void {
   if (record.length === 0 || hasDiskSpace(storage, key.length + record.length, 0, usesReserve)) return;
-  throw new ConcordError("overloaded", "this node's disk is full: it accepts only deletions until space is freed");
+  throw new ConcordError("overloaded", REFUSED_AS_FULL);
 }
 
 /** Names the node, because the client may have asked another one. */

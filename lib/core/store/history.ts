@@ -9,20 +9,23 @@ import { encodeSiblings, NO_RECORD, readContext, siblingsIn, writeContext } from
 import { Context } from "../data/context.ts";
 import type { Digest } from "../data/digest.ts";
 import { dotsOf, type Siblings } from "../data/entry.ts";
-import { HISTORY, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
+import { DOUBT, POINT, prefixEnd, UNDO, type EntryKey } from "../data/layout.ts";
+import type { StorageChange } from "../ports.ts";
 import type { Overlay } from "../rows/overlay.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 import type { Summary } from "../wire/message.ts";
-import { comparePoints, DIGEST_BYTES, readPoint, writePoint, type Point } from "../wire/point.ts";
+import { comparePoints, DIGEST_BYTES, readOffice, readPoint, writeOffice, writePoint, type Office, type Point } from "../wire/point.ts";
 import type { MergeOutcome } from "./change.ts";
 import type { Stamps } from "./dots-and-stamps.ts";
 import { NewKeys } from "./new-keys.ts";
+import type { Lineage } from "./lineage.ts";
 import type { Quarantine } from "./quarantine.ts";
 
 /** The part of the store that the history needs. */
 export interface HistoryStore {
   readonly context: Context;
   readonly dotRoot: Digest;
+  readonly lineage: Lineage;
   readonly quarantine: Quarantine;
   readonly stamps: Stamps;
   losses: number;
@@ -46,6 +49,13 @@ const [SWEEP_BYTES, ROW_BYTES] = [4 * 1024 * 1024, 4_096];
 /** A row is read with its value, which may have a megabyte. */
 const SWEEP_PAGE_ROWS = 32;
 
+/** The row that an opener stores if the last record of the WAL is broken. `accepted`: the last claim that the node has accepted. */
+export function doubtRow(accepted: Office): StorageChange {
+  const writer = new ByteWriter(16);
+  writeOffice(writer, accepted);
+  return { key: DOUBT, value: writer.view() };
+}
+
 export class History {
   /** This copy is merging those of all voters, so it meets concurrent writes. */
   isMerging = false;
@@ -53,7 +63,7 @@ export class History {
   readonly #overlay: Overlay;
   readonly #touch: () => void;
   #standing: Standing;
-  #id: string | undefined;
+  #doubt: Office | undefined;
   /** The entries that the open batch has changed, as they were before it. */
   readonly #old = new Map<EntryKey, Siblings | Uint8Array>();
   /** Where the sweep goes on; undefined if there are no undo rows. From the start, it would pass all rows that it has removed. */
@@ -68,13 +78,22 @@ export class History {
     this.#touch = touch;
     this.#standing = this.#load();
     if (!this.isTorn) this.#saved = "none";
+    const { point } = this;
     // The id is in two rows, so that it outlasts the damage of one.
-    this.#id = this.#storedId() ?? this.point?.history;
+    if (point !== undefined && store.lineage.id === undefined) store.lineage.join(point.history);
+    const doubt = valueAt(overlay, DOUBT);
+    if (doubt === "damaged") this.forgetPoint();
+    else this.#doubt = doubt && readOffice(new ByteReader(doubt));
   }
 
   /** The history that all writes of this copy come from. Undefined before it has joined one. */
   get id(): string | undefined {
-    return this.#id;
+    return this.#store.lineage.id;
+  }
+
+  /** The copy may have confirmed more than its point, under this claim or an earlier one. */
+  get doubt(): Office | undefined {
+    return this.#doubt;
   }
 
   get isLeading(): boolean {
@@ -87,7 +106,7 @@ export class History {
     if (standing.is !== "leading") return standing.is === "following" ? standing.point : undefined;
     const { term, id, position } = standing.end();
     const { quarantine, stamps } = this.#store;
-    return { history: this.#id!, term, id, position, digest: this.#digest, lostKeys: quarantine.size, stampMs: stamps.latest.ms };
+    return { history: this.id!, term, id, position, digest: this.#digest, lostKeys: quarantine.size, stampMs: stamps.latest.ms };
   }
 
   get isTorn(): boolean {
@@ -104,8 +123,9 @@ export class History {
     return dotRoot + context;
   }
 
-  join(id: string): void {
-    this.#id = id;
+  endDoubt(): void {
+    this.#doubt = undefined;
+    this.#overlay.set(DOUBT, undefined);
     this.#touch();
   }
 
@@ -113,6 +133,7 @@ export class History {
   lead(end: () => Pick<Point, "term" | "id" | "position">): void {
     this.#store.stamps.continueAfter(this.point?.stampMs ?? 0);
     this.#stand({ is: "leading", end });
+    if (this.#doubt !== undefined) this.endDoubt();
   }
 
   /** The last state that it has had as the primary stays its point. */
@@ -123,7 +144,7 @@ export class History {
   /** Takes the primary's point if it is later than this copy's, and the copy equals it. */
   take(point: Point): void {
     if (comparePoints(point, this.point) <= 0 || !this.#equals(point)) return;
-    this.#id = point.history;
+    this.#store.lineage.join(point.history);
     this.#standAt(point);
     this.#dropMarks(point);
   }
@@ -136,6 +157,7 @@ export class History {
 
   forgetPoint(): void {
     this.#stand({ is: "without-point" });
+    this.endDoubt();
   }
 
   /** `old`: the key's values, or their record. */
@@ -152,8 +174,10 @@ export class History {
       writeContext(writer, standing.context);
       this.#saveOld(standing.point);
     }
+    // A copy can return to its point without taking it again, and what it had in between is no way back.
+    this.#old.clear();
     this.#overlay.set(POINT, point && writer.view());
-    if (this.#id !== undefined && this.#id !== this.#storedId()) this.#overlay.set(HISTORY, bytesOfChars(this.#id));
+    this.#store.lineage.repairRow();
   }
 
   /**
@@ -240,11 +264,6 @@ export class History {
     this.#saved = "none";
     this.#old.clear();
     this.#touch();
-  }
-
-  #storedId(): string | undefined {
-    const row = valueAt(this.#overlay, HISTORY);
-    return row instanceof Uint8Array ? charsOfBytes(row, 0, row.length) : undefined;
   }
 
   /** A copy that differs from what was stored has been changed without undo rows: by a rebuild, or by an older version. */

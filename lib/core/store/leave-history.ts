@@ -1,6 +1,6 @@
 /** Makes a plain store of one that has kept a history: after a restore, or when its node no longer has voters or has lost their record. */
 import { clearingKeysIn, CollectionWriter } from "../collections/writer.ts";
-import { HISTORY, POINT } from "../data/layout.ts";
+import { DOUBT, HISTORY, POINT, RESTORED } from "../data/layout.ts";
 import type { StorageReader } from "../ports.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
 import { valueAt } from "../rows/walk.ts";
@@ -10,7 +10,7 @@ import type { Store } from "./store.ts";
 const STEP_ENTRIES = 1_024;
 
 export function hasHistoryRows(reader: StorageReader): boolean {
-  return [HISTORY, POINT].some((row) => valueAt(reader, row) !== undefined);
+  return [HISTORY, POINT, RESTORED, DOUBT].some((row) => valueAt(reader, row) !== undefined);
 }
 
 /** Yields after each step, so that the caller can write the changes so far. The id goes last, so a crash starts it again. */

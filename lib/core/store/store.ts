@@ -29,20 +29,9 @@ import { DuplicateCount } from "./duplicates.ts";
 import { ForeignRows, SWEEP_FOREIGN_AFTER_MS } from "./expiry.ts";
 import { DotSource, Stamps, writtenAt } from "./dots-and-stamps.ts";
 import { dotsOf, merge, NO_SIBLINGS, remove, sameSiblings, write, type Siblings } from "../data/entry.ts";
-import {
-  contextAt,
-  dotAtEnd,
-  entryAt,
-  EXPIRY,
-  expiryAfter,
-  HISTORY,
-  indexAt,
-  keyOfRow,
-  META,
-  POINT,
-  type EntryKey,
-} from "../data/layout.ts";
+import { contextAt, dotAtEnd, entryAt, EXPIRY, expiryAfter, indexAt, keyOfRow, META, type EntryKey } from "../data/layout.ts";
 import { History } from "./history.ts";
+import { Lineage } from "./lineage.ts";
 import { LiveSet } from "./live-set.ts";
 import type { Summary, WireEntry } from "../wire/message.ts";
 import { DamagedRecordError } from "../rows/damaged.ts";
@@ -86,6 +75,7 @@ export class Store {
   #invalid = false;
   readonly #changedIncarnations = new Set<Incarnation>();
   #contextHash: string | undefined;
+  #lineage: Lineage | undefined;
 
   listen = (listener: DotListener): (() => void) => this.#live.listen(listener);
   listenToSiblings = (listener: SiblingListener): (() => void) => this.#live.listenToSiblings(listener);
@@ -292,6 +282,11 @@ export class Store {
     return { key, before, after: siblings, theirs: NO_SIBLINGS, farAhead: 0, arrived: undefined };
   }
 
+  /** Only voters ask for it. */
+  get lineage(): Lineage {
+    return (this.#lineage ??= new Lineage(this.#overlay, () => this.#touch()));
+  }
+
   /** From now on each batch also stores the copy's point, and what it takes to return there. */
   keepHistory(): History {
     return (this.history ??= new History(this, this.#overlay, () => this.#touch()));
@@ -299,8 +294,9 @@ export class Store {
 
   /** Call this when the copy has no point and no undo rows. */
   endHistory(keepsId: boolean): void {
+    this.history?.writeRows();
     this.history = undefined;
-    for (const row of keepsId ? [POINT] : [POINT, HISTORY]) this.#overlay.set(row, undefined);
+    if (!keepsId) this.lineage.forget();
     this.#touch();
   }
 

@@ -21,7 +21,7 @@ import { decodeMemberEntries, encodeMemberEntries, type MemberEntries } from "./
 import { readCluster, readMembers, writeCluster, writeMembers, type ClusterGossip, type MemberGossip } from "./member-gossip.ts";
 import { readPoint, writePoint, type Point } from "./point.ts";
 import { readRingReport, readZones, writeRingReport, writeZones, type RingReport, type ZoneEntry } from "./ring-report.ts";
-import { readVoterState, writeVoterState, type VoterState } from "./voter-state.ts";
+import { readCopyReport, readVoterState, writeCopyReport, writeVoterState, type CopyReport, type VoterState } from "./voter-state.ts";
 
 export interface Extras {
   /** In a ping: the sender's persistent id. Eight random bytes, one per character, generated with its data folder. */
@@ -86,6 +86,8 @@ export interface Extras {
   readonly hasOneHistory?: boolean | undefined;
   /** In its heartbeats and their answers. */
   readonly voter?: VoterState | undefined;
+  /** Beside `voter`. */
+  readonly copy?: CopyReport | undefined;
   /** With one history, in a push: its id. */
   readonly history?: string | undefined;
   /** With one history: the point of the sender's copy. A push has it only if it reaches that point. */
@@ -219,6 +221,7 @@ const FIELDS: { readonly [Name in keyof Extras]-?: Field<NonNullable<Extras[Name
   claim: { number: 97, write: writeClaim, read: readClaim },
   hasVoters: { number: 98, write: (writer, has) => writer.uint8(has ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   voter: { number: 99, write: writeVoterState, read: readVoterState },
+  copy: { number: 105, write: writeCopyReport, read: readCopyReport },
   needsVoters: { number: 100, write: (writer, needs) => writer.uint8(needs ? 1 : 0), read: (reader) => reader.uint8() === 1 },
   history: { number: 101, write: (writer, id) => writer.fixedChars(id), read: (reader) => reader.fixedChars(8) },
   point: { number: 102, write: writePoint, read: readPoint },

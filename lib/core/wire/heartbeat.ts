@@ -46,7 +46,7 @@ export interface LeaderReport {
   readonly copies: readonly string[];
 }
 
-export function compareClaims(a: Claim, b: Claim): number {
+export function compareClaims(a: Omit<Claim, "instance">, b: Omit<Claim, "instance">): number {
   return a.term - b.term || Number(a.id > b.id) - Number(a.id < b.id);
 }
 

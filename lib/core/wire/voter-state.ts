@@ -3,6 +3,7 @@ import type { ByteReader, ByteWriter } from "../data/bytes.ts";
 import { NAME_BYTES_MAX } from "../data/codec.ts";
 import { VOTERS_MAX, type VoterList } from "../interface/voters.ts";
 import { readBoolean, readNumber, TERM_MAX } from "./heartbeat.ts";
+import { readOffice, writeOffice, type Office } from "./point.ts";
 
 export interface VoterState {
   readonly name: string;
@@ -26,6 +27,46 @@ export interface Admission {
   readonly instance: string;
   readonly losses: number;
   readonly epoch: number;
+}
+
+/** What it says about its copy, beside the point. 0.7.0 does not send this. */
+export interface CopyReport {
+  /** See `Lineage.announced`. */
+  readonly history: string | undefined;
+  readonly isRestored: boolean;
+  /** See `History.doubt`. */
+  readonly doubt: Office | undefined;
+  /** Its undo rows take space that it needs to catch up. */
+  readonly needsRoom: boolean;
+  /** Set by the primary: the processes that may drop their point, and with it those rows. */
+  readonly released: readonly string[];
+  /** It has a newer vote or list, which it announces when that is synced. */
+  readonly isSaving: boolean;
+  /** How many writes it has seen. */
+  readonly writes: number;
+}
+
+export function writeCopyReport(writer: ByteWriter, report: CopyReport): void {
+  const { history, doubt } = report;
+  for (const flag of [report.isRestored, report.needsRoom, report.isSaving]) writer.uint8(Number(flag));
+  writer.uint8(Number(history !== undefined));
+  if (history !== undefined) writer.fixedChars(history);
+  writer.uint8(Number(doubt !== undefined));
+  if (doubt !== undefined) writeOffice(writer, doubt);
+  writeEach(writer, report.released, (instance) => writer.fixedChars(instance));
+  writer.varint(report.writes);
+}
+
+export function readCopyReport(reader: ByteReader): CopyReport {
+  return {
+    isRestored: readBoolean(reader),
+    needsRoom: readBoolean(reader),
+    isSaving: readBoolean(reader),
+    history: readBoolean(reader) ? reader.fixedChars(8) : undefined,
+    doubt: readBoolean(reader) ? readOffice(reader) : undefined,
+    released: readEach(reader, () => reader.fixedChars(8)),
+    writes: readNumber(reader),
+  };
 }
 
 export function writeVoterState(

@@ -50,7 +50,10 @@ export class Holder {
 
   async run<C extends KeyCall>(call: C, client: Requester = THIS_PROCESS): Promise<ResultOf<C>> {
     const run = () => this.#run(call, client.signal) as Promise<ResultOf<C>>;
-    return call.method === "hand-over" ? run() : this.#node!.keyspace.gate.confirming(isWrite(call) ? client : "read", run);
+    const { gate } = this.#node!.keyspace;
+    if (call.method === "hand-over") return run();
+    const result = await gate.confirming(isWrite(call) ? client : "read", run);
+    return call.method === "write" ? gate.withCopies(result as ResultOf<C> & { readonly copies: number }) : result;
   }
 
   /** Returns a function that stops watching. Throws `elsewhere`. */

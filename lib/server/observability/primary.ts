@@ -1,6 +1,6 @@
 /** The primary in a node's status, metrics and log. A node without --primary has none of these. */
 import type { Primary, PrimaryEvent, PrimaryStatus } from "../../core/interface/primary.ts";
-import type { VotersStatus } from "../../core/interface/voters.ts";
+import type { VotersStatus, VoterStatus } from "../../core/interface/voters.ts";
 import type { LogLevel } from "../../core/ports.ts";
 import type { Family } from "../../runtime/metrics.ts";
 import type { NodePart } from "../parts.ts";
@@ -49,9 +49,13 @@ function voterFamilies(primary: Pick<Primary, "status" | "whyCutOff">): Family[]
       return value === undefined ? [] : [{ value: Number(value) }];
     },
   });
+  const byVoter = (name: string, help: string, read: (voter: VoterStatus) => number | boolean): Family => ({
+    ...{ kind: "gauge", name, help, labels: ["voter"] },
+    read: () => primary.status().voters!.members.map((voter) => ({ labels: { voter: voter.name }, value: Number(read(voter)) })),
+  });
   return [
     gauge("concord_voters", "The number of voters; 0 until a list is in effect.", (voters) => voters.isInEffect && voters.members.length),
-    gauge("concord_voters_spare", "How many more voters may fail. Negative without a majority.", ({ isInEffect, spare }) =>
+    gauge("concord_voters_spare", "How many more voters may fail now. Negative without a majority.", ({ isInEffect, spare }) =>
       isInEffect ? spare : undefined,
     ),
     gauge(
@@ -71,14 +75,9 @@ function voterFamilies(primary: Pick<Primary, "status" | "whyCutOff">): Family[]
       "1 if this node refuses requests, for lack of a majority or a primary.",
       () => primary.whyCutOff !== undefined,
     ),
-    {
-      kind: "gauge",
-      name: "concord_voter_counts",
-      help: "1 for each voter that this node reaches, and whose vote counts.",
-      labels: ["voter"],
-      read: () =>
-        primary.status().voters!.members.map(({ name, state }) => ({ labels: { voter: name }, value: Number(state === "counts") })),
-    },
+    byVoter("concord_voter_counts", "1 for each voter that this node reaches, and whose vote counts.", ({ state }) => state === "counts"),
+    byVoter("concord_voter_behind_writes", "About how many writes a voter lacks; 0 while it keeps up.", ({ behind = 0 }) => behind),
+    byVoter("concord_voter_disk_full", "1 for each voter whose disk has no space for new values.", ({ isFull }) => isFull === true),
   ];
 }
 

@@ -1,15 +1,13 @@
 /** On a primary, holds back every result until the followers have all that it could have seen. So the next primary contradicts no reply. */
-import { ConcordError } from "../../core/errors.ts";
 import { LARGE_COLLECTION_BYTES } from "../../core/interface/collections.ts";
 import type { KvListing, KvListOptions, KvValue } from "../../core/interface/kv.ts";
 import type { LocalKv } from "../../core/interface/operation.ts";
 import type { Primary } from "../../core/interface/primary.ts";
 import type { Gate, KeyWatcher, MaybePromise, RemoteSnapshot, Source } from "../../core/interface/remote.ts";
-import { OverBudgetError } from "../../core/interface/reply-budget.ts";
 import { THIS_PROCESS, type Requester } from "../../core/interface/requester.ts";
+import { notPrimary, runConfirmed } from "../../core/routing/confirmed.ts";
 import { keepPage } from "../../core/routing/kept-pages.ts";
 import { localSource } from "../../core/routing/local-source.ts";
-import { isElsewhere } from "../../core/routing/spread.ts";
 import { receivedValue, sentValue } from "../forwarding/values.ts";
 
 interface Role {
@@ -23,14 +21,16 @@ type Confirming = <T>(writer: Requester | "read", run: () => MaybePromise<T>, ke
 
 export function primaryGate(kv: LocalKv, primary: Primary, role: Role): Gate {
   const confirming: Confirming = (writer, run, keep) => {
-    const start = () => runConfirmed(primary, role, writer !== "read", run, keep);
+    const start = () => (role.isServing ? runConfirmed(primary, writer !== "read", run, keep) : Promise.reject(notPrimary()));
     const admitted = writer === "read" || !role.isServing ? undefined : writer.admitWrite();
     return admitted === undefined ? start() : admitted.then(start);
   };
   const confirmed = () => (role.ownTerm === undefined ? undefined : primary.confirmed(role.ownTerm));
-  const local = confirmedSource(localSource(kv), confirming);
+  // A receipt computes its tokens on demand, so it cannot be spread.
+  const withCopies: Gate["withCopies"] = (receipt) => Object.assign(receipt, { copies: Math.max(receipt.copies, primary.copies) });
+  const local = confirmedSource(localSource(kv), confirming, withCopies);
   return {
-    ...{ isOpen: false, local, confirming, confirmed },
+    ...{ isOpen: false, local, confirming, withCopies, confirmed },
     claim: () => (primary.current === undefined ? "" : `${primary.current.term}:${primary.current.id}`),
     keyless: () => (role.isServing ? local : role.source),
     watch(prefix, watcher) {
@@ -60,41 +60,6 @@ function followCutOff(primary: Primary, listener: (why: string | undefined) => v
   });
 }
 
-/** Errors wait too, because they can reveal a value. If the node is deposed meanwhile, a read rejects with `elsewhere`. */
-function runConfirmed<T>(primary: Primary, role: Role, isWrite: boolean, run: () => MaybePromise<T>, keep?: (result: T) => T) {
-  if (!role.isServing) return Promise.reject(notPrimary());
-  const term = role.ownTerm!;
-  // A blocking command may outlast a term, and then sees the writes of the next one.
-  const confirm = (): Promise<void> | undefined => primary.confirmed(role.isServing ? role.ownTerm! : term);
-  const after = (confirmed: Promise<void>, hasWritten: boolean, next: () => T): Promise<T> =>
-    confirmed.then(next, (error: unknown) => Promise.reject(hasWritten ? (error as Error) : notPrimary()));
-  const onResult = (result: T): MaybePromise<T> => {
-    const confirmed = confirm();
-    if (confirmed === undefined) return result;
-    const kept = keep === undefined ? result : keep(result);
-    return after(confirmed, isWrite, () => kept);
-  };
-  const onError = (error: unknown): Promise<T> => {
-    const rethrow = (): never => {
-      throw error;
-    };
-    const confirmed = isElsewhere(error) || error instanceof OverBudgetError ? undefined : confirm();
-    const wasRefused = error instanceof ConcordError && error.code === "condition-failed";
-    return confirmed === undefined ? rethrow() : after(confirmed, isWrite && !wasRefused, rethrow);
-  };
-  let result: MaybePromise<T>;
-  try {
-    result = run();
-  } catch (error) {
-    return onError(error);
-  }
-  return result instanceof Promise ? result.then(onResult, onError) : onResult(result);
-}
-
-function notPrimary(): ConcordError {
-  return new ConcordError("elsewhere", "it is not the primary");
-}
-
 /** The value as it is now. A large collection still reads its members on demand, so its stream may include later changes, as in any mode. */
 function keepValue(value: KvValue): KvValue {
   return value.collection === undefined || (value.approximateBytes ?? 0) >= LARGE_COLLECTION_BYTES
@@ -107,7 +72,7 @@ function keepListing({ omitsMembers }: KvListOptions): (page: KvListing) => KvLi
   return (page) => keepPage({ ...page, entries: page.entries.map(({ key, value }) => ({ key, value: keepValue(value) })) });
 }
 
-function confirmedSource(local: Source, confirming: Confirming): Source {
+function confirmedSource(local: Source, confirming: Confirming, withCopies: Gate["withCopies"]): Source {
   const read = <T>(run: () => MaybePromise<T>, keep?: (result: T) => T): MaybePromise<T> => confirming("read", run, keep);
   const keepValues = (values: readonly (KvValue | undefined)[]) => values.map((value) => value && keepValue(value));
   const keepSnapshot = (snapshot: RemoteSnapshot): RemoteSnapshot => ({
@@ -117,7 +82,8 @@ function confirmedSource(local: Source, confirming: Confirming): Source {
   });
   return {
     read: async (keys, options) => read(() => local.read(keys, options), keepSnapshot),
-    write: async (operations, options) => confirming(options?.client ?? THIS_PROCESS, () => local.write(operations, options)),
+    write: async (operations, options) =>
+      withCopies(await confirming(options?.client ?? THIS_PROCESS, () => local.write(operations, options))),
     list: (options) => read(() => local.list(options), keepListing(options)),
     count: (options) => read(() => local.count(options)),
     conflicts: (options) => read(() => local.conflicts(options), keepListing(options)),

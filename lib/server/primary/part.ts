@@ -48,7 +48,7 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   let assembled: Assembled | undefined;
   let waitingSinceMs: number | undefined = performance.now();
   let ownTerm: number | undefined;
-  let hasCounted = false;
+  let hasCaughtUp = false;
   primary.onChange(() => {
     if (ownTerm !== undefined && primary.current?.isSelf !== true && primary.wasDeposed(ownTerm)) expireConnections("has lost its role");
     ownTerm = router.ownTerm;
@@ -76,13 +76,13 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
     stop: pauses.stop,
     notReady() {
       if (primary.whyCutOff !== undefined) return refusalOf(primary);
-      const { waitsFor } = primary.status();
+      const { waitsFor, voters } = primary.status();
       if (waitsFor !== undefined) return `this node waits for ${waitsFor}, the last primary`;
       // A rolling restart must wait for this. Only once, because no voter counts for a moment when the list changes.
-      const { quorum } = replica.primary!.election;
-      hasCounted ||= quorum?.counts === true;
-      if (!hasCounted && quorum?.names.includes(replica.self.name) === true)
-        return "this voter has not caught up, so it does not count yet";
+      const own = replica.primary!.election.quorum && voters!.members.find(({ name }) => name === replica.self.name);
+      hasCaughtUp ||= own?.state === "counts" && own.behind === undefined;
+      if (!hasCaughtUp && own?.state === "joining") return "this voter has not caught up, so it does not count yet";
+      if (!hasCaughtUp && own !== undefined) return `this voter has not caught up: it lacks about ${own.behind} writes`;
       // An ordinary takeover must not make a load balancer drop every node.
       return performance.now() - (waitingSinceMs ?? Infinity) > 2 * primary.options.failoverMs ? NO_PRIMARY_IN_REACH : undefined;
     },

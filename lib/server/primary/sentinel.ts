@@ -47,7 +47,8 @@ export async function createSentinel({ node, part, channels, publish, server: { 
 
   const topologyAfter = (before: Topology | undefined): Topology => {
     const whyCutOff = refusalOf(primary);
-    const current = whyCutOff === undefined ? primary.current : undefined;
+    // A candidate is current too, and may still lose.
+    const current = primary.route === "wait" ? undefined : primary.current;
     const reached = new Set(primary.status().reached.map(({ address }) => address));
     const self = instances(replica.self.id, true)[0] ?? before!.self;
     const peers = replica.membership

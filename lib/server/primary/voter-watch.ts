@@ -1,6 +1,7 @@
 /** What the voters mean for an operator's actions, and the mistakes in their lists, which show only once the nodes have met. */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import type { Primary, PrimaryStatus } from "../../core/interface/primary.ts";
+import { strangerText } from "../../core/interface/voters.ts";
 import type { Log } from "../../core/ports.ts";
 import type { NodePart } from "../parts.ts";
 
@@ -26,6 +27,7 @@ export function watchVoters(deps: Deps): NodePart {
 
 function problemsOf({ voters, differing }: PrimaryStatus): string[] {
   const others = differing.map(({ name, address, why }) => `${name || address} has other settings: ${why}. Use the same on all nodes`);
+  others.push(...(voters?.strangers ?? []).map(strangerText));
   if (voters?.pending === undefined) return others;
   const { names, why } = voters.pending;
   const remedy = "Every listed node must run, with its name as --id and this list as --voters";

@@ -1,10 +1,14 @@
 /** Decides at a start which voters a node works with, from its option and its folder, and keeps its record on disk. */
+import { META, RESTORED } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { FAILOVER_MS } from "../../core/interface/primary.ts";
 import { blankRecord, LEASES_PER_FAILOVER, listOf, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
 import { isPartitioned } from "../../core/partitions/detect.ts";
 import type { Log, Storage } from "../../core/ports.ts";
+import { valueAt } from "../../core/rows/walk.ts";
+import { restoreMark } from "../../core/store/lineage.ts";
 import type { StoreOptions } from "../../core/store/store.ts";
+import { createSystemRandom } from "../../runtime/random.ts";
 import { featuresOf } from "../../storage/folder.ts";
 import { readVoterRecord, removeVoterRecord, VOTERS_FILE, writeVoterRecord } from "../../storage/voter-record.ts";
 import { readMembersFile } from "../members-file.ts";
@@ -28,9 +32,10 @@ export class StoredVoters implements VoterOptions {
     return (this.#saved = this.#saved.then(() => writeVoterRecord(this.#folder, record)));
   };
 
-  /** A folder that has lost its record stays a copy of the same history, so it can still be rewound. */
-  async storeOptions(): Promise<Pick<StoreOptions, "history" | "beforeCorrection">> {
-    const outside = (await featuresOf(this.#folder)).hasOneHistory ? "keep-id" : undefined;
+  /** A folder that has lost its record, or was restored, stays a copy of the same history, so it can still be rewound. */
+  async storeOptions(storage: Storage): Promise<Pick<StoreOptions, "history" | "beforeCorrection">> {
+    const keepsId = (await featuresOf(this.#folder)).hasOneHistory || valueAt(storage, RESTORED) !== undefined;
+    const outside = keepsId ? "keep-id" : undefined;
     return { history: this.record?.list.hasOneHistory === true ? "keep" : outside, beforeCorrection: this.#suspend };
   }
 
@@ -59,7 +64,9 @@ export async function openVoters(folder: string, storage: Storage, options: Node
   if (promisedMs > (options.failoverMs ?? FAILOVER_MS) / LEASES_PER_FAILOVER)
     log.write("info", `This node ran with a longer --failover, so it votes for no new primary for up to ${Math.ceil(promisedMs / 1000)} s`);
   // A folder without members is new or restored, and may replace the disk of a voter.
-  if (stored === "lost" || (stored === "none" && readMembersFile(folder) === undefined)) await voters.save(blankRecord(names));
+  const isNew = stored === "none" && readMembersFile(folder) === undefined;
+  if (isNew && valueAt(storage, META) !== undefined) await storage.write([restoreMark(createSystemRandom())]);
+  if (stored === "lost" || isNew) await voters.save(blankRecord(names));
   // A list that never took effect binds nobody, so a misspelt name can be corrected.
   else if (stored !== "none") await voters.save(stored.list.term === 0 ? { ...stored, list: listOf(names, 0) } : stored);
   return voters;

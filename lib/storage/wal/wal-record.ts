@@ -61,6 +61,24 @@ export function findWalRecords(wal: Buffer, salt: Salt): WalRecord[] {
   return records.sort((a, b) => a.number - b.number);
 }
 
+/**
+ * Whether a record after number `last` was begun, and is not whole. A crash may have torn it before it was acknowledged, or the disk may
+ * have damaged it afterwards. Damage to its salt or its number shows when the checksum fits with the expected ones.
+ */
+export function hasBrokenRecord(wal: Buffer, salt: Salt, last: number): boolean {
+  const expected = encodeWalRecord(Buffer.alloc(WAL_HEADER_BYTES), last + 1, salt, []);
+  for (let at = 0; at + WAL_HEADER_BYTES <= wal.length; at += BLOCK_BYTES) {
+    const hasSalt = wal.compare(expected, 8, 16, at + 8, at + 16) === 0;
+    const number = wal.readDoubleLE(at + 16);
+    if (hasSalt && number > last) return true;
+    if (!hasSalt && number !== last + 1) continue;
+    const length = wal.subarray(at + 4, at + 8);
+    const rows = wal.subarray(at + WAL_HEADER_BYTES, at + length.readUInt32LE());
+    if (crc32(rows, crc32(expected.subarray(8), crc32(length))) === wal.readUInt32LE(at)) return true;
+  }
+  return false;
+}
+
 /** The salt of the last opening that wrote a record. Each begins at the start of the file, where no client value can lie. */
 export function firstSalt(wal: Buffer): Salt {
   return wal.length < WAL_HEADER_BYTES ? [0, 0] : [wal.readUInt32LE(8), wal.readUInt32LE(12)];

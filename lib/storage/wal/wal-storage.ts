@@ -7,7 +7,7 @@
  *
  * - The WAL has two segments. While one is checkpointed, records go to the other (wal-segment.ts).
  * - Each checkpoint stores a mark (checkpoint-mark.ts), and recovery replays the records after it. Records are written strictly one after
- *   another, so a gap means damage. The last record may be torn; it was never acknowledged.
+ *   another, so a gap means damage. The last record may be torn by a crash, or damaged: recovery cannot tell which.
  * - A large batch bypasses the WAL after a checkpoint, to avoid writing it twice. It uses the WAL anyway, if it fits in a segment, during a
  *   burst, when its keys are in random order, or when the disk is nearly full.
  * - After a failed write, all writes are rejected. Everything acknowledged is in the WAL or in LMDB.
@@ -15,13 +15,13 @@
 import { ENTRY } from "../../core/data/layout.ts";
 import { ConcordError } from "../../core/errors.ts";
 import { DamagedRecordError } from "../../core/rows/damaged.ts";
-import type { Storage, StorageBatch, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
+import type { Storage, StorageBatch, StorageChange, StorageCount, StorageKey, StoragePage } from "../../core/ports.ts";
 import { packedBytes, RowPack } from "../../core/rows/row-pack.ts";
 import { checkpoint, type CheckpointTarget } from "./checkpoint.ts";
 import { CheckpointPace } from "./checkpoint-pace.ts";
 import { WAL_LIMITS, WalSegment, type WalLimits } from "./wal-segment.ts";
 import { encodeMark, MARKS, readMark, type Mark } from "./checkpoint-mark.ts";
-import { encodeWalRecord, findWalRecords, WAL_HEADER_BYTES, type Salt } from "./wal-record.ts";
+import { encodeWalRecord, findWalRecords, hasBrokenRecord, WAL_HEADER_BYTES, type Salt } from "./wal-record.ts";
 import { Memtable } from "./memtable.ts";
 import { nextRound } from "../next-round.ts";
 import { Overlaid, ShadowedRuns } from "./overlaid.ts";
@@ -52,6 +52,8 @@ export interface WalOptions extends CheckpointTarget {
   /** Create the errors for missing records and for a failed write. */
   readonly damaged: (detail: string) => ConcordError;
   readonly failed: (cause: unknown) => ConcordError;
+  /** Called if the last record is broken. Its rows are stored with the new mark, whose salt ends the evidence. */
+  readonly onBrokenRecord?: () => Promise<readonly StorageChange[]>;
   readonly limits?: WalLimits;
   /** Awaited before these batches are written. */
   readonly prepare?: (batches: readonly StorageBatch[]) => Promise<void> | undefined;
@@ -70,6 +72,7 @@ export async function openWalStorage(options: WalOptions): Promise<WalStorage> {
   const before = readMark(below, damaged);
   const rows = new Memtable();
   let number = before?.number ?? 0;
+  let notes: readonly StorageChange[] = [];
   if (before !== undefined) {
     const wal = await medium.read();
     if (wal === undefined) throw damaged("is missing");
@@ -79,7 +82,9 @@ export async function openWalStorage(options: WalOptions): Promise<WalStorage> {
       if (record.number !== number) throw damaged(`lacks record ${number} and has record ${record.number}`);
       rows.apply(record.changes);
     }
+    if (hasBrokenRecord(wal, before.salt, number)) notes = (await options.onBrokenRecord?.()) ?? [];
   }
+  rows.apply(RowPack.of(notes));
   const mark: Mark = { number, salt };
   await medium.open();
   await checkpoint(options, rows, encodeMark(mark));

@@ -1,7 +1,7 @@
 /** The voters, as the primary sees them, or else the queried node. */
 import type { Cluster } from "../status.ts";
 import { primaryReportOf } from "./primary.ts";
-import { pendingText, votersSummary } from "./voters.ts";
+import { pendingText, troubleOf, votersSummary } from "./voters.ts";
 
 const STATES = { counts: ["ok", "counts"], joining: ["warn", "catching up"], down: ["bad", "out of reach"] };
 
@@ -23,12 +23,12 @@ export function VotersCard({ cluster }: { readonly cluster: Cluster }) {
             </tr>
           </thead>
           <tbody>
-            {members.map(({ name, state }) => (
-              <tr key={name}>
+            {members.map((voter) => (
+              <tr key={voter.name}>
                 <td>
-                  <strong>{name}</strong>
+                  <strong>{voter.name}</strong>
                 </td>
-                <td class={STATES[state][0]}>{STATES[state][1]}</td>
+                <td class={troubleOf(voter) === "" ? STATES[voter.state][0] : "warn"}>{STATES[voter.state][1] + troubleOf(voter)}</td>
               </tr>
             ))}
           </tbody>

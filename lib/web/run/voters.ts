@@ -1,4 +1,5 @@
 /** The voters in words, and what can be wrong with them. The page, `concord status`, `concord primary` and doctor share these texts. */
+import { strangerText, type VoterStatus } from "../../core/interface/voters.ts";
 import { listed, sentence } from "../format.ts";
 import { nameOf, type Cluster, type PrimaryReport, type VotersReport } from "../status.ts";
 
@@ -15,15 +16,26 @@ export function votersInEffect(report: PrimaryReport | undefined): VotersReport 
   return report?.voters?.isInEffect === true ? report.voters : undefined;
 }
 
+export function isUpToDate({ state, behind, isFull }: VoterStatus): boolean {
+  return state === "counts" && behind === undefined && isFull !== true;
+}
+
 export function votersSummary({ members, needed, spare }: VotersReport): string {
-  const counting = needed + spare;
-  const count = `${counting} of ${members.length} voters ${counting === 1 ? "is" : "are"} reachable and up to date`;
-  if (spare < 0) return `${count}, but a majority needs ${needed}.`;
+  const fit = members.filter(isUpToDate).length;
+  const count = `${fit} of ${members.length} voters ${fit === 1 ? "is" : "are"} reachable and up to date`;
+  if (fit < needed) return `${count}, but a majority needs ${needed}.`;
   return `${count}, so ${spare === 0 ? "no" : spare} more may fail.`;
 }
 
 export function voterStates(members: VotersReport["members"]): string {
-  return members.map(({ name, state }) => `${name} ${STATES[state]}`).join(", ");
+  return members.map((voter) => `${voter.name} ${STATES[voter.state]}${troubleOf(voter)}`).join(", ");
+}
+
+/** What keeps a voter from being up to date, in parentheses. */
+export function troubleOf({ behind, isFull }: VoterStatus): string {
+  const lag = behind === 0 ? "behind" : `${behind?.toLocaleString("en-US")} ${behind === 1 ? "write" : "writes"} behind`;
+  const troubles = [...(behind === undefined ? [] : [lag]), ...(isFull === true ? ["disk full"] : [])];
+  return troubles.length === 0 ? "" : ` (${troubles.join(", ")})`;
 }
 
 export function pendingText({ names, why }: NonNullable<VotersReport["pending"]>): string {
@@ -33,8 +45,8 @@ export function pendingText({ names, why }: NonNullable<VotersReport["pending"]>
 /** `report`: that of the primary, if there is one. */
 export function voterFindings(cluster: Cluster, report: PrimaryReport): Finding[] {
   const voters = votersInEffect(report);
-  const ofList = voters === undefined ? [] : [...marginFindings(voters), ...lateMerges(voters)];
-  return [...cutOffNodes(cluster), ...ofList, ...pendingLists(cluster, report)];
+  const ofList = voters === undefined ? [] : [...fullVoters(voters), ...marginFindings(voters), ...lateMerges(voters)];
+  return [...cutOffNodes(cluster), ...strangers(report), ...ofList, ...pendingLists(cluster, report)];
 }
 
 export const NO_HISTORY_YET = "One history begins when all members run 0.7.0 or later with --voters, and hold the same data.";
@@ -42,6 +54,19 @@ export const NO_HISTORY_YET = "One history begins when all members run 0.7.0 or 
 function lateMerges({ hasOneHistory }: VotersReport): Finding[] {
   const text = `${NO_HISTORY_YET} This is expected during a rolling restart.`;
   return hasOneHistory !== false ? [] : [{ what: "A write without an answer may still merge late", isBad: false, text }];
+}
+
+function strangers({ voters }: PrimaryReport): Finding[] {
+  return (voters?.strangers ?? []).map((one) => ({
+    what: `${one.name} has the data of another history`,
+    isBad: true,
+    text: sentence(strangerText(one)),
+  }));
+}
+
+function fullVoters({ members }: VotersReport): Finding[] {
+  const text = "It stores no new values, so it falls behind. Free some space on its disk, or delete keys. It then catches up by itself.";
+  return members.flatMap(({ name, isFull }) => (isFull === true ? { what: `The disk of ${name} is full`, isBad: true, text } : []));
 }
 
 function cutOffNodes({ nodes }: Cluster): Finding[] {
@@ -57,10 +82,11 @@ function cutOffNodes({ nodes }: Cluster): Finding[] {
 }
 
 function marginFindings({ members, needed, spare }: VotersReport): Finding[] {
-  const missing = members.filter(({ state }) => state !== "counts");
+  const missing = members.filter((voter) => !isUpToDate(voter));
   if (missing.length > 0 && spare >= 0) {
-    const what = spare === 0 ? "One more failure stops the cluster" : "Not all voters count";
-    const text = `${voterStates(missing)}. A voter counts again by itself, once it is in reach and has caught up.`;
+    const some = missing.some(({ state }) => state !== "counts") ? "Not all voters count" : "Not all voters are up to date";
+    const what = spare === 0 ? "One more failure stops the cluster" : some;
+    const text = `${voterStates(missing)}. A voter catches up by itself, once it is in reach and has disk space.`;
     return [{ what, isBad: spare === 0, text }];
   }
   if (members.length % 2 === 1) return [];

@@ -7,7 +7,7 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import type { ApiClient, ApiFailure } from "../request.ts";
 import { ErrorMessage } from "../components.tsx";
-import { plural } from "../format.ts";
+import { plural, sentence } from "../format.ts";
 import { guessFor, type Action, type Guess } from "./guesses.ts";
 import { GuessCard } from "./guess-card.tsx";
 import { describeStep } from "./describe.ts";
@@ -34,6 +34,9 @@ export function SeeView({ client, clients, onGrown, onMoment }: SeeViewProps) {
   const { story, isConnected } = useStory(client);
   const player = usePlayer(story);
   const [hasQuiz, setQuiz] = useState(false);
+  // A write that has failed makes no step, so its headline stands until the next step.
+  const [failure, setFailure] = useState<ReturnType<typeof describeStep>>();
+  useEffect(() => setFailure(undefined), [player.step?.id]);
   const now = story?.steps.at(-1)!.after;
   const { guess, error, act, answer } = useActions(client, player, hasQuiz ? now : undefined);
   useEffect(() => void (now !== undefined && now.nodes.length > clients.length && onGrown(now)), [now?.nodes.length]);
@@ -42,7 +45,7 @@ export function SeeView({ client, clients, onGrown, onMoment }: SeeViewProps) {
   useLayoutEffect(() => onMoment(moment), [moment]);
   if (story === undefined || now === undefined || player.step === undefined) return isConnected ? null : <ErrorMessage of={ENDED} />;
   const { step, at, isLast } = player;
-  const { what, why } = describeStep(step);
+  const { what, why } = failure ?? describeStep(step);
   return (
     <div class="see">
       <div class="top">
@@ -55,7 +58,13 @@ export function SeeView({ client, clients, onGrown, onMoment }: SeeViewProps) {
       </div>
       <Stage step={step} before={story.steps[at - 1]} now={now} quiet={story.quiet} isNow={isLast} onAction={act} />
       <Legend cluster={now} />
-      <WriteCard nodes={now.nodes} clients={clients} onWrite={player.toNow} onAdd={isRing(now) ? () => act({ does: "add" }) : undefined} />
+      <WriteCard
+        nodes={now.nodes}
+        clients={clients}
+        onWrite={player.toNow}
+        onFailure={(node, { message }) => setFailure({ what: `${node} did not acknowledge the write`, why: sentence(message) })}
+        onAdd={isRing(now) ? () => act({ does: "add" }) : undefined}
+      />
       <Timeline steps={story.steps} player={player} />
       <label class="quiz" title="Asks you to predict the outcome before some actions">
         <input type="checkbox" checked={hasQuiz} onChange={() => setQuiz(!hasQuiz)} /> Quiz

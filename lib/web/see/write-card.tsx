@@ -10,6 +10,8 @@ export interface WriteCardProps {
   /** In the same order as `nodes`. */
   readonly clients: readonly ApiClient[];
   readonly onWrite: () => void;
+  /** The node of this name has not acknowledged the write. */
+  readonly onFailure: (node: string, failure: ApiFailure) => void;
   /** Only in a ring, which also gets a button that writes many keys. */
   readonly onAdd: (() => void) | undefined;
 }
@@ -24,7 +26,7 @@ const WRITE_MANY: ApiRequest = {
   body: JSON.stringify(Array.from({ length: MANY }, (_, i) => ({ key: `key${i + 1}`, value: i + 1 }))),
 };
 
-export function WriteCard({ nodes, clients, onWrite, onAdd }: WriteCardProps) {
+export function WriteCard({ nodes, clients, onWrite, onFailure, onAdd }: WriteCardProps) {
   const [key, setKey] = useState("apple");
   const [value, setValue] = useState("7");
   const [at, setAt] = useState(0);
@@ -36,7 +38,10 @@ export function WriteCard({ nodes, clients, onWrite, onAdd }: WriteCardProps) {
   const remove: ApiRequest = { method: "DELETE", path: `store/key?key=${encodeURIComponent(key)}` };
   const send = (request: ApiRequest): void => {
     onWrite();
-    void clients[at]!.send(request).then((reply) => setError(reply.ok ? undefined : reply));
+    void clients[at]!.send(request).then((reply) => {
+      setError(reply.ok ? undefined : reply);
+      if (!reply.ok) onFailure(nodes[at]!.name, reply);
+    });
   };
   return (
     <section class="writer" aria-label="Write something">

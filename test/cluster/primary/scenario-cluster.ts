@@ -3,10 +3,13 @@ import { REPLICA_DEFAULTS } from "../../../lib/cluster/config.ts";
 import { createKv, type NodeKv } from "../../../lib/cluster/kv/kv.ts";
 import { Node } from "../../../lib/cluster/node/node.ts";
 import { Replica } from "../../../lib/cluster/replica/replica.ts";
+import { META, RESTORED } from "../../../lib/core/data/layout.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
 import { FAILOVER_MS } from "../../../lib/core/interface/primary.ts";
 import { blankRecord, type VoterRecord } from "../../../lib/core/interface/voters.ts";
-import type { Clock, StorageBatch } from "../../../lib/core/ports.ts";
+import type { Clock, StorageBatch, StorageChange } from "../../../lib/core/ports.ts";
+import { valueAt } from "../../../lib/core/rows/walk.ts";
+import { restoreMark } from "../../../lib/core/store/lineage.ts";
 import { decodeFrame, encodeFrame } from "../../../lib/core/wire/frame.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
 import { Events } from "../../../lib/sim/events.ts";
@@ -29,8 +32,12 @@ export interface Machine {
   record: VoterRecord | undefined;
   hasRun: boolean;
   isFull: boolean;
+  /** The size of its disk, in values of 1 KiB. Each row of that size is one. */
+  diskValues?: number | undefined;
   /** How long a write to its disk takes. */
   diskMs: number;
+  /** The rows that its last batch has replaced. */
+  beforeLastBatch?: readonly StorageChange[];
   process: { readonly node: Node; readonly kv: NodeKv; readonly clock: Clock } | undefined;
 }
 
@@ -68,17 +75,26 @@ export class ScenarioCluster {
 
   async start(machine: Machine): Promise<void> {
     const { address, name, voters, failoverMs, isOlder, limits } = machine;
-    if (voters !== undefined && !machine.hasRun) machine.record ??= blankRecord(voters);
+    const random = createRandom(++this.#starts);
+    if (voters !== undefined && !machine.hasRun) {
+      if (machine.storage.get(META) !== undefined) await machine.storage.write([restoreMark(createRandom(-this.#starts))]);
+      machine.record ??= blankRecord(voters);
+    }
     machine.hasRun = true;
     const later = (afterMs: number, task: () => void): void => this.events.after(afterMs, () => machine.process?.node === node && task());
     const synced = (): Promise<void> => new Promise((resolve) => later(machine.diskMs, resolve));
     const below = machine.storage;
     machine.process = undefined;
+    const apply = (batch: StorageBatch): Promise<void> => {
+      machine.beforeLastBatch = Array.from(batch, ({ key }) => ({ key, value: rowOf(below, key) }));
+      return below.write(batch);
+    };
     // No time passes while the store is opened.
-    const write = (batch: StorageBatch) => (machine.process === undefined ? below.write(batch) : synced().then(() => below.write(batch)));
-    const storage = { ...below, hasSpace: () => !machine.isFull, write };
-    const random = createRandom(++this.#starts);
-    const { store } = await openTestStore(address, { storage, random, history: machine.record?.list.hasOneHistory && "keep" });
+    const write = (batch: StorageBatch) => (machine.process === undefined ? below.write(batch) : synced().then(() => apply(batch)));
+    const storage = { ...below, hasSpace: (bytes: number, pendingBytes = 0) => hasSpace(machine, bytes, pendingBytes), write };
+    const outside = below.get(RESTORED) === undefined ? undefined : "keep-id";
+    const history = machine.record?.list.hasOneHistory === true ? "keep" : outside;
+    const { store } = await openTestStore(address, { storage, random, history });
     const clock = { now: () => ({ wallMs: START_MS + machine.clockAheadMs + this.events.nowMs, monotonicMs: this.events.nowMs }) };
     const own = { name, address, id: address.padEnd(8), peers: [...this.machines.keys()], cluster: "scenario", jitterMs: 0 };
     const modes = {
@@ -119,4 +135,16 @@ export class ScenarioCluster {
       receiver.node.receive(from, carried, (reply) => reply && this.#send(to, from, reply, false));
     });
   }
+}
+
+function rowOf(storage: MemoryStorage, key: string): Uint8Array | undefined {
+  const row = valueAt(storage, key);
+  return row === "damaged" ? undefined : row;
+}
+
+/** A disk with a size is nearly full when one more value would fill it. */
+function hasSpace({ isFull, diskValues, storage }: Machine, bytes: number, pendingBytes: number): boolean {
+  if (diskValues === undefined) return !isFull;
+  const values = storage.range("", "\xff", 10_000).rows.filter(({ value }) => value.length >= 1_024).length;
+  return bytes < 1_024 || values + Math.floor(pendingBytes / 1_024) < diskValues;
 }

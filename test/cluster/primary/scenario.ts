@@ -7,6 +7,8 @@ import { entryAt, POINT } from "../../../lib/core/data/layout.ts";
 import type { ConcordError } from "../../../lib/core/errors.ts";
 import type { KvOperation } from "../../../lib/core/interface/kv.ts";
 import type { ReplicaEvent } from "../../../lib/core/interface/output.ts";
+import { runConfirmed } from "../../../lib/core/routing/confirmed.ts";
+import { doubtRow } from "../../../lib/core/store/history.ts";
 import type { Store } from "../../../lib/core/store/store.ts";
 import type { Claim } from "../../../lib/core/wire/heartbeat.ts";
 import type { Message } from "../../../lib/core/wire/message.ts";
@@ -25,9 +27,13 @@ export function pathOf(scenario: string): string {
 }
 
 /** `text`: the scenario with what really happened. A violation ends it. */
-export async function play(scenario: string): Promise<{ readonly text: string; readonly violation: string | undefined }> {
+export function play(scenario: string): ReturnType<typeof playText> {
+  return playText(readFileSync(pathOf(scenario), "utf8"));
+}
+
+export async function playText(text: string): Promise<{ readonly text: string; readonly violation: string | undefined }> {
   const player = new Player();
-  for (const line of readFileSync(pathOf(scenario), "utf8").split("\n")) {
+  for (const line of text.split("\n")) {
     if (line.startsWith("  ") || player.violation !== undefined) continue;
     player.lines.push(line);
     if (line !== "" && !line.startsWith("#")) await player.run(line);
@@ -44,6 +50,8 @@ class Player {
   /** What was last said of each subject, so that only changes are shown. */
   readonly #said = new Map<string, string>();
   readonly #questions = new Map<Node, StopQuestion>();
+  /** The nodes of a second cluster, which the checks leave out. */
+  readonly #apart = new Set<string>();
   #backup: MemoryStorage | undefined;
   #isTracing = false;
   #awaited: string | undefined;
@@ -71,11 +79,27 @@ class Player {
         return void Object.assign(first(), { process: undefined, storage: await copyOf(this.#backup!), record: undefined, hasRun: false });
       case "drop-point":
         return first().storage.write([{ key: POINT, value: undefined }]);
+      case "forget-writes":
+        return this.#acknowledged.clear();
+      case "apart":
+        return names.forEach((name) => this.#apart.add(name));
+      case "tear":
+        return tear(first(), flags.has("synced"));
       case "damage":
         damage(first().storage, entryAt(names[1]!), 40);
         return void first().process!.node.scrub("scheduled");
       case "disk":
-        return void Object.assign(first(), { isFull: flags.has("full"), diskMs: Number(flags.get("ms") ?? 1) });
+        for (const machine of machines()) {
+          machine.isFull = flags.has("full");
+          machine.diskMs = Number(flags.get("ms") ?? 1);
+          machine.diskValues = flags.has("values") ? Number(flags.get("values")) : undefined;
+        }
+        return;
+      case "behind":
+        return this.#checkLag(first(), names[1]!);
+      case "counts":
+        if (machines().some(({ process }) => !isWhole(process!.node))) this.violation = "no-progress";
+        return;
       case "cut":
       case "heal":
         return this.#changeLinks(command, names, flags);
@@ -86,13 +110,7 @@ class Player {
         return names[0] === "until" ? this.#pass(WAIT_MS_MAX, names.slice(1).join(" ")) : this.#pass(1_000 * Number(names[0]));
       case "write":
       case "read":
-        return void this.#request(
-          first(),
-          names[1]!,
-          command === "read" ? undefined : (names[2] ?? ""),
-          names.slice(3),
-          flags.has("local"),
-        );
+        return void this.#request(first(), names[1]!, command === "read" ? undefined : (names[2] ?? ""), names.slice(3), flags);
       case "fill":
         return void this.#fill(first(), names[1]!, Number(names[2]));
       case "holds":
@@ -160,6 +178,13 @@ class Player {
       if (contentOf(process!.node.replica.store, key!) !== value) this.violation = "wrong-data";
   }
 
+  #checkLag({ address, process }: Machine, follower: string): void {
+    const { members, spare } = process!.node.primary!.status().voters!;
+    const { state, behind } = members.find(({ name }) => name === follower)!;
+    this.#say(`for ${address}, ${follower} ${state} and lacks ${behind} writes, and ${spare} may fail`);
+    if (behind === undefined || spare !== 0) this.violation = "wrong-verdict";
+  }
+
   /** The first call asks, and each later one repeats the verdict on that question. */
   #askMayStop({ address, process }: Machine, expected: boolean): void {
     const { node, clock } = process!;
@@ -180,23 +205,27 @@ class Player {
     key: string,
     value: string | undefined,
     others: readonly string[],
-    local: boolean,
+    flags: ReadonlyMap<string, string | undefined>,
   ): Promise<void> {
     const [{ kv }, primary] = [process!, process!.node.primary!];
     const change = key.startsWith("-") ? `the deletion of ${key.slice(1)}` : `${key}=${value}`;
     const what = value === undefined ? `the read of ${key}` : change;
     if (primary.route !== "here") return this.#say(`${address} does not begin ${what}`);
-    const [{ term }, expected] = [primary.current!, this.#acknowledged.get(key)];
-    try {
+    const expected = this.#acknowledged.get(key);
+    if (key.startsWith("-")) this.#acknowledged.delete(key.slice(1));
+    const bytes = 1_024 * Number(flags.get("kib") ?? 0);
+    const run = async (): Promise<string> => {
       const found = value ?? Buffer.from(kv.get(key)?.value ?? Buffer.from("nothing")).toString();
-      if (value !== undefined)
-        await kv.write(
-          [key, ...others].map((one) => operationOf(one, value)),
-          { local },
-        );
-      await primary.confirmed(term);
+      const operations = value === undefined ? [] : [key, ...others].map((one) => operationOf(one, value.padEnd(bytes)));
+      if (value !== undefined) await kv.write(operations, { local: flags.has("local") });
+      if (flags.has("takes")) await new Promise<void>((resolve) => this.#cluster.events.after(1_000 * Number(flags.get("takes")), resolve));
+      return found;
+    };
+    try {
+      const found = await runConfirmed(primary, value !== undefined, run);
       this.#say(value === undefined ? `${address} reads ${key}=${found}` : `${address} acknowledges ${change}`);
-      if (value !== undefined && record !== undefined && !key.startsWith("-")) this.#acknowledged.set(key, value);
+      if (value !== undefined && record !== undefined && !key.startsWith("-") && !this.#apart.has(address))
+        this.#acknowledged.set(key, value);
       if (value === undefined && found !== (expected ?? found)) this.violation = "acknowledged-lost";
     } catch (error) {
       this.#say(`${address} fails ${what}: ${(error as ConcordError).code}`);
@@ -216,7 +245,7 @@ class Player {
   }
 
   #observe(): void {
-    const running = [...this.#cluster.machines.values()].filter(({ process }) => process !== undefined);
+    const running = [...this.#cluster.machines.values()].filter(({ address, process }) => process && !this.#apart.has(address));
     for (const { address, process } of running) {
       const { election } = process!.node.replica.primary!;
       const isCandidate = election.role(this.#cluster.events.nowMs) === "candidate";
@@ -240,9 +269,18 @@ class Player {
   }
 }
 
+/** Breaks the last record of a stopped node's WAL. `isSynced`: that is its last batch, instead of one that a crash has interrupted. */
+function tear({ storage, record, beforeLastBatch }: Machine, isSynced: boolean): Promise<void> {
+  return storage.write([...(isSynced ? beforeLastBatch! : []), doubtRow({ term: record!.term, id: record!.primary })]);
+}
+
+function isWhole({ replica: { store, primary } }: Node): boolean {
+  return primary!.election.voters!.counts && store.history?.isTorn === false && store.history.doubt === undefined;
+}
+
 /** A value, or the number of members. */
 function contentOf(store: Store, key: string): string {
-  return textsOf(store, key).join() || String(store.collections.summaryOf(key)?.counts.set || "nothing");
+  return textsOf(store, key).join().replaceAll(" ", "") || String(store.collections.summaryOf(key)?.counts.set || "nothing");
 }
 
 function operationOf(key: string, value: string): KvOperation {
@@ -259,7 +297,10 @@ function statusOf({ address, process }: Machine): string {
   const { role, term, voters } = primary.status();
   const notes = [
     process.node.replica.store.history?.isTorn === true ? "torn" : [],
-    primary.whyCutOff ?? [],
+    process.node.replica.store.history?.doubt === undefined ? [] : "in doubt",
+    (voters?.strangers ?? []).map((stranger) => `ignores ${stranger.address}`),
+    (voters?.members ?? []).flatMap(({ name, isFull }) => (isFull === true ? `${name} is full` : [])),
+    primary.whyCutOff?.split(". ")[0] ?? [],
     voters?.isInEffect === true && voters.pending ? `its list waits: ${voters.pending.why}` : [],
   ].flat();
   return [`${address}: ${role} in term ${term}`, ...notes].join("; ");

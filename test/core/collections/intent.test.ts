@@ -45,7 +45,7 @@ async function finish({ store, persist }: TestStore): Promise<void> {
 async function createPair(members: readonly number[]) {
   const [primary, follower] = [await openTestStore("a", { history: "keep" }), await openTestStore("b", { history: "keep" })];
   let position = 0;
-  primary.store.history!.join("history1");
+  primary.store.lineage.join("history1");
   primary.store.history!.lead(() => ({ term: 1, id: "aaaaaaaa", position: ++position }));
   const push = (entries: readonly ChangedEntry[]): void => {
     for (const { key, gone } of entries) follower.store.merge(primary.store.wireEntry(key, gone), primary.store.context, NOW);

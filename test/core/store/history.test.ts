@@ -14,7 +14,7 @@ async function createPair() {
   const [{ store: primary }, follower] = [await openTestStore("a"), await openTestStore("b")];
   let position = 0;
   const history = primary.keepHistory();
-  history.join("history1");
+  primary.lineage.join("history1");
   history.lead(() => ({ term: 1, id: "aaaaaaaa", position }));
   const write = (key: string, text?: string): Change => {
     position++;
@@ -219,4 +219,24 @@ test("the next primary's fencing numbers are greater, although its clock is hour
   store.history!.lead(() => ({ term: 2, id: "bbbbbbbb", position: 0 }));
   const fences = [fenceOf(last), ...Array.from({ length: 1_100 }, () => fenceOf(store.put("k", json("3"), NOW)))];
   t.true(fences.every((fence, at) => at === 0 || fence > fences[at - 1]!));
+});
+
+test("a copy that returns to its point within a batch keeps no old values of that batch", async (t) => {
+  const { follower, write, push, whole } = await createPair();
+  const { store } = follower;
+  const before = store.read("k");
+  const discarded = write("k", "2");
+  push(discarded);
+  await follower.persist();
+  // As a rewind does. The values that the key had in between are no way back.
+  store.restore("k", before);
+  store.forgetDots(Context.of([discarded.dot]));
+  await follower.persist();
+  while (store.history!.sweepSome());
+  await follower.persist();
+  push(write("l", "2"));
+  await follower.persist();
+  undo(store);
+  t.not(store.history!.point, undefined);
+  t.deepEqual(stateOf(store), whole);
 });

@@ -97,8 +97,7 @@ longTest("ioredis and node-redis leave a primary that is cut off, also if it is 
   t.is(await nodeRedis.get("k"), "before");
   t.is(nodeRedis.getMasterNode()?.port, next.port);
   await producer.rpush("jobs", "one");
-  // It may have gone to a candidate that then lost, and now forwards.
-  t.notRegex(await producer.info("server"), new RegExp(`tcp_port:${nodes[0].port}\\b`));
+  t.true((await producer.info("server")).includes(`tcp_port:${next.port}`));
   t.deepEqual(await job, ["jobs", "one"]);
   await until("the subscriber to move", async () => (await producer.publish("news", "hello")) > 0);
   t.deepEqual(await message, ["news", "hello"]);

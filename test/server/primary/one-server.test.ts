@@ -81,7 +81,10 @@ test.serial("every route and random programs get the same replies on the primary
     const logs = await Promise.all([plain, node].map(({ url }) => useEveryRoute(url, `{t}${at}`)));
     // A lone node has no other copies to count.
     const [alone, routed] = logs.map((log) => log.filter((line) => !/^\w+ (?:\S+[rw]=2:|\/v1\/why)/.test(line)));
-    t.deepEqual(routed, alone);
+    t.deepEqual(
+      routed!.map((line) => line.replace(/"copies":[23]/, '"copies":1')),
+      alone,
+    );
   }
   for (const node of nodes) {
     const actual = await connectResp(t, node.port);

@@ -202,6 +202,7 @@ test.serial("the survivor goes on after the majority is gone for good, and gets 
   await survivor.start({ extra: ["--voters=", "--primary"] });
   t.like(await runCommand(primary, [survivor.name, at(survivor)]), { exitCode: 0 });
   t.is(await ask(t, survivor, "APPEND k +more"), ":9");
+  for (const { name } of gone) t.like(await runCommand(forget, [name, at(survivor)]), { exitCode: 0 });
 
   for (const { options } of gone) await rm(options.folder!, { recursive: true });
   await survivor.end("SIGTERM");

@@ -20,12 +20,12 @@ export async function startNodes(t: Teardown, options: ClusterOptions, prepare?:
   return (await startProcessCluster(t, { isSigned: true, pingfreq: 2, timeout: 15, ...options, each })).nodes;
 }
 
-/** Resolves with the primary, when all nodes follow it and every voter counts. */
+/** Resolves with the primary, when all nodes follow it and every voter counts and has caught up. */
 export async function settled(nodes: readonly NodeProcess[]): Promise<NodeProcess> {
   const seesAllCount = async (node: NodeProcess): Promise<boolean> => {
     const view = (await node.status())?.primary;
     if (view?.voters === undefined) return view !== undefined;
-    return view.voters.isInEffect && view.voters.members.every(({ state }) => state === "counts");
+    return view.voters.isInEffect && view.voters.members.every(({ state, behind }) => state === "counts" && behind === undefined);
   };
   await waitFor("all voters to count", async () => (await Promise.all(nodes.map(seesAllCount))).every(Boolean), { nodes });
   return primaryOf(nodes);
@@ -41,8 +41,12 @@ export function diskOf({ options }: NodeProcess): string {
 }
 
 /** Needs the mount namespace of a campaign. */
-export const mountSmallDisk: Prepare = async (t, disk) => {
-  call("mount", ["-t", "tmpfs", "-o", "size=128m", "tmpfs", disk]);
-  t.teardown(() => call("umount", ["--lazy", disk]));
-  return {};
-};
+export function mountDisk(mebibytes: number): Prepare {
+  return async (t, disk) => {
+    call("mount", ["-t", "tmpfs", "-o", `size=${mebibytes}m`, "tmpfs", disk]);
+    t.teardown(() => call("umount", ["--lazy", disk]));
+    return {};
+  };
+}
+
+export const mountSmallDisk = mountDisk(128);

@@ -163,9 +163,10 @@ function describe(instance: Instance, { failoverMs }: Sentinel, { localAddress }
 /** Monitoring uses this command to learn whether a failover could succeed. That takes a second node, or a majority without the primary. */
 function checkQuorum(sentinel: Sentinel): Reply {
   const [{ topology }, voters] = [sentinel, sentinel.voters()];
-  const usable = voters === undefined ? 1 + otherSentinels(topology).filter(({ isUp }) => isUp).length : voters.needed + voters.spare;
+  const counting = voters?.members.filter(({ state }) => state === "counts");
+  const usable = counting?.length ?? 1 + otherSentinels(topology).filter(({ isUp }) => isUp).length;
   if (topology.whyCutOff !== undefined) throw new CommandError(`NOQUORUM ${topology.whyCutOff}`);
-  if (voters !== undefined && voters.spare < 1)
+  if (voters !== undefined && usable <= voters.needed)
     throw new CommandError(
       `NOQUORUM ${usable} usable Sentinels. A majority is ${voters.needed}, so none would be left without the primary`,
     );

@@ -28,9 +28,17 @@ const primaryStatus = v.looseObject({
   voters: v.optional(
     v.object({
       isInEffect: v.boolean(),
-      members: v.array(v.object({ name: v.string(), state: v.picklist(["counts", "joining", "down"]) })),
+      members: v.array(
+        v.object({
+          name: v.string(),
+          state: v.picklist(["counts", "joining", "down"]),
+          behind: v.optional(v.pipe(v.number(), v.description("About how many writes it lacks, if it does not keep up with the primary."))),
+          isFull: v.optional(v.pipe(v.boolean(), v.description("Its disk has no space for new values."))),
+        }),
+      ),
+      strangers: v.optional(v.array(v.object({ name: v.string(), address: v.string(), why: text("Why this node ignores it.") }))),
       needed: v.pipe(v.number(), v.description("The size of a majority.")),
-      spare: v.pipe(v.number(), v.description("How many more voters may fail. Negative without a majority.")),
+      spare: v.pipe(v.number(), v.description("How many more voters may fail now. Negative without a majority.")),
       hasOneHistory: v.pipe(v.boolean(), v.description("Whether unconfirmed writes are discarded. Otherwise they may merge late.")),
       discardedWrites: v.pipe(v.number(), v.description("How many this node has discarded since it started.")),
       pending: v.optional(v.object({ names: v.array(v.string()), why: text("What this list waits for, before it takes effect.") })),
