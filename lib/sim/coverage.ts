@@ -71,11 +71,22 @@ const VOTES = [
 
 const REWINDS = ["killed-in-catch-up", "writes-discarded", "undone"] as const;
 
+const STORAGE = [
+  "break-record-of-primary",
+  "break-record-of-follower",
+  "restart-broken-record",
+  "doubt",
+  "released",
+  "entry-refused",
+  "outlasted-term",
+] as const;
+
 /** What kind of cluster a run simulates. */
 export type Mode = "full-copy" | "ring" | "primary" | "voters";
 
 export type Covered =
   | (typeof REWINDS)[number]
+  | (typeof STORAGE)[number]
   | "zone-outage"
   | "zone-outage-survived"
   | (typeof ROLES)[number]
@@ -97,7 +108,7 @@ const REQUIRED: Readonly<Record<Mode, typeof GROUPS>> = {
   "full-copy": GROUPS,
   ring: RING_GROUPS,
   primary: { roles: ROLES },
-  voters: { votes: VOTES, rewinds: REWINDS },
+  voters: { votes: VOTES, rewinds: REWINDS, storage: STORAGE },
 };
 
 export class Coverage {

@@ -51,15 +51,26 @@ export interface PlannedPrimary {
   readonly hasSingleFailures: boolean;
   /** With voters: pushes are cut at this limit, so that followers are often between two states of their primary. */
   readonly pushEntriesMax?: number;
+  /** With voters: the limits of all disks and stores, which last through the end of the faults. */
+  readonly limits?: VoterLimits;
   /** A voter that starts before this time behaves like version 0.6.0. */
   readonly olderUntilMs?: number;
   /** The `--voters` of each node that starts from that time on. Sorted by time. */
   readonly voters?: readonly { readonly names: readonly string[]; readonly fromMs: number }[];
 }
 
+export interface VoterLimits {
+  /** A disk has room for its data, and for this many undo rows. */
+  readonly undoRowsMax?: number | undefined;
+  /** Each sync takes this much longer. */
+  readonly syncMs?: number | undefined;
+  /** A key has no room for a value beside one that the primary lacks, as if both were of the largest size. */
+  readonly hasFullKeys?: boolean | undefined;
+}
+
 /**
  * A failure of the node that has a role at that moment. `stall`: its disk stops. `cut-off`: from the primary. `isolate`: from all nodes.
- * `firewall`: the same, but connections are refused. `stop`: as by SIGTERM.
+ * `firewall`: the same, but connections are refused. `stop`: as by SIGTERM. `break-record`: a kill, and damage to the last record of its WAL.
  */
 export interface PlannedFailure {
   readonly kind: "failure";
@@ -67,6 +78,7 @@ export interface PlannedFailure {
   readonly how:
     | "kill"
     | "lose-disk"
+    | "break-record"
     | "pause"
     | "stall"
     | "fill-disk"
@@ -125,7 +137,7 @@ export interface PlannedPart {
 }
 
 /** What happens to the data directory while a node is down. `twin`: it is replaced by a copy from another running node. */
-export type DiskFate = "kept" | "empty" | "copy" | "lost-entries" | "flipped-bits" | "twin";
+export type DiskFate = "kept" | "empty" | "copy" | "lost-entries" | "flipped-bits" | "broken-record" | "twin";
 
 export type PlannedFault =
   | PlannedFailure

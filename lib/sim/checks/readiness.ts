@@ -13,7 +13,7 @@ export function watchReadiness(
   name: string,
   replica: Replica,
   mark: FillingMark,
-): Pick<Filling, "onEvent" | "onTick"> | undefined {
+): Pick<Filling, "onEvent" | "onTick" | "notReady"> | undefined {
   const filling = createFilling(replica, mark, ringShareOf(replica));
   if (filling === undefined && !mark.isSet) return undefined;
   const { ledger, events, coverage } = world;
@@ -36,6 +36,7 @@ export function watchReadiness(
     if (lacking !== undefined) world.fail("ready-too-soon", `${name} is ready without ${ledger.label(lacking.dot)} of ${lacking.key}`);
   };
   return {
+    notReady: () => filling?.notReady(),
     onEvent(event) {
       filling?.onEvent(event);
       probe();

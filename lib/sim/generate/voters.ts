@@ -1,5 +1,5 @@
 /** Plans a cluster with voters. One seed in four has single failures, and the others any number of faults at once. */
-import { FAULT_NAMES, type FaultName, type Plan, type PlannedFailure, type PlannedFault } from "../plan.ts";
+import { FAULT_NAMES, type FaultName, type Plan, type PlannedFailure, type PlannedFault, type VoterLimits } from "../plan.ts";
 import { Prng } from "../prng.ts";
 import { generateFailuresOf } from "./primary.ts";
 
@@ -50,10 +50,22 @@ export function generateVotersPlan(seed: number, limits: Limits, generateBase: (
   const others = base.faults.flatMap((fault) => (fault.kind === "failure" ? [] : refusingAtTimes(fault, prng)));
   // Without one history, a cut push confirms half a transaction.
   const pushEntriesMax = kind === "upgraded" || kind === "converted" ? 8_192 : prng.fork("pushes").pick([2, 3, 5, 8, 8_192]);
-  const plan = { ...base, faults: [...others, ...failures], primary: { ...base.primary!, pushEntriesMax, voters: [{ names, fromMs: 0 }] } };
+  const storage = isFree ? storageFaultsOf(prng.fork("storage"), base) : { faults: [], limits: {} };
+  const primary = { ...base.primary!, pushEntriesMax, limits: storage.limits, voters: [{ names, fromMs: 0 }] };
+  const plan = { ...base, faults: [...others, ...failures, ...storage.faults], primary };
   const varied =
     kind === "plain" || kind === "follower" ? plan : kind === "replaced" ? withReplacement(plan, prng) : withChange(plan, prng, kind);
   return { ...varied, faults: varied.faults.toSorted((a, b) => a.atMs - b.atMs) };
+}
+
+function storageFaultsOf(prng: Prng, { endMs, primary }: Plan): { readonly faults: PlannedFailure[]; readonly limits: VoterLimits } {
+  const { failoverMs } = primary!;
+  const limits = {
+    undoRowsMax: prng.chance(0.3) ? prng.between(1, 12) : undefined,
+    syncMs: prng.chance(0.12) ? prng.between(failoverMs / 6, failoverMs / 2) : undefined,
+    hasFullKeys: prng.chance(0.3),
+  };
+  return { faults: prng.chance(0.6) ? generateFailuresOf(["break-record"], prng, endMs, failoverMs) : [], limits };
 }
 
 function refusingAtTimes(fault: PlannedFault, prng: Prng): PlannedFault {

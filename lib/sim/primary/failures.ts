@@ -6,7 +6,7 @@ import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
 import type { PrimaryEvent } from "../../core/interface/primary.ts";
 import type { Covered } from "../coverage.ts";
-import type { PlannedFailure } from "../plan.ts";
+import type { DiskFate, PlannedFailure } from "../plan.ts";
 import type { Faults } from "../world/faults.ts";
 import type { Machine } from "../world/machine.ts";
 import type { World } from "../world/world.ts";
@@ -65,6 +65,7 @@ export class Failures {
     const follower = prng.fork(`follower ${failure.atMs}`).pick(machines.filter((machine) => machine !== primary));
     const isAtPrimary = failure.how === "hand-over" || (failure.victim === "primary" && failure.how !== "cut-off");
     const victim = isAtPrimary ? primary : follower;
+    if (failure.how === "break-record" && !this.#world.mayLoseData(victim.name)) return events.after(RETRY_MS, () => this.aim(failure));
     // With two nodes, a cut is a network split.
     if (failure.how === "cut-off" && this.#isSingle && machines.length === 2) return;
     this.#world.log(() => `failure: ${failure.how} of ${victim.name} for ${failure.forMs} ms`);
@@ -131,6 +132,8 @@ export class Failures {
       case "lose-disk":
         this.#faults.dropFramesOf(victim);
         return this.#faults.perform({ kind: "restart", atMs, node, downMs: forMs, disk: how === "kill" ? "kept" : "empty" });
+      case "break-record":
+        return this.#breakRecord(victim, forMs);
       case "pause":
         return this.#faults.perform({ kind: "pause", atMs, node, forMs });
       case "stall":
@@ -156,6 +159,19 @@ export class Failures {
       case "hand-over":
         return this.#afterHandover(victim, other.name, () => undefined);
     }
+  }
+
+  /** The worst case is that the other copies of the last write are away when the victim returns. */
+  #breakRecord(victim: Machine, downMs: number): void {
+    const { events, prng } = this.#world;
+    const restart = (machine: Machine, disk: DiskFate, forMs: number): void => {
+      this.#faults.dropFramesOf(machine);
+      this.#faults.perform({ kind: "restart", atMs: events.nowMs, node: machine.name, downMs: forMs, disk });
+    };
+    const holders = [...this.#machines.values()].filter((other) => other !== victim && other.disk.knewAllUntilNow(this.#shown));
+    const areAway = prng.fork(`holders ${events.nowMs}`).chance(0.7);
+    restart(victim, "broken-record", areAway ? 1 : downMs);
+    for (const holder of areAway ? holders : []) restart(holder, "kept", downMs);
   }
 
   #afterHandover(machine: Machine, to: string | undefined, then: () => void): void {

@@ -4,19 +4,24 @@
  *   two-primaries       at most one node may answer
  *   acknowledged-lost   that node holds every write that a client was told of, or has read
  *   no-service          some node serves within SERVICE_MS while a majority that counts is healthy and connected
+ *   voter-missing       when the faults have ended, every voter counts, is whole, is up to date and is ready
  *
  * A cluster that is converted gets the promise once all its nodes have stored the list.
  */
 import type { Replica } from "../../cluster/replica/replica.ts";
 import { Context } from "../../core/data/context.ts";
 import type { Dot } from "../../core/data/dot.ts";
-import { epochOf } from "../../core/interface/voters.ts";
+import { epochOf, type VoterStatus } from "../../core/interface/voters.ts";
+import type { Store } from "../../core/store/store.ts";
 import type { Machine } from "../world/machine.ts";
 import type { Network } from "../world/network.ts";
 import type { World } from "../world/world.ts";
+import { refuseSiblings } from "./full-keys.ts";
 
 /** Long enough for a primary that cannot get confirmations to resign, and for several failed candidates. */
 const SERVICE_MS = 20_000;
+/** On slow disks, those take this many syncs. */
+const SERVICE_SYNCS = 20;
 const CHECK_EVERY_MS = 250;
 
 export class VoterChecks {
@@ -44,6 +49,7 @@ export class VoterChecks {
   }
 
   watch(replica: Replica): void {
+    if (this.#world.plan.primary!.limits?.hasFullKeys === true) refuseSiblings(this.#world, replica.store);
     const step = replica.step.bind(replica);
     replica.step = (input, now) => {
       const outputs = step(input, now);
@@ -71,9 +77,12 @@ export class VoterChecks {
     for (const { name, running } of this.#machines) {
       const { members, pending, hasOneHistory } = running!.node.primary!.status().voters!;
       if (!hasOneHistory) this.#world.fail("voter-missing", `${name} keeps no history`);
-      const late = members.find(({ name: voter, state }) => state !== "counts" && !this.#isReplaced(voter));
+      const whyUnfit = running!.readiness?.notReady() ?? whyNotWhole(running!.node.replica.store);
+      if (whyUnfit !== undefined) this.#world.fail("voter-missing", `${name}: ${whyUnfit}`);
+      const isFit = ({ state, behind, isFull }: VoterStatus): boolean => state === "counts" && behind === undefined && isFull !== true;
+      const late = members.find((voter) => !isFit(voter) && !this.#isReplaced(voter.name));
       if (pending !== undefined || late !== undefined)
-        this.#world.fail("voter-missing", `at ${name}: ${pending?.why ?? `${late!.name} is ${late!.state}`}`);
+        this.#world.fail("voter-missing", `at ${name}: ${pending?.why ?? JSON.stringify(late)}`);
     }
     if (this.#machines.some(({ name, voterRecord }) => (voterRecord?.admittedAs ?? name) !== name))
       this.#world.coverage.count("machine-replaced");
@@ -98,8 +107,9 @@ export class VoterChecks {
     const majorities = this.#healthyMajorities();
     if (isServed && majorities.length === 1) coverage.count("majority-served");
     this.#unserved = new Map(majorities.map((names) => [names, (isServed ? undefined : this.#unserved.get(names)) ?? events.nowMs]));
+    const limitMs = SERVICE_MS + SERVICE_SYNCS * (this.#world.plan.primary!.limits?.syncMs ?? 0);
     for (const [names, sinceMs] of this.#unserved)
-      if (events.nowMs - sinceMs >= SERVICE_MS) this.#world.fail("no-service", `${names} have been able to talk for ${SERVICE_MS} ms`);
+      if (events.nowMs - sinceMs >= limitMs) this.#world.fail("no-service", `${names} have been able to talk for ${limitMs} ms`);
   }
 
   #healthyMajorities(): string[] {
@@ -114,8 +124,8 @@ export class VoterChecks {
   }
 
   /** Its disk is sound, and no disk has a newer list or a newer epoch for its name. */
-  #counts({ voterRecord, disk }: Machine): boolean {
-    if (voterRecord?.admittedAs === undefined || disk.damaged || disk.damage.size > 0) return false;
+  #counts({ voterRecord, disk, isInDoubt }: Machine): boolean {
+    if (voterRecord?.admittedAs === undefined || isInDoubt || disk.damaged || disk.damage.size > 0) return false;
     const { list, admittedAs } = voterRecord;
     return this.#machines.every(({ voterRecord: other }) => {
       if (other === undefined || other.list.term !== list.term) return (other?.list.term ?? 0) < list.term;
@@ -135,4 +145,10 @@ export class VoterChecks {
   #isReplaced(name: string): boolean {
     return this.#world.plan.nodes.some(({ replaces }) => replaces === name);
   }
+}
+
+function whyNotWhole({ history }: Store): string | undefined {
+  if (history?.point === undefined) return "it has no point";
+  if (history.isTorn) return "it is torn";
+  return history.doubt === undefined ? undefined : "it is in doubt";
 }

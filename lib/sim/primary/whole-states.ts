@@ -40,8 +40,10 @@ export class WholeStates {
       const before = election.serving;
       const held = before !== undefined && input.type === "message" ? stateOf(replica) : undefined;
       const isUndoing = election.role(now.monotonicMs) === "candidate" && replica.store.history?.isTorn === true;
+      const needsRoom = replica.primary!.oneHistory?.needsRoom === true;
       const outputs = step(input, now);
       this.#checkVoter(replica);
+      if (needsRoom && replica.store.history!.point === undefined) this.#world.coverage.count("released");
       if (isUndoing && !replica.store.history!.isTorn) this.#checkUndone(replica);
       if (replica.unfinishedWrite !== undefined || (before ?? election.serving) === undefined) return outputs;
       if (election.serving !== undefined && election.serving !== before) this.#checkTakeover(replica);

@@ -4,6 +4,7 @@ import type { Dot } from "../../core/data/dot.ts";
 import { dotsOf } from "../../core/data/entry.ts";
 import { ConcordError, type ErrorCode } from "../../core/errors.ts";
 import type { KvOperation } from "../../core/interface/kv.ts";
+import { runConfirmed } from "../../core/routing/confirmed.ts";
 import type { WriteRecord } from "../checks/ledger.ts";
 import { read } from "../checks/reading.ts";
 import type { Submitted } from "../checks/store-observer.ts";
@@ -51,6 +52,7 @@ export class Workers {
   readonly #history: History | undefined;
   readonly #order: SerialOrder;
   readonly #prng: Prng;
+  readonly #durations: Prng;
   #written = 0;
 
   constructor(deps: WorkersDeps) {
@@ -60,6 +62,7 @@ export class Workers {
     this.#history = hasSingleFailures || voters?.[0]!.fromMs === 0 ? new History(world) : undefined;
     this.#order = new SerialOrder(world);
     this.#prng = world.prng.fork("workers");
+    this.#durations = world.prng.fork("durations");
   }
 
   start(): void {
@@ -86,8 +89,9 @@ export class Workers {
     const { term } = primary.current!;
     const checkCopy = copies.begin(machine);
     try {
-      const { dots, onReply } = await this.#run(machine);
-      await primary.confirmed(term);
+      // As writes, because the gate would hide a read's unknown outcome from the checks.
+      const { dots, onReply } = await runConfirmed(primary, true, () => this.#runFor(machine, this.#durationMs()));
+      if (primary.current?.term !== term && primary.current?.isSelf === true) world.coverage.count("outlasted-term");
       world.log(() => `${machine.name} replies under term ${term} with ${dots.map((dot) => world.ledger.label(dot)).join(" ")}`);
       onReply();
       checkCopy(dots);
@@ -98,6 +102,21 @@ export class Workers {
         world.fail("needless-refusal", `${machine.name}: ${String(error)}`);
       else if (error.code === "unknown-outcome") failures.onUnknownOutcome(machine);
     }
+  }
+
+  /** A few requests go on after their reads and writes, as a long script does. */
+  #durationMs(): number {
+    const { voters, hasSingleFailures, failoverMs } = this.#deps.world.plan.primary!;
+    return voters !== undefined && !hasSingleFailures && this.#durations.chance(0.1) ? this.#durations.between(1, 6 * failoverMs) : 0;
+  }
+
+  async #runFor(machine: Machine, ms: number): Promise<Result> {
+    const { running } = machine;
+    const result = await this.#run(machine);
+    if (ms === 0) return result;
+    return new Promise((resolve) =>
+      this.#deps.world.events.after(ms, () => machine.whenAwake(() => machine.running === running && resolve(result))),
+    );
   }
 
   #run(machine: Machine): Result | Promise<Result> {

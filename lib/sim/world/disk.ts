@@ -12,11 +12,11 @@ import { Context } from "../../core/data/context.ts";
 import { dotKey, type Dot } from "../../core/data/dot.ts";
 import type { Bounded } from "../../core/rows/disk-space.ts";
 import { ConcordError } from "../../core/errors.ts";
-import { CONTEXT, ENTRY, entryAt, INDEX, markAt, type EntryKey } from "../../core/data/layout.ts";
+import { CONTEXT, ENTRY, entryAt, INDEX, markAt, prefixEnd, UNDO, type EntryKey } from "../../core/data/layout.ts";
 import type { Partition } from "../../core/data/placement.ts";
 import { copyAt, decodeCopy, MODE, prefixBytesOf, prefixOf, type CopyState } from "../../core/partitions/partition-rows.ts";
 import { allPartitions, partitionOf } from "../../core/partitions/slots.ts";
-import type { Storage, StorageBatch, StorageKey, StoragePage } from "../../core/ports.ts";
+import type { Storage, StorageBatch, StorageChange, StorageKey, StoragePage } from "../../core/ports.ts";
 
 export interface DiskDeps {
   nowMs(): number;
@@ -68,9 +68,13 @@ export class Disk {
   /** Incremented on every open and crash, which invalidates older handles. */
   #generation = 0;
   #copy: ReadonlyMap<StorageKey, Uint8Array> | undefined;
+  /** The rows that the last batch since the opening has replaced. */
+  #beforeLastBatch: readonly StorageChange[] | undefined;
   state: DiskState = "well";
   /** Until then it has no space for a value of the largest size. The small values of the simulated clients still fit. */
   fullUntilMs = 0;
+  /** With more undo rows than this, it has no space for any value. */
+  undoRowsMax = Infinity;
   /** For a failing disk: whether the failed batch is nevertheless stored. */
   appliesFailing = false;
   readonly damage = new Damage();
@@ -85,6 +89,10 @@ export class Disk {
 
   get isIdle(): boolean {
     return this.#pending === undefined;
+  }
+
+  get isOverSize(): boolean {
+    return firstAtOrAfter(this.#keys, prefixEnd(UNDO)) - firstAtOrAfter(this.#keys, UNDO) > this.undoRowsMax;
   }
 
   get hasCopy(): boolean {
@@ -184,6 +192,24 @@ export class Disk {
     return true;
   }
 
+  /** Returns false if there is no such batch, or if other damage would be forgotten. */
+  loseLastBatch(): boolean {
+    if (this.#beforeLastBatch === undefined || this.damage.happened) return false;
+    const rows = new Map(this.#rows);
+    for (const { key, value } of this.#beforeLastBatch) {
+      if (value === undefined) rows.delete(key);
+      else rows.set(key, value);
+    }
+    this.#replace(rows);
+    return true;
+  }
+
+  /** Stores a row as the opener of the WAL does, while no node runs. */
+  note(row: StorageChange): void {
+    this.#apply([row]);
+    this.#beforeLastBatch = undefined;
+  }
+
   takeCopy(): void {
     this.#copy = new Map(this.#rows);
   }
@@ -238,6 +264,7 @@ export class Disk {
   open(listener: BatchListener): Storage & Bounded {
     const generation = ++this.#generation;
     let error: ConcordError | undefined;
+    this.#beforeLastBatch = undefined;
     return {
       get: (key) => {
         this.damage.check(key);
@@ -245,7 +272,8 @@ export class Disk {
       },
       range: (from, to, limit) => this.#range(from, to, limit),
       rangeBack: (from, to, limit) => this.#rangeBack(from, to, limit),
-      hasSpace: (bytes, pendingBytes = 0) => bytes + pendingBytes < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs,
+      hasSpace: (bytes, pendingBytes = 0) =>
+        !this.isOverSize && (bytes + pendingBytes < LARGE_BYTES || this.#deps.nowMs() >= this.fullUntilMs),
       write: (batch) =>
         new Promise((resolve, reject) => {
           if (generation !== this.#generation) return;
@@ -300,6 +328,7 @@ export class Disk {
     let hasMoved = false;
     this.#left = new Context();
     this.#leftMs = this.#deps.nowMs();
+    this.#beforeLastBatch = Array.from(batch, ({ key }) => ({ key, value: this.#rows.get(key) }));
     for (const { key, value } of batch) {
       if (this.damage.onWrite(key)) givenUp = true;
       if (value === undefined) {
@@ -319,6 +348,7 @@ export class Disk {
 
   #replace(rows: ReadonlyMap<StorageKey, Uint8Array>): void {
     this.#rows = new Map(rows);
+    this.#beforeLastBatch = undefined;
     this.#keys = [...rows.keys()].sort();
     this.#contexts = new Map();
     this.damage.clear();

@@ -9,9 +9,10 @@ import { ConcordError } from "../../core/errors.ts";
 import type { LeaveResult } from "../../core/interface/output.ts";
 import { blankRecord, type VoterOptions, type VoterRecord } from "../../core/interface/voters.ts";
 import type { Message } from "../../core/wire/message.ts";
-import { keyToBytes } from "../../core/data/layout.ts";
+import { DOUBT, keyToBytes } from "../../core/data/layout.ts";
 import { partitionOf } from "../../core/partitions/slots.ts";
 import { ringOf } from "../../cluster/ring/ring.ts";
+import { doubtRow } from "../../core/store/history.ts";
 import type { Store } from "../../core/store/store.ts";
 import { createKv, type NodeKv } from "../../cluster/kv/kv.ts";
 import { partitionedStores } from "../../cluster/kv/kv-stores.ts";
@@ -76,6 +77,8 @@ export class Machine implements Receiver {
   /** What has happened to the data directory since the last start. */
   #fate: DiskFate = "kept";
   #openFailed = false;
+  /** The last record of the WAL is torn or damaged. */
+  #hasBrokenRecord = false;
   /** Set from the request to leave until its result. */
   #onLeft: (() => void) | undefined;
   /** Bits have flipped since the last start, possibly in records that the opening scrub had already read. */
@@ -90,7 +93,9 @@ export class Machine implements Receiver {
     this.#prng = world.prng.fork(planned.name);
     this.clock = new MachineClock(world.events);
     const diskPrng = this.#prng.fork("disk");
-    const delayMs = () => diskPrng.skewed(1, world.plan.settings.diskMs) + (world.events.nowMs < this.#slowUntilMs ? this.#slowMs : 0);
+    const { syncMs = 0, undoRowsMax = Infinity } = world.plan.primary?.limits ?? {};
+    const delayMs = () =>
+      diskPrng.skewed(1, world.plan.settings.diskMs) + syncMs + (world.events.nowMs < this.#slowUntilMs ? this.#slowMs : 0);
     const after = (delay: number, callback: () => void) =>
       world.events.at(Math.max(world.events.nowMs + delay, this.#stalledUntilMs), () => this.whenAwake(callback));
     const ring = world.plan.ring && {
@@ -101,6 +106,7 @@ export class Machine implements Receiver {
       },
     };
     this.disk = new Disk({ nowMs: () => world.events.nowMs, delayMs, after, onGivenUp: () => world.recomputeFates(), ...ring });
+    this.disk.undoRowsMax = undoRowsMax;
     world.disks.set(this.name, this.disk);
   }
 
@@ -169,6 +175,7 @@ export class Machine implements Receiver {
     const fate = this.#fate;
     this.#fate = "kept";
     this.#openFailed = false;
+    this.#noteBrokenRecord();
     // Opening the store finds any damage that the previous process did not.
     if (this.disk.damage.size > 0) this.disk.damaged = true;
     this.#hitWhileOpening = false;
@@ -198,6 +205,19 @@ export class Machine implements Receiver {
     );
   }
 
+  #noteBrokenRecord(): void {
+    const record = this.#hasBrokenRecord ? this.voterRecord : undefined;
+    this.#hasBrokenRecord = false;
+    if (record?.list.hasOneHistory !== true) return;
+    this.disk.note(doubtRow({ term: record.term, id: record.primary }));
+    this.#world.coverage.count("doubt");
+  }
+
+  /** It may have confirmed more than its disk shows. */
+  get isInDoubt(): boolean {
+    return this.#hasBrokenRecord || this.disk.get(DOUBT) !== undefined;
+  }
+
   /** A replacement is a lost disk. Unless the other voters are a majority that counts, they would merge, and refuse the old machine. */
   get #replacesTooSoon(): boolean {
     const isNew = this.#planned.replaces !== undefined && this.id === undefined;
@@ -212,7 +232,9 @@ export class Machine implements Receiver {
     this.#onLeft = undefined;
     this.#pausedUntilMs = 0;
     const kept = this.#prng.chance(0.5);
-    if (this.disk.crash(kept)) this.#world.coverage.count(kept ? "crash-kept" : "crash-lost");
+    const wasWriting = this.disk.crash(kept);
+    if (wasWriting) this.#world.coverage.count(kept ? "crash-kept" : "crash-lost");
+    this.#hasBrokenRecord ||= wasWriting && !kept && this.#prng.fork(`tear ${this.#generation}`).chance(0.5);
     this.#world.log(() => `${this.name} crashes`);
   }
 
@@ -229,6 +251,8 @@ export class Machine implements Receiver {
     if (fate === "twin") this.disk.copyFrom(other!.disk);
     if (fate === "empty" || fate === "twin") [this.id, this.remembered] = fate === "twin" ? [other!.id, other!.remembered] : [];
     if (fate === "copy") this.disk.restoreCopy();
+    if (fate === "broken-record" && !(this.voterRecord?.list.hasOneHistory === true && this.disk.loseLastBatch())) return;
+    this.#hasBrokenRecord ||= fate === "broken-record";
     if (fate === "flipped-bits" && this.flipBits(this.#prng.between(1, 5)) === 0) return;
     if (fate === "lost-entries" && this.disk.loseEntries(() => this.#prng.chance(0.4)) === 0) return;
     // A loss during a rebuild can leave no rows at all, which is the same as an empty directory.
@@ -337,7 +361,7 @@ export class Machine implements Receiver {
   /** It runs at its normal speed. */
   get isHealthy(): boolean {
     const isDelayed = this.#world.events.nowMs < Math.max(this.#slowUntilMs, this.#stalledUntilMs, this.disk.fullUntilMs);
-    return this.isAwake && !isDelayed && this.disk.state === "well";
+    return this.isAwake && !isDelayed && !this.disk.isOverSize && this.disk.state === "well";
   }
 
   get isAwake(): boolean {

@@ -34,6 +34,7 @@ export function traceEvent(world: World, { name, disk }: Reporter, view: Observe
     case "peer-foreign":
       return world.onForeignPeer(`${name} treats ${event.peer} as a member of another cluster: ${event.why}`);
     case "refused":
+      if (event.reason === "no-room" && mayLackRoom(world.plan)) return;
       return world.fail("peer-refused", `${name} rejected a message from ${event.peer}: ${event.why}`);
     case "repair-ended":
       return onRepairEnded(world, name, view, event.receipt);
@@ -71,4 +72,8 @@ function describe(event: ReplicaEvent): string {
   if (/^(?:primary|voter)/.test(event.kind)) return JSON.stringify(event);
   const { kind, ...rest } = event;
   return [kind, ...Object.values<unknown>(rest).map(String)].join(" ");
+}
+
+function mayLackRoom({ primary }: World["plan"]): boolean {
+  return primary?.limits?.hasFullKeys === true || primary?.limits?.undoRowsMax !== undefined;
 }
