@@ -7,9 +7,10 @@ import { withTeardown, type Teardown } from "../../support/teardown.ts";
 import { playSeeds, type Log, type Seeds, type Verdict } from "../seeds.ts";
 import { isInsideNamespace, restartInNamespace, Site } from "../site.ts";
 import { BESIDE_AGREE, setWrongClock, type Situation } from "./campaign.ts";
-import { mountSmallDisk, startNodes, votersFlag } from "./cluster.ts";
+import { mountDisk, mountSmallDisk, startNodes, votersFlag } from "./cluster.ts";
 import * as faults from "./faults.ts";
 import { failedOutcome, playRound, report, type RoundOutcome, type Round } from "./round.ts";
+import { DAMAGED_RECORD, OLD_FOLDER, OVERWRITTEN, SLOW_SYNCS } from "./storage-faults.ts";
 import { STORM, STORM_STEPS } from "./storm.ts";
 
 const PACE = { thinkMs: 20, timeoutMs: 5_000, faultMs: [500, 4_000], isStrict: true } as const;
@@ -27,6 +28,10 @@ const SITUATIONS: readonly Omit<Situation, "name">[] = [
   { ...withStorm(faults.FULL_DISK), prepare: mountSmallDisk },
   { ...BESIDE_AGREE, faults: [...BESIDE_AGREE.faults, faults.SILENT_CUT] },
   { ...withStorm(faults.SILENT_CUT), prepare: setWrongClock },
+  withStorm(DAMAGED_RECORD),
+  { faults: [OLD_FOLDER, STORM], prepare: async () => ({ flags: ["--cluster=torture"] }) },
+  { faults: [{ ...OVERWRITTEN, hitsFollower: true }, faults.KILL], prepare: mountDisk(64) },
+  { faults: [SLOW_SYNCS, SLOW_SYNCS] },
 ];
 
 interface Outcome extends RoundOutcome {
