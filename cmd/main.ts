@@ -112,13 +112,18 @@ async function main(words: readonly string[]): Promise<void> {
     exitCode = EXIT.usage;
     const hint = existsSync(".env") ? "\nThe file .env was not read. To start a node from it, run concord --env-file=.env\n" : "";
     const { reopeningHint } = await import("./cli/last-command.ts");
-    return void stderr.write((await rootHelp(stderr)) + hint + reopeningHint());
+    stderr.write((await rootHelp(stderr)) + hint + reopeningHint());
+    return;
   }
-  if (first === "help" || HELP_FLAG.test(first))
-    return rest.length > 0 ? dispatch(rest[0]!, ["--help"]) : void stdout.write(await rootHelp(stdout));
+  if (first === "help" || HELP_FLAG.test(first)) {
+    if (rest.length > 0) return dispatch(rest[0]!, ["--help"]);
+    stdout.write(await rootHelp(stdout));
+    return;
+  }
   if (/^(?:-{0,2}version|-v)$/.test(first)) {
     // The package refers to itself by name, which works from the sources and from dist.
-    return void stdout.write(`${(createRequire(import.meta.url)("concord/package.json") as { readonly version: string }).version}\n`);
+    stdout.write(`${(createRequire(import.meta.url)("concord/package.json") as { readonly version: string }).version}\n`);
+    return;
   }
   if (!first.startsWith("-")) return dispatch(first, rest);
   // Flags without a command start a node.

@@ -5,7 +5,9 @@ import { usageFailure } from "./exit.ts";
 
 /** Adds the files' variables to `env`, and returns the other arguments. A later file overrides an earlier one, and `env` overrides both. */
 export function loadEnvFiles(argv: readonly string[], env: Record<string, string | undefined>): string[] {
-  const [others, rest, loaded] = [[] as string[], [...argv], {}];
+  const others: string[] = [];
+  const rest = [...argv];
+  const loaded = {};
   while (rest.length > 0 && rest[0] !== "--") {
     const word = rest.shift()!;
     const match = /^--?env-file(?:=(.*))?$/s.exec(word);

@@ -25,7 +25,8 @@ type Row = readonly [name: string, description: string];
 const FIRST_EXAMPLES = 2;
 
 export async function renderHelp(command: CommandDef, { notes, examples, groups = {} }: HelpText, output: Output): Promise<string> {
-  const [paint, width] = [createPaint(output), widthOf(output)];
+  const paint = createPaint(output);
+  const width = widthOf(output);
   // citty colours its output even in a pipe, prints empty defaults, and lists every command in the usage line.
   const usage = stripVTControlCharacters(await renderUsage(command))
     .replaceAll(" (Default: )", "")

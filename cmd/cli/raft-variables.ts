@@ -36,7 +36,9 @@ const KEEPS_MODE =
 export async function startWithRaftVariables(given: ServeOptions, { env, flags, start }: RaftStart): Promise<StartedNode> {
   // Compose passes an unset variable as an empty string.
   const read = (name: string): string | undefined => readVariable(env, name) || undefined;
-  const [bind, target, raftFolder] = [read("RAFT_BIND_ADDR"), read("RAFT_JOIN_ADDR"), read("RAFT_DIR")];
+  const bind = read("RAFT_BIND_ADDR");
+  const target = read("RAFT_JOIN_ADDR");
+  const raftFolder = read("RAFT_DIR");
   if ((bind ?? target ?? raftFolder) === undefined) return { node: await start(given), options: given, warnings: [] };
   const wanted = flags.data === undefined && given.folder !== undefined ? (raftFolder ?? given.folder) : given.folder;
   // Version 0.2.0 ignores RAFT_DIR, so its data is in the default folder.

@@ -15,7 +15,10 @@ export function suggest(written: string, known: readonly string[]): string | und
     const allowed = Math.max(1, Math.floor(Math.max(wanted.length, candidate.length) * WRONG_SHARE_MAX));
     // A prefix also matches: --ping suggests --pingfreq.
     const distance = wanted.length >= 3 && candidate.startsWith(wanted) ? 0.5 : editDistance(wanted, candidate);
-    if (distance <= allowed && distance < bestDistance) [best, bestDistance] = [name, distance];
+    if (distance <= allowed && distance < bestDistance) {
+      best = name;
+      bestDistance = distance;
+    }
   }
   return best;
 }

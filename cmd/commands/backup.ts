@@ -42,7 +42,8 @@ export const backup = createCommand({
       throw usageFailure("standard output is a terminal: name a file, or pipe the backup into a command");
     const name = isStdout ? "standard output" : file;
     const outcome = isStdout ? "the output is incomplete" : `${file} was not written`;
-    let [node, begun] = ["", ""];
+    let node = "";
+    let begun = "";
     const lost = new LostKeys();
     const bytes = await untilInterrupted(outcome, (signal) =>
       withClient(connection, async (client) => {

@@ -109,7 +109,9 @@ async function runWith({ signal }: Lock, [program, ...args]: readonly string[], 
     }
   };
   // A terminal sends Ctrl-C to the command itself.
-  const forward = (name: NodeJS.Signals): void => void ((hasGroup || name !== "SIGINT") && send(name));
+  const forward = (name: NodeJS.Signals): void => {
+    if (hasGroup || name !== "SIGINT") send(name);
+  };
   let timer: NodeJS.Timeout | undefined;
   const onLost = (): void => {
     send("SIGTERM");

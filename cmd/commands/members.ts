@@ -67,7 +67,9 @@ export const leave = createCommand({
     if (isDryRun) return withClient(connection, (client) => printPreview(client, query, false, stdout));
     await withClient(connection, async (client) => {
       await printWarnings(client, query, stderr);
-      await leaveToEnd(client, name, (line) => void stderr.write(`${printable(line)}\n`));
+      await leaveToEnd(client, name, (line) => {
+        stderr.write(`${printable(line)}\n`);
+      });
     });
     stdout.write(`${name === undefined ? connection.node : printable(name)} has left the cluster\n`);
     return EXIT.done;

@@ -48,9 +48,10 @@ export const repair = createCommand({
       stdout.write(json ? `${JSON.stringify(comparison)}\n` : renderComparison(comparison, connection.node));
       return EXIT.done;
     }
-    const receipt = await withClient(connection, (client) =>
-      repairToEnd(client, name, (line) => void stderr.write(`${printable(line)}\n`), { acceptRemovals }),
-    );
+    const onProgress = (line: string): void => {
+      stderr.write(`${printable(line)}\n`);
+    };
+    const receipt = await withClient(connection, (client) => repairToEnd(client, name, onProgress, { acceptRemovals }));
     stdout.write(json ? `${JSON.stringify(receipt)}\n` : renderReceipt(receipt));
     if (receipt.result === "joined" || receipt.result === "behind") return EXIT.done;
     if (receipt.kept > 0) throw new Failure(EXIT.refused, keptText(receipt));
@@ -77,7 +78,8 @@ export async function repairToEnd(
   const response = await client.repair(peer, { acceptRemovals });
   if (!("underWay" in response)) return response;
   const startedMs = performance.now();
-  let [lastState, upMs] = ["", 0];
+  let lastState = "";
+  let upMs = 0;
   for (;;) {
     const { repairs, repairingWith, stopped, uptimeMs } = await client.status();
     if (uptimeMs < upMs) throw new Failure(EXIT.refused, "the node restarted before the repair finished; run the command again");

@@ -75,7 +75,9 @@ export const restore = createCommand({
     }
     if (node !== undefined) {
       const { restoreInto } = await import("./restore-into.ts");
-      const onWait = (why: string): void => void stderr.write(`concord restore: ${printable(why)}; waiting\n`);
+      const onWait = (why: string): void => {
+        stderr.write(`concord restore: ${printable(why)}; waiting\n`);
+      };
       const tally = await untilInterrupted("run the same command again to continue", (stopping) =>
         withClient({ node, ...connection }, (client) =>
           restoreInto(client, { ...sourceOf(stopping), prefix, overwrites: overwrite, dryRun, onWait }),
@@ -112,7 +114,9 @@ async function rescue(from: string, data: string, json: boolean, stdout: { write
       throw filesFailure(error);
     }),
   );
-  const [{ values }, lost, warnings] = [rescued, [...rescued.lost].sort(), [...rescued.warnings]];
+  const { values } = rescued;
+  const lost = [...rescued.lost].sort();
+  const warnings = [...rescued.warnings];
   const lines = [
     `${data}: rescued ${counted(values, "value")} from ${from}; ${counted(lost.length, "key")} lost`,
     ...lost.map((key) => `lost: ${printable(JSON.stringify(key))}`),

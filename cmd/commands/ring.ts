@@ -129,7 +129,8 @@ function moveCells({ partition, node, way, state, values = 0, valuesExpected, st
 function shortages({ partitions, nodes, copies }: RingReport): (readonly [isBad: boolean, text: string])[] {
   const holders = nodes.filter((node) => node.partitions.length > 0).length;
   const numbers = (isWanted: (complete: number) => boolean) => partitions.flatMap((one) => (isWanted(one.complete) ? [one.partition] : []));
-  const [none, few] = [numbers((complete) => complete === 0), numbers((complete) => complete > 0 && complete < Math.min(copies, holders))];
+  const none = numbers((complete) => complete === 0);
+  const few = numbers((complete) => complete > 0 && complete < Math.min(copies, holders));
   const lagging = new Set(partitions.flatMap((one) => one.copies.flatMap(({ node, isLagging }) => (isLagging ? printable(node) : []))));
   return [
     ...(none.length > 0 ? [[true, `unavailable, because no complete copy is in reach: ${rangesText(none)}`] as const] : []),

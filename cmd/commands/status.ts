@@ -83,7 +83,8 @@ function keysOf({ keys, count, agreedKeys = 0 }: NodeReport): string {
 export function primaryRows({ primary, clock }: NodeReport, paint: Paint): string[][] {
   if (primary === undefined) return [];
   const { name, role, term, failoverMs, hasSecondCopy, differing, splits, startedWithout } = primary;
-  const [voters, pending] = [votersInEffect(primary), primary.voters?.pending];
+  const voters = votersInEffect(primary);
+  const pending = primary.voters?.pending;
   const isWell = (hasSecondCopy || voters !== undefined) && (role === "primary" || role === "follower");
   return [
     ["primary", paint(isWell ? "green" : "red", escaped(primarySummary(primary)))],

@@ -42,8 +42,9 @@ export const watch = createCommand({
   async run({ prefix, types, json, ...connection }, { stdout, stderr }) {
     const paint = createPaint(stdout);
     await withClient(connection, async (client) => {
-      const onBreak = ({ code, message }: ConcordError): void =>
-        void stderr.write(`concord watch: ${code === "unavailable" ? printable(message) : "connection lost; reconnecting"}\n`);
+      const onBreak = ({ code, message }: ConcordError): void => {
+        stderr.write(`concord watch: ${code === "unavailable" ? printable(message) : "connection lost; reconnecting"}\n`);
+      };
       for await (const event of client.watch({ prefix, onBreak })) {
         await writeAll(stdout, `${json ? jsonLine(event) : textLine(event, paint, types)}\n`);
       }

@@ -43,7 +43,8 @@ export function* sortInSteps<T>(items: readonly T[], compare: (a: T, b: T) => nu
   if (items.length <= STEP.items) return items.toSorted(compare);
   const left = yield* sortInSteps(items.slice(0, items.length >> 1), compare);
   const right = yield* sortInSteps(items.slice(items.length >> 1), compare);
-  let [l, r] = [0, 0];
+  let l = 0;
+  let r = 0;
   return yield* collect(items, () =>
     r === right.length || (l < left.length && compare(left[l]!, right[r]!) <= 0) ? left[l++] : right[r++],
   );

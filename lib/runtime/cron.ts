@@ -72,7 +72,11 @@ export function createCronSchedule(text: string, onTime: (at: Date) => void): Ti
   };
   const options = { noOverlap: true, timezone: "UTC", suppressMissedWarning: true };
   const tasks = patternsOf(text).map((pattern) => schedule(pattern, onEither, options));
-  return { stop: () => tasks.forEach((task) => void task.destroy()) };
+  return {
+    stop() {
+      for (const task of tasks) void task.destroy();
+    },
+  };
 }
 
 /**
@@ -81,7 +85,8 @@ export function createCronSchedule(text: string, onTime: (at: Date) => void): Ti
  */
 export function patternsOf(text: string): readonly string[] {
   const fields = text.trim().split(/\s+/);
-  const [dayOfMonth, dayOfWeek] = [fields.length - 3, fields.length - 1];
+  const dayOfMonth = fields.length - 3;
+  const dayOfWeek = fields.length - 1;
   if (fields.length < 5 || [dayOfMonth, dayOfWeek].some((i) => /^[*?]/.test(fields[i]!))) return [text];
   return [fields.with(dayOfWeek, "*").join(" "), fields.with(dayOfMonth, "*").join(" ")];
 }

@@ -47,7 +47,8 @@ export function createLog(name: string, options: LogOptions = {}): Log {
   const prefix = paint(colorOf(name))(`[${name}]`);
   const textOf = ({ args }: LogObject): string => args.join(" ").replace(CONTROL, "?");
   const coloured = (entry: LogObject): string => {
-    const [text, type] = [textOf(entry), entry.type];
+    const text = textOf(entry);
+    const { type } = entry;
     if (type === "error") return paint("red")(text);
     if (type === "warn") return paint("yellow")(text);
     return type === "debug" ? paint("gray")(text) : text;
@@ -57,7 +58,11 @@ export function createLog(name: string, options: LogOptions = {}): Log {
     timed: (entry) => `${entry.date.toISOString()} ${entry.type.padEnd(LEVEL_WIDTH)} ${prefix} ${coloured(entry)}`,
     json: (entry) => JSON.stringify({ time: entry.date.toISOString(), level: entry.type, node: name, message: textOf(entry) }),
   };
-  const reporter = { log: (entry: LogObject) => void stream.write(`${formatters[form](entry)}\n`) };
+  const reporter = {
+    log: (entry: LogObject) => {
+      stream.write(`${formatters[form](entry)}\n`);
+    },
+  };
   // By default consola collapses repeated lines, which would hide a flapping peer.
   const consolaOptions: Partial<ConsolaOptions> = { level: silent ? SILENT : LEVELS[level], reporters: [reporter], throttle: 0 };
   const consola = createConsola(consolaOptions);

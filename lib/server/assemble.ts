@@ -95,7 +95,9 @@ export async function assemble(resources: Resources, options: NodeOptions & Pick
   const { name, address, log, access, server, storage, disk, time, random, policies, parts, modes } = resources;
   const core = createCore(resources, options);
   const { node, kv, httpLinks, round, clock, publish, shutdown, valueBytesMax } = core;
-  const [replica, gate, stopping] = [node.replica, round.gate, shutdown.signal];
+  const { replica } = node;
+  const { gate } = round;
+  const stopping = shutdown.signal;
   const { primary, forwarding, ring, agreement, agreed } = addModes(resources, core, options);
 
   const keyspace = new Keyspace(kv, parts.routers, stopping, core.firstCopy);
@@ -190,7 +192,8 @@ function runningNodeOf({ name, address, server }: Resources, core: Core, served:
 function addModes(resources: Resources, core: Core, options: NodeOptions) {
   const { name, address, log, access, server, storage, disk, backend, agreedPlan, parts, modes } = resources;
   const { node, kv, httpLinks: links, round, clock, publish, valueBytesMax, fail } = core;
-  const [replica, gate] = [node.replica, round.gate];
+  const { replica } = node;
+  const { gate } = round;
   if (options.voters?.length === 0 && resources.data.ring === undefined)
     parts.add(guardDroppedVoters(replica.membership, resources.dropped, log));
   const primary = modes.primary?.primaryPartOf({ address, access, server, node, kv, round, gate, log }, options);
@@ -251,7 +254,12 @@ function startTicking(node: Node, { time, parts }: Resources, options: NodeOptio
   // node-cron calls `tick` every second, and `node.tick` sends the pings that are due.
   const ticker = (options.createTicker ?? createCronTicker)(tick);
   parts.add({ stop: () => ticker.stop() });
-  if (options.scrub !== undefined) parts.add(createCronSchedule(options.scrub, () => void node.scrub("scheduled")));
+  if (options.scrub !== undefined)
+    parts.add(
+      createCronSchedule(options.scrub, () => {
+        node.scrub("scheduled");
+      }),
+    );
   tick();
 }
 
@@ -285,7 +293,9 @@ function createCore(resources: Resources, options: NodeOptions) {
     replica,
     storage,
     clock,
-    defer: (run) => void setImmediate(run),
+    defer: (run) => {
+      setImmediate(run);
+    },
     later: afterAtLeast,
     saveVoterRecord: resources.voters?.save,
   });
@@ -313,7 +323,8 @@ function createCore(resources: Resources, options: NodeOptions) {
     log.write("error", `this node has stopped: ${error.message}`);
     resolveFailed(error);
   };
-  const [publish, shutdown] = [createBulletin(node), new AbortController()];
+  const publish = createBulletin(node);
+  const shutdown = new AbortController();
   return {
     node,
     kv,

@@ -24,7 +24,8 @@ export function createFirstRound(
   othersAreReady: () => boolean,
   fetchesOnDemand: () => boolean,
 ): FirstRound {
-  const [gate, clientGate] = [createGate(), createGate()];
+  const gate = createGate();
+  const clientGate = createGate();
   const end = (): void => {
     clearTimeout(timer);
     gate.open();
@@ -33,12 +34,16 @@ export function createFirstRound(
   const timer = setTimeout(end, waitMsMax);
   const hasMetAll = (): boolean => othersAreReady() && replica.membership.members().every(({ status }) => status !== "unknown");
   const isComplete = (): boolean => replica.repairingWith === undefined && replica.load.wantedPulls === 0 && hasMetAll();
-  const check = (): void => void (!gate.isOpen && isComplete() && end());
+  const check = (): void => {
+    if (!gate.isOpen && isComplete()) end();
+  };
   return {
     gate,
     clientGate,
     check,
-    onEvent: ({ kind }) => void (kind !== "members-changed" && check()),
+    onEvent: ({ kind }) => {
+      if (kind !== "members-changed") check();
+    },
     onTick() {
       check();
       if (!clientGate.isOpen && fetchesOnDemand() && hasMetAll()) clientGate.open();

@@ -54,7 +54,9 @@ function combine(clients: HttpServer, peers: HttpServer | undefined, sentinel: H
     setGrpcHandler: (handler) => clients.setGrpcHandler?.(handler),
     renew: (tls) => all.forEach((server) => server.renew(tls)),
     abortResponses: (shouldAbort) => all.forEach((server) => server.abortResponses(shouldAbort)),
-    close: async (deadlineMs) => void (await Promise.all(all.map((server) => server.close(deadlineMs)))),
+    close: async (deadlineMs) => {
+      await Promise.all(all.map((server) => server.close(deadlineMs)));
+    },
   };
 }
 

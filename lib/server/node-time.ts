@@ -73,7 +73,8 @@ export function openNodeTime({ machine, folder, stampMs, isEmpty, log }: NodeTim
 export function createClockLines(log: Log): (time: Pick<ClusterTime, "clockAheadMs" | "isClockInMajority" | "takeStep">) => void {
   let reportedMs = 0;
   return (time) => {
-    const [steppedMs, aheadMs] = [time.takeStep(), time.clockAheadMs];
+    const steppedMs = time.takeStep();
+    const aheadMs = time.clockAheadMs;
     if (Math.abs(steppedMs) > CLOCK_OFF_MS)
       log.write("warn", `this node's cluster time was ${offText(-steppedMs)} the other nodes and has been corrected`);
     const isOff = Math.abs(aheadMs) > CLOCK_OFF_MS;

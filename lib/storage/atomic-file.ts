@@ -56,7 +56,8 @@ async function checkNew(path: string): Promise<void> {
 async function writeAll(draft: string, path: string, parts: AsyncIterable<Uint8Array>): Promise<number> {
   const failed = (error: unknown): Promise<never> => Promise.reject(fileError(path, error));
   const file = await open(draft, "w", FILE_MODE).catch(failed);
-  let [bytes, synced] = [0, 0];
+  let bytes = 0;
+  let synced = 0;
   try {
     for await (const part of parts) {
       await file.appendFile(part).catch(failed);

@@ -77,7 +77,8 @@ export async function openDiskStorage({ folder }: LmdbStorageOptions): Promise<D
 
 /** The data file is only known by its name, because a compaction replaces it. */
 function watchFiles(folder: string): DiskStorage["whyGone"] {
-  const [data, wal] = [join(folder, DATA_FILE), join(folder, WAL_FILE)];
+  const data = join(folder, DATA_FILE);
+  const wal = join(folder, WAL_FILE);
   const { ino } = statSync(wal);
   const message =
     `the data in ${folder} was deleted, moved or replaced while the node ran: put it back or restore a backup, and start this node again. ` +

@@ -28,7 +28,9 @@ export interface Features {
 }
 
 /** What each feature adds to the format's number. */
-const [VOTERS, NEW_KINDS, ONE_HISTORY] = [1, 2, 4];
+const VOTERS = 1;
+const NEW_KINDS = 2;
+const ONE_HISTORY = 4;
 const FORMAT_MAX = STORAGE_FORMAT + VOTERS + NEW_KINDS + ONE_HISTORY;
 
 export const MARKER_FILE = "concord-format.json";

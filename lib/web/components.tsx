@@ -25,11 +25,12 @@ export function Curl({ client, request }: { readonly client: ApiClient; readonly
   const [isCopied, setCopied] = useState(false);
   const line = curlOf(request, { base: client.shownBase, hasToken: client.hasToken });
   useEffect(() => setCopied(false), [line]);
-  const copy = (): void =>
-    void navigator.clipboard.writeText(line).then(
+  const copy = (): void => {
+    navigator.clipboard.writeText(line).then(
       () => setCopied(true),
       () => undefined,
     );
+  };
   return (
     <div class="curl">
       <code>{line}</code>

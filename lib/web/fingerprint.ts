@@ -23,7 +23,8 @@ export function fingerprintsOf(hashes: readonly (string | undefined)[]): Readonl
   for (const hash of hashes) {
     if (hash === undefined || prints.has(hash)) continue;
     const others = [...prints.values()];
-    const [shape, sound] = [hash32(hash, 1), hash32(hash, 2)];
+    const shape = hash32(hash, 1);
+    const sound = hash32(hash, 2);
     let colour = shape % COLOURS;
     if (others.length < COLOURS) while (others.some((other) => other.colour === colour)) colour = (colour + 3) % COLOURS;
     let syllables = 2;
@@ -38,7 +39,8 @@ function cellsOf(bits: number): boolean[] {
   const fifteen = bits & 0x7fff;
   const drawn = fifteen === 0 || fifteen === 0x7fff ? 0x2a95 : fifteen;
   return Array.from({ length: 25 }, (_, at) => {
-    const [row, column] = [Math.floor(at / 5), at % 5];
+    const row = Math.floor(at / 5);
+    const column = at % 5;
     return ((drawn >>> (row * 3 + (column > 2 ? 4 - column : column))) & 1) === 1;
   });
 }

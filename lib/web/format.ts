@@ -32,7 +32,8 @@ export function size(bytes: number): string {
 
 /** The time of day, with the date if it is not today. */
 export function clockTime(ms: number, nowMs = Date.now()): string {
-  const [time, now] = [new Date(ms), new Date(nowMs)];
+  const time = new Date(ms);
+  const now = new Date(nowMs);
   const ofDay = time.toLocaleTimeString("en-GB");
   return time.toDateString() === now.toDateString() ? ofDay : `${time.toLocaleDateString("en-CA")} ${ofDay}`;
 }
@@ -73,7 +74,8 @@ export function fromDifference(text: string, others: readonly string[], charsMax
     return at < 0 ? characters.length : at;
   };
   const rivals = others.filter((other) => other !== text);
-  const [first, kept] = [Math.min(...rivals.map(differsAt)), Math.max(1, charsMax - DIFFERENCE_CHARS - 1)];
+  const first = Math.min(...rivals.map(differsAt));
+  const kept = Math.max(1, charsMax - DIFFERENCE_CHARS - 1);
   const fits = [text, ...rivals].every((one) => one.length <= charsMax);
   return rivals.length === 0 || fits || first <= kept + 1 ? text : `…${characters.slice(first - kept).join("")}`;
 }
@@ -86,7 +88,8 @@ export function keyText(stored: string, charsMax = Infinity, others: readonly st
   const nameOf = (key: string): string[] => Array.from(visible(key.replace(RESERVED, "")));
   const db = RESERVED.exec(stored)![1];
   const suffix = db === undefined ? "" : ` (db ${Number.parseInt(db, 16)})`;
-  const [name, room] = [nameOf(stored), charsMax - suffix.length];
+  const name = nameOf(stored);
+  const room = charsMax - suffix.length;
   if (name.length <= room) return name.join("") + suffix;
   const differsAt = Math.max(-1, ...others.map(nameOf).map((other) => name.findIndex((character, at) => character !== other[at])));
   const head = Math.floor(room / 3);

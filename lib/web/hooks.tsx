@@ -67,10 +67,14 @@ export function usePolled<T>(client: ApiClient, path: string, everyMs = POLL_MS)
         reply.ok ? { value: jsonOf(reply) as T, updatedMs: Date.now(), error: undefined } : { ...before, error: reply },
       );
       clearTimeout(timer);
-      timer = setTimeout(() => (document.hidden ? undefined : void poll()), everyMs);
+      timer = setTimeout(wake, everyMs);
     };
-    const wake = (): void => (document.hidden ? undefined : void poll());
-    reload.current = () => void poll();
+    const wake = (): void => {
+      if (!document.hidden) void poll();
+    };
+    reload.current = () => {
+      void poll();
+    };
     document.addEventListener("visibilitychange", wake);
     void poll();
     return () => {

@@ -68,7 +68,9 @@ function ClusterPage({
         choice={choice}
         see={<SeeView client={client} clients={clients} onGrown={onGrown} onMoment={setMoment} />}
         moment={moment}
-        onAway={() => void leave()}
+        onAway={() => {
+          void leave();
+        }}
       />
     </AllClients.Provider>
   );
@@ -98,8 +100,12 @@ function Frame({ client, choice, see, moment, onAway }: FrameProps) {
   }, [value?.name]);
   const isAway = error?.code === "away";
   // Keys that are on the screen stay with their node: a form may be open, and another node may hold other values.
-  useEffect(() => void (isAway && (view === "run" || (view === "keys" && value === undefined)) && onAway?.()), [error, view]);
-  useEffect(() => void (isAway && view === "keys" && onAway?.()), [view]);
+  useEffect(() => {
+    if (isAway && (view === "run" || (view === "keys" && value === undefined))) onAway?.();
+  }, [error, view]);
+  useEffect(() => {
+    if (isAway && view === "keys") onAway?.();
+  }, [view]);
   return (
     <>
       <header>

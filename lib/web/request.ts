@@ -56,7 +56,9 @@ export function createApiClient(base: string, shownBase = base.replace(/\/$/, ""
     get hasToken() {
       return token !== undefined;
     },
-    logIn: (given) => void (token = given),
+    logIn: (given) => {
+      token = given;
+    },
     async send(request) {
       try {
         const response = await fetchWithToken(request, AbortSignal.timeout(TIMEOUT_MS));

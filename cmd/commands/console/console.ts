@@ -100,7 +100,9 @@ async function withOwnNode(values: Values<typeof args> & { readonly port: string
   for (const line of [...(neighbours === undefined ? [] : [neighbours.line]), ...(values["cli-only"] ? [] : mergeLines(given.merge))])
     terminal.stderr.write(`concord console: ${line}\n`);
   let hasInput = terminal.stdin.isTTY === true;
-  const onOpen = (opened: Interface): void => void (prompt = opened.once("line", () => (hasInput = true)));
+  const onOpen = (opened: Interface): void => {
+    prompt = opened.once("line", () => (hasInput = true));
+  };
   try {
     const failed = node.failed.then((error): never => {
       throw new Failure(EXIT.storage, `the node has stopped: ${error.message}`, { cause: error });

@@ -31,7 +31,8 @@ export async function* exportedLines(
   onWait: (reason: string) => void,
 ): AsyncGenerator<ExportedLines> {
   const path = `/v1/export?prefix=${encodeURIComponent(prefix)}`;
-  let [asksForParts, hasStarted] = [inParts, false];
+  let asksForParts = inParts;
+  let hasStarted = false;
   let last: string | undefined;
   let failingSinceMs: number | undefined;
   for (;;) {
@@ -76,9 +77,13 @@ async function* completeLines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator
     }
     const bytes = Buffer.concat([...pending, chunk.subarray(0, end)]);
     pending = end === chunk.length ? [] : [chunk.subarray(end)];
-    let [count, lastEnd] = [0, 0];
+    let count = 0;
+    let lastEnd = 0;
     for (let at = bytes.indexOf(NEW_LINE); at >= 0; at = bytes.indexOf(NEW_LINE, at + 1)) {
-      if (MORE.compare(bytes, Math.max(0, at - MORE.length), at) !== 0) [count, lastEnd] = [count + 1, at + 1];
+      if (MORE.compare(bytes, Math.max(0, at - MORE.length), at) !== 0) {
+        count += 1;
+        lastEnd = at + 1;
+      }
     }
     yield { bytes, count, lastKey: count === 0 ? undefined : keyOfLast(bytes.subarray(0, lastEnd)) };
   }

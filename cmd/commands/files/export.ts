@@ -50,7 +50,8 @@ export const exportCommand = createCommand({
     const writer = createWriter(json ? "json" : format, prefix);
     const progress = createProgress("export", stderr);
     const target = (await namesStream(out, stdout)) ? toOutput(printableOutput(stdout)) : await toFile(out);
-    let [keys, lost] = [0, 0];
+    let keys = 0;
+    let lost = 0;
     let isUnconfirmed = false;
     try {
       await withFailoverClient(connection, async (client) => {

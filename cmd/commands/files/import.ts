@@ -123,8 +123,12 @@ async function load(input: Input, client: Client, flags: Flags, progress: Progre
   const target = databaseIn(flags.database);
   const databases = new Set([target ?? input.database ?? 0]);
   for await (const batch of input.read({
-    warn: (message, count = 1) => void warnings.set(message, (warnings.get(message) ?? 0) + count),
-    incomplete: (reason) => void (incomplete ??= reason),
+    warn: (message, count = 1) => {
+      warnings.set(message, (warnings.get(message) ?? 0) + count);
+    },
+    incomplete: (reason) => {
+      incomplete ??= reason;
+    },
   })) {
     await loader.add(batch.flatMap((parsed) => applyPrefixes(parsed, flags, target, databases) ?? []));
     records += batch.length;

@@ -57,7 +57,9 @@ export function createLoader(options: LoadOptions): Loader {
   let failure: unknown;
 
   // Responses arrive in any order, so the list is sorted before it is cut.
-  const trimRejections = (): void => void tally.rejections.sort((a, b) => a.line - b.line).splice(REJECTIONS_MAX);
+  const trimRejections = (): void => {
+    tally.rejections.sort((a, b) => a.line - b.line).splice(REJECTIONS_MAX);
+  };
   const refuse = (rejection: Rejection): void => {
     tally.refused++;
     if (tally.rejections.push(rejection) >= 2 * REJECTIONS_MAX) trimRejections();
@@ -72,11 +74,18 @@ export function createLoader(options: LoadOptions): Loader {
 
   const flush = async (): Promise<void> => {
     if (records.length === 0) return;
-    const [sent, body, mustBeOrdered] = [records, lines.join("\n"), hasRepeated];
-    [records, lines, chars, hasRepeated] = [[], [], 0, false];
+    const sent = records;
+    const body = lines.join("\n");
+    const mustBeOrdered = hasRepeated;
+    records = [];
+    lines = [];
+    chars = 0;
+    hasRepeated = false;
     if (mustBeOrdered) await Promise.all(inFlight);
     const request: Promise<void> = send(sent, body)
-      .catch((error: unknown) => void (failure ??= error))
+      .catch((error: unknown) => {
+        failure ??= error;
+      })
       .finally(() => inFlight.delete(request));
     inFlight.add(request);
     if (mustBeOrdered) await request;

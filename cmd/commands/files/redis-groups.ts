@@ -30,11 +30,13 @@ function membersOf(fields: Fields): GroupMember[] {
   const group = textOfBytes(fields.get("name") as Buffer);
   const position = parseStreamId(String(fields.get("last-delivered-id")))!;
   const consumers = (fields.get("consumers") as unknown[]).map(fieldsIn).map((one): GroupMember => {
-    const [consumer, seenMs] = [textOfBytes(one.get("name") as Buffer), numberIn(one.get("seen-time")) ?? 0];
+    const consumer = textOfBytes(one.get("name") as Buffer);
+    const seenMs = numberIn(one.get("seen-time")) ?? 0;
     return { kind: "consumer", group, consumer, seenMs, activeMs: one.has("active-time") ? numberIn(one.get("active-time")) : seenMs };
   });
   const pending = (fields.get("pending") as [Buffer, Buffer, number, number][]).map(([id, owner, time, count]): GroupMember => {
-    const [deliveredMs, deliveries] = [numberIn(time) ?? 0, numberIn(count) ?? 1];
+    const deliveredMs = numberIn(time) ?? 0;
+    const deliveries = numberIn(count) ?? 1;
     return { kind: "pending", group, id: parseStreamId(String(id))!, consumer: textOfBytes(owner), deliveredMs, deliveries };
   });
   const entriesRead = numberIn(fields.get("entries-read"));

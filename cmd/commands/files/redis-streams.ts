@@ -72,7 +72,8 @@ export class StreamCommands {
   }
 
   #addToGroup(element: GroupElement): void {
-    const [key, group] = [this.#key, bytesOf(element.group)];
+    const key = this.#key;
+    const group = bytesOf(element.group);
     if ("lastDeliveredId" in element) {
       this.#groups.set(group, element);
       return this.#emit(["XGROUP", "CREATE", key, group, "0", "MKSTREAM"]);

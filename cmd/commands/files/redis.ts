@@ -154,7 +154,8 @@ const READERS: Readonly<Record<string, ReadValue>> = {
   async hash({ send, hasFieldTtls }, name) {
     const all = inPairs((await send("HGETALL", name)) as Buffer[]);
     const ttlsMs = hasFieldTtls ? await fieldTtlsOf(send, name, all) : [];
-    const [members, ttls]: [string[], string[]] = [[], []];
+    const members: string[] = [];
+    const ttls: string[] = [];
     for (const [at, [field, value]] of all.entries()) {
       const ttlMs = ttlsMs[at] ?? NO_TTL;
       if (ttlMs === GONE) continue;
@@ -187,7 +188,8 @@ const READERS: Readonly<Record<string, ReadValue>> = {
 /** Empty if the records alone give the same stream. Redis before 7.0 reports only the last id. */
 function streamHeadIn(reply: readonly Buffer[], lastRecordId: string): string[] {
   const info = new Map(inPairs(reply).map(([name, value]) => [String(name), String(value)]));
-  const [lastId, maxDeletedId = "0-0"] = [info.get("last-generated-id"), info.get("max-deleted-entry-id")];
+  const lastId = info.get("last-generated-id");
+  const maxDeletedId = info.get("max-deleted-entry-id") ?? "0-0";
   const removed = Number(info.get("entries-added") ?? info.get("length")) - Number(info.get("length"));
   return lastId === lastRecordId && maxDeletedId === "0-0" && removed === 0 ? [] : [JSON.stringify({ lastId, maxDeletedId, removed })];
 }

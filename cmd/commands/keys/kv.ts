@@ -273,7 +273,11 @@ export const ls = createCommand({
       ...((prefix !== undefined || types) && { prefix: prefix ?? "" }),
       ...(match !== undefined && { match }),
       ...(type !== undefined && { type }),
-      ...(partial && { onUnavailable: (why: string) => void (unavailable = why) }),
+      ...(partial && {
+        onUnavailable: (why: string) => {
+          unavailable = why;
+        },
+      }),
       ...(limit !== undefined && { limit: readLimit(limit) }),
       ...(reverse && { reverse }),
     };

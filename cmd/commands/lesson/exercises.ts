@@ -64,7 +64,8 @@ export const WRITTEN_APART: readonly Exercise[] = [
       const [write] = size.writes;
       if (write === undefined) return "size does not exist: write it again, then cut the link before you delete and change it";
       const addressOf = (name: string): string | undefined => size.holders.find((holder) => holder.name === name)?.address;
-      const [first, second] = [addressOf("node1"), addressOf("node2")];
+      const first = addressOf("node1");
+      const second = addressOf("node2");
       if (first === undefined || second === undefined) return "the nodes must be called node1 and node2";
       const [atFirst, atSecond] = await Promise.all([view.whyAt(first, "size"), view.whyAt(second, "size")]);
       const deleted = deletedIn(atFirst);
@@ -141,7 +142,8 @@ export const WATCH: readonly Exercise[] = [
   {
     goal: "orders holds the number of orders, and is updated automatically.",
     async check({ read, count }) {
-      const [orders, actual] = [await read("orders"), await count("order/")];
+      const orders = await read("orders");
+      const actual = await count("order/");
       if (orders === undefined) return "there is no key orders yet";
       return Number(orders.value) === actual ? undefined : `orders is ${JSON.stringify(orders.value)}, but there are ${actual}`;
     },
@@ -195,7 +197,8 @@ export const NOT_PROMISED: readonly Exercise[] = [
   {
     goal: "seat/1 has one owner again, and refund/seat/1 names the other one.",
     async check({ why, read }) {
-      const [seat, refund] = [await why("seat/1"), await read("refund/seat/1")];
+      const seat = await why("seat/1");
+      const refund = await read("refund/seat/1");
       if (differing(seat) !== undefined) return differing(seat);
       if (seat.writes.length !== 1) return `seat/1 has ${seat.writes.length} owners`;
       if (refund === undefined) return "refund/seat/1 does not exist: one customer paid and got no seat";

@@ -69,10 +69,8 @@ function withVoters(goal: string, judge: (view: ClusterView) => Promise<Missing>
 
 async function allOrdersAreStored(view: ClusterView): Promise<Missing> {
   const stored = Object.values((await view.read("orders"))?.value ?? {});
-  const [missing, repeated] = [
-    ORDERS.filter((one) => !stored.includes(one)),
-    ORDERS.filter((one) => stored.indexOf(one) < stored.lastIndexOf(one)),
-  ];
+  const missing = ORDERS.filter((one) => !stored.includes(one));
+  const repeated = ORDERS.filter((one) => stored.indexOf(one) < stored.lastIndexOf(one));
   if (missing.length > 0) return `no job orders ${listed(missing)}`;
   return repeated.length > 0 ? `more than one job orders ${listed(repeated)}` : undefined;
 }

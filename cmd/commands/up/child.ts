@@ -80,7 +80,10 @@ export function startChild(plan: NodePlan, program: Program, env: Environment, w
     kill(signal) {
       try {
         // Windows ends a process at once on any signal. A node also stops cleanly when its channel closes.
-        if (process.platform === "win32" && signal === "SIGTERM" && child.connected) return (child.disconnect(), true);
+        if (process.platform === "win32" && signal === "SIGTERM" && child.connected) {
+          child.disconnect();
+          return true;
+        }
         return child.kill(signal);
       } catch {
         return false;

@@ -34,7 +34,10 @@ export function followNode({ port }: Pick<NodePlan, "port">, { isStarting, onEve
 
   const listen = async (): Promise<void> => {
     const incoming = await open(port, lastId, () => onReplaying(true)).finally(() => setTimeout(() => onReplaying(false), REPLAY_MS));
-    if (isStopped) return void incoming.destroy();
+    if (isStopped) {
+      incoming.destroy();
+      return;
+    }
     current = incoming;
     onReached(true);
     try {
@@ -47,10 +50,13 @@ export function followNode({ port }: Pick<NodePlan, "port">, { isStarting, onEve
       if (!isStopped) onReached(false);
     }
   };
-  const reconnect = (): void => {
-    if (!isStopped) timer = setTimeout(() => void listen().then(reconnect, reconnect), isStarting() ? RETRY_STARTING_MS : RETRY_STOPPED_MS);
+  const connect = (): void => {
+    listen().then(reconnect, reconnect);
   };
-  listen().then(reconnect, reconnect);
+  const reconnect = (): void => {
+    if (!isStopped) timer = setTimeout(connect, isStarting() ? RETRY_STARTING_MS : RETRY_STOPPED_MS);
+  };
+  connect();
   return () => {
     isStopped = true;
     clearTimeout(timer);

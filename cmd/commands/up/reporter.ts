@@ -96,7 +96,8 @@ export function createReporter(supervisor: Supervisor): Reporter {
       onReached(isReached) {
         // Our child has exited, so a node that responds was started in another terminal.
         if (supervisor.stateOf(plan.name) !== "stopped") return;
-        const [state, atMs] = [isReached ? "up" : "stopped", Date.now()];
+        const state = isReached ? "up" : "stopped";
+        const atMs = Date.now();
         const change = { nodes: { [plan.name]: { state, ours: !isReached } } };
         const viewed = timeline.now.nodes.find(({ name }) => name === plan.name);
         if (viewed?.state !== state) emit(() => ({ name: "node", data: { atMs, node: plan.name, is: state }, change }));

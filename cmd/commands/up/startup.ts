@@ -132,8 +132,10 @@ function isSettled({ peers, partitions, moves }: NodeReport): boolean {
 
 /** The returned function prints each stage once, and each reason that lasts. It throws a Failure when nothing has changed for too long. */
 function createProgress({ print, patienceMs = PATIENCE_MS }: StartupOptions): (missing: Missing, all: readonly Seen[]) => void {
-  const [printed, states] = [new Set<string>(), new Set<string>()];
-  let [printedMs, advancedMs] = [0, 0];
+  const printed = new Set<string>();
+  const states = new Set<string>();
+  let printedMs = 0;
+  let advancedMs = 0;
   const printOnce = (line: string): void => {
     if (printed.has(line)) return;
     printed.add(line);

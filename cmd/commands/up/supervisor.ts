@@ -149,7 +149,9 @@ export function createSupervisor({ plans: first, planNext, start, onLost, stop }
       return isControlledByPage;
     },
     stateOf: (name) => slots.get(name)!.state,
-    listen: (given) => void (listeners = given),
+    listen: (given) => {
+      listeners = given;
+    },
     async do(name, action) {
       const slot = slots.get(name);
       if (slot === undefined) throw new HttpError(404, `there is no ${JSON.stringify(name)} here`);

@@ -129,7 +129,10 @@ export function createTimeline(initial: ClusterView): Timeline {
       return `event: begin\ndata: ${state}\n\n${events.map((event) => Buffer.from(event.bytes).toString("utf8")).join("")}`;
     },
     forget() {
-      [before, events, quiet, bytes] = [now, [], 0, 0];
+      before = now;
+      events = [];
+      quiet = 0;
+      bytes = 0;
       last++;
     },
   };

@@ -133,8 +133,12 @@ async function runCluster(values: Values<typeof args>, terminal: Terminal): Prom
   await checkPorts(plans, pagePort);
   await checkEtcd(values);
   const paint = createPaint(stdout);
-  const print = (line: string): void => void stdout.write(`${line}\n`);
-  const logError = (line: string): void => void stderr.write(`concord up: ${line}\n`);
+  const print = (line: string): void => {
+    stdout.write(`${line}\n`);
+  };
+  const logError = (line: string): void => {
+    stderr.write(`concord up: ${line}\n`);
+  };
   for (const warning of await checkEarlierRun(plans)) logError(warning);
   print(paint("gray", `starting ${plans.length} ${plans.length === 1 ? "node" : "nodes"} …`));
   let isUp = false;

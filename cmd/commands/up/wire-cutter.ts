@@ -17,7 +17,9 @@ export interface CutPorts {
 const ports = new Map<Socket, number>();
 let cutPorts: ReadonlySet<number> = new Set();
 
-const destroySocket = (socket: Socket): void => void socket.destroy(Object.assign(new Error("the wire is cut"), { code: "EHOSTUNREACH" }));
+const destroySocket = (socket: Socket): void => {
+  socket.destroy(Object.assign(new Error("the wire is cut"), { code: "EHOSTUNREACH" }));
+};
 
 subscribe("net.client.socket", (message) => {
   const { socket } = message as { readonly socket: Socket };

@@ -141,8 +141,14 @@ export class EtcdClient {
     const probe = (endpoint: Endpoint): void => {
       const call = { ...READ, endpoint, timeoutMs: probeMs, signal: stream.signal };
       const check = (): Promise<unknown> => this.#gateway.call("/v3/kv/range", encodeRange({ key, countOnly: true }), call);
-      const fail = (error: unknown): void => ((silence = error), stop());
-      if (!stream.signal.aborted) timer = setTimeout(() => void check().then(() => probe(endpoint), fail), probeMs);
+      const fail = (error: unknown): void => {
+        silence = error;
+        stop();
+      };
+      if (!stream.signal.aborted)
+        timer = setTimeout(() => {
+          check().then(() => probe(endpoint), fail);
+        }, probeMs);
     };
     const onMessage = (message: unknown, endpoint: Endpoint): void => {
       const raw = message as RawWatch;

@@ -77,7 +77,9 @@ class Handler implements Dispatcher.DispatchHandler {
     this.#resolve = resolve;
     this.#reject = reject;
     // After a stall of this process, timers run before sockets are read. The answer may already be waiting there.
-    const expire = (): void => void setImmediate(() => this.#lose(`no answer within ${Math.round(exchange.timeoutMs)} ms`));
+    const expire = (): void => {
+      setImmediate(() => this.#lose(`no answer within ${Math.round(exchange.timeoutMs)} ms`));
+    };
     this.#timer = setTimeout(expire, exchange.timeoutMs);
     if (exchange.signal?.aborted === true) this.#onAbort();
     else exchange.signal?.addEventListener("abort", this.#onAbort);

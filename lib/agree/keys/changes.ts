@@ -28,7 +28,9 @@ export class Changes {
     this.#watchers.add(entry);
     if (this.#outage !== undefined) watcher.onOutage?.(this.#outage);
     if (this.#stream === undefined) void this.#follow((this.#stream = new AbortController()).signal);
-    return () => void (this.#watchers.delete(entry) && this.#watchers.size === 0 && this.close());
+    return () => {
+      if (this.#watchers.delete(entry) && this.#watchers.size === 0) this.close();
+    };
   }
 
   close(): void {
@@ -45,7 +47,10 @@ export class Changes {
     while (!signal.aborted) {
       try {
         const { header } = await link.send((client, options) => client.range({ key: names.all, countOnly: true }, options));
-        if (seen?.clusterId !== header.clusterId || seen.revision > header.revision) [seen, hasGap] = [header, true];
+        if (seen?.clusterId !== header.clusterId || seen.revision > header.revision) {
+          seen = header;
+          hasGap = true;
+        }
         const onOpen = (): void => {
           brokenMs = undefined;
           if (this.#outage !== undefined) this.#setOutage(undefined);

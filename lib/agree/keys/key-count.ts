@@ -26,7 +26,10 @@ export class KeyCount {
     this.#dueMs = Infinity;
     const request = { key: names.keys, end: prefixEnd(names.keys), countOnly: true };
     const result = await link.client.range(request).catch(() => undefined);
-    if (result !== undefined) [this.value, this.#revision] = [result.count, result.header.revision];
+    if (result !== undefined) {
+      this.value = result.count;
+      this.#revision = result.header.revision;
+    }
     const pauseMs = Math.min(PAUSE_FACTOR * (performance.now() - startMs), PAUSE_MS_MAX);
     this.#dueMs = performance.now() + Math.max(PAUSE_MS_MIN, result === undefined ? 0 : pauseMs);
   }

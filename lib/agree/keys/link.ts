@@ -91,7 +91,7 @@ export class Link {
     const controller = new AbortController();
     const running = { controller, sinceMs: performance.now(), header: this.#header };
     this.#running.add(running);
-    this.#timer ??= setTimeout(() => void this.#onTimer(), SLOW_MS).unref();
+    this.#timer ??= this.#startTimer(SLOW_MS);
     try {
       const answer = await call(this.client, { signal: controller.signal, timeoutMs: CALL_MS_MAX });
       if (typeof answer === "object" && "header" in answer) this.#note(answer.header as Header);
@@ -133,7 +133,13 @@ export class Link {
   async #onTimer(): Promise<void> {
     const [oldest] = this.#running;
     if (oldest !== undefined && performance.now() - oldest.sinceMs >= SLOW_MS) await this.#check();
-    this.#timer = this.#running.size === 0 ? undefined : setTimeout(() => void this.#onTimer(), SLOW_MS / 2).unref();
+    this.#timer = this.#running.size === 0 ? undefined : this.#startTimer(SLOW_MS / 2);
+  }
+
+  #startTimer(afterMs: number): NodeJS.Timeout {
+    return setTimeout(() => {
+      void this.#onTimer();
+    }, afterMs).unref();
   }
 
   async #check(): Promise<void> {

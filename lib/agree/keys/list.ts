@@ -35,7 +35,9 @@ export async function listRecords({ link, names }: EtcdAccess, options: RemoteRa
   let revision = options.revision === undefined ? undefined : revisionOfTag(link.clusterId, options.revision);
   if (revision === undefined && options.revision !== undefined)
     throw new ConcordError("unavailable", "etcd was replaced while its keys were being listed; start again");
-  let [keysLeft, bytesLeft, step] = [Math.max(1, Math.min(options.limit, PAGE_KEYS_MAX)), options.bytesMax ?? Infinity, FIRST_STEP];
+  let keysLeft = Math.max(1, Math.min(options.limit, PAGE_KEYS_MAX));
+  let bytesLeft = options.bytesMax ?? Infinity;
+  let step = FIRST_STEP;
   let last: string | undefined;
   const page = (cursor: string | undefined): RecordPage => ({ records, folders, cursor, revision: tagOf(link.clusterId, revision ?? 1) });
   if (reverse) spans.reverse();

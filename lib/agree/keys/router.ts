@@ -48,8 +48,12 @@ export function createAgreedRouter(etcd: EtcdKv, prefixes: Prefixes, stored: Ord
     watch: (prefix, watcher) =>
       etcd.watch(prefix, {
         onEvent: (event) => watcher.onEvent(event),
-        onGap: () => void (mayHold(prefix) && watcher.onGap()),
-        onOutage: (outage) => void (mayHold(prefix) && watcher.onOutage?.(outage && { ...outage, affects: mayHold })),
+        onGap: () => {
+          if (mayHold(prefix)) watcher.onGap();
+        },
+        onOutage: (outage) => {
+          if (mayHold(prefix)) watcher.onOutage?.(outage && { ...outage, affects: mayHold });
+        },
       }),
   };
 }

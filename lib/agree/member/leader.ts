@@ -33,7 +33,10 @@ export class Leader {
   }
 
   async #apply(change: GroupChange, nameOf: (member: GroupMember) => string): Promise<void> {
-    if (change.kind === "add") return void (await this.#client.memberAdd([change.peerUrl]));
+    if (change.kind === "add") {
+      await this.#client.memberAdd([change.peerUrl]);
+      return;
+    }
     const { id, peerUrl, isLearner } = change.member;
     if (change.kind === "remove") {
       await this.#client.memberRemove(id);

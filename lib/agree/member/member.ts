@@ -95,7 +95,10 @@ export class EtcdMember implements AgreementBackend {
     if (this.#folder.state.name === undefined) await this.#folder.save({ name: newName(nodes) });
     await this.#runner.refreshTls();
     await this.#observe(nodes);
-    if (await this.#restart.step(this.#status, this.#successor(nodes))) [this.#status, this.#servedMs] = [undefined, performance.now()];
+    if (await this.#restart.step(this.#status, this.#successor(nodes))) {
+      this.#status = undefined;
+      this.#servedMs = performance.now();
+    }
     const { pending, peerUrl, group } = this.#folder.state;
     const hasMoved = peerUrl !== this.#settings.peerUrl;
     if ((group === undefined || hasMoved) && !this.#runner.isRunning && !nodes.hasTriedAll()) {

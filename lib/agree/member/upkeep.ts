@@ -68,7 +68,8 @@ export class Upkeep {
       await this.#client.compact(header.revision, { timeoutMs: COMPACT_TIMEOUT_MS }).catch((error: unknown) => {
         if (!isEtcdError(error, "compacted")) throw error;
       });
-      [this.#compacted, this.#baseBytes] = [header.revision, usedBytes];
+      this.#compacted = header.revision;
+      this.#baseBytes = usedBytes;
     }
     // etcd counts the pages that a compaction frees only after later writes, and an alarm prevents those.
     const isStuck = hasSpaceAlarm(status) && !due.disarm && header.revision > this.#defragmented;

@@ -45,7 +45,8 @@ export interface FormattedReply {
 export function formatEncodedReply(bytes: Buffer, at = 0): FormattedReply | undefined {
   const lineEnd = bytes.indexOf("\r\n", at, "latin1");
   if (lineEnd < 0) return undefined;
-  const [sign, rest] = [String.fromCharCode(bytes[at]!), bytes.toString("utf8", at + 1, lineEnd)];
+  const sign = String.fromCharCode(bytes[at]!);
+  const rest = bytes.toString("utf8", at + 1, lineEnd);
   const end = lineEnd + 2;
   if (sign === "+") return { text: rest, end };
   if (sign === "-") return { text: `Error: ${rest.replace(/^ERR /, "")}`, end };

@@ -23,7 +23,8 @@ const START_MAX = 2 ** 46;
 /** Numbers start at random, so that a cursor from another node or an earlier start is not mistaken for one of these. */
 export function createCursors(): Cursors {
   const known = new Map<string, string>();
-  let [last, chars] = [Math.floor(Math.random() * START_MAX), 0];
+  let last = Math.floor(Math.random() * START_MAX);
+  let chars = 0;
   const adopt = (cursor: string, after: string): void => {
     chars += after.length - (known.get(cursor)?.length ?? 0);
     known.delete(cursor);

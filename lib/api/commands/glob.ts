@@ -31,7 +31,8 @@ export function literalPrefixOf(pattern: string): string {
 
 /** Only the last star is tried again, so the time is not exponential. The limit on steps keeps it from being quadratic. */
 function matchesAll(parts: readonly Part[], text: readonly string[]): boolean {
-  let [part, at] = [0, 0];
+  let part = 0;
+  let at = 0;
   let star = -1;
   let starAt = 0;
   for (let steps = STEPS_PER_CHARACTER * (text.length + parts.length); at < text.length; steps--) {

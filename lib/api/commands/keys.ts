@@ -293,7 +293,8 @@ async function scan(store: CommandContext, [cursor, ...options]: readonly Buffer
   let limit = 10;
   let kind: string | undefined;
   for (let at = 0; at < options.length; at += 2) {
-    const [word, value] = [optionName(options[at]), options[at + 1]];
+    const word = optionName(options[at]);
+    const value = options[at + 1];
     if (value === undefined) throw syntaxError(`${word.slice(0, 40)} needs a value`);
     if (word === "MATCH") pattern = parseKeyPattern(value);
     else if (word === "COUNT") limit = parseInteger(value);

@@ -16,7 +16,8 @@ export const MULTI_KEY_COMMANDS: readonly Command[] = [
     keys: TWO_KEYS,
     about: "Copies the value of a key to another key",
     run(store, [source, named, ...options]) {
-      let [destination, replaces] = [named!, false];
+      let destination = named!;
+      let replaces = false;
       for (let at = 0; at < options.length; at++) {
         const word = optionName(options[at]);
         if (word === "REPLACE") replaces = true;

@@ -19,7 +19,8 @@ export class RecentPops {
   }
 
   note(stored: Buffer): void {
-    const [key, nowMs] = [stored.toString("utf8"), this.#nowMs()];
+    const key = stored.toString("utf8");
+    const nowMs = this.#nowMs();
     const span = this.#spans.get(key);
     const fromMs = span !== undefined && nowMs - span.untilMs < IDLE_MS ? span.fromMs : nowMs;
     // A Map keeps the order of insertion, so its first key is the one that has been idle longest.

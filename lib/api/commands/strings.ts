@@ -104,7 +104,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     about: "Returns the values of several keys",
     run: (store, keys) =>
       readInTurns(store, keys, function* ({ values }) {
-        const [budget, effort] = [new ReplyBudget(), new Effort()];
+        const budget = new ReplyBudget();
+        const effort = new Effort();
         const replies: Reply[] = [];
         for (const key of keys) {
           const value = values.kv.get(keyOf(key));
@@ -157,7 +158,8 @@ export const STRING_COMMANDS: readonly Command[] = [
     about: "Returns a substring; both offsets are inclusive, and negative ones count from the end",
     run({ values }, [key, start, end]) {
       const bytes = read(values.kv.get(keyOf(key!))) ?? EMPTY;
-      const [from, to] = [parseInteger(start!), parseInteger(end!)];
+      const from = parseInteger(start!);
+      const to = parseInteger(end!);
       const indexOf = (at: number): number => (at < 0 ? Math.max(0, bytes.length + at) : at);
       return from < 0 && to < from ? EMPTY : bytes.subarray(indexOf(from), indexOf(to) + 1);
     },

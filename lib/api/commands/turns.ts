@@ -40,7 +40,9 @@ export function inTurns<T>(steps: Steps<T>): T | Promise<T> {
 function schedule(): void {
   if (isScheduled) return;
   isScheduled = true;
-  setImmediate(() => void resumeWaiting());
+  setImmediate(() => {
+    void resumeWaiting();
+  });
 }
 
 /** Those who wait get one turn together. The input that follows gets another. */

@@ -79,7 +79,10 @@ export function createAccess(options: AccessOptions): Access {
     const { incoming } = c.env;
     const { authorization = "", from = "" } = incoming.headers;
     const verdict = checker.check(authorization, { method: incoming.method ?? "", path: rawUrl(c.env), from });
-    if (verdict.kind === "stranger") return void (c.res = await deny(c, unknownSender(authorization)));
+    if (verdict.kind === "stranger") {
+      c.res = await deny(c, unknownSender(authorization));
+      return;
+    }
     const denial = verdict.kind === "full" ? TOO_MANY_SENDERS : certificates ? checkCertificate(incoming) : undefined;
     if (verdict.kind === "again") {
       c.res = json(c, verdict.challenge, 401, { ...FOR_PEERS, ...(await discardBody(incoming)) });

@@ -106,7 +106,8 @@ function markPartial({ isPartial, keyspace }: AppDeps, { path }: Route): Middlew
 function createEntry({ meter, onRejected }: AppDeps): (match: RouteMatch) => Middleware {
   const meterOf = createRouteMeters(meter);
   // Clients that do not read their values must not lock out peers and monitoring.
-  const [keysUnread, othersUnread] = [new UnreadBudget(), new UnreadBudget()];
+  const keysUnread = new UnreadBudget();
+  const othersUnread = new UnreadBudget();
   return ({ route, routesOfPath: [first] }) => {
     const isDescribed = first !== undefined && "operation" in first;
     const errorField = route !== undefined && "errorField" in route ? route.errorField : "error";

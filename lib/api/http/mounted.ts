@@ -89,7 +89,9 @@ export function createMounted({ path, ownMachineOnly, names }: MountedOptions): 
     ),
     listener: (incoming, outgoing) => handleRequest({ fetch }, bind(incoming, outgoing)),
     fetch: (request) => fetch(request, { incoming: incomingOf(request), outgoing: noSocket(), client: THIS_PROCESS, isInProcess: true }),
-    serve: (given) => void (app = given),
+    serve: (given) => {
+      app = given;
+    },
     abortResponses(matches) {
       for (const { incoming, outgoing } of streaming) if (matches(incoming)) outgoing.destroy();
     },

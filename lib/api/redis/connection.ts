@@ -553,7 +553,10 @@ export class Connection implements Session, Subscriber, Client {
     const isOmitted = this.#output.omitsNext();
     const onReply = (reply: Reply): void => {
       slot.reply = isOmitted ? NO_REPLY : reply;
-      if (isExclusive) [this.#isExclusive, this.#exclusiveBytes] = [false, 0];
+      if (isExclusive) {
+        this.#isExclusive = false;
+        this.#exclusiveBytes = 0;
+      }
       this.#bytesBehindWait = undefined;
       this.#flushSoon();
     };

@@ -58,7 +58,9 @@ export class Login {
       access.onDenied(from, problem);
       throw new CommandError(`WRONGPASS invalid username-password pair: ${problem}`);
     }
-    [this.#token, this.#role, this.#roleSource] = [token, role, tokens];
+    this.#token = token;
+    this.#role = role;
+    this.#roleSource = tokens;
   }
 
   /** Throws CommandError. */

@@ -86,7 +86,8 @@ export class Output {
   async sendPages(pages: Pages): Promise<void> {
     const budget = new ReplyBudget();
     const bodies: Buffer[] = [];
-    let [type, length] = ["", 0];
+    let type = "";
+    let length = 0;
     try {
       await pages((page) => {
         const bytes = encodeReplies([page], this.#protocol);

@@ -19,7 +19,10 @@ export interface ReaderLimits {
 const LENGTH_CHARS_MAX = 20;
 const LINE_BYTES_MAX = 64 * 1024;
 
-const [CR, LF, STAR, DOLLAR] = [0x0d, 0x0a, 0x2a, 0x24];
+const CR = 0x0d;
+const LF = 0x0a;
+const STAR = 0x2a;
+const DOLLAR = 0x24;
 
 /** Queued packets are joined in pieces of this size, so that a long pipeline is never in memory twice. */
 const JOINED_BYTES = 64 * 1024;
@@ -93,7 +96,8 @@ export class CommandReader {
     const rest = this.#buffer.length - this.#at;
     if (this.#queuedBytes === 0 || rest + this.#queuedBytes < this.#neededBytes) return false;
     const wanted = Math.min(this.#queuedBytes, Math.max(JOINED_BYTES, this.#neededBytes - rest));
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     while (bytes < wanted) bytes += this.#queued[count++]!.length;
     this.#buffer = Buffer.concat([this.#buffer.subarray(this.#at), ...this.#queued.splice(0, count)]);
     this.#at = 0;
@@ -123,7 +127,10 @@ export class CommandReader {
     // An idle connection must not keep its last command in memory.
     const command = this.#command;
     this.#command = [];
-    if (this.#at === this.#buffer.length) [this.#buffer, this.#at] = [EMPTY, 0];
+    if (this.#at === this.#buffer.length) {
+      this.#buffer = EMPTY;
+      this.#at = 0;
+    }
     return command;
   }
 

@@ -33,7 +33,8 @@ export const WAIT_COMMANDS: readonly SessionCommand[] = [
 ];
 
 function waitFor(session: Session, nodes: Buffer, ms: Buffer): number | Promise<number> {
-  const [peers, timeoutMs] = [parseInteger(nodes), parseInteger(ms)];
+  const peers = parseInteger(nodes);
+  const timeoutMs = parseInteger(ms);
   if (timeoutMs < 0) throw new CommandError("ERR timeout is negative");
   return session.waitFor(peers, timeoutMs);
 }

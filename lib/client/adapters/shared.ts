@@ -10,7 +10,10 @@ export async function readValues(store: AdaptedClient, keys: readonly string[]):
 }
 
 export async function writeValues(store: AdaptedClient, entries: readonly PutEntry[]): Promise<void> {
-  if (store.putMany !== undefined) return void (await store.putMany(entries));
+  if (store.putMany !== undefined) {
+    await store.putMany(entries);
+    return;
+  }
   await Promise.all(
     entries.map(({ key, value, ttlMs, contentType }) =>
       store.put(key, value, { ttlMs, ...(contentType === undefined ? {} : { contentType }) }),

@@ -56,7 +56,8 @@ function collectionIn(line: string): CollectionText | undefined {
   if (elements !== undefined) return { ...about, brackets: "[]", members: elements.map((text) => ({ text, ttl: undefined })) };
   const ttls = membersOf(fields.get("fieldTtls") ?? "");
   const members = Array.from(membersOf(pair.valueText) ?? [], ([name, json]) => {
-    const [quoted, seconds] = [JSON.stringify(name), ttls?.get(name)];
+    const quoted = JSON.stringify(name);
+    const seconds = ttls?.get(name);
     return { text: `${quoted}:${json}`, ttl: seconds && `${quoted}:${seconds}` };
   });
   return { ...about, brackets: "{}", members };

@@ -23,7 +23,10 @@ export function translatePair(parsed: Parsed, { warn }: Report): Parsed | undefi
   members.set("value", pair.valueText);
   if (!translateBase64(members)) return { line: parsed.line, key: parsed.key, why: '"base64" is true, and "value" is not base64' };
   translateType(members, warn);
-  if (!translateExpiry(members, warn)) return void warn("keys that have already expired were skipped");
+  if (!translateExpiry(members, warn)) {
+    warn("keys that have already expired were skipped");
+    return undefined;
+  }
   return { ...parsed, fields: jsonObject([...members]).slice(1) };
 }
 
@@ -48,7 +51,9 @@ function translateExpiry(members: Members, warn: Report["warn"]): boolean {
     members.set("ttl", String(leftMs / 1000));
     return leftMs > 0;
   };
-  const [seconds, atSeconds, ttl] = [take("expiration_ttl"), take("expiration"), tryParse(members.get("ttl"))];
+  const seconds = take("expiration_ttl");
+  const atSeconds = take("expiration");
+  const ttl = tryParse(members.get("ttl"));
   if (seconds !== undefined) members.set("ttl", String(seconds));
   else if (atSeconds !== undefined) return expireAt(atSeconds * 1000);
   // Redis reports -1 for a key without a TTL, and -2 for one that is gone.
@@ -75,7 +80,8 @@ function translateType(members: Members, warn: Report["warn"]): void {
 
 /** The members to set; undefined if the type is not one of Redis, or the value has another shape. */
 function typedValueOf(type: string, json: string, warn: Report["warn"]): Readonly<Record<string, string>> | undefined {
-  const [isObject, isArray] = [json.startsWith("{"), json.startsWith("[")];
+  const isObject = json.startsWith("{");
+  const isArray = json.startsWith("[");
   if (type === "string") return {};
   if (type === "hash" && isObject) return { merge: '"fields"' };
   if (type === "set" && isArray) return { merge: '"union"' };
@@ -93,7 +99,8 @@ function scoresOf(json: string): string | undefined {
   const pairs = elementsOf(json)?.map((element) => {
     const members = membersOf(element);
     if (members === undefined || [...members.keys()].some((name) => name !== "value" && name !== "score")) return undefined;
-    const [name = '""', score = "0"] = [members.get("value"), members.get("score")];
+    const name = members.get("value") ?? '""';
+    const score = members.get("score") ?? "0";
     return name.startsWith('"') ? `${name}:${score.replace("Infinity", "inf")}` : undefined;
   });
   return pairs === undefined || pairs.includes(undefined) ? undefined : `{${pairs.join(",")}}`;

@@ -36,7 +36,9 @@ export async function shapeOf(text: () => Text, sample: string): Promise<JsonSha
 
 async function shapeOfObject(text: Text): Promise<Pick<JsonShape, "kind" | "members">> {
   const members = new Map<string, string>();
-  const set = (name: string, json: string): void => void (members.size < MEMBERS_MAX && members.set(name, json));
+  const set = (name: string, json: string): void => {
+    if (members.size < MEMBERS_MAX) members.set(name, json);
+  };
   let objects = 0;
   let hasMore = false;
   const shouldSplit: ShouldSplit = ({ depth, isArray, name }) => {
@@ -82,7 +84,9 @@ async function scan(text: Text, shouldSplit: ShouldSplit, visit: (part: Part) =>
   let isDone = false;
   const splitter = new JsonSplitter(
     (container) => !isDone && shouldSplit(container),
-    (part) => void (isDone ||= visit(part)),
+    (part) => {
+      isDone ||= visit(part);
+    },
   );
   try {
     for await (const chunk of text) {

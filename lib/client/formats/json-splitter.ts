@@ -29,7 +29,13 @@ export interface Part {
 /** Whether to split a container further. Otherwise it becomes one part. */
 export type ShouldSplit = (container: Container) => boolean;
 
-const [NEW_LINE, QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_ARRAY, CLOSE_ARRAY] = [0x0a, 0x22, 0x5c, 0x7b, 0x7d, 0x5b, 0x5d];
+const NEW_LINE = 0x0a;
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+const OPEN_ARRAY = 0x5b;
+const CLOSE_ARRAY = 0x5d;
 const SPACE = /\s/;
 const LITERAL_END = /[\s,\]}:]/;
 

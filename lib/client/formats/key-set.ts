@@ -35,7 +35,8 @@ export class KeySet {
     const slots = this.#slots;
     const mask = slots.length / 2 - 1;
     for (let at = low & mask; ; at = (at + 1) & mask) {
-      const [slotLow, slotHigh] = [slots[at * 2]!, slots[at * 2 + 1]!];
+      const slotLow = slots[at * 2]!;
+      const slotHigh = slots[at * 2 + 1]!;
       if (slotLow === 0 && slotHigh === 0) return at * 2;
       if (slotLow === low && slotHigh === high) return -1;
     }
@@ -45,7 +46,8 @@ export class KeySet {
     const before = this.#slots;
     this.#slots = new Uint32Array(before.length * 2);
     for (let at = 0; at < before.length; at += 2) {
-      const [low, high] = [before[at]!, before[at + 1]!];
+      const low = before[at]!;
+      const high = before[at + 1]!;
       if (low === 0 && high === 0) continue;
       const free = this.#find(low, high);
       this.#slots[free] = low;

@@ -17,7 +17,8 @@ export const readConsul: Reader = (text, { warn }) =>
     readObject(part, (members) => {
       const { line } = part;
       const get = (name: string): unknown => tryParse(members.get(name.toLowerCase()) ?? members.get(name));
-      const [key, value] = [get("Key"), get("Value")];
+      const key = get("Key");
+      const value = get("Value");
       if (typeof key !== "string") return { line, why: "the record has no key" };
       // Folders have the value null.
       const bytes = bytesOfBase64(value === null ? "" : value);
@@ -38,7 +39,10 @@ export function isEtcd({ kind, members }: JsonShape): boolean {
 
 /** etcd omits empty values, so a dump made with --keys-only looks like one of empty values. `allowEmpty` accepts it as that. */
 export async function* readEtcd(text: Text, report: Report, allowEmpty: boolean): AsyncGenerator<readonly Parsed[]> {
-  let [keys, expected, hasValues, hasMore] = [0, 0, false, false];
+  let keys = 0;
+  let expected = 0;
+  let hasValues = false;
+  let hasMore = false;
   yield* readParts(text, splitWrapper("kvs"), (part) => {
     if (part.name === "count") expected += Number(tryParse(part.text));
     if (part.name === "more") hasMore ||= part.text === "true";
@@ -85,7 +89,8 @@ const readDocuments: Reader = (text, report) =>
   readParts(text, splitRecords, (part) => readObject(part, (members) => parseDocument(members, part.line, report)));
 
 async function* readWrappedDocuments(text: Text, report: Report): AsyncGenerator<readonly Parsed[]> {
-  let [documents, expected] = [0, 0];
+  let documents = 0;
+  let expected = 0;
   yield* readParts(text, splitWrapper("docs", "rows"), (part) => {
     if (part.name === "total_rows") expected = Number(part.text);
     if (part.name === "db_info") expected = Number((tryParse(part.text) as { doc_count?: unknown } | null)?.doc_count);
@@ -94,7 +99,10 @@ async function* readWrappedDocuments(text: Text, report: Report): AsyncGenerator
     documents++;
     return readObject(part, (members) => {
       const inRow = members.has("_id") ? undefined : members.get("doc");
-      if (inRow === "null") return void report.warn(DELETED);
+      if (inRow === "null") {
+        report.warn(DELETED);
+        return undefined;
+      }
       return parseDocument(membersOf(inRow ?? "") ?? members, part.line, report);
     });
   });
@@ -109,8 +117,14 @@ const RESERVED = /^_(?:id|rev|revisions|revs_info|conflicts|deleted_conflicts|lo
 function parseDocument(members: Members, line: number, { warn }: Report): Parsed | undefined {
   const id = keyOfJson(members.get("_id"));
   if (id === undefined) return { line, why: "the document has no _id string (query a view with include_docs=true)" };
-  if (members.get("_deleted") === "true") return void warn(DELETED);
-  if (/^_(?:design|local)\//.test(id)) return void warn("design and local documents were skipped");
+  if (members.get("_deleted") === "true") {
+    warn(DELETED);
+    return undefined;
+  }
+  if (/^_(?:design|local)\//.test(id)) {
+    warn("design and local documents were skipped");
+    return undefined;
+  }
   if (members.has("_attachments")) warn("attachments were not imported");
   if (members.has("_conflicts")) warn("conflicting revisions were not imported");
   return recordOf(line, id, jsonObject([...members].filter(([name]) => !RESERVED.test(name))));

@@ -12,7 +12,8 @@ export async function* readProperties(text: Text): AsyncGenerator<readonly Parse
   const readLine = (raw: string, number: number): Parsed[] => {
     const content = raw.replace(INDENT, "");
     if (open === undefined && /^(?:[#!]|$)/.test(content)) return [];
-    const [line, joined] = [open?.line ?? number, (open?.text ?? "") + content];
+    const line = open?.line ?? number;
+    const joined = (open?.text ?? "") + content;
     if (joined.length > RECORD_CHARS_MAX) throw recordTooLong(line);
     open = endsWithEscape(content) ? { line, text: joined.slice(0, -1) } : undefined;
     return open === undefined ? [parseProperty(joined, line)] : [];
@@ -30,7 +31,8 @@ function endsWithEscape(text: string): boolean {
 function parseProperty(text: string, line: number): Parsed {
   let end = 0;
   while (end < text.length && !"=: \t\f".includes(text[end]!)) end += text[end] === "\\" ? 2 : 1;
-  const [key, value] = [unescaped(text.slice(0, end)), unescaped(text.slice(end).replace(SEPARATOR, ""))];
+  const key = unescaped(text.slice(0, end));
+  const value = unescaped(text.slice(end).replace(SEPARATOR, ""));
   if (key !== undefined && value !== undefined) return recordOf(line, key, JSON.stringify(value));
   return { line, key, why: "\\u must be followed by four hex digits; write a backslash as \\\\" };
 }

@@ -47,8 +47,10 @@ const MEDIA_TYPE = /^(?:application|audio|binary|font|haptics|image|message|mode
 
 function parseRow({ line, cells }: Row, table: Table, report: Report): Parsed | undefined {
   const { names, keyAt, valueAt, typeAt, asText } = table;
-  if (table.headerLine > 0 && names.every((name, at) => cells[at]?.trim() === name))
-    return void report.warn("repeated header rows were skipped");
+  if (table.headerLine > 0 && names.every((name, at) => cells[at]?.trim() === name)) {
+    report.warn("repeated header rows were skipped");
+    return undefined;
+  }
   const type = typeAt === undefined ? "" : (cells[typeAt] ?? "").trim();
   const isExported = type === "text" || type === "json" || MEDIA_TYPE.test(type);
   const cellAt = (at: number): string => (asText ? (cells[at] ?? "") : cleanCell(cells[at] ?? "", table, isExported ? undefined : report));

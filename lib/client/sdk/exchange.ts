@@ -184,7 +184,9 @@ async function* readBody({ body }: Response, signal?: AbortSignal): AsyncGenerat
   if (body === null) return;
   const reader = (body as ReadableStream<Uint8Array>).getReader();
   const cancel = (): Promise<void> => reader.cancel().catch(() => undefined);
-  const stop = (): void => void cancel();
+  const stop = (): void => {
+    void cancel();
+  };
   signal?.addEventListener("abort", stop);
   let ended = false;
   try {

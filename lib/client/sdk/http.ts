@@ -87,7 +87,10 @@ function responseOf(incoming: IncomingMessage, idleTimeoutMs: number, timeoutErr
         clearTimeout(timer);
       }
     },
-    cancel: () => Promise.resolve(void incoming.destroy()),
+    cancel: () => {
+      incoming.destroy();
+      return Promise.resolve();
+    },
   };
   const headers = { get: (name: string) => incoming.headers[name]?.toString() ?? null };
   return { status: incoming.statusCode, headers, body: { getReader: () => reader } } as unknown as Response;

@@ -22,7 +22,8 @@ export function slicesOf(json: string): string[] {
  */
 export async function* elementsIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new TextDecoder();
-  let [text, hasBegun] = ["", false];
+  let text = "";
+  let hasBegun = false;
   for await (const chunk of chunks) {
     text += decoder.decode(chunk, { stream: true });
     let at = 0;
@@ -53,7 +54,8 @@ const VALUE = '"value"';
 /** Replaces the value of each "value" property with a string that contains its JSON text. Nested ones stay part of the outer text. */
 export function valuesAsTexts(json: string): string {
   const colon = /\s*:/y;
-  let [result, copied] = ["", 0];
+  let result = "";
+  let copied = 0;
   for (let at = json.indexOf('"'); at >= 0; at = json.indexOf('"', at)) {
     const end = endOfString(json, at);
     colon.lastIndex = end;
@@ -68,7 +70,12 @@ export function valuesAsTexts(json: string): string {
   return result + json.slice(copied);
 }
 
-const [QUOTE, COMMA, OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x22, 0x2c, 0x5b, 0x5d, 0x7b, 0x7d];
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const OPEN_ARRAY = 0x5b;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
 
 /** Returns the index of the comma or bracket that ends the element or property at `from`. */
 function endOfPart(json: string, from: number): number {

@@ -49,7 +49,10 @@ export function createLock(nodes: Nodes): (name: string, options?: LockOptions) 
         if ("fence" in result && nowMs - result.sentMs < ttlMs / 2) return hold(name, ttlMs, send, result, nodes.addresses.length);
         const why = "fence" in result ? new ClientError("timeout", "the lock was granted too late to be used; raise ttlMs") : result;
         const isTaken = why.code === "condition-failed";
-        if (isTaken) [answeredMs, mayHold] = [nowMs, false];
+        if (isTaken) {
+          answeredMs = nowMs;
+          mayHold = false;
+        }
         if (why.code === "unreachable" && ++unreached === attempts && attempts >= nodes.addresses.length) throw why;
         if (nowMs - answeredMs > OUTAGE_MS_MAX || (nowMs - startMs >= waitMs && (isTaken || attempts > nodes.addresses.length))) throw why;
         onWait?.(why);
@@ -68,11 +71,15 @@ type Granted = { readonly fence: number; readonly sentMs: number };
 type Send = (method: "PUT" | "DELETE", more: string, stop?: AbortSignal) => Promise<Granted | ClientError>;
 
 function hold(name: string, ttlMs: number, send: Send, { fence, sentMs }: Granted, nodeCount: number): Lock {
-  const [lost, ended] = [new AbortController(), new AbortController()];
+  const lost = new AbortController();
+  const ended = new AbortController();
   let timer: ReturnType<typeof setTimeout> | undefined;
   let untilMs = 0;
   let why = "it was not renewed in time";
-  const end = (): void => (clearTimeout(timer), ended.abort());
+  const end = (): void => {
+    clearTimeout(timer);
+    ended.abort();
+  };
   const lose = (): void => {
     if (!ended.signal.aborted) lost.abort(new ClientError("lock-lost", `the lock ${name} is lost: ${why}`));
     end();
@@ -83,7 +90,9 @@ function hold(name: string, ttlMs: number, send: Send, { fence, sentMs }: Grante
     clearTimeout(timer);
     timer = setTimeout(lose, untilMs - performance.now());
   };
-  const check = (): void => void (performance.now() >= untilMs && lose());
+  const check = (): void => {
+    if (performance.now() >= untilMs) lose();
+  };
   const renew = async (): Promise<void> => {
     for (let waitMs = ttlMs / 4; ;) {
       await pause(waitMs, ended.signal);
@@ -97,7 +106,10 @@ function hold(name: string, ttlMs: number, send: Send, { fence, sentMs }: Grante
     }
   };
   extend(sentMs);
-  renew().catch((error: Error) => ((why = error.message), lose()));
+  renew().catch((error: Error) => {
+    why = error.message;
+    lose();
+  });
   return {
     fence,
     // Timers do not run while the program is busy or paused.

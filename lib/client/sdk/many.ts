@@ -313,7 +313,8 @@ function* splitIntoBatches(operations: readonly BatchOperation[]): Generator<rea
     const size = operation.op === "put" ? sizeOf(operation.value) : 0;
     if (part.length === KEYS_MAX || (part.length > 0 && bytes + size > BATCH_BYTES)) {
       yield part;
-      [part, bytes] = [[], 0];
+      part = [];
+      bytes = 0;
     }
     part.push(operation);
     bytes += size;

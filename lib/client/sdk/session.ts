@@ -38,7 +38,9 @@ export function createSessionMemory(state: SessionState = {}): SessionMemory {
   return {
     seenOf: (key) => seen.get(key),
     // Every read of an agreed key is up to date, and an old token would only make a later write fail.
-    saw: (key, token) => void (token.startsWith("agreed.") || remember(key, { token })),
+    saw: (key, token) => {
+      if (!token.startsWith("agreed.")) remember(key, { token });
+    },
     sawMissing(key) {
       const known = seen.get(key);
       if (known !== undefined) remember(key, { token: known.token, gone: true });

@@ -255,7 +255,8 @@ export async function* readEvents(chunks: AsyncIterable<Uint8Array>): AsyncGener
 }
 
 function parseEvent(block: string, lastId: string): StreamEvent {
-  let [id, event] = [lastId, "message"];
+  let id = lastId;
+  let event = "message";
   const data: string[] = [];
   for (const line of block.split(/\r\n|\n|\r/)) {
     const [, name = "", value = ""] = /^([^:]*):? ?([\s\S]*)$/.exec(line) ?? [];

@@ -103,7 +103,8 @@ export class ExpiryEvents {
       this.#reported.delete(key);
       if (++forgotten % SLICE_KEYS === 0) yield;
     }
-    const [afterMs, untilMs] = [this.#examinedUntilMs, clock.now().wallMs];
+    const afterMs = this.#examinedUntilMs;
+    const untilMs = clock.now().wallMs;
     this.#examinedUntilMs = untilMs;
     // The index lists the deadlines of other writers later than this node's own.
     if (isWatched()) for (const delayMs of [0, SWEEP_FOREIGN_AFTER_MS]) yield* this.#examineIndex(afterMs + delayMs, untilMs + delayMs);

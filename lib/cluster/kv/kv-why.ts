@@ -99,7 +99,8 @@ function replacedBy(sibling: Sibling, gone: readonly Removal[]): string[] {
 function memberWrites({ showing, key, store }: WhyAbout, collection: Collection, gone: readonly Removal[]): MemberWrites {
   const { type } = collection;
   const writes: KvWhyWrite[] = [];
-  let [index, bytes] = [0, 0];
+  let index = 0;
+  let bytes = 0;
   for (const { id, name } of collection.members() as Iterable<HeldMember>) {
     const member = type === "list" ? String(index) : labelOf(type, name);
     const held = store.read(memberKey(key, type, id));

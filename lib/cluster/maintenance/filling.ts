@@ -85,7 +85,10 @@ function fullShare({ membership, placement, store }: Replica, wasFilling: boolea
 
   const onCopied = (source: ClusterMember): void => {
     // An empty peer may have lost its disk too.
-    if (placement.summary().count === 0) return void ahead.delete(source);
+    if (placement.summary().count === 0) {
+      ahead.delete(source);
+      return;
+    }
     hasCopied = true;
     if (ahead.delete(source)) for (const other of ahead) if (!other.isUp || !hasMore(other)) ahead.delete(other);
   };

@@ -7,7 +7,8 @@ import { SOURCE_DOWN, type Share } from "./filling.ts";
 
 /** Undefined if the node is not partitioned. */
 export function ringShareOf(replica: Replica): Share | undefined {
-  const [{ self }, ring] = [replica, ringOf(replica)];
+  const { self } = replica;
+  const ring = ringOf(replica);
   if (ring === undefined) return undefined;
   return {
     isEmpty: ring.stores.held().length === 0,

@@ -83,7 +83,8 @@ export class StopCheck {
   #ask(resumeMs: number): StopQuestion {
     const askedMs = this.#clock.now().monotonicMs;
     this.#requestProof(askedMs - this.#askedMs > resumeMs);
-    [this.#askedMs, this.#isFinished] = [askedMs, false];
+    this.#askedMs = askedMs;
+    this.#isFinished = false;
     const positions = new Map(this.#copies.map((copy) => [copy, copy.pusher.position]));
     const judgeAll = () => this.#judge(askedMs, ({ pusher }) => pusher.position);
     return {

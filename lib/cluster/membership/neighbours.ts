@@ -21,7 +21,8 @@ export interface Neighbours {
 export function neighboursOf(own: string, ids: readonly string[], count = Math.ceil(Math.log2(ids.length))): Neighbours | undefined {
   if (ids.length <= PING_ALL_MAX) return undefined;
   const at = ids.indexOf(own);
-  const [pinged, all] = [new Set<string>(), new Set<string>()];
+  const pinged = new Set<string>();
+  const all = new Set<string>();
   for (let i = 0; i < count; i++) {
     const steps = Math.round(ids.length ** (i / count));
     pinged.add(ids[(at + steps) % ids.length]!);

@@ -414,7 +414,8 @@ export class Node {
     const unanswered = [...(this.#inFlight?.inputs ?? []), ...this.#open.inputs, ...this.#urgent, ...this.#inbox];
     this.#inFlight = undefined;
     this.#open = new WriteBatch();
-    [this.#inbox, this.#urgent] = [[], []];
+    this.#inbox = [];
+    this.#urgent = [];
     for (const { reply } of unanswered) reply?.(undefined);
     this.#pending.rejectAll(cause instanceof ConcordError ? cause : new ConcordError("storage-failed", cause.message, { cause }), 0);
     this.#primary?.stop();

@@ -232,7 +232,8 @@ export class ReversePolling implements Transport {
       polled.answeredMs = this.#nowMs;
       if (received?.kind === "pong") {
         setBounded(this.#pongs, received.instance, 0);
-        return void this.#polled.delete(peer);
+        this.#polled.delete(peer);
+        return undefined;
       }
       if (polled.open === 0) this.#poll(peer);
       if (received !== undefined) this.#handlePolled(peer, received);
@@ -240,7 +241,10 @@ export class ReversePolling implements Transport {
   }
 
   #retryPoll(peer: string, polled: PolledPeer): void {
-    if (this.#nowMs - polled.answeredMs > RETRY_FOR_MS) return void this.#polled.delete(peer);
+    if (this.#nowMs - polled.answeredMs > RETRY_FOR_MS) {
+      this.#polled.delete(peer);
+      return;
+    }
     this.#deps.later(RETRY_MS, () => {
       if (this.#polled.get(peer) === polled && polled.open === 0) this.#poll(peer);
     });
@@ -315,7 +319,10 @@ class Poller {
     this.id = extras?.id ?? "";
     this.#lastPollMs = nowMs;
     const [next, ...others] = this.queued(nowMs);
-    if (next === undefined) return void this.#waiting.push(answer);
+    if (next === undefined) {
+      this.#waiting.push(answer);
+      return;
+    }
     this.#queue = others.map((message) => ({ message, atMs: nowMs }));
     answer(next);
   }

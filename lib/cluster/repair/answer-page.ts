@@ -135,8 +135,14 @@ export class Page {
       return;
     }
     const deferred = this.#deferred.get(key);
-    if (deferred !== undefined) return void deferred.push(dot);
-    if (this.#large?.has(dot) === true) return void this.#deferred.set(key, [dot]);
+    if (deferred !== undefined) {
+      deferred.push(dot);
+      return;
+    }
+    if (this.#large?.has(dot) === true) {
+      this.#deferred.set(key, [dot]);
+      return;
+    }
     const entry = this.#store.wireEntry(key, isGone ? [dot] : []);
     if (this.#large !== undefined && entry.record.length > this.#largeBytes) return this.#defer(entry, dot, this.#large);
     this.#keys.set(key, this.entries.length);

@@ -176,10 +176,8 @@ export class Comparer {
 
   #onDecoded(run: Run, decoded: Decoded, received: Received, now: Now): Output[] {
     const { drops, news, superseded, missing } = decoded;
-    const [onlyOurs, onlyTheirs] = [
-      [...drops.dots(), ...news.dots()],
-      [...superseded, ...missing.dots()],
-    ];
+    const onlyOurs = [...drops.dots(), ...news.dots()];
+    const onlyTheirs = [...superseded, ...missing.dots()];
     if (!this.#matchesSummary(onlyOurs, onlyTheirs, received)) return this.#end(failed(run, "its sketch does not match its summary"));
     const here = { receives: missing.dotCount(), removes: drops.dotCount() };
     const peer = { receives: news.dotCount(), removes: superseded.length };

@@ -46,7 +46,10 @@ export class PullCounts {
   }
 
   onMerged(outcome: MergeOutcome): void {
-    if (outcome instanceof Arrival) return void (this.differences += outcome.old === undefined ? 1 : 2);
+    if (outcome instanceof Arrival) {
+      this.differences += outcome.old === undefined ? 1 : 2;
+      return;
+    }
     const { before, after } = outcome;
     if (before === after) return;
     for (const sibling of after) if (!holds(before, sibling)) this.differences++;

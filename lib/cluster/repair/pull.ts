@@ -316,7 +316,10 @@ export class Pull {
   /** Runs the next step of decoding the peer's sketch. Finishes building this node's own sketch first. */
   #decode(): PullResult | undefined {
     const sketches = this.#sketches!;
-    if (!sketches.isReady) return void sketches.step();
+    if (!sketches.isReady) {
+      sketches.step();
+      return undefined;
+    }
     const page = this.#last!;
     this.#decoding ??= new Decoding(this.#store, sketches, this.#cells!, page.theirs);
     const decoded = this.#decoding.step();

@@ -174,7 +174,10 @@ export class Puller {
     this.stalls.onDiffers(peer, now);
     if (this.#session?.peer === peer) return;
     const wanted = this.#scheduled.get(peer);
-    if (wanted !== undefined) return void this.#scheduled.set(peer, { ...wanted, summary });
+    if (wanted !== undefined) {
+      this.#scheduled.set(peer, { ...wanted, summary });
+      return;
+    }
     const failures = this.#failures.get(peer) ?? 0;
     const backoffMs = failures === 0 ? 0 : Math.min(1000 * 2 ** failures, BACKOFF_MAX_MS);
     const jitterMs = atOnce ? 0 : this.#random.uint32() % (this.#options.jitterMs + 1);

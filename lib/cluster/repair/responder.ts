@@ -63,13 +63,18 @@ export class RepairAnswers {
     this.#stepMax = Math.min(2 * stepMax, this.#options.answerStepMax);
     try {
       const inSteps = this.#inProgress.size < IN_STEPS_MAX;
-      if (resumed === undefined && inSteps && areFragmented(this.#store.context, request.seen, this.#options))
-        return void this.#inProgress.set(request, this.#beginLater(request));
+      if (resumed === undefined && inSteps && areFragmented(this.#store.context, request.seen, this.#options)) {
+        this.#inProgress.set(request, this.#beginLater(request));
+        return undefined;
+      }
       const step = resumed ?? this.#begin(request, inSteps);
       for (;;) {
         const answer = step(stepMax);
         if (answer !== undefined) return answer;
-        if (inSteps) return void this.#inProgress.set(request, step);
+        if (inSteps) {
+          this.#inProgress.set(request, step);
+          return undefined;
+        }
       }
     } catch (error) {
       if (error instanceof ConcordError) return error;

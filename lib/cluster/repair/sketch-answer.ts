@@ -48,7 +48,8 @@ export function* sketchAnswerSteps(
   const isSlow = theirs.cells > CELLS_SHARE * stepMax && areFragmented(store.context, request.seen, options);
   if (isSlow) yield;
   // Context, summary and sketch must form one consistent snapshot.
-  const [seen, summary] = [store.context.clone(), store.summary()];
+  const seen = store.context.clone();
+  const summary = store.summary();
   const ours = sketches.isReady ? sketches.take(theirs.cells) : undefined;
   if (isSlow) yield;
   const base = baseResponse(request, relativeTo(request.seen, seen), summary);

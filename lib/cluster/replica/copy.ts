@@ -103,7 +103,8 @@ export class Copy {
     this.freeze = new Freeze(random);
     const { sketches, puller, postponement, comparer, freeze } = this;
     this.#hides = options.hides;
-    const [ownDots, reports] = [this.#ownDots, this.#reports];
+    const ownDots = this.#ownDots;
+    const reports = this.#reports;
     this.#repairs = new RepairMessages({ store, membership, sketches, puller, postponement, comparer, ownDots, freeze, reports, options });
   }
 

@@ -300,14 +300,15 @@ export class MemberExchange implements GossipView {
    * that membership changes spread quickly. Each difference triggers only one ping, in case the two sides never agree.
    */
   takeBehind(): ClusterMember[] {
-    const [ownIds, missed] = [this.cluster.ids.join(""), this.#missed];
+    const ownIds = this.cluster.ids.join("");
     return this.#deps.membership.members().filter(({ id, isUp, ping }) => {
       if (!this.isPinged(id)) return false;
       // Gossip reports the member as unresponsive, so check it directly.
       if (isUp && ping === undefined && this.#liveness.isSuspected(id)) return true;
       const report = isUp && ping === undefined ? this.#reports.get(id) : undefined;
       if (report?.hash === undefined || report.cluster === undefined) return false;
-      const [here, there] = [this.#memberList.hash + ownIds + missed, report.hash + report.cluster.ids.join("") + report.missed];
+      const here = this.#memberList.hash + ownIds + this.#missed;
+      const there = report.hash + report.cluster.ids.join("") + report.missed;
       const difference = `${here},${there}`;
       if (here === there || this.#pinged.get(id) === difference) return false;
       this.#pinged.set(id, difference);

@@ -138,10 +138,14 @@ export class Assignments {
 
 /** The first item with the lowest score. */
 export function lowest<Item>(items: readonly Item[], scoreOf: (item: Item) => number): Item | undefined {
-  let [best, bestScore]: [Item | undefined, number] = [undefined, Infinity];
+  let best: Item | undefined;
+  let bestScore = Infinity;
   for (const item of items) {
     const score = scoreOf(item);
-    if (score < bestScore) [best, bestScore] = [item, score];
+    if (score < bestScore) {
+      best = item;
+      bestScore = score;
+    }
   }
   return best;
 }

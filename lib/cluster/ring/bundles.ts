@@ -165,7 +165,8 @@ export class Bundles {
   }
 
   #send(to: string, exchange: number, parts: readonly BundlePart[]): Output {
-    const [origin, partitions] = [this.#layout.origin!, this.#copies.stores.partitions];
+    const origin = this.#layout.origin!;
+    const { partitions } = this.#copies.stores;
     return { type: "send", to, message: { kind: "bundle", exchange, origin, partitions, parts } };
   }
 

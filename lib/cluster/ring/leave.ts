@@ -32,7 +32,8 @@ export class RingLeave {
     if (this.isLeaving) return [];
     const obstacle = this.#obstacle(table, zones, live);
     if (obstacle !== undefined) return [ended(obstacle)];
-    [this.#timeoutMs, this.#progressMs] = [timeoutMs, now.monotonicMs];
+    this.#timeoutMs = timeoutMs;
+    this.#progressMs = now.monotonicMs;
     return [{ type: "event", event: { kind: "leave-started" } }];
   }
 
@@ -45,7 +46,10 @@ export class RingLeave {
     if (held.length === 0) return [...this.#node.pings.leave(now), ended("left")];
     const filling = live.flatMap(({ report }) => report.copies.filter(({ state }) => state === "filling"));
     const progress = [held.length, filling.length, filling.reduce((sum, { count }) => sum + count, 0)].join();
-    if (progress !== this.#progress || this.#stores.isDropping) [this.#progress, this.#progressMs] = [progress, now.monotonicMs];
+    if (progress !== this.#progress || this.#stores.isDropping) {
+      this.#progress = progress;
+      this.#progressMs = now.monotonicMs;
+    }
     return now.monotonicMs - this.#progressMs >= this.#timeoutMs ? this.#stay("timeout") : [];
   }
 

@@ -32,11 +32,14 @@ const IDLE_BELOW = 10;
 const QUIET_TICKS = 2;
 
 /** Removals that come faster than checkpoints absorb them would make the clients' writes wait. */
-const [DROP_PAUSE_MS_MIN, DROP_ROWS_PER_MS] = [4, 16];
+const DROP_PAUSE_MS_MIN = 4;
+const DROP_ROWS_PER_MS = 16;
 const IDLE_DROP_ROWS = 4_096;
 
 /** A move may run for minutes beside clients, so its steps then are shorter than those of an unpartitioned repair: about a millisecond. */
-const [PAGE_BYTES_MAX, STEP_ENTRIES_MAX, ANSWER_STEP_MAX] = [256 * 1024, 96, 256];
+const PAGE_BYTES_MAX = 256 * 1024;
+const STEP_ENTRIES_MAX = 96;
+const ANSWER_STEP_MAX = 256;
 
 /** Filling resumes when a few pages fit. */
 const RESUME_BYTES = 4 * PAGE_BYTES_MAX;

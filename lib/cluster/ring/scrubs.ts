@@ -76,7 +76,8 @@ export class Scrubs implements ScrubStatus {
     if (event.kind === "scrub-started") return this.#include(event.reason, [copy], now);
     if (event.kind === "all-refilled") return this.view().waiting === 0 ? [{ type: "event", event }] : [];
     const run = this.#run!;
-    const [sum, next] = [run.report, event.report];
+    const sum = run.report;
+    const next = event.report;
     const counts = COUNTS.map((name) => [name, sum[name] + next[name]] as const);
     run.report = { ...sum, ...Object.fromEntries(counts), tablesWrong: sum.tablesWrong || next.tablesWrong };
     return [];
@@ -114,7 +115,9 @@ export class Scrubs implements ScrubStatus {
 
   #end(run: Run, { monotonicMs }: Now): Output {
     run.report = { ...run.report, tookMs: monotonicMs - run.beganMs };
-    [this.#run, this.#last, this.#lastEndedMs] = [undefined, run, monotonicMs];
+    this.#run = undefined;
+    this.#last = run;
+    this.#lastEndedMs = monotonicMs;
     return { type: "event", event: { kind: "scrub-ended", report: run.report } };
   }
 }

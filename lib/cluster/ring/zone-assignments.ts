@@ -11,7 +11,9 @@
 import { Assignments, lowest, type Move } from "./assignments.ts";
 
 /** Each cost outweighs the smaller ones in any chain. The cost of a step selects the shortest chain, whose steps never exclude each other. */
-const [STEP_COST, COPY_COST, LOAD_COST] = [1, 2 ** 11, 2 ** 23];
+const STEP_COST = 1;
+const COPY_COST = 2 ** 11;
+const LOAD_COST = 2 ** 23;
 
 /** Nodes and zones are numbered from 0. `zones` has the zone of each node. */
 export function assignAcrossZones(before: readonly (readonly number[])[], zones: readonly number[], wanted: number): number[][] {

@@ -62,7 +62,8 @@ export class ZoneList {
     const zones = zonesOf(entries);
     const hasMoved = entries.some(({ id }) => before !== undefined && hasNode(before, id) && zones.get(id) !== this.zones.get(id));
     if (hasMoved) this.#waitsUntilMs = now.monotonicMs + (this.#options.zonesAfterMs ?? ZONES_AFTER_MS);
-    [this.entries, this.zones] = [entries, zones];
+    this.entries = entries;
+    this.zones = zones;
     return true;
   }
 

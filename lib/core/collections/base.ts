@@ -87,7 +87,8 @@ export class JoinedSource implements MemberSource {
   }
 
   get(id: string): Held | undefined {
-    const [old, siblings] = [this.#base.get(id), this.#stored.siblingsOf(id)];
+    const old = this.#base.get(id);
+    const siblings = this.#stored.siblingsOf(id);
     return old === undefined || isReplaced(old, siblings) ? this.#stored.memberOf(id, siblings) : old;
   }
 

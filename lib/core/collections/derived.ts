@@ -190,12 +190,14 @@ export class DerivedRows {
     const place = placeOf(entryKey);
     if (place.part === "intent") return this.#onIntent(place.key, after);
     if (place.part === "stream") this.#onStreamChange(place, before, after);
-    const [oldRow, newRow] = [orderRowOf(place, before), orderRowOf(place, after)];
+    const oldRow = orderRowOf(place, before);
+    const newRow = orderRowOf(place, after);
     if (oldRow !== undefined && oldRow !== newRow) this.overlay.set(oldRow, undefined);
     if (newRow !== undefined && oldRow !== newRow) this.overlay.set(newRow, PRESENT);
     this.#update(place.key, (summary) => {
       const seen = summary.isClearing ? this.clearingOf(place.key)?.seen : undefined;
-      const [old, shown] = [unlessCleared(before, seen), unlessCleared(after, seen)];
+      const old = unlessCleared(before, seen);
+      const shown = unlessCleared(after, seen);
       this.count(summary, place, old, -1);
       this.count(summary, place, shown, 1);
       if (seen !== undefined) this.#onHidden(place.key, seen, after.length - shown.length - (before.length - old.length));
@@ -210,7 +212,8 @@ export class DerivedRows {
 
   /** A large collection takes long to read, so that is left to the cases in which a repair or a rewind has changed the usual order. */
   #onIntent(key: EntryKey, after: Siblings): void {
-    const [old, seen] = [this.clearingOf(key)?.seen, intentIn(after)];
+    const old = this.clearingOf(key)?.seen;
+    const seen = intentIn(after);
     const hidden = old === undefined ? 0 : this.#hidden.get(key);
     this.#hidden.delete(key);
     this.#beginClearing(key, seen);
@@ -244,7 +247,8 @@ export class DerivedRows {
       return;
     }
     this.groupEntries += added;
-    const [oldRows, newRows] = [tallyRowsOf(place, before), tallyRowsOf(place, after)];
+    const oldRows = tallyRowsOf(place, before);
+    const newRows = tallyRowsOf(place, after);
     for (const row of oldRows) if (!newRows.includes(row)) this.#addToTally(row, -1);
     for (const row of newRows) if (!oldRows.includes(row)) this.#addToTally(row, 1);
     const shown = kindOf(id) === "group" ? memberIn("stream", id, after.length > 0 ? after : before, 0) : undefined;
@@ -356,7 +360,8 @@ export class DerivedRows {
     const found = this.#read(key);
     const isDamaged = found === "damaged";
     const summary = isDamaged ? this.summarise(key) : (found ?? emptySummary());
-    const [oldShape, oldDue] = [shapeOf(summary), this.#dueRow(key, summary)];
+    const oldShape = shapeOf(summary);
+    const oldDue = this.#dueRow(key, summary);
     if (!isDamaged) change(summary);
     this.#unwritten.set(key, isEmptySummary(summary) ? undefined : summary);
     this.#unshared.add(key);

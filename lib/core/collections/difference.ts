@@ -66,7 +66,8 @@ function changedAmong(members: readonly Held[], current: MemberSource, { since, 
 }
 
 function isSame(type: CollectionType, a: Held, b: Held): boolean {
-  const [first, second] = [valueJson(type, a), valueJson(type, b)];
+  const first = valueJson(type, a);
+  const second = valueJson(type, b);
   return first === second || canonicalPart(first) === canonicalPart(second);
 }
 
@@ -127,9 +128,11 @@ function contentOf(element: Held): string {
 
 /** For each wanted element, the equal one that it keeps, if any. Both ends are matched first, and the rest greedily. */
 function matchInOrder(read: readonly Held[], wanted: readonly Held[]): (Held | undefined)[] {
-  const [from, to] = [read.map(contentOf), wanted.map(contentOf)];
+  const from = read.map(contentOf);
+  const to = wanted.map(contentOf);
   const shorter = Math.min(from.length, to.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < shorter && from[head] === to[head]) head++;
   while (head + tail < shorter && from.at(-1 - tail) === to.at(-1 - tail)) tail++;
   /** The indexes of each content, the first one last. */

@@ -54,7 +54,8 @@ export interface Ends {
   readonly high: number;
 }
 
-const [BASE, ZERO_DIGIT] = [64, 0x30];
+const BASE = 64;
+const ZERO_DIGIT = 0x30;
 const POSITION_DIGITS = 9;
 /** Enough to number the changes of one write. */
 const RUN_DIGITS = 3;
@@ -114,7 +115,8 @@ export function endsWith(ends: Ends, id: string): Ends {
 export function idBetween(left: string, right: string, suffix: string): string {
   let id = "";
   for (let at = 0, isBounded = true; at + suffix.length < LIST_ID_BYTES_MAX; at++) {
-    const [below, above]: readonly [number, number] = [digitAt(left, at), isBounded ? digitAt(right, at) : BASE];
+    const below = digitAt(left, at);
+    const above: number = isBounded ? digitAt(right, at) : BASE;
     if (above - below > 1) return id + digitsOf(Math.floor((below + above) / 2), 1) + suffix;
     const digit = Math.max(0, below);
     id += digitsOf(digit, 1);

@@ -123,7 +123,8 @@ function streamMembersIn(json: string): Held[] | undefined {
 type Properties = ReadonlyMap<string, string>;
 
 function headIn(properties: Properties): Pick<Held, "id" | "value"> | undefined {
-  const [lastId, maxDeletedId] = [idInJson(properties.get("lastId")), idInJson(properties.get("maxDeletedId"))];
+  const lastId = idInJson(properties.get("lastId"));
+  const maxDeletedId = idInJson(properties.get("maxDeletedId"));
   const removed = Number(properties.get("removed"));
   if (properties.size !== 3 || lastId === undefined || maxDeletedId === undefined) return undefined;
   return Number.isSafeInteger(removed) && removed >= 0
@@ -137,7 +138,8 @@ function groupMemberIn(json: string): Pick<Held, "id" | "value"> | undefined {
 }
 
 function recordIn(properties: Properties, nameOfRecord: ReturnType<typeof createRecordNamer>): Pick<Held, "id" | "value"> | undefined {
-  const [id, words = []] = [idInJson(properties.get("id")), elementsOf(properties.get("fields") ?? "")];
+  const id = idInJson(properties.get("id"));
+  const words = elementsOf(properties.get("fields") ?? "") ?? [];
   if (properties.size !== 2 || id === undefined || id === 0n || words.length === 0 || words.length % 2 !== 0) return undefined;
   const value = encodeFields(words.map(bytesOfJson));
   return { id: nameOfRecord(id, value), value };

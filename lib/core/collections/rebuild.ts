@@ -104,7 +104,8 @@ function* removeSurplusRows(derived: DerivedRows, tallies: Tallies): Generator<v
 }
 
 function isNeeded(derived: DerivedRows, tallies: Tallies, at: StorageKey): boolean {
-  const [kind, rest] = [at.slice(0, SUMMARY.length), at.slice(SUMMARY.length)];
+  const kind = at.slice(0, SUMMARY.length);
+  const rest = at.slice(SUMMARY.length);
   if (kind === ORDER) return isOrderRowNeeded(derived, at);
   if (kind === TALLY) return tallies.has(at);
   if (kind === LATE) return true;

@@ -101,7 +101,9 @@ export function valueCount({ writers }: Summary): number {
 
 const writer = new ByteWriter();
 
-const [IS_CLEARING, HAS_STREAM, HAS_GROUPS] = [1, 2, 4];
+const IS_CLEARING = 1;
+const HAS_STREAM = 2;
+const HAS_GROUPS = 4;
 
 /** Undefined if the key needs no summary. */
 export function encodeSummary(summary: Summary): Uint8Array | undefined {
@@ -138,7 +140,9 @@ export function decodeSummary(row: Uint8Array): Summary {
   const number = (): number => reader.varint(Number.MAX_SAFE_INTEGER);
   const sum = reader.fixedChars(16);
   const counts = { hash: number(), set: number(), zset: number(), list: number(), stream: 0 };
-  const [expiring, bytes, latestMs] = [number(), number(), number()];
+  const expiring = number();
+  const bytes = number();
+  const latestMs = number();
   const ends = counts.list > 0 ? { low: number(), high: number() } : NO_ENDS;
   const writers: Summary["writers"] = new Map();
   for (let left = number(); left > 0; left--) writers.set(reader.knownChars(8), { live: number(), highest: number() });
@@ -152,7 +156,9 @@ export function decodeSummary(row: Uint8Array): Summary {
 
 function readDeadline(reader: ByteReader): Deadline {
   const number = (): number => reader.varint(Number.MAX_SAFE_INTEGER);
-  const [version, expiresAtMs, coversUntilMs] = [number(), number(), number()];
+  const version = number();
+  const expiresAtMs = number();
+  const coversUntilMs = number();
   return { version, expiresAtMs, coversUntilMs, writer: reader.text(reader.left), isSplit: reader.left > 0 && reader.uint8() === 1 };
 }
 

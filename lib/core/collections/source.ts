@@ -165,7 +165,8 @@ export class ChangedSource implements MemberSource {
       keys = [...this.#changed.values()].flatMap((member) => (member === undefined ? [] : [sortKey(by, member)])).sort();
       this.#sorted.set(by, keys);
     }
-    const [start, end] = [firstAtOrAfter(keys, from), firstAtOrAfter(keys, to)];
+    const start = firstAtOrAfter(keys, from);
+    const end = firstAtOrAfter(keys, to);
     for (let i = 0; i < end - start; i++) {
       const key = keys[reverse ? end - 1 - i : start + i]!;
       yield this.#changed.get(by === "name" ? key : key.slice(SCORE_BYTES))!;

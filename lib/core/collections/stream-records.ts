@@ -28,7 +28,8 @@ export function formatStreamId(id: StreamId): string {
 /** Parses `<ms>-<sequence>`, or `<ms>` if there is a default `sequence`. */
 export function parseStreamId(text: string, sequence?: bigint): StreamId | undefined {
   const [, first, second] = /^(\d{1,40})(?:-(\d{1,40}))?$/.exec(text) ?? [];
-  const [ms, last] = [first === undefined ? undefined : BigInt(first), second === undefined ? sequence : BigInt(second)];
+  const ms = first === undefined ? undefined : BigInt(first);
+  const last = second === undefined ? sequence : BigInt(second);
   return ms === undefined || last === undefined || ms > ID_PART_MAX || last > ID_PART_MAX ? undefined : streamId(ms, last);
 }
 
@@ -42,7 +43,8 @@ export const AFTER_SUFFIXES = "~";
 const LENGTH_BASE = 0x60;
 
 export function recordName(id: StreamId, suffix: string): string {
-  const [ms, sequence] = [(id >> 64n).toString(16), (id & ID_PART_MAX).toString(16)];
+  const ms = (id >> 64n).toString(16);
+  const sequence = (id & ID_PART_MAX).toString(16);
   return String.fromCharCode(LENGTH_BASE + ms.length) + ms + String.fromCharCode(LENGTH_BASE + sequence.length) + sequence + suffix;
 }
 

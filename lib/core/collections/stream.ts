@@ -33,7 +33,8 @@ export function recordRange(first: StreamId, last: StreamId, reverse = false): M
   };
 }
 
-const [OLDEST_FIRST, NEWEST_FIRST] = [recordRange(0n, STREAM_ID_MAX), recordRange(0n, STREAM_ID_MAX, true)];
+const OLDEST_FIRST = recordRange(0n, STREAM_ID_MAX);
+const NEWEST_FIRST = recordRange(0n, STREAM_ID_MAX, true);
 
 /** `suffix` must be random (`suffixOf` in ids.ts). */
 export function additionOfRecord(id: StreamId, fields: readonly Uint8Array[], suffix: string): MemberChange & { readonly name: Buffer } {

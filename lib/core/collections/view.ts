@@ -101,7 +101,8 @@ export class CollectionView implements Collection {
     for (let span = ALL_BY_NAME; ;) {
       const leaf = take(this.source.walk(span), LEAF_MAX + 1);
       if (leaf.length <= LEAF_MAX) return leaf[Math.floor(random() * leaf.length)]!;
-      const [first, last] = [leaf[0]!.id, take(this.source.walk({ ...span, reverse: true }), 1)[0]!.id];
+      const first = leaf[0]!.id;
+      const last = take(this.source.walk({ ...span, reverse: true }), 1)[0]!.id;
       let at = 0;
       while (first[at] === last[at]) at++;
       const low = at < first.length ? first.charCodeAt(at) : -1;

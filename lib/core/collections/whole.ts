@@ -13,7 +13,8 @@ import { idOf } from "./ids.ts";
 import { ChangedSource, sourceOf, type MemberSource } from "./source.ts";
 import { CollectionView } from "./view.ts";
 
-const [OPEN_OBJECT, OPEN_ARRAY] = [0x7b, 0x5b];
+const OPEN_OBJECT = 0x7b;
+const OPEN_ARRAY = 0x5b;
 
 export type WholeType = "hash" | "set";
 

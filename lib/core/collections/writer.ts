@@ -238,9 +238,11 @@ export class CollectionWriter {
 
   /** Returns where to continue. The deadline goes last: without it, peers would show the rest of an expired collection again. */
   #removeSlice(from: EntryKey, isSeen: (value: Sibling) => boolean, firstRows: number): EntryKey | undefined {
-    const [deadline, intent] = [deadlineKey(this.#key), intentKey(this.#key)];
+    const deadline = deadlineKey(this.#key);
+    const intent = intentKey(this.#key);
     const found: [EntryKey, Siblings][] = [];
-    let [bytes, next]: [number, EntryKey | undefined] = [0, undefined];
+    let bytes = 0;
+    let next: EntryKey | undefined;
     for (const row of rowsIn(this.#store.reader, entryAt(from), `${entryAt(membersPrefix(this.#key))}\xff`, false, firstRows)) {
       const key = row.key.slice(ENTRY.length);
       if (found.length >= CLEAR_STEP_ENTRIES || bytes > CLEAR_STEP_BYTES) {

@@ -57,7 +57,8 @@ export class RingPool<T> {
 
   /** A new, empty list. Adding to any list may evict an item of this one, so evictions go to `onEvicted`, and `add` returns none. */
   list(onEvicted?: (item: T) => void): RecentList<T> {
-    const [items, owners] = [this.#items, this.#owners];
+    const items = this.#items;
+    const owners = this.#owners;
     const list = {
       size: 0,
       onEvicted,

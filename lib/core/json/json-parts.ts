@@ -5,7 +5,9 @@
 import { assert } from "../errors.ts";
 import { canonicalJson, validateJson } from "./json.ts";
 
-const [quote, backslash, comma] = [0x22, 0x5c, 0x2c];
+const quote = 0x22;
+const backslash = 0x5c;
+const comma = 0x2c;
 
 export interface Property {
   /** Canonical JSON text of the name, quotes included: equal for equal names. */

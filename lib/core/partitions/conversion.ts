@@ -141,7 +141,9 @@ async function clear(storage: Storage, from: StorageKey, to: StorageKey, onClear
 
 /** Reads a range in batches of limited size. Damaged rows are skipped, and their keys are added to `damagedKeys`. */
 function* batchesOf(storage: Storage, start: StorageKey, to: StorageKey, damagedKeys: StorageKey[] = []): Generator<Row[]> {
-  let [batch, bytes, pageRows]: [Row[], number, number] = [[], 0, 1];
+  let batch: Row[] = [];
+  let bytes = 0;
+  let pageRows = 1;
   for (let from: StorageKey | undefined = start; from !== undefined;) {
     const { rows, damaged, next } = readPastDamage(storage, from, to, pageRows);
     const pageBytes = rows.reduce((sum, { value }) => sum + value.length, 0);
@@ -153,6 +155,7 @@ function* batchesOf(storage: Storage, start: StorageKey, to: StorageKey, damaged
     from = next;
     if (from !== undefined && batch.length < BATCH_ROWS && bytes < BATCH_BYTES) continue;
     yield batch;
-    [batch, bytes] = [[], 0];
+    batch = [];
+    bytes = 0;
   }
 }

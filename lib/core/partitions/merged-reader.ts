@@ -83,7 +83,8 @@ class Merge {
   narrowTo({ from, to, isBack }: Range): boolean {
     const range = this.#range;
     if (isBack !== range.isBack || !(isBack ? from === range.from && to <= range.to : to === range.to && from >= range.from)) return false;
-    [range.from, range.to] = [from, to];
+    range.from = from;
+    range.to = to;
     const isSkipped = ({ key }: Row): boolean => key < from || key >= to;
     for (let cursor = this.#cursors.at(-1); cursor !== undefined && isSkipped(cursor.rows[cursor.at]!); cursor = this.#cursors.at(-1)) {
       this.#cursors.pop();
@@ -128,7 +129,8 @@ class Merge {
   #insert(cursor: Cursor): void {
     const cursors = this.#cursors;
     const { key } = cursor.rows[cursor.at]!;
-    let [low, high] = [0, cursors.length];
+    let low = 0;
+    let high = cursors.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const other = cursors[middle]!;

@@ -46,7 +46,8 @@ export async function openPartitions(
     throw new ConcordError("invalid", `the data is divided into ${stored.partitions} partitions, and cannot be opened with ${partitions}`);
   if (stored?.partitions !== partitions || stored.copies !== firstCopies) await storage.write([{ key: MODE, value: encodeMode(mode) }]);
   const copies: OpenedCopy[] = [];
-  const [rebuilt, healed] = [new Map<Partition, string>(), new Map<Partition, string>()];
+  const rebuilt = new Map<Partition, string>();
+  const healed = new Map<Partition, string>();
   for (const partition of allPartitions(partitions)) {
     const view = new PrefixedStorage(storage, partition);
     const record = await recordOf(storage, view);

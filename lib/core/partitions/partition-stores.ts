@@ -37,7 +37,8 @@ export type { CopyState } from "./partition-rows.ts";
 const DROP_SLICE_ROWS = 512;
 
 /** Estimates for the size of a batch: a row's head and prefix, and the rows that a store adds at the end. */
-const [ROW_EXTRA_BYTES, STORE_ROWS_BYTES] = [12, 128];
+const ROW_EXTRA_BYTES = 12;
+const STORE_ROWS_BYTES = 128;
 
 /** A copy as it was found at startup. `store` is undefined if the copy is `dropping`. */
 export interface OpenedCopy extends CopyRecord {
@@ -285,7 +286,9 @@ export class PartitionStores {
   #add(copy: Copy): void {
     this.#copies[copy.partition] = copy;
     if (copy.store === undefined) return;
-    copy.store.onFirstChange = () => void this.#changed.push(copy);
+    copy.store.onFirstChange = () => {
+      this.#changed.push(copy);
+    };
     if (copy.store.pendingRows > 0) this.#changed.push(copy);
   }
 

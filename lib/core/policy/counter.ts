@@ -128,7 +128,9 @@ export function decodeCounter(text: string): Counter | undefined {
   const checked = validateJson(text);
   const [only, ...others] = checked.ok ? (propertiesOf(checked.text) ?? []) : [];
   if (only?.name !== '"shares"' || others.length > 0) return undefined;
-  const [shares, origins, register] = [new Map<string, Share>(), new Map<string, Share>(), new Map<string, Share>()];
+  const shares = new Map<string, Share>();
+  const origins = new Map<string, Share>();
+  const register = new Map<string, Share>();
   for (const { name: quoted, value } of propertiesOf(only.value) ?? []) {
     const [counter = "", sum = "", ...more] = elementsOf(value) ?? [];
     const number = decimalOf(sum);

@@ -50,7 +50,11 @@ export function textOfDecimal({ units, places }: Decimal): string {
 }
 
 function normalise(units: bigint, places: number): Decimal {
-  let [rest, left] = [units, places];
-  while (left > 0 && rest % 10n === 0n) [rest, left] = [rest / 10n, left - 1];
+  let rest = units;
+  let left = places;
+  while (left > 0 && rest % 10n === 0n) {
+    rest /= 10n;
+    left -= 1;
+  }
   return { units: rest, places: left };
 }

@@ -76,7 +76,8 @@ export class HyperLogLog {
 
 /** Visits the registers that are not zero. Returns whether the runs cover exactly all registers. */
 function forEachRun(bytes: Uint8Array, visit: (index: number, value: number) => void): boolean {
-  let [index, at] = [0, HEADER_BYTES];
+  let index = 0;
+  let at = HEADER_BYTES;
   while (at < bytes.length && index < REGISTERS) {
     const code = bytes[at++]!;
     if (code >= 0x80) for (let left = (code & 3) + 1; left > 0; left--) visit(index++, ((code >> 2) & 31) + 1);

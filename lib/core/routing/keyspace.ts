@@ -216,7 +216,13 @@ export class Keyspace {
       holders: async (key) => kv.holders(local(key)),
       // A node that joins late may bring keys under an agreed prefix. Their changes are not changes of the agreed keys.
       watch: (prefix, listener, only) =>
-        kv.watch(prefix, (event) => void (isLinearizable(this.sources.of(event.key)) || listener(event)), only),
+        kv.watch(
+          prefix,
+          (event) => {
+            if (!isLinearizable(this.sources.of(event.key))) listener(event);
+          },
+          only,
+        ),
       apply,
       write: async (operations, options) => apply(operations.map(toKeyOperation), options),
     };

@@ -73,7 +73,10 @@ export function createPager(sources: Sources, { atOneRevision = false, ...option
       const last = earlier.get(source);
       const rest = last && restOfPage(last, request.after!);
       const isEnough = rest !== undefined && (rest.cursor === undefined || rest.entries.length * 2 > options.limit);
-      return Promise.resolve(isEnough ? rest : source.list(request)).then((page) => (fetched.set(source, page), page));
+      return Promise.resolve(isEnough ? rest : source.list(request)).then((page) => {
+        fetched.set(source, page);
+        return page;
+      });
     };
     return andThen(listAll(sources, request, list), (page) => {
       const revision = atOneRevision ? (request.revision ?? page.revision) : undefined;

@@ -63,7 +63,8 @@ export class Sources {
   }
 
   #firstApart(keys: readonly string[]): number {
-    const [source, slot] = [this.of(keys[0]!), this.#slotOf(keys[0]!)];
+    const source = this.of(keys[0]!);
+    const slot = this.#slotOf(keys[0]!);
     return keys.findIndex((key) => this.#slotOf(key) !== slot || this.of(key) !== source);
   }
 

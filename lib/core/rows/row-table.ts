@@ -115,12 +115,14 @@ export class RowTable {
   toPack(): RowPack {
     const { rows } = this;
     const pack = new RowPack(rows.end);
-    let [from, count] = [0, 0];
+    let from = 0;
+    let count = 0;
     for (let row = 0; row < rows.end; row = rows.after(row), count++) {
       if ((rows.memory.bytes[row + 1]! & (OUTDATED | REPEATED)) === 0) continue;
       pack.addRows(rows, from, row, count);
       if (this.counts(row)) pack.addRow(rows, row);
-      [from, count] = [rows.after(row), -1];
+      from = rows.after(row);
+      count = -1;
     }
     pack.addRows(rows, from, rows.end, count);
     return pack;

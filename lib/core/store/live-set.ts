@@ -44,12 +44,16 @@ export class LiveSet {
 
   listen(listener: DotListener): () => void {
     this.#dotListeners = [...this.#dotListeners, listener];
-    return () => void (this.#dotListeners = this.#dotListeners.filter((other) => other !== listener));
+    return () => {
+      this.#dotListeners = this.#dotListeners.filter((other) => other !== listener);
+    };
   }
 
   listenToSiblings(listener: SiblingListener): () => void {
     this.#siblingListeners = [...this.#siblingListeners, listener];
-    return () => void (this.#siblingListeners = this.#siblingListeners.filter((other) => other !== listener));
+    return () => {
+      this.#siblingListeners = this.#siblingListeners.filter((other) => other !== listener);
+    };
   }
 
   /**

@@ -50,7 +50,10 @@ export class NewKeys {
   }
 
   #grow(words: number | undefined): void {
-    if (words === undefined) return void (this.#filters = []);
+    if (words === undefined) {
+      this.#filters = [];
+      return;
+    }
     this.#filters.push(new Uint32Array(words));
     this.#capacity = words;
   }

@@ -146,7 +146,11 @@ function writtenIn(record: Uint8Array, valueAt: number): Written {
 
 /** A slot holds the replacing dot, three lengths, the key and the record. The record is cut before its hash if the value is large. */
 const SLOT_BYTES = 192;
-const [COUNTER_AT, KEY_BYTES_AT, RECORD_BYTES_AT, VALUE_START_AT, KEY_AT] = [8, 12, 13, 14, 15];
+const COUNTER_AT = 8;
+const KEY_BYTES_AT = 12;
+const RECORD_BYTES_AT = 13;
+const VALUE_START_AT = 14;
+const KEY_AT = 15;
 
 /** A ring buffer of removals. Every write adds one and few are read; as objects they would dominate garbage collection. */
 class PackedRemovals {

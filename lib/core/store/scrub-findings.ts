@@ -173,7 +173,9 @@ export function holdsSeveral(reader: StorageReader, key: EntryKey): boolean {
 function marksOf(evidence: ScrubEvidence, lost: readonly DotOfKey[]): Map<EntryKey, Mark> {
   const { store, orphans, damagedEntries, damagedMarks } = evidence;
   const marks = new Map<EntryKey, Mark>();
-  const add = (key: EntryKey, mark: Mark): void => void marks.set(key, joinMarks(marks.get(key), mark));
+  const add = (key: EntryKey, mark: Mark): void => {
+    marks.set(key, joinMarks(marks.get(key), mark));
+  };
   for (const { dot, key } of orphans.values()) {
     const record = damagedEntries.has(key) ? undefined : valueAt(store.reader, entryAt(key));
     if (record === undefined || record === "damaged") add(key, { dots: [dot], isCertain: true });

@@ -36,7 +36,8 @@ import { Tally } from "../data/tally.ts";
 import { readPastDamage, valueAt } from "../rows/walk.ts";
 
 /** Rows per slice. The first slice is short, because the code is not yet JIT-compiled. */
-const [FIRST_ROWS, SLICE_ROWS] = [32, 512];
+const FIRST_ROWS = 32;
+const SLICE_ROWS = 512;
 
 /** Bytes per slice. Hashing them takes a few milliseconds. */
 const SLICE_BYTES = 1024 * 1024;
@@ -227,17 +228,25 @@ export class Scrub {
   #others(): Segment[] {
     const { rows, damagedMarks, damagedContexts, orphans, damagedIndex } = this.#evidence;
     const ignore = (): void => undefined;
-    const remove = (key: StorageKey): void => void rows.set(key, undefined);
+    const remove = (key: StorageKey): void => {
+      rows.set(key, undefined);
+    };
     const isLost = (dot: DotKey): boolean => orphans.has(dot) || damagedIndex.has(dot);
     return [
       this.#segment(EXPIRY, (key) => isLost(dotAtEnd(key)) && remove(key), remove),
       this.#segment(
         SEVERAL,
         (at) => this.#visitSeveral(at),
-        (at) => void this.#evidence.several.add(at.slice(SEVERAL.length)),
+        (at) => {
+          this.#evidence.several.add(at.slice(SEVERAL.length));
+        },
       ),
-      this.#segment(CONTEXT, ignore, (key) => void damagedContexts.add(key.slice(CONTEXT.length))),
-      this.#segment(MARK, ignore, (key) => void damagedMarks.add(key.slice(MARK.length))),
+      this.#segment(CONTEXT, ignore, (key) => {
+        damagedContexts.add(key.slice(CONTEXT.length));
+      }),
+      this.#segment(MARK, ignore, (key) => {
+        damagedMarks.add(key.slice(MARK.length));
+      }),
       this.#segment(META, ignore, ignore, META + "\0"),
       // A row whose key is damaged can be in any range.
       ...GAPS.map(([from, to]) => this.#segment(from, ignore, remove, to)),

@@ -332,7 +332,8 @@ export class Store {
         return true;
       });
       this.foreignRows.take(EXPIRY, expiryAfter(expiredBeforeMs + SWEEP_FOREIGN_AFTER_MS), limit - changes.length, (row) => {
-        const [key, dot] = [keyOfRow(row.value), dotOfKey(dotAtEnd(row.key))];
+        const key = keyOfRow(row.value);
+        const dot = dotOfKey(dotAtEnd(row.key));
         const isExpired = this.read(key).some((sibling) => sameDot(sibling.dot, dot) && sibling.expiresAtMs <= expiredBeforeMs);
         if (isExpired && isKept?.(key) === true) return false;
         if (isExpired) changes.push(this.remove(key, [dot], nowMs)!);

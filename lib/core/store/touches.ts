@@ -181,7 +181,8 @@ function addsParts(key: EntryKey, others: Siblings, outlived: Siblings, policies
   const withParts = [...others, ...outlived].find(mergesByParts);
   const policy = mergesValues(configured) || withParts === undefined ? configured : policyOf(withParts)!;
   if (!mergesValues(policy)) return false;
-  const [without, together] = [show(policy, others, 0), show(policy, [...others, ...outlived], 0)];
+  const without = show(policy, others, 0);
+  const together = show(policy, [...others, ...outlived], 0);
   return Buffer.compare(without!.value, together!.value) !== 0;
 }
 

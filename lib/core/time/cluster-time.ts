@@ -24,7 +24,8 @@ export const GUESS_MS = 600_000;
 const NEW_MS = 30_000;
 
 /** The saved time is rewritten when it is off by this much, or is this old. */
-const [KEEP_ERROR_MS, KEEP_EVERY_MS] = [250, 600_000];
+const KEEP_ERROR_MS = 250;
+const KEEP_EVERY_MS = 600_000;
 
 export interface ClusterTimeOptions {
   /** The machine's own clocks. */

@@ -23,8 +23,11 @@ export function writeTime(writer: ByteWriter, { ms, clockMs, guessMs, errorMs, a
 
 /** Throws `malformed` if the bytes are not a valid time report. */
 export function readTime(reader: ByteReader): TimeReport {
-  const [ms, clockMs, guessMs] = [reader.uint48(), reader.uint48(), reader.uint48()];
-  const [errorMs, ageMs] = [reader.uint48(), reader.uint48()];
+  const ms = reader.uint48();
+  const clockMs = reader.uint48();
+  const guessMs = reader.uint48();
+  const errorMs = reader.uint48();
+  const ageMs = reader.uint48();
   const trust = reader.uint8();
   if (trust > TRUST.sure) throw malformed("a time with an unknown trust level");
   return { ms, clockMs, guessMs, errorMs, ageMs, trust: trust as Trust };

@@ -80,11 +80,12 @@ interface Writer {
 export async function commitTo(writer: Writer, draft: Draft): Promise<Conflict | undefined> {
   const operations = draft.conditionalWrites();
   let current: Snapshot | undefined;
-  const onConflict = (values: readonly (KvValue | undefined)[]): void =>
-    void (current = snapshotOf(
+  const onConflict = (values: readonly (KvValue | undefined)[]): void => {
+    current = snapshotOf(
       operations.map(({ key }) => key),
       values,
-    ));
+    );
+  };
   return (await wasWritten(writer, operations, { onConflict })) ? undefined : { current };
 }
 

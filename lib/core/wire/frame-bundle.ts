@@ -23,7 +23,9 @@ const PARTS_MAX = 2 * PARTITIONS_MAX;
 /** The entries and removed dots of all parts together, which bounds the memory of a decoded bundle. */
 const ITEMS_MAX = 1 << 18;
 
-const [HAS_MESSAGE, HAS_EXTRAS, IS_COMPLETE] = [1, 2, 4];
+const HAS_MESSAGE = 1;
+const HAS_EXTRAS = 2;
+const IS_COMPLETE = 4;
 
 export function writeBundle(writer: ByteWriter, { origin, partitions, parts }: Body, rowOf: RowOf): void {
   writer.fixedChars(origin);

@@ -134,7 +134,8 @@ function writeSplit(writer: ByteWriter, { kept, yielded, fromMs, untilMs }: Spli
 }
 
 function readSplit(reader: ByteReader): Split {
-  const [kept, yielded] = [reader.text(NAME_BYTES_MAX), reader.text(NAME_BYTES_MAX)];
+  const kept = reader.text(NAME_BYTES_MAX);
+  const yielded = reader.text(NAME_BYTES_MAX);
   return { kept, yielded, fromMs: readNumber(reader), untilMs: readNumber(reader) };
 }
 

@@ -155,7 +155,9 @@ function readLiveness(reader: ByteReader): LivenessReport {
 }
 
 function readMember(reader: ByteReader): GossipMember {
-  const [id, instance, name] = [reader.fixedChars(8), reader.fixedChars(8), reader.text(NAME_BYTES_MAX)];
+  const id = reader.fixedChars(8);
+  const instance = reader.fixedChars(8);
+  const name = reader.text(NAME_BYTES_MAX);
   const version = reader.varint(Number.MAX_SAFE_INTEGER);
   const state = reader.uint8();
   const belongs = MEMBERSHIP_STATES[state % MEMBERSHIP_STATES.length]!;

@@ -153,7 +153,8 @@ export class PageReader {
   answerOf(entries: readonly WireEntry[], exchange: number): RepairAnswer {
     const covered = this.coveredBy(entries);
     this.pass(entries);
-    const [context, namesDeletions] = [this.#context, this.#namesDeletions];
+    const context = this.#context;
+    const namesDeletions = this.#namesDeletions;
     return { kind: "repair-answer", exchange, entries, covered, more: true, namesDeletions, context };
   }
 

@@ -66,7 +66,8 @@ const PARTITIONS_MAX = 256;
 export const RING_RECEIPTS_MAX = 1_024;
 
 /** State, frozen flag and the gap to the previous partition share one varint. */
-const [FROZEN, GAP_UNIT] = [4, 8];
+const FROZEN = 4;
+const GAP_UNIT = 8;
 
 export function writeRingSettings(writer: ByteWriter, { origin, copies, revision }: RingSettings): void {
   writer.fixedChars(origin);
@@ -132,9 +133,12 @@ export function readRingReport(reader: ByteReader): RingReport {
     const partition = next + Math.floor(head / GAP_UNIT);
     if (partition >= partitions) throw malformed(`partition ${partition} of ${partitions}`);
     next = partition + 1;
-    const [state, isFrozen] = [REPORTED_STATES[head % FROZEN]!, (head & FROZEN) !== 0];
-    const [tag, root] = [reader.fixedChars(8), reader.fixedChars(16)];
-    const [count, keyCount] = [reader.varint(Number.MAX_SAFE_INTEGER), reader.varint(Number.MAX_SAFE_INTEGER)];
+    const state = REPORTED_STATES[head % FROZEN]!;
+    const isFrozen = (head & FROZEN) !== 0;
+    const tag = reader.fixedChars(8);
+    const root = reader.fixedChars(16);
+    const count = reader.varint(Number.MAX_SAFE_INTEGER);
+    const keyCount = reader.varint(Number.MAX_SAFE_INTEGER);
     return { partition, state, isFrozen, tag, root, count, keyCount, siblingCount: reader.varint(Number.MAX_SAFE_INTEGER) };
   });
   const receipts = Array.from({ length: reader.varint(RING_RECEIPTS_MAX) }, () => reader.fixedChars(8));

@@ -72,6 +72,7 @@ export function readAuthorization(authorization: string): { readonly claim: Clai
 
 /** Compares in constant time. */
 export function sameMac(one: string, other: string): boolean {
-  const [a, b] = [Buffer.from(one), Buffer.from(other)];
+  const a = Buffer.from(one);
+  const b = Buffer.from(other);
   return a.length === b.length && timingSafeEqual(a, b);
 }

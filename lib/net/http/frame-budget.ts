@@ -14,7 +14,10 @@ const HELD_BYTES_MAX = 24 * 1024 * 1024;
 const HEAVY_BYTES = 128 * 1024;
 
 /** Memory per part of a decoded message, measured on Node 20. */
-const [ENTRY_BYTES, DOT_BYTES, IDENTITY_BYTES, RANGE_BYTES] = [300, 56, 200, 16];
+const ENTRY_BYTES = 300;
+const DOT_BYTES = 56;
+const IDENTITY_BYTES = 200;
+const RANGE_BYTES = 16;
 
 /** Per requested sketch cell: its 12 bytes are copied, folded, encoded and framed, and the copies stay until garbage collection. */
 const CELL_BYTES = 128;
@@ -29,7 +32,9 @@ export class FrameBudget {
     if (!isHeavy) return () => undefined;
     if (this.#heavy > 0) throw busy();
     this.#heavy++;
-    return () => void this.#heavy--;
+    return () => {
+      this.#heavy--;
+    };
   }
 
   /** Reserves memory for a message while `work` runs. Throws HttpError. */

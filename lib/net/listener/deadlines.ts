@@ -82,7 +82,9 @@ export function createDeadlines(handlerMsMax: number, isFull: () => boolean = ()
   return {
     watch(watched) {
       all.set(watched, { last: undefined, ms: 0 });
-      return () => void all.delete(watched);
+      return () => {
+        all.delete(watched);
+      };
     },
     stop: () => clearInterval(timer),
   };

@@ -89,7 +89,9 @@ export class PeerStreams {
     const { app, meter, idleMs } = this.#options;
     const outgoing = new MeteredResponse(incoming);
     let handler: StreamHandler | undefined;
-    const acceptStream = (accepted: StreamHandler): void => void (handler = accepted);
+    const acceptStream = (accepted: StreamHandler): void => {
+      handler = accepted;
+    };
     const { status } = await app().fetch(new Request(`http://localhost${STREAM_PATH}`), {
       incoming,
       outgoing,
@@ -132,7 +134,9 @@ class Connection {
     const timer = setInterval(() => this.#check(idleMs), PROGRESS_EVERY_MS);
     socket.once("close", () => clearInterval(timer));
     webSocket.on("error", () => socket.destroy());
-    webSocket.on("message", (bytes: Buffer) => void this.#answer(bytes).catch(() => socket.destroy()));
+    webSocket.on("message", (bytes: Buffer) => {
+      this.#answer(bytes).catch(() => socket.destroy());
+    });
   }
 
   closeWhenIdle(): void {
@@ -143,7 +147,10 @@ class Connection {
   async #answer(bytes: Buffer): Promise<void> {
     this.#last = { atMs: performance.now(), bytes: this.#socket.bytesRead };
     if (this.#isClosing || this.#socket.destroyed) return;
-    if (++this.#requests > STREAM_REQUESTS_MAX || this.#webSocket.bufferedAmount > UNREAD_BYTES_MAX) return void this.#socket.destroy();
+    if (++this.#requests > STREAM_REQUESTS_MAX || this.#webSocket.bufferedAmount > UNREAD_BYTES_MAX) {
+      this.#socket.destroy();
+      return;
+    }
     const request = decodeEnvelope(bytes);
     const reply = await this.#handler(request);
     this.#webSocket.send(encodeEnvelope({ ...reply, number: request.number }));
@@ -152,7 +159,8 @@ class Connection {
 
   /** Ends an idle or trickling connection, and reports the progress of a frame that is still arriving. */
   #check(idleMs: number): void {
-    const [nowMs, { bytesRead }] = [performance.now(), this.#socket];
+    const nowMs = performance.now();
+    const { bytesRead } = this.#socket;
     const arrived = Math.min(bytesRead - this.#last.bytes, ENVELOPE_BYTES_MAX);
     if (arrived === 0) {
       this.#quietMs = nowMs;

@@ -70,7 +70,9 @@ function createQueue(socket: Socket): Set<Outgoing> {
   const queue = new Set<Outgoing>();
   queues.set(socket, queue);
   // Node's parser resumes the socket after each request.
-  socket.on("resume", () => void (queue.size >= QUEUED_MAX && socket.pause()));
+  socket.on("resume", () => {
+    if (queue.size >= QUEUED_MAX) socket.pause();
+  });
   socket.once("close", () => {
     // Node emits no "close" on a response that never got the socket, so it would keep its memory budget forever.
     for (const outgoing of queue) if (outgoing.socket === null) outgoing.destroy().emit("close");

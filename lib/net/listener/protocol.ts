@@ -11,7 +11,8 @@ const HTTP2_PREFACE = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
 /** This much of a first line is enough to tell an inline Redis command from an HTTP request. */
 const LINE_BYTES_MAX = 1024;
 
-const [CR, LF] = [0x0d, 0x0a];
+const CR = 0x0d;
+const LF = 0x0a;
 
 export function isHttp2(first: Buffer): boolean {
   return HTTP2_PREFACE.equals(first.subarray(0, HTTP2_PREFACE.length));
@@ -46,7 +47,9 @@ export function createDetector({ silentMsMax, firstLineMsMax, onDetected, onTooS
     pending,
     add(socket) {
       let first: Buffer | undefined;
-      const close = (): void => void socket.destroy();
+      const close = (): void => {
+        socket.destroy();
+      };
       // After a pause of this process, timers fire before the waiting input is read.
       const unlessInput = (giveUp: () => void) => (): void => {
         const due = timer;

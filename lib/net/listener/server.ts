@@ -181,7 +181,9 @@ export async function listenHttp(options: HttpServerOptions): Promise<HttpServer
       warn = onWarning;
       handlers.setApp(app);
     },
-    setOtherProtocolHandler: (take) => void (handlers.handleOther = take),
+    setOtherProtocolHandler: (take) => {
+      handlers.handleOther = take;
+    },
     setGrpcHandler: (take) => handlers.setGrpcHandler(take),
     renew(renewed) {
       assert(tls !== undefined, "only a server with TLS has a certificate to renew");

@@ -101,7 +101,10 @@ export function openConnection(options: ConnectionOptions): Connection {
         const denied = granted.filter(({ qos }) => qos >= FAILURE_CODE_MIN).map(({ topic }) => topic);
         if (error && denied.length === 0) why = reasonOf(error);
         if (denied.length > 0) why = `it does not allow this node to subscribe to ${denied.join(" and ")}`;
-        if (error || denied.length > 0) return void opened.end(true);
+        if (error || denied.length > 0) {
+          opened.end(true);
+          return;
+        }
         onSubscribed();
       });
     });

@@ -112,7 +112,9 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
   let publisher: Connection | undefined;
 
   const change = (to: typeof state, why?: string): void => {
-    [state, sinceMs, whyDown] = [to, nowMs(), why];
+    state = to;
+    sinceMs = nowMs();
+    whyDown = why;
     if (to === "up") log.write("info", `Broker ${broker.shown} is up`);
     else log.write("warn", `Broker ${broker.shown} is down: ${why}`);
   };
@@ -159,7 +161,9 @@ export function createBrokerLink(deps: BrokerLinkDeps): BrokerLink {
       ...{
         topics: () => peers.topics(),
         getWill: () => peers.will(),
-        onMessage: (topic, payload) => void peers.receive(topic, payload),
+        onMessage: (topic, payload) => {
+          void peers.receive(topic, payload);
+        },
       },
       onUp() {
         change("up");

@@ -68,10 +68,11 @@ export function createBrokerPeers(deps: BrokerPeersDeps): BrokerPeers {
   let isClosed = false;
 
   /** Errors are ignored: the initiator retries when it gets no response. */
-  const publish = (topic: string, payload: string | Uint8Array): void =>
-    void connection()
+  const publish = (topic: string, payload: string | Uint8Array): void => {
+    connection()
       .publish(topic, payload, 0)
       .catch(() => undefined);
+  };
 
   const presence: Presence = new Presence({
     ...deps,

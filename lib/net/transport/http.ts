@@ -137,7 +137,9 @@ export function createHttpTransport(options: HttpTransportOptions): HttpTranspor
   const reopen = (address: string): HttpPeer => {
     const old = peers.get(address);
     if (old !== undefined) closePeer(old);
-    const peer = openPeer(address, options, () => void (closed || listeners?.hungUp?.(address)));
+    const peer = openPeer(address, options, () => {
+      if (!closed) listeners?.hungUp?.(address);
+    });
     // A request without extras does not name its receiver.
     peer.readsExtras = old?.readsExtras === true;
     peers.set(address, peer);

@@ -50,7 +50,11 @@ export function createMemoryNetwork(): MemoryNetwork {
   return {
     traffic,
     transport: (address) => ({ send: (to, message) => send(address, to, message) }),
-    attach: (address, receiver) => void receivers.set(address, receiver),
-    detach: (address) => void receivers.delete(address),
+    attach: (address, receiver) => {
+      receivers.set(address, receiver);
+    },
+    detach: (address) => {
+      receivers.delete(address);
+    },
   };
 }

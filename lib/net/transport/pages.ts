@@ -64,7 +64,9 @@ export class PageStream {
   /** Reads the first page. Rejects if it does not arrive, with an AbortError if the stream was closed. */
   async first(exchange: number): Promise<RepairAnswer> {
     let problem: unknown;
-    const answer = await this.#next(exchange).catch((error: unknown) => void (problem = error));
+    const answer = await this.#next(exchange).catch((error: unknown) => {
+      problem = error;
+    });
     if (answer !== undefined) return answer;
     const wasClosed = this.#isFinished;
     this.close();

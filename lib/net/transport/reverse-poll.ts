@@ -30,5 +30,7 @@ export function createHttpReversePoll(transport: Pick<HttpTransport, "request">,
     const decoded = status === 200 ? await runDeferred(decodeSteps(body), setImmediate) : undefined;
     return decoded?.ok === true ? decoded.message : "failed";
   };
-  return (to, message, waits, onResult) => void send(to, message, waits).then(onResult, () => onResult("failed"));
+  return (to, message, waits, onResult) => {
+    send(to, message, waits).then(onResult, () => onResult("failed"));
+  };
 }

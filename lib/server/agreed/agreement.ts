@@ -130,7 +130,9 @@ export function createAgreement(deps: AgreementDeps): Agreement {
       return member !== undefined && !view().hasMajority && nodes.peers().every(({ isUp, report }) => isUp && report.member !== undefined);
     },
     resign: async () => member && resign(member, view),
-    stay: () => void (member && (member.isLeaving = false)),
+    stay: () => {
+      if (member) member.isLeaving = false;
+    },
     forget: (name) => member?.evict(name, nodes) === true,
     nameAt(address) {
       const self = { name: deps.name, report: { member: { peerUrl: view().url } } };

@@ -55,12 +55,16 @@ export function withEtcd(deps: AgreedKeysDeps, { folder, agree }: NodeOptions, a
   let isNew = !agreedPlan.hasMet && agreedPlan.stored.length === 0;
   const round = async (): Promise<void> => {
     // An outage of etcd is logged by the agreement, and reported to each request.
-    await prefixes.sync().then(pending.update, (error: unknown) => void (error instanceof ConcordError || deps.fail(error as Error)));
+    await prefixes.sync().then(pending.update, (error: unknown) => {
+      if (!(error instanceof ConcordError)) deps.fail(error as Error);
+    });
     isNew &&= !prefixes.isComplete || prefixes.known.some((prefix) => prefixes.isPending(prefix));
     void count.refresh();
     if (!isStopped) timer.refresh();
   };
-  const timer = setTimeout(() => void round(), SYNC_EVERY_MS).unref();
+  const timer = setTimeout(() => {
+    void round();
+  }, SYNC_EVERY_MS).unref();
   return {
     router: createAgreedRouter(etcd, prefixes, deps.stored, () => hidden.examples().length > 0),
     isAlone: false,
@@ -98,7 +102,8 @@ function createRestorer({ clock, log }: AgreedKeysDeps, folder: string, etcd: Et
   let state: "idle" | "running" | "done" = "idle";
   let lastProblem = "";
   const load = async (): Promise<void> => {
-    let [loaded, skipped] = [0, 0];
+    let loaded = 0;
+    let skipped = 0;
     await loadRestored(folder, clock, async (operation) =>
       isUnderAny(active(), operation.key) ? skipped++ : etcd.write([operation]).then(() => loaded++),
     );
@@ -109,7 +114,8 @@ function createRestorer({ clock, log }: AgreedKeysDeps, folder: string, etcd: Et
   };
   const onFailure = ({ message }: Error): void => {
     if (message !== lastProblem) log.write("warn", `could not load the agreed keys of the restored backup, and will try again: ${message}`);
-    [state, lastProblem] = ["idle", message];
+    state = "idle";
+    lastProblem = message;
   };
   return () => {
     if (state === "done") return true;

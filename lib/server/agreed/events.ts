@@ -21,13 +21,18 @@ const POLL_MS = 200;
 /** Calls `onPoll` whenever the group or the keys may have changed. */
 export function followAgreed({ agreement, router }: AgreedSources, onPoll: () => void): AgreedPreview {
   let shown: readonly object[] | undefined;
-  let [isStale, isListing, isStopped] = [true, false, false];
-  const markStale = (): void => void (isStale = true);
+  let isStale = true;
+  let isListing = false;
+  let isStopped = false;
+  const markStale = (): void => {
+    isStale = true;
+  };
   const unwatch = router?.watch("", { onEvent: markStale, onGap: markStale });
   const list = async (): Promise<void> => {
     const [source] = router?.sources("") ?? [];
     if (source === undefined || !agreement.view().hasMajority) return;
-    [isStale, isListing] = [false, true];
+    isStale = false;
+    isListing = true;
     const page = await Promise.resolve(source.list(PREVIEW)).catch(markStale);
     isListing = false;
     if (page === undefined || isStopped) return;

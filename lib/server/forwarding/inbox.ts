@@ -90,9 +90,9 @@ export class Inbox {
     if (call.method === "open") return this.#open();
     if (call.method !== "begin") return this.#deps.holder.run(call, { ...sender, signal: undefined });
     const mailbox = this.#mailboxOf(call.session);
-    return call.call.method === "watch"
-      ? this.#watch(mailbox, call.task, call.call)
-      : void this.#begin(mailbox, call.task, call.call, sender);
+    if (call.call.method === "watch") return this.#watch(mailbox, call.task, call.call);
+    void this.#begin(mailbox, call.task, call.call, sender);
+    return undefined;
   }
 
   #open(): string {

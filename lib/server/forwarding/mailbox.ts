@@ -55,7 +55,8 @@ export class Mailbox {
       // The wait must not shorten the pause that the poller's results outlast.
       this.#expiry.refresh();
     }
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     while (count < this.#notices.length && bytes < RESPONSE_BYTES) bytes += bytesOf(this.#notices[count++]!);
     this.#bytes -= bytes;
     return this.#notices.splice(0, count);

@@ -14,7 +14,8 @@ import { Session, type TaskListener } from "./session.ts";
 import { atOnce } from "../../core/steps.ts";
 
 /** A read can be repeated at another holder, so it is given up early. A write cannot, but it must end before its client's request does. */
-const [READ_MS, WRITE_MS] = [3_000, 8_000];
+const READ_MS = 3_000;
+const WRITE_MS = 8_000;
 
 /** A request costs far more than a read in it. Writes gain nothing from waiting, because their requests last for a sync anyway. */
 const READ_LINGER_MS = 20;
@@ -77,7 +78,9 @@ export class ForwardingPeer {
     let end: (outcome: CallOutcome | DeliveryError) => void;
     const ended = new Promise<CallOutcome | DeliveryError>((resolve) => (end = resolve));
     const cancel = await this.begin(call, {
-      onNotice: (notice) => void (notice.kind === "end" && end(notice.outcome)),
+      onNotice: (notice) => {
+        if (notice.kind === "end") end(notice.outcome);
+      },
       onLost: (error) => end(error),
     });
     if (signal?.aborted === true) cancel();
@@ -92,7 +95,10 @@ export class ForwardingPeer {
   clientAddress(): Promise<ClientAddress | undefined> {
     const { instance } = this.member;
     if (this.#address?.instance === instance) return this.#address.asked;
-    const asked = this.#call({ method: "address" }).catch(() => void (this.#address = undefined));
+    const asked = this.#call({ method: "address" }).catch(() => {
+      this.#address = undefined;
+      return undefined;
+    });
     this.#address = { instance, asked };
     return asked;
   }

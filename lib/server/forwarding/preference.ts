@@ -15,7 +15,8 @@ export function preferredHolders(table: Pick<Table, "holders">): Holders {
 
 /** Each partition takes the holder that has been first least often, and among those the one with the fewest chances left. */
 function order(all: Holders): Holders {
-  const [firsts, chances] = [new Map<NodeId, number>(), new Map<NodeId, number>()];
+  const firsts = new Map<NodeId, number>();
+  const chances = new Map<NodeId, number>();
   const add = (counts: Map<NodeId, number>, id: NodeId, more: number) => counts.set(id, (counts.get(id) ?? 0) + more);
   for (const id of all.flat()) add(chances, id, 1);
   return all.map((holders) => {

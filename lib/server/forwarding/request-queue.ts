@@ -16,7 +16,8 @@ interface Queued {
 const IN_FLIGHT_MAX = 4;
 
 /** A request ends with the call that reaches one of these. */
-const [CALLS_MAX, REQUEST_BYTES] = [256, 1024 * 1024];
+const CALLS_MAX = 256;
+const REQUEST_BYTES = 1024 * 1024;
 
 export class RequestQueue {
   readonly #send: SendCalls;
@@ -46,7 +47,9 @@ export class RequestQueue {
     if (this.#isScheduled || this.#queue.length === 0 || this.#inFlight >= IN_FLIGHT_MAX) return;
     if (this.#awaited !== undefined && this.#queue.length < CALLS_MAX) return;
     this.#isScheduled = true;
-    setImmediate(() => void this.#sendAll());
+    setImmediate(() => {
+      void this.#sendAll();
+    });
   }
 
   async #sendAll(): Promise<void> {

@@ -22,7 +22,8 @@ interface Written {
 }
 
 /** How long a call keeps trying while a node that is up has the partition, and while none has. */
-const [MOVING_MS, ABSENT_MS] = [5_000, 300];
+const MOVING_MS = 5_000;
+const ABSENT_MS = 300;
 
 /** The pause before the same servers are asked again, unless the routes change sooner. */
 const RETRY_MS = 100;
@@ -109,7 +110,8 @@ export class RingServers implements Servers {
   async cover<T>({ partitions, total }: Scope, work: (server: Server, partitions: readonly Partition[]) => Promise<T>): Promise<T[]> {
     const results: T[] = [];
     /** Why each server has failed, and those that have failed since the last pause. */
-    const [failures, skipped] = [new Map<Server, Error>(), new Set<Server>()];
+    const failures = new Map<Server, Error>();
+    const skipped = new Set<Server>();
     let failedMs: number | undefined;
     for (let left = partitions; ;) {
       if (this.#isClosed) throw new ConcordError("stopping", "this node is stopping; ask another one");

@@ -5,7 +5,9 @@ import { COLLECTION_TYPES } from "../../core/interface/collections.ts";
 import type { Request } from "./calls.ts";
 
 const bytes = v.instance(Uint8Array);
-const [text, flag, number] = [v.optional(v.string()), v.optional(v.boolean()), v.optional(v.number())];
+const text = v.optional(v.string());
+const flag = v.optional(v.boolean());
+const number = v.optional(v.number());
 const whole = v.pipe(v.number(), v.integer(), v.minValue(0));
 const amount = v.union([v.number(), v.string()]);
 

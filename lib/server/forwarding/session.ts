@@ -38,7 +38,9 @@ export class Session {
     if (this.#hasEnded) throw new DeliveryError("the connection broke", false);
     const task = this.#nextTask++;
     // If the holder cannot be told, its polls fail too, which cancels all tasks.
-    const cancel = (): void => void this.#call({ method: "cancel", session, task }).catch(() => undefined);
+    const cancel = (): void => {
+      this.#call({ method: "cancel", session, task }).catch(() => undefined);
+    };
     this.#tasks.set(task, listener);
     try {
       await this.#call({ method: "begin", session, task, call });

@@ -20,7 +20,8 @@ export function sourceOf(servers: Servers, scope: Scope, kind: "ring" | "primary
 
   /** One cursor cannot continue the counts of several servers, so partitions that have drifted apart are counted to the end. */
   const countAt = async (server: Server, partitions: readonly Partition[], options: KvCountOptions): Promise<KvCount> => {
-    let [count, next] = [0, options.start];
+    let count = 0;
+    let next = options.start;
     do {
       const step = await server.run({ method: "count", scope: { partitions, total }, options: { ...options, start: next } });
       count += step.count;

@@ -84,7 +84,8 @@ export class RingWatch {
   #followLocalPartitions(): boolean {
     let hasArrived = false;
     for (const partition of this.#deps.partitions()) {
-      const [isHere, wasHere] = [this.#deps.stores.isServing(partition), this.#origins.get(partition) === "here"];
+      const isHere = this.#deps.stores.isServing(partition);
+      const wasHere = this.#origins.get(partition) === "here";
       if (isHere) this.#origins.set(partition, "here");
       else if (wasHere) this.#origins.delete(partition);
       hasArrived ||= isHere && !wasHere;

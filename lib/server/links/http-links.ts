@@ -35,7 +35,9 @@ export function createHttpLinks(node: Node, clock: Clock, options: HttpTransport
     node,
     membership,
     clock,
-    later: (afterMs, run) => void setTimeout(run, afterMs).unref(),
+    later: (afterMs, run) => {
+      setTimeout(run, afterMs).unref();
+    },
   });
   return {
     http,

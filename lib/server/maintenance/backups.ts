@@ -58,7 +58,9 @@ export function createBackups({ plan, clock, log, ...options }: BackupsDeps): Ba
       if (streams >= STREAMS_MAX) throw new ConcordError("overloaded", `${STREAMS_MAX} backups are being taken already; try again`);
       streams++;
       const chunks = backupWithErrorReport({ ...options, nowMs: clock.now().wallMs }, reasonOf);
-      const end = (): void => void streams--;
+      const end = (): void => {
+        streams--;
+      };
       return new ReadableStream<Uint8Array>(
         {
           async pull(controller) {
@@ -83,7 +85,8 @@ export function createBackups({ plan, clock, log, ...options }: BackupsDeps): Ba
 function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & { readonly plan: BackupPlan }): Omit<Backups, "stream"> {
   const { folder, everyMs, keep } = plan;
   const names = backupNames(options.name);
-  let [last, failed]: [BackupsView["last"], BackupsView["failed"]] = [undefined, undefined];
+  let last: BackupsView["last"];
+  let failed: BackupsView["failed"];
   let running = false;
   let lostKeys = 0;
   /** Monotonic time. Undefined until the folder has been read. */
@@ -112,7 +115,8 @@ function createScheduledBackups({ plan, clock, log, ...options }: BackupsDeps & 
       await removeDrafts();
       const writer = new PieceWriter();
       const bytes = await writeWholeFile(file, backupOf({ ...options, nowMs }, writer));
-      [last, failed] = [{ file, bytes, atMs: nowMs, tookMs: Math.round(clock.now().monotonicMs - monotonicMs) }, undefined];
+      last = { file, bytes, atMs: nowMs, tookMs: Math.round(clock.now().monotonicMs - monotonicMs) };
+      failed = undefined;
       lostKeys = writer.lostKeys.count;
       // An older backup may have the only copy of a lost key.
       const old = lostKeys > 0 ? [] : (await listBackups(folder, names)).slice(0, -keep);

@@ -40,10 +40,14 @@ export function createCompactions({ disk, clock, log, stopping, scrub }: Compact
   let last: CompactionView["last"];
   let nextCheckMs = clock.now().monotonicMs + (disk?.usage()?.isOld === true ? 0 : CHECK_EVERY_MS);
 
-  let [usage, usageMs]: [ReturnType<CompactableStorage["usage"]>, number] = [undefined, -Infinity];
+  let usage: ReturnType<CompactableStorage["usage"]>;
+  let usageMs = -Infinity;
   const currentUsage = (): typeof usage => {
     const { monotonicMs } = clock.now();
-    if (monotonicMs - usageMs >= USAGE_CACHE_MS) [usage, usageMs] = [disk?.usage(), monotonicMs];
+    if (monotonicMs - usageMs >= USAGE_CACHE_MS) {
+      usage = disk?.usage();
+      usageMs = monotonicMs;
+    }
     return usage;
   };
 

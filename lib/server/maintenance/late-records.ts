@@ -66,8 +66,12 @@ export function createLateRecords({ kv, write }: LateRecordsDeps): NodePart & { 
   const handOver = (): Promise<void> => (running ??= handOverAll().finally(() => (running = undefined)));
   return {
     handOver,
-    onTick: () => void handOver(),
-    drain: () => void (isStopped = true),
+    onTick: () => {
+      void handOver();
+    },
+    drain: () => {
+      isStopped = true;
+    },
     attention: () =>
       stuck.count === 0
         ? []

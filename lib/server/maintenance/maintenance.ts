@@ -41,14 +41,21 @@ export function createMaintenance({ node, plan, disk, fail, parts, ...deps }: Ma
   if (disk !== undefined) disk.searches.areChecked = () => node.replica.scrubber.isRunning;
   const heal = (): Promise<void> => healDamage(node);
   const backups = createBackups({ ...deps, plan, heal, whyPartial: () => parts.whyPartial() });
-  const compactions = createCompactions({ ...deps, disk, scrub: () => void node.scrub("damage") });
+  const compactions = createCompactions({
+    ...deps,
+    disk,
+    scrub: () => {
+      node.scrub("damage");
+    },
+  });
   let gone: Error | undefined;
   return {
     notReady: () => disk?.whyGone()?.message,
     backup: () => backups.stream(),
     compact: () => compactions.begin(),
     about() {
-      const [scheduled, compaction] = [backups.view(), compactions.view()];
+      const scheduled = backups.view();
+      const compaction = compactions.view();
       return { ...(scheduled && { backups: scheduled }), ...(compaction && { compaction }) };
     },
     attention() {

@@ -70,7 +70,9 @@ export function createMayStop({ node, clock, parts }: MayStopDeps, folder: strin
         const needs = parts.whyNeeded();
         judge = () => [...needs, ...question.conclude()];
       };
-      return question.poll().isPending ? untilAnswered(question).then(askModes) : void askModes();
+      if (question.poll().isPending) return untilAnswered(question).then(askModes);
+      askModes();
+      return undefined;
     },
     isPending: () => isPending(),
     conclude() {

@@ -36,7 +36,8 @@ export function createConflictCount(keys: Keys): () => Promise<number | undefine
 }
 
 async function countUnresolved(keys: Keys): Promise<{ readonly count: number; readonly pages: number }> {
-  let [count, pages] = [0, 0];
+  let count = 0;
+  let pages = 0;
   for (const prefix of ["", OTHER_DATABASES]) {
     let after: string | undefined;
     do {

@@ -158,7 +158,8 @@ function p99Ms(buckets: readonly number[]): number | undefined {
   if (all === 0) return undefined;
   let left = 0.99 * all;
   const at = buckets.findIndex((count) => (left -= count) <= 0);
-  const [low, high] = [LATENCY_BOUNDS_S[at - 1] ?? 0, LATENCY_BOUNDS_S[at] ?? LATENCY_BOUNDS_S.at(-1)!];
+  const low = LATENCY_BOUNDS_S[at - 1] ?? 0;
+  const high = LATENCY_BOUNDS_S[at] ?? LATENCY_BOUNDS_S.at(-1)!;
   const share = 1 + left / buckets[at]!;
   return Math.round(10_000 * (low + Math.max(0, high - low) * share)) / 10;
 }

@@ -78,7 +78,9 @@ export function createObserver(deps: ObserverDeps): Observer {
     });
   };
   const storeEvents = createStoreEvents(deps, view, add);
-  deps.node.primary?.onChange(() => void (isOn && storeEvents.onChanged([])));
+  deps.node.primary?.onChange(() => {
+    if (isOn) storeEvents.onChanged([]);
+  });
   /** The first event is a snapshot of the store, which later events build on. */
   const startRecording = (): void => {
     clearTimeout(stopTimer);
@@ -86,7 +88,9 @@ export function createObserver(deps: ObserverDeps): Observer {
     isOn = true;
     storeEvents.emitSnapshot();
   };
-  const stopLater = (): void => void (stopTimer = setTimeout(stopRecording, LINGER_MS).unref());
+  const stopLater = (): void => {
+    stopTimer = setTimeout(stopRecording, LINGER_MS).unref();
+  };
   const stopRecording = (): void => {
     isOn = false;
     storeEvents.stop();
@@ -157,7 +161,9 @@ export function createObserver(deps: ObserverDeps): Observer {
       // A repair may have changed the context without changing any key.
       if (event.kind === "repair-ended" || event.kind === "in-sync" || event.kind === "ring-copy") storeEvents.onChanged([]);
     },
-    onChanged: (keys) => void (isOn && storeEvents.onChanged(keys)),
+    onChanged: (keys) => {
+      if (isOn) storeEvents.onChanged(keys);
+    },
     stop() {
       clearTimeout(stopTimer);
       stopRecording();

@@ -45,7 +45,9 @@ export function guardDroppedVoters(membership: Membership, dropped: DroppedRecor
   };
   return {
     router,
-    onEvent: () => void refuses(),
+    onEvent: () => {
+      refuses();
+    },
     notReady: () => (refuses() ? REFUSAL : undefined),
     whyPartial: () => (refuses() ? REFUSAL : undefined),
     attention: () => (refuses() ? [REFUSAL] : []),

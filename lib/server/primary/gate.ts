@@ -40,7 +40,9 @@ export function primaryGate(kv: LocalKv, primary: Primary, role: Role): Gate {
       return () => stops.forEach((stop) => stop());
     },
     whyCutOff: () => refusalOf(primary),
-    onCutOff: (listener) => void followCutOff(primary, (why) => why !== undefined && listener()),
+    onCutOff: (listener) => {
+      followCutOff(primary, (why) => why !== undefined && listener());
+    },
   };
 }
 

@@ -31,7 +31,9 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   const { oldRequests } = deps.server;
   // The clients of a single node have nowhere else to go.
   const hasPeers = (): boolean => replica.membership.members().length > 0;
-  const onStall = (): void => void (hasPeers() && oldRequests.noteStall());
+  const onStall = (): void => {
+    if (hasPeers()) oldRequests.noteStall();
+  };
   const expireConnections = (why: string): void => {
     if (!hasPeers()) return;
     deps.log.write("warn", `This node ${why}. It closes all connections, so that no old request runs`);
@@ -61,7 +63,9 @@ export function primaryPartOf(deps: PrimaryDeps, options: Partial<ServeOptions>)
   });
   return {
     ...forwarding,
-    watchForwards: (listener) => void (servers.onForward = listener),
+    watchForwards: (listener) => {
+      servers.onForward = listener;
+    },
     isPrimary: () => router.isServing,
     handOver(to) {
       // Any other name may be a typing error, or the very node that this one waits for.

@@ -27,7 +27,8 @@ export interface SentinelPart extends NodePart {
 }
 
 export async function createSentinel({ node, part, channels, publish, server: { sentinelPort } }: SentinelPartDeps): Promise<SentinelPart> {
-  const [primary, replica] = [node.primary!, node.replica];
+  const primary = node.primary!;
+  const { replica } = node;
   /** By printable id. A member keeps its last URL while it is down. */
   const urls = new Map<string, string>();
 

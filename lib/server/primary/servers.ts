@@ -113,7 +113,8 @@ export class PrimaryServers implements Servers {
 
   /** Call when the primary or the route has changed, and about once a second. */
   update(): void {
-    const [last, { current, whyCutOff }] = [this.#last, this.#deps.primary];
+    const last = this.#last;
+    const { current, whyCutOff } = this.#deps.primary;
     if (current !== undefined) {
       this.#last = current;
       if (last !== undefined && last.id !== current.id) {
@@ -154,7 +155,8 @@ export class PrimaryServers implements Servers {
 }
 
 function unavailable(primary: Primary, failure: Error | undefined): ConcordError {
-  const [{ current }, { waitsFor }] = [primary, primary.status()];
+  const { current } = primary;
+  const { waitsFor } = primary.status();
   if (waitsFor !== undefined)
     return new ConcordError("unavailable", `this node waits for ${waitsFor}, the last primary; see concord status`);
   if (current === undefined) return new ConcordError("unavailable", "the cluster has no primary at present; see concord status");

@@ -2,7 +2,8 @@
 import { STALL_MS } from "./pauses.ts";
 
 /** The pauses before the same node is asked again. They start short, because a successor is announced just before it serves. */
-const [RETRY_MS_MIN, RETRY_MS_MAX] = [5, 100];
+const RETRY_MS_MIN = 5;
+const RETRY_MS_MAX = 100;
 
 export class PrimaryWait {
   /** Why the last attempt failed. */

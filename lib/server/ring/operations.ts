@@ -108,12 +108,14 @@ export class RingOperations implements RingAdmin, NodePart {
 
   async previewCopies(copies: number): Promise<Preview> {
     checkCopies(copies);
-    const [before, { zones }] = [this.#table(), this.#deps.ring];
+    const before = this.#table();
+    const { zones } = this.#deps.ring;
     return previewTable({ before, after: withCopies(before, copies, zones), zones, nodes: await this.#measure(before) });
   }
 
   async previewRemoval(kind: "leave" | "forget", { id, addresses }: MemberRow): Promise<Preview> {
-    const [before, { zones }] = [this.#table(), this.#deps.ring];
+    const before = this.#table();
+    const { zones } = this.#deps.ring;
     // A member that has never answered here is known only by its address.
     const removed = before.nodes.find((node) => (id === "" ? addresses.includes(node.address) : formatIncarnation(node.id) === id));
     const after = removed === undefined || before.nodes.length === 1 ? before : withoutNode(before, removed.id, zones);

@@ -91,7 +91,8 @@ export class PartitionCopies {
   }
 
   #completeStore(partition: Partition): Store {
-    const [store, state] = [this.#stores.get(partition), this.#stores.stateOf(partition)];
+    const store = this.#stores.get(partition);
+    const state = this.#stores.stateOf(partition);
     if (store === undefined || !isComplete({ state: state! }) || (state === "ready" && !this.#stores.isServing(partition)))
       throw gone(partition);
     return store;

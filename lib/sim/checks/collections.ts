@@ -36,7 +36,9 @@ export function scheduleCollectionClients(world: World, machines: readonly Machi
   const prng = world.prng.fork("collections");
   for (let left = 60, atMs = 0; left > 0; left--) {
     atMs = prng.chance(0.3) ? prng.between(0, world.plan.endMs - 1) : Math.min(world.plan.endMs - 1, atMs + prng.between(0, 40));
-    const [machine, name, score] = [prng.pick(machines), Buffer.from(prng.pick(NAMES)), prng.between(0, 3)];
+    const machine = prng.pick(machines);
+    const name = Buffer.from(prng.pick(NAMES));
+    const score = prng.between(0, 3);
     const changes: MemberChange[] = [
       { kind: "set", name, score },
       { kind: "increment", name, by: 1 },

@@ -42,7 +42,8 @@ export function holdersOf(world: World, machines: readonly Machine[], key: Entry
   });
 }
 
-const [HASH, LIST] = ["members/session", "members/queue"];
+const HASH = "members/session";
+const LIST = "members/queue";
 
 /** One seed in twenty, among those that no test pins. */
 export function hasExpiringCollections({ seed }: Plan): boolean {
@@ -60,7 +61,9 @@ function changeOf(key: string, type: CollectionType, change: MemberChange): KvOp
 export function scheduleExpiringClients(world: World, machines: readonly Machine[]): void {
   const prng = world.prng.fork("expiring collections");
   for (let left = 80; left > 0; left--) {
-    const [machine, name, value] = [prng.pick(machines), Buffer.from(prng.pick(["p", "q", "r"])), Buffer.from(String(left))];
+    const machine = prng.pick(machines);
+    const name = Buffer.from(prng.pick(["p", "q", "r"]));
+    const value = Buffer.from(String(left));
     const operation = prng.pick<KvOperation | "pop">([
       changeOf(HASH, "hash", { kind: "set", name, value }),
       changeOf(HASH, "hash", { kind: "increment", name, by: 1 }),

@@ -104,7 +104,8 @@ export class Leaves {
     const { disks, ledger } = this.#world;
     const remaining = [...disks].flatMap(([name, disk]) => (this.#left.has(name) ? [] : disk));
     for (const record of ledger.records) {
-      const [before, after] = [fateOf(record, [...remaining, disks.get(node)!]), fateOf(record, remaining)];
+      const before = fateOf(record, [...remaining, disks.get(node)!]);
+      const after = fateOf(record, remaining);
       if (before === after) continue;
       const what = `${ledger.label(record.dot)} of ${record.key} was ${before}, and is ${after} now that ${node} has left`;
       return this.#world.fail(after === "live" ? "revived-by-leave" : "lost-by-leave", what);

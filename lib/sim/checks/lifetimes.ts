@@ -20,7 +20,8 @@ interface WorldView {
 }
 
 /** Tolerances: the skew between synchronised nodes, and the drift of cluster time as a share of the TTL. */
-const [ERROR_MS, ERROR_SHARE] = [1_500, 0.02];
+const ERROR_MS = 1_500;
+const ERROR_SHARE = 0.02;
 
 /** Faults that delay a message or its receiver. Clock synchronisation can then be wrong by half the delay. */
 const SLOW = new Set(["delay", "reorder", "pause", "slow-disk"]);
@@ -69,7 +70,10 @@ export class Lifetimes {
     if (isGuessing && peers.some((peer) => this.#lost.has(peer))) this.#lost.add(node);
     // A node that is still guessing has learned nothing from its peers.
     if (!this.#lost.has(node) || peers.length === 0 || isGuessing) return;
-    if (peers.every((peer) => this.#lost.has(peer))) return void (this.#isUnknowable = true);
+    if (peers.every((peer) => this.#lost.has(peer))) {
+      this.#isUnknowable = true;
+      return;
+    }
     this.#lost.delete(node);
     this.#world.coverage.count("time-learned");
   }

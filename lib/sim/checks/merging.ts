@@ -143,7 +143,8 @@ export class Merging {
   }
 
   #checkCount(world: WorldView, key: string, total: number): void {
-    const [least, most] = [this.#acknowledged.get(key) ?? 0, this.#attempted.get(key) ?? 0];
+    const least = this.#acknowledged.get(key) ?? 0;
+    const most = this.#attempted.get(key) ?? 0;
     if (total < least || total > most) world.fail("miscounted", `${key} shows ${total}; ${least} were acknowledged, ${most} attempted`);
     if (total > 0) world.coverage.count("counters-added-up");
   }
@@ -183,7 +184,8 @@ const RESET_SHARES = ["0000000000000000", "0000000000000001"];
 /** The newest version of each share, plus the latest reset. */
 function countOf(alive: readonly Sibling[]): string | undefined {
   const latest = new Map<string, readonly [number, bigint]>();
-  let [resetAt, reset] = [-1n, 0n];
+  let resetAt = -1n;
+  let reset = 0n;
   for (const { value } of alive) {
     const found = [
       ...Buffer.from(value)
@@ -192,7 +194,10 @@ function countOf(alive: readonly Sibling[]): string | undefined {
     ];
     const shares = new Map(found.map(([, name, counter, sum]) => [name!, [Number(counter), BigInt(sum!)] as const]));
     const [at = -1n, rest = 1n] = RESET_SHARES.map((name) => shares.get(name)?.[1]);
-    if (at > resetAt || (at === resetAt && at + rest > reset)) [resetAt, reset] = [at, at + rest];
+    if (at > resetAt || (at === resetAt && at + rest > reset)) {
+      resetAt = at;
+      reset = at + rest;
+    }
     for (const [name, share] of shares)
       if (!RESET_SHARES.includes(name) && share[0] > (latest.get(name)?.[0] ?? 0)) latest.set(name, share);
   }

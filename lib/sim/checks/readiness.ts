@@ -23,7 +23,10 @@ export function watchReadiness(
   let isChecked = false;
   const probe = (): void => {
     if (isChecked || world.lastLossMs > startMs) return;
-    if (filling?.notReady() !== undefined) return void (hasWaited = true);
+    if (filling?.notReady() !== undefined) {
+      hasWaited = true;
+      return;
+    }
     const ring = ringOf(replica);
     const share = earlier.filter(
       (record) => record.fate === "live" && !world.mayDiscard(record.dot) && isOwed(replica, record, mark.isSet),

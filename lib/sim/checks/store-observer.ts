@@ -173,7 +173,10 @@ export class StoreObserver {
     else this.#live.delete(id);
     if (live) this.#world.disks.get(this.#node)?.damage.replaced(key);
     // A value lost to damage must leave the context (see checkSeen). A peer may restore it in the same batch.
-    if (sibling === undefined) return void this.#seen.remove(dot);
+    if (sibling === undefined) {
+      this.#seen.remove(dot);
+      return;
+    }
     if (live) this.#begun.push({ dot, key, sibling });
     else this.#ended.push({ dot, key });
   }

@@ -42,7 +42,9 @@ function changesOf(action: "add" | "delete", stream: Stream, suffix: string): Me
 export function scheduleStreamClients(world: World, machines: readonly Machine[]): void {
   const prng = world.prng.fork("stream records");
   for (let left = 80; left > 0; left--) {
-    const [machine, action, suffix] = [prng.pick(machines), prng.pick(["add", "add", "delete"] as const), suffixOf(left)];
+    const machine = prng.pick(machines);
+    const action = prng.pick(["add", "add", "delete"] as const);
+    const suffix = suffixOf(left);
     const perform = async (kv: Kv): Promise<void> => {
       const before = streamAt(kv);
       const { lastId } = before;

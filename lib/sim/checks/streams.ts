@@ -50,7 +50,8 @@ export class StreamChecks {
     const { ledger, plan } = this.#world;
     this.#machines.set(replica.self.instance, node);
     const logs = new Map<Copy, Logged[]>();
-    const [step, endBatch] = [replica.step.bind(replica), replica.endBatch.bind(replica)];
+    const step = replica.step.bind(replica);
+    const endBatch = replica.endBatch.bind(replica);
     this.#log(
       logs,
       replica,

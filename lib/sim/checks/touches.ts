@@ -24,7 +24,8 @@ export function checkTouches(world: World, holderOf: (key: EntryKey) => Machine)
     if (shown?.touched === undefined) continue;
     const by = ended.get(writeOf(shown, shown.dot));
     if (by === undefined) continue;
-    const [name, ender] = [ledger.label(shown.touched.original), ledger.label(by)];
+    const name = ledger.label(shown.touched.original);
+    const ender = ledger.label(by);
     world.fail(
       "touch-brought-back",
       `${keyFromBytes(key)} shows ${name} again, which ${ender} had replaced or deleted, because of a touch`,

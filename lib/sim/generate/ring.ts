@@ -5,7 +5,8 @@ import { generateLeaves } from "./leaves.ts";
 
 /** Large rings are rare, because each node pings all others. */
 const SIZES = [3, 3, 3, 4, 4, 4, 4, 4, 5, 5, 5, 5, 6, 6, 7, 9];
-const [LARGE_SHARE, NODES_MAX] = [0.04, 20];
+const LARGE_SHARE = 0.04;
+const NODES_MAX = 20;
 
 /** The faults that change the table or aim at a move. Most seeds have one. */
 const CHANGES: readonly FaultName[] = ["leave", "retire", "set-copies", "restart-empty", "crash-in-move"];

@@ -74,8 +74,10 @@ function refusingAtTimes(fault: PlannedFault, prng: Prng): PlannedFault {
 
 /** The last machine starts late, under the name of a voter that is only cut off. That one then reaches some of the others again. */
 function withReplacement(plan: Plan, prng: Prng): Plan {
-  const [names, spare] = [plan.nodes.slice(0, -1).map(({ name }) => name), plan.nodes.at(-1)!];
-  const [old, atMs] = [prng.pick(names), prng.between(5_000, plan.endMs / 2)];
+  const names = plan.nodes.slice(0, -1).map(({ name }) => name);
+  const spare = plan.nodes.at(-1)!;
+  const old = prng.pick(names);
+  const atMs = prng.between(5_000, plan.endMs / 2);
   const cut = (side: readonly string[], fromMs: number, untilMs: number): PlannedFault => {
     const rest = [...names, spare.name].filter((name) => !side.includes(name));
     const links = side.flatMap((one) => rest.flatMap((other) => [[one, other] as const, [other, one] as const]));

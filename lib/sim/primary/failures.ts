@@ -126,7 +126,9 @@ export class Failures {
   /** `other`: the primary, or a follower if the victim is the primary. */
   #inject({ how, forMs }: PlannedFailure, victim: Machine, other: Machine): void {
     const { events } = this.#world;
-    const [node, atMs, untilMs] = [victim.name, events.nowMs, events.nowMs + forMs];
+    const node = victim.name;
+    const atMs = events.nowMs;
+    const untilMs = events.nowMs + forMs;
     switch (how) {
       case "kill":
       case "lose-disk":
@@ -182,7 +184,9 @@ export class Failures {
       if (events.nowMs < this.#world.plan.endMs) then();
     };
     this.#untilMs = Infinity;
-    machine.whenAwake(() => void machine.running?.node.primary!.handOver(to).then(end, end));
+    machine.whenAwake(() => {
+      machine.running?.node.primary!.handOver(to).then(end, end);
+    });
   }
 
   /** As on SIGTERM. */
@@ -194,6 +198,8 @@ export class Failures {
       if (machine.running === running) this.#faults.restart(machine, downMs);
     };
     this.#untilMs = Infinity;
-    machine.whenAwake(() => void running?.node.primary!.retire().then(() => events.after(1, exit)));
+    machine.whenAwake(() => {
+      void running?.node.primary!.retire().then(() => events.after(1, exit));
+    });
   }
 }

@@ -23,7 +23,8 @@ export function playPrimary(world: World, network: Network, machines: ReadonlyMa
     states?.watch(replica);
   };
   world.onEvent = (name, event) => {
-    const [machine, { kind }] = [machines.get(name), event];
+    const machine = machines.get(name);
+    const { kind } = event;
     if (machine === undefined) return;
     if (kind === "members-changed") copies.onSaved(machine);
     if (event.kind === "primary-changed" || event.kind === "primary-alone" || event.kind === "primary-split")

@@ -40,7 +40,8 @@ export class SecondCopies {
 
   /** Call this when the machine has saved its member list, and with it its term. */
   onSaved(machine: Machine): void {
-    const [term, seen] = [machine.remembered?.term ?? 0, machine.store?.context];
+    const term = machine.remembered?.term ?? 0;
+    const seen = machine.store?.context;
     const accepted = this.#accepted.get(machine) ?? [];
     if (seen === undefined || accepted.at(-1)?.term === term) return;
     this.#accepted.set(machine, [...accepted.filter((earlier) => earlier.term < term), { term, seen: seen.clone() }]);

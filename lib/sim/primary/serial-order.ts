@@ -34,7 +34,8 @@ export class SerialOrder {
 
   /** Returns the check of the reply. */
   beginRead(head: string | undefined, cells: Cells): () => void {
-    const [state, least] = [this.#byHead.get(head)!, this.#latest];
+    const state = this.#byHead.get(head)!;
+    const least = this.#latest;
     return () => {
       if (cells.join() !== state.cells.join())
         this.#world.fail("mixed-state", `a reply shows [${cells.join()}], but transaction ${head} left [${state.cells.join()}]`);

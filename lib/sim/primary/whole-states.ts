@@ -34,7 +34,8 @@ export class WholeStates {
   }
 
   watch(replica: Replica): void {
-    const [step, endBatch] = [replica.step.bind(replica), replica.endBatch.bind(replica)];
+    const step = replica.step.bind(replica);
+    const endBatch = replica.endBatch.bind(replica);
     const { election } = replica.primary!;
     replica.step = (input, now) => {
       const before = election.serving;

@@ -79,7 +79,11 @@ export class Workers {
       isOver = true;
     };
     const { name } = this.#prng.pick(world.plan.nodes);
-    world.events.at(atMs, () => atPrimary(world, machines, name, (machine) => void this.#request(machine).then(end)));
+    world.events.at(atMs, () =>
+      atPrimary(world, machines, name, (machine) => {
+        void this.#request(machine).then(end);
+      }),
+    );
     world.events.at(atMs + PATIENCE_MS, end);
   }
 
@@ -126,13 +130,15 @@ export class Workers {
       case "delete":
         return this.#writePair(machine, undefined);
       case "read": {
-        const [check, values] = [this.#history?.beginRead(), PAIR.map((key) => textOf(machine, key))];
+        const check = this.#history?.beginRead();
+        const values = PAIR.map((key) => textOf(machine, key));
         return { dots: PAIR.flatMap((key) => dotsAt(machine, key)), onReply: () => check?.(values) };
       }
       case "increment":
         return this.#increment(machine);
       case "count": {
-        const [check, number] = [this.#history?.beginNumber(false), Number(textOf(machine, NUMBER) ?? 0)];
+        const check = this.#history?.beginNumber(false);
+        const number = Number(textOf(machine, NUMBER) ?? 0);
         return { dots: dotsAt(machine, NUMBER), onReply: () => check?.(number) };
       }
       case "transact":
@@ -150,7 +156,8 @@ export class Workers {
 
   /** If another transaction comes first, the reply shows only what this one has read. */
   async #transact(machine: Machine): Promise<Result> {
-    const [seen, head] = [this.#readCells(machine), String(++this.#written)];
+    const seen = this.#readCells(machine);
+    const head = String(++this.#written);
     const shown = read(this.#deps.world, machine, HEAD)?.shown;
     const changes = new Map(CELLS.filter(() => this.#prng.chance(0.4)).map((key) => [key, this.#prng.chance(0.3) ? undefined : head]));
     const acknowledge = this.#order.beginWrite(head, textOf(machine, HEAD), changes);

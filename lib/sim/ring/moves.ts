@@ -66,12 +66,10 @@ export class MoveChecks {
     const established = peers.map(machineAt).find((peer) => peer !== node && this.#world.disks.get(peer)?.get(TABLE) !== undefined);
     for (const { partition } of ring.copies) if (stores.stateOf(partition) === "filling") this.#beginFilling(node, partition);
     if (stores.isDropping) this.#world.coverage.count("restart-dropping");
-    const [create, setState, drop, step] = [
-      stores.create.bind(stores),
-      stores.setState.bind(stores),
-      stores.drop.bind(stores),
-      replica.step.bind(replica),
-    ];
+    const create = stores.create.bind(stores);
+    const setState = stores.setState.bind(stores);
+    const drop = stores.drop.bind(stores);
+    const step = replica.step.bind(replica);
     stores.create = (partition, state) => {
       const store = create(partition, state);
       if (this.#world.disks.get(node)!.rowsOf(partition).length > 0)

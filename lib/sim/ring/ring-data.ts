@@ -42,7 +42,11 @@ class RingObserver implements Observer {
   #shunned: Incarnation | undefined;
 
   constructor(world: World, node: string, clock: NodeClock, stores: PartitionStores, replica: Replica) {
-    [this.#world, this.#node, this.#clock, this.#stores, this.#replica] = [world, node, clock, stores, replica];
+    this.#world = world;
+    this.#node = node;
+    this.#clock = clock;
+    this.#stores = stores;
+    this.#replica = replica;
     for (const { store } of replica.placement.copies) this.#observe(store);
     const create = stores.create.bind(stores);
     stores.create = (partition, state) => this.#observe(create(partition, state));

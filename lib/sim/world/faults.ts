@@ -42,7 +42,10 @@ export class Faults {
     this.#world.log(() => `fault ${formatFault(fault).replace(/^\S+ /, "")}`);
     // The network applies this fault from the start (network.ts).
     if (fault.kind === "one-side") return;
-    if (fault.kind === "crash-in-move") return void this.#armed.add(fault);
+    if (fault.kind === "crash-in-move") {
+      this.#armed.add(fault);
+      return;
+    }
     if (fault.kind === "zone-outage") return this.#failZone(fault);
     if (!("node" in fault)) {
       this.#network.begin(fault);

@@ -188,7 +188,9 @@ export class Machine implements Receiver {
       recentDeletionsMax: this.#world.plan.settings.recentDeletionsMax,
       policies: SIM_POLICIES,
       history: this.voterRecord?.list.hasOneHistory === true ? ("keep" as const) : ("keep-id" as const),
-      beforeCorrection: async () => void (this.voterRecord &&= { ...this.voterRecord, admittedAs: undefined }),
+      beforeCorrection: async () => {
+        this.voterRecord &&= { ...this.voterRecord, admittedAs: undefined };
+      },
     };
     this.#world.hasPromisesToRun = true;
     this.#world.log(() => `${this.name} starts`);

@@ -128,7 +128,10 @@ export class Network {
     events.after(REVERSE_POLL_TIMEOUT_MS + (waits ? WAIT_MS : 0), () => end("failed"));
     const answer: PollCallback = (result) => {
       if (typeof result === "object")
-        return this.#transmit(to, from, result, false, (polled) => (coverage.count("told-visitor"), end(polled)));
+        return this.#transmit(to, from, result, false, (polled) => {
+          coverage.count("told-visitor");
+          end(polled);
+        });
       if (this.#cutOf(to, from) === undefined) events.at(this.#arrivalOf(this.#linkOf(to, from)), () => end(result));
     };
     this.#transmit(from, to, message, false, (arrived) => {

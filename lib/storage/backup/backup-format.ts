@@ -158,7 +158,8 @@ export async function* piecesIn(source: AsyncIterable<Uint8Array>): AsyncGenerat
   let count = 0;
   for (let number = 0; ; number++) {
     const head = await parts.take(HEAD_BYTES);
-    const [bytes, kind] = [head.readUInt32LE(4), KINDS[head.readUInt32LE(12)]];
+    const bytes = head.readUInt32LE(4);
+    const kind = KINDS[head.readUInt32LE(12)];
     const isNext = kind === "failed" || (head.readUInt32LE(8) === number && (kind === "about") === (number === 0));
     if (kind === undefined || bytes > PIECE_BYTES_MAX || !isNext) throw damaged(`piece ${number} has an invalid header`);
     const piece = Buffer.concat([head, await parts.take(bytes)]);

@@ -188,6 +188,8 @@ export function withCopies(storage: Storage): CopiedStorage {
       copies.add(copy);
       return copy;
     },
-    endCopy: (copy) => void copies.delete(copy),
+    endCopy: (copy) => {
+      copies.delete(copy);
+    },
   };
 }

@@ -171,7 +171,9 @@ function storesIn(storage: Storage): Storage[] {
 
 /** Adds a store's values and losses to the result, and leaves the store to be checked. The index names the keys that should be there. */
 async function reviewStore(store: Storage, isWhole: boolean, rescued: Rescued, stopping: AbortSignal): Promise<void> {
-  let [values, lost, rows] = [0, 0, 0];
+  let values = 0;
+  let lost = 0;
+  let rows = 0;
   for (const kind of [ENTRY, INDEX]) {
     for (const row of rowsIn(store, kind, prefixEnd(kind), false, () => PAGE_ROWS)) {
       if (++rows % (64 * PAGE_ROWS) === 0) await nextRound().then(() => stopping.throwIfAborted());

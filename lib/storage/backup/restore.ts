@@ -177,7 +177,8 @@ async function* readPieces({ file, input }: RestoreOptions): AsyncGenerator<Piec
 
 function readError(file: string, error: unknown): unknown {
   const { code, message } = error as NodeJS.ErrnoException;
-  const [why, kind] = [READ_REASONS[code ?? ""], error instanceof ConcordError ? error.code : "invalid"] as const;
+  const why = READ_REASONS[code ?? ""];
+  const kind = error instanceof ConcordError ? error.code : "invalid";
   if (why !== undefined) return new ConcordError("invalid", `${file} cannot be read: ${why}`);
   if (!(error instanceof ConcordError) && code === undefined) return error;
   if (kind === "damaged") return new ConcordError("damaged", `${file} is damaged: ${message}. Nothing was restored; use another backup`);
@@ -193,7 +194,8 @@ const READ_REASONS: Readonly<Record<string, string>> = {
 type Rows = { readonly rows: Iterable<StorageChange> };
 
 export async function writeRows(pieces: AsyncIterable<Rows> | Iterable<Rows>, storage: Storage): Promise<void> {
-  let [batch, bytes]: [StorageChange[], number] = [[], 0];
+  let batch: StorageChange[] = [];
+  let bytes = 0;
   for await (const { rows } of pieces) {
     for (const row of rows) {
       batch.push(row);
@@ -201,7 +203,8 @@ export async function writeRows(pieces: AsyncIterable<Rows> | Iterable<Rows>, st
     }
     if (batch.length < BATCH_ROWS && bytes < BATCH_BYTES) continue;
     await storage.write(batch);
-    [batch, bytes] = [[], 0];
+    batch = [];
+    bytes = 0;
   }
   await storage.write(batch);
 }

@@ -122,8 +122,10 @@ export class LeanStorage implements Storage {
   }
 
   *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<RowOrDamage, undefined> {
-    const [first = from, last] = [blockAround(from), blockAround(to)];
-    const [storedFrom, storedTo] = [first < from ? first : from, last !== undefined && last >= to ? after(last) : to];
+    const first = blockAround(from) ?? from;
+    const last = blockAround(to);
+    const storedFrom = first < from ? first : from;
+    const storedTo = last !== undefined && last >= to ? after(last) : to;
     const isInIndex = !this.hasOldIndex && kindOfKey(from) === INDEX_CODE;
     const wantedStored = isInIndex ? () => Math.ceil(wanted() / SLOTS) : wanted;
     for (const stored of rowsIn(this.#below, storedFrom, storedTo, isBack, wantedStored)) {

@@ -79,8 +79,10 @@ const LARGER_SHARE = 1.25;
 
 export async function createCompactable(options: CompactableOptions): Promise<CompactableStorage> {
   const { first, folder, openLmdb, release } = options;
-  const [file, newFolder] = [join(folder, DATA_FILE), join(folder, NEW_FOLDER)];
-  let [lmdb, storage] = [first, withCopies(first)];
+  const file = join(folder, DATA_FILE);
+  const newFolder = join(folder, NEW_FOLDER);
+  let lmdb = first;
+  let storage = withCopies(first);
   const writes = new Set<Promise<void>>();
   /** While it is set, writes wait for it. */
   let gate: Promise<void> | undefined;

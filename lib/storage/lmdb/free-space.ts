@@ -68,14 +68,20 @@ export function hasFreeSpace(file: string, changes: number, valueBytes: number):
  */
 export function createAdmission(file: string, reserveBytes: number, pollFree = freeBytes, nowMs = () => performance.now()) {
   const changes = Math.ceil(reserveBytes / pageBytesOf(file));
-  let [free, admitted, polledMs] = [0, 0, -Infinity];
+  let free = 0;
+  let admitted = 0;
+  let polledMs = -Infinity;
   return (newBytes: number, waitingBytes: number): boolean => {
     const valueBytes = waitingBytes + newBytes;
     const fits = (): boolean => free - 2 * admitted >= reserveBytes + 2 * valueBytes;
     const now = nowMs();
     try {
       const isStale = now - polledMs >= POLL_EVERY_MS || admitted + newBytes > UNPOLLED_BYTES_MAX;
-      if (isStale || !fits()) [free, admitted, polledMs] = [pollFree(file), 0, now];
+      if (isStale || !fits()) {
+        free = pollFree(file);
+        admitted = 0;
+        polledMs = now;
+      }
       if (!fits() && !fitsWithFreePages(file, free, { changes, valueBytes, large: [newBytes] }, true)) return false;
     } catch {
       // The write itself reports a missing disk.

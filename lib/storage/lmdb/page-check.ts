@@ -18,7 +18,9 @@ export const NODE_BYTES = 8;
 const OVERFLOW_BYTES = 24;
 const META_MAGIC = 0xbeefc0de;
 const DATA_VERSION = 2;
-export const [BRANCH, LEAF, OVERFLOW] = [1, 2, 4];
+export const BRANCH = 1;
+export const LEAF = 2;
+export const OVERFLOW = 4;
 const KINDS = BRANCH | LEAF | OVERFLOW | 0x08 | 0x20 | 0x40;
 export const BIG = 1;
 export const NO_PAGE = 0xffff_ffff_ffff_ffffn;
@@ -70,8 +72,10 @@ export function readMeta(file: number): Meta | undefined {
     if (bytes.readUInt32LE(24) !== META_MAGIC || bytes.readUInt32LE(28) !== DATA_VERSION) return undefined;
     const txn = bytes.readBigUInt64LE(152);
     if (latest !== undefined && txn <= latest.txn) continue;
-    const [lastPage, freeRoot] = [Number(bytes.readBigUInt64LE(144)), bytes.readBigUInt64LE(88)];
-    const [mainRoot, mainEntries] = [bytes.readBigUInt64LE(136), bytes.readBigUInt64LE(128)];
+    const lastPage = Number(bytes.readBigUInt64LE(144));
+    const freeRoot = bytes.readBigUInt64LE(88);
+    const mainRoot = bytes.readBigUInt64LE(136);
+    const mainEntries = bytes.readBigUInt64LE(128);
     latest = {
       txn,
       pageBytes,
@@ -243,7 +247,9 @@ export function nodesOf(page: number, bytes: Buffer, isBranch: boolean): PageNod
     const at = bytes.readUInt16LE(HEADER_BYTES + 2 * i);
     if (at < upper || at + NODE_BYTES > capacity) throw new BrokenPage(`page ${page} has a record outside of its bounds`);
     const begin = HEADER_BYTES + at;
-    const [low, flags, keyBytes] = [bytes.readUInt32LE(begin), bytes.readUInt16LE(begin + 4), bytes.readUInt16LE(begin + 6)];
+    const low = bytes.readUInt32LE(begin);
+    const flags = bytes.readUInt16LE(begin + 4);
+    const keyBytes = bytes.readUInt16LE(begin + 6);
     if (!isBranch && flags > BIG) throw new BrokenPage(`page ${page} has a record of an unknown kind`);
     const dataBytes = isBranch ? 0 : flags === BIG ? OVERFLOW_BYTES : low;
     const bytesUsed = NODE_BYTES + keyBytes + dataBytes;
@@ -270,6 +276,7 @@ function compareBytes(a: Buffer, b: Buffer): number {
 /** Keys of the free list are integers in native byte order. */
 function compareNumbers(a: Buffer, b: Buffer): number {
   if (a.length !== 8 || b.length !== 8) throw new BrokenPage("the list of free pages has a key that is not a number");
-  const [one, other] = [a.readBigUInt64LE(0), b.readBigUInt64LE(0)];
+  const one = a.readBigUInt64LE(0);
+  const other = b.readBigUInt64LE(0);
   return one < other ? -1 : one > other ? 1 : 0;
 }

@@ -72,7 +72,8 @@ export class Salvage {
   #rowsIn(bytes: Buffer): Row[] {
     const rows: Row[] = [];
     for (const at of offsetsIn(bytes)) {
-      const [length, dataAt] = [bytes.readUInt32LE(at), at + NODE_BYTES + bytes.readUInt16LE(at + 6)];
+      const length = bytes.readUInt32LE(at);
+      const dataAt = at + NODE_BYTES + bytes.readUInt16LE(at + 6);
       const key = bytes.toString("latin1", at + NODE_BYTES, dataAt);
       const record =
         bytes.readUInt16LE(at + 4) & BIG ? this.#overflow(bytes.subarray(dataAt), length) : bytes.subarray(dataAt, dataAt + length);
@@ -101,7 +102,8 @@ export class Salvage {
 
 /** The offsets of a page's records. Unlike `nodesOf`, it skips a wrong one. The unused space before `upper` holds old records. */
 function* offsetsIn(bytes: Buffer): Generator<number> {
-  const [lower, upper] = [bytes.readUInt16LE(20), bytes.readUInt16LE(22)];
+  const lower = bytes.readUInt16LE(20);
+  const upper = bytes.readUInt16LE(22);
   for (let slot = 0; slot + 2 <= Math.min(lower, bytes.length - HEADER_BYTES); slot += 2) {
     const at = bytes.readUInt16LE(HEADER_BYTES + slot);
     if (at >= upper && HEADER_BYTES + at + NODE_BYTES <= bytes.length) yield HEADER_BYTES + at;

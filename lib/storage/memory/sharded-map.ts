@@ -11,7 +11,8 @@ const SHARDS = 256;
 /** How many characters at the end of a key are hashed. This is the length of a dot (a write's id). Similar keys mostly differ there. */
 const CHARS = 12;
 /** The FNV-1a constants. */
-const [BASIS, PRIME] = [0x811c_9dc5, 0x0100_0193];
+const BASIS = 0x811c_9dc5;
+const PRIME = 0x0100_0193;
 /** 2^32 divided by the golden ratio, which mixes all bits into the upper ones (Knuth, The Art of Computer Programming 3, 6.4). */
 const SCATTER = 0x9e37_79b1;
 

@@ -17,7 +17,8 @@ export class CheckpointPace {
   }
 
   begin(rows: number): void {
-    [this.#rows, this.#written] = [rows, 0];
+    this.#rows = rows;
+    this.#written = 0;
   }
 
   advance(rows: number): void {

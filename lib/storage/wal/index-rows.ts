@@ -79,7 +79,8 @@ export class IndexRows {
   *keys(from: StorageKey, to: StorageKey, isBack: boolean, withRemoved: boolean): Generator<StorageKey, undefined> {
     const { places } = this.#order;
     // The preceding block may extend into the range.
-    const [first, end] = [BLOCK_ROWS * Math.max(0, this.#order.firstFrom(from) - 1), BLOCK_ROWS * this.#order.firstFrom(to)];
+    const first = BLOCK_ROWS * Math.max(0, this.#order.firstFrom(from) - 1);
+    const end = BLOCK_ROWS * this.#order.firstFrom(to);
     for (let done = 0, passed = 0; done < end - first; done++) {
       const at = isBack ? end - 1 - done : first + done;
       const block = places[Math.floor(at / BLOCK_ROWS)]!;

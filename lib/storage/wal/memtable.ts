@@ -152,7 +152,8 @@ export class Memtable {
   *#keys(from: StorageKey, to: StorageKey, isBack: boolean, withRemoved: boolean): Generator<StorageKey, undefined> {
     const { rows } = this.#table;
     const { places } = this.#order;
-    const [first, end] = [this.#order.firstFrom(from), this.#order.firstFrom(to)];
+    const first = this.#order.firstFrom(from);
+    const end = this.#order.firstFrom(to);
     for (let done = 0; done < end - first; done++) {
       const place = places[isBack ? end - 1 - done : first + done]!;
       const maySkip = !withRemoved && this.removals > 0 && (done + 1) % SKIPPED_MAX !== 0;

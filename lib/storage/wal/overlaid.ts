@@ -94,7 +94,8 @@ export class Overlaid {
   *#rows(from: StorageKey, to: StorageKey, isBack: boolean, wanted: () => number): Generator<RowOrDamage, undefined> {
     const above = this.#keysAbove(from, to, { isBack });
     const under = rowsIn(this.#below, ...this.#shadowed.narrow(from, to, isBack), isBack, wanted);
-    let [isFirstRun, passed] = [true, 0];
+    let isFirstRun = true;
+    let passed = 0;
     for (let high = above.next().value, low = under.next().value; high !== undefined || low !== undefined;) {
       if (low === undefined || (high !== undefined && (isBack ? high >= low.key : high <= low.key))) {
         const value = this.#valueAbove(high!);

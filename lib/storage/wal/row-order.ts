@@ -40,7 +40,8 @@ export class RowOrder {
   /** The position in `places` of the first row whose key is at least `key`. */
   firstFrom(key: StorageKey): number {
     const { places } = this;
-    let [low, high] = [0, places.length];
+    let low = 0;
+    let high = places.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#rows.keyOf(places[middle]!) < key) low = middle + 1;

@@ -99,7 +99,9 @@ const SMALL_ROW_BYTES = 1_024;
 function isScattered(batch: StorageBatch): boolean {
   // One large row, such as a context with many gaps, makes a list of a batch.
   if (!(batch instanceof RowPack)) return packedBytes(batch) < SMALL_ROW_BYTES * batch.length && isScattered(RowPack.of(batch));
-  let [entries, smaller, last] = [0, 0, 0];
+  let entries = 0;
+  let smaller = 0;
+  let last = 0;
   for (let row = 0; row < batch.end; row = batch.after(row)) {
     if (batch.kindOf(row) !== ENTRY.charCodeAt(0)) continue;
     if (entries++ > 0 && batch.compare(row, last) < 0) smaller++;
@@ -243,7 +245,10 @@ class LoggedStorage implements WalStorage {
   /** Writes records until no batch is waiting. */
   async #drain(): Promise<void> {
     while (this.#waiting.length > 0 || this.#mustReclaim || this.#isOverdue || this.#hasRested) {
-      const [group, mustReclaim, isOverdue, hasRested] = [this.#waiting, this.#mustReclaim, this.#isOverdue, this.#hasRested];
+      const group = this.#waiting;
+      const mustReclaim = this.#mustReclaim;
+      const isOverdue = this.#isOverdue;
+      const hasRested = this.#hasRested;
       this.#waiting = [];
       this.#mustReclaim = this.#isOverdue = this.#hasRested = false;
       try {
@@ -325,7 +330,9 @@ class LoggedStorage implements WalStorage {
     clearTimeout(this.#rest);
     this.#hasRested = false;
     // Writes continue until the other segment is free.
-    const end = () => void this.#checkpointDone.then(() => this.#segment === segment && this.#request(() => (this.#isOverdue = true)));
+    const end = () => {
+      void this.#checkpointDone.then(() => this.#segment === segment && this.#request(() => (this.#isOverdue = true)));
+    };
     this.#burstEnd = setTimeout(end, this.#limits.burst!.forMs).unref();
     return true;
   }

@@ -29,7 +29,9 @@ export function useKeyCounts(client: ApiClient, hash: string): KeyCounts | undef
 }
 
 export function DatabaseSelect({ db, counts }: { readonly db: number; readonly counts: KeyCounts | undefined }) {
-  const open = (chosen: number): void => void (location.hash = hrefOf({ view: "keys", item: undefined, db: chosen }));
+  const open = (chosen: number): void => {
+    location.hash = hrefOf({ view: "keys", item: undefined, db: chosen });
+  };
   return (
     <select aria-label="Database" value={db} onChange={({ currentTarget }) => open(Number(currentTarget.value))}>
       {DATABASES.map((one) => (

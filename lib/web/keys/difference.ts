@@ -31,13 +31,19 @@ interface Shared {
 
 /** Returns the positions of the longest common subsequence in both texts. */
 function sharedBy(a: readonly string[], b: readonly string[]): Shared {
-  const [ofFirst, ofOther] = [new Set<number>(), new Set<number>()];
-  const share = (i: number, j: number): void => void (ofFirst.add(i), ofOther.add(j));
+  const ofFirst = new Set<number>();
+  const ofOther = new Set<number>();
+  const share = (i: number, j: number): void => {
+    ofFirst.add(i);
+    ofOther.add(j);
+  };
   let start = 0;
   while (start < a.length && start < b.length && a[start] === b[start]) share(start, start++);
-  let [endA, endB] = [a.length, b.length];
+  let endA = a.length;
+  let endB = b.length;
   while (endA > start && endB > start && a[endA - 1] === b[endB - 1]) share(--endA, --endB);
-  const [rows, columns] = [endA - start, endB - start];
+  const rows = endA - start;
+  const columns = endB - start;
   if (rows * columns > STEPS_MAX) return { ofFirst, ofOther };
   // lengths[i][j] is the LCS length of the suffixes that start at i and j.
   const lengths = Array.from({ length: rows + 1 }, () => new Uint16Array(columns + 1));
@@ -58,7 +64,8 @@ function sharedBy(a: readonly string[], b: readonly string[]): Shared {
 function piecesOf(words: readonly string[], differsAt: (at: number) => boolean): Piece[] {
   const pieces: { text: string; differs: boolean }[] = [];
   words.forEach((word, at) => {
-    const [last, differs] = [pieces.at(-1), differsAt(at)];
+    const last = pieces.at(-1);
+    const differs = differsAt(at);
     if (last?.differs === differs) last.text += word;
     else pieces.push({ text: word, differs });
   });

@@ -8,7 +8,9 @@ import { drawingOf, type Drawing, type DrawnWrite } from "./history.ts";
 /** SVG units per rem, so that the graph scales with the page's font size. */
 const REM = 16;
 
-const [ROW, TOP, LEFT] = [56, 58, 18];
+const ROW = 56;
+const TOP = 58;
+const LEFT = 18;
 
 /** The labels stand to the right of all columns, where no line crosses them. The graph scrolls instead of giving them less room. */
 const LABELS_MIN = 190;
@@ -52,10 +54,8 @@ function Graph({ unexplained, ...drawing }: Drawing & { readonly unexplained: re
   const texts = writes.flatMap(({ value }) => (value === undefined ? [] : oneLine(value)));
   const x = ({ column }: DrawnWrite): number => LEFT + column * columnWidth;
   const y = ({ row }: DrawnWrite): number => TOP + row * ROW;
-  const [width, height] = [
-    Math.max(labelsAt + Math.max(LABELS_MIN, columnWidth), useWidth(container) * REM),
-    TOP + writes.length * ROW - 16,
-  ];
+  const width = Math.max(labelsAt + Math.max(LABELS_MIN, columnWidth), useWidth(container) * REM);
+  const height = TOP + writes.length * ROW - 16;
   const charsMax = Math.floor((width - labelsAt) / LETTER) - 2;
   return (
     <div ref={container} class="scroll">
@@ -134,11 +134,9 @@ function altTextOf({ columns, writes }: Drawing): string {
 function Holders({ why: { holders } }: { readonly why: Why }) {
   const named = (holds: Why["holders"][number]["holds"]): string =>
     listed(holders.filter((one) => one.holds === holds).map(({ name }) => name));
-  const [other, nothing, away] = [
-    named("other"),
-    named("nothing"),
-    listed([named("away"), named("unknown")].filter((names) => names !== "")),
-  ];
+  const other = named("other");
+  const nothing = named("nothing");
+  const away = listed([named("away"), named("unknown")].filter((names) => names !== ""));
   if (holders.length < 2) return null;
   return (
     <p class="soft">

@@ -64,7 +64,8 @@ export function drawingOf(why: Why): Drawing {
   );
   const lines = recent.flatMap(({ dot, by }) =>
     by.flatMap((next) => {
-      const [from, to] = [drawn.get(dot), drawn.get(next)];
+      const from = drawn.get(dot);
+      const to = drawn.get(next);
       return from === undefined || to === undefined || from === to ? [] : [{ from, to }];
     }),
   );
@@ -93,7 +94,8 @@ export function withHistoryOf(own: Why, others: readonly Why[]): Why {
 
 /** On a tie, the value that reads return sorts last. */
 function compareByTime(a: Ordered, b: Ordered): number {
-  const [first, second] = [a.order ?? "", b.order ?? ""];
+  const first = a.order ?? "";
+  const second = b.order ?? "";
   if (first !== second) return first < second ? -1 : 1;
   return Number(a.is === "shown") - Number(b.is === "shown");
 }

@@ -56,7 +56,9 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
     reload();
     return reply.ok;
   };
-  const onSend = (request: ApiRequest): void => void send(request);
+  const onSend = (request: ApiRequest): void => {
+    void send(request);
+  };
   const isValueShown = edited === undefined || error?.status === 412;
   return (
     <>
@@ -74,7 +76,15 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
           <MembersView key={head.type} client={client} head={head} type={head.type} onSend={send} />
         )}
         {head !== undefined && edited === undefined && (
-          <Actions client={client} head={head} held={held} onEdit={() => void edit()} onSend={onSend} />
+          <Actions
+            client={client}
+            head={head}
+            held={held}
+            onEdit={() => {
+              void edit();
+            }}
+            onSend={onSend}
+          />
         )}
         {edited !== undefined && (
           <Editor
@@ -84,7 +94,10 @@ export function KeyCard({ client, of, hash }: KeyCardProps) {
             button={edited.siblings.length > 1 ? "Replace all" : "Save"}
             buildRequest={(content) => putOf(of, content, edited)}
             onSend={onSend}
-            onCancel={() => (setEdited(undefined), setError(undefined))}
+            onCancel={() => {
+              setEdited(undefined);
+              setError(undefined);
+            }}
           />
         )}
       </section>

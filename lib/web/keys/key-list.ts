@@ -60,8 +60,10 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
   let unavailable: string | undefined;
   let rows = startRows(prefix);
   let error: ApiFailure | undefined;
-  let [visibleFrom, visibleTo] = [0, 1];
-  let [isStale, isClosed] = [false, false];
+  let visibleFrom = 0;
+  let visibleTo = 1;
+  let isStale = false;
+  let isClosed = false;
   let working: Promise<void> | undefined;
   const counts = new Map<string, number | undefined>();
   const onlyKeys = new Map<string, Row | undefined>();
@@ -75,7 +77,10 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
   const read = async (parent: string, limit: number, { start, cursor }: Pick<Partial<MoreRow>, "start" | "cursor"> = {}) => {
     const path = withQuery(listPath, { prefix: parent, start, cursor, limit: isFiltered ? SEARCH_KEYS : Math.min(limit, SEARCH_KEYS) });
     const reply = await client.send({ method: "GET", path });
-    if (!reply.ok) return void (error = reply);
+    if (!reply.ok) {
+      error = reply;
+      return undefined;
+    }
     const body = jsonOf(reply) as Page & { readonly conflicts?: Page["entries"] };
     unavailable = body.unavailable;
     return { ...body, entries: body.conflicts?.filter(({ key }) => key.includes(search)) ?? body.entries, start };
@@ -117,7 +122,11 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
     const visibleRows = rows.slice(visibleFrom, visibleTo);
     const more = visibleRows.find((row) => row.kind === "more");
     if (more !== undefined && error === undefined) return () => readMore(more);
-    if (isStale) return () => ((isStale = false), readAgain());
+    if (isStale)
+      return () => {
+        isStale = false;
+        return readAgain();
+      };
     const folder = visibleRows.find(({ kind, name }) => kind === "folder" && (uncounted.has(name) || !counts.has(name)));
     return folder === undefined ? undefined : () => countNext(folder.name);
   };
@@ -163,7 +172,8 @@ export function createKeyList(client: ApiClient, { db, search, type, onlySeveral
       onChange();
     },
     see(from, to) {
-      [visibleFrom, visibleTo] = [from, to];
+      visibleFrom = from;
+      visibleTo = to;
       void work();
     },
     refresh() {

@@ -36,7 +36,9 @@ export function MemberForm({ client, of, type, before, onSend, onCancel }: Membe
       ref={form}
       class="member-form"
       aria-label={`${before === undefined ? "New" : "Changed"} ${noun}`}
-      onSubmit={(event) => void send(event)}
+      onSubmit={(event) => {
+        void send(event);
+      }}
       onInput={markUnsaved}
     >
       <div class="fields">

@@ -36,7 +36,9 @@ export function MembersView({ client, head, type, onSend }: MembersViewProps) {
   const [edited, setEdited] = useState<Member | "new">();
   const [changes, setChanges] = useState(0);
   const { noun } = SHAPES[type];
-  const edit = (member: Member | "new"): void => void (member !== edited && mayDiscard() && setEdited(member));
+  const edit = (member: Member | "new"): void => {
+    if (member !== edited && mayDiscard()) setEdited(member);
+  };
   const send = async (request: ApiRequest): Promise<boolean> => {
     const isAccepted = await onSend(request);
     if (isAccepted) setChanges((before) => before + 1);
@@ -67,7 +69,9 @@ export function MembersView({ client, head, type, onSend }: MembersViewProps) {
           {...{ client, type }}
           of={head}
           before={edited === "new" ? undefined : edited}
-          onSend={(request) => void send(request).then((isSaved) => isSaved && setEdited(undefined))}
+          onSend={(request) => {
+            void send(request).then((isSaved) => isSaved && setEdited(undefined));
+          }}
           onCancel={() => setEdited(undefined)}
         />
       )}
@@ -77,7 +81,9 @@ export function MembersView({ client, head, type, onSend }: MembersViewProps) {
         // A search may read the whole collection, so other clients' writes do not repeat it.
         version={`${changes} ${match === "" ? head.token : ""}`}
         onEdit={edit}
-        onSend={(request) => void send(request)}
+        onSend={(request) => {
+          void send(request);
+        }}
       />
     </>
   );
@@ -216,7 +222,9 @@ function usePage(client: ApiClient, head: KeyHead, query: MemberQuery, version: 
       }
     };
     void read();
-    return () => void (isStopped = true);
+    return () => {
+      isStopped = true;
+    };
   }, [client, query.cursor, version]);
   return loaded;
 }

@@ -140,7 +140,8 @@ export async function lossBy(
   { before, texts = [] }: MemberChange,
 ): Promise<string | undefined> {
   if (type !== "hash" && type !== "zset") return undefined;
-  const [{ noun, textsOf }, [name = ""]] = [SHAPES[type], texts];
+  const { noun, textsOf } = SHAPES[type];
+  const [name = ""] = texts;
   // The empty name has no pattern, but it is the first match of "*".
   const match = name.replace(/[*?[\\]/g, "\\$&") || "*";
   for await (const page of readPage(client, ref, { match, reverse: false, cursor: undefined })) {

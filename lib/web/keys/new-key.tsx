@@ -65,7 +65,9 @@ export function NewKey({ client, db, onDone }: NewKeyProps) {
         client={client}
         button="Write"
         buildRequest={(content) => putOf({ key, db }, content)}
-        onSend={(request) => void send(request)}
+        onSend={(request) => {
+          void send(request);
+        }}
       />
       <ErrorMessage of={error} />
     </section>

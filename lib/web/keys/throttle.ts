@@ -11,7 +11,9 @@ export interface Throttle {
 }
 
 export function createThrottle(task: () => Promise<void>): Throttle {
-  let [isRequested, isRunning, isClosed] = [false, false, false];
+  let isRequested = false;
+  let isRunning = false;
+  let isClosed = false;
   const run = async (): Promise<void> => {
     isRunning = true;
     while (isRequested && !isClosed) {
@@ -27,6 +29,8 @@ export function createThrottle(task: () => Promise<void>): Throttle {
       isRequested = true;
       if (!isRunning) void run();
     },
-    close: () => void (isClosed = true),
+    close: () => {
+      isClosed = true;
+    },
   };
 }

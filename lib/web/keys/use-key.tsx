@@ -47,7 +47,9 @@ export function useKey(client: ApiClient, ref: KeyRef, hash: string): Known & { 
       if (!isStopped) setKnown((before) => ({ ...before, why: joined }));
     };
     void read();
-    return () => void (isStopped = true);
+    return () => {
+      isStopped = true;
+    };
   }, [client, ref.key, ref.db, hash, reloads]);
   const reload = (): void => setReloads((before) => before + 1);
   const token = known.head?.token;
@@ -57,7 +59,12 @@ export function useKey(client: ApiClient, ref: KeyRef, hash: string): Known & { 
       const head = document.hidden ? "missing" : await readKeyHead(client, ref);
       if (head !== "missing" && !("ok" in head) && head.token !== token) reload();
     };
-    const timer = token === undefined ? undefined : setInterval(() => void poll(), POLL_MS);
+    const timer =
+      token === undefined
+        ? undefined
+        : setInterval(() => {
+            void poll();
+          }, POLL_MS);
     return () => clearInterval(timer);
   }, [client, ref.key, ref.db, token]);
   return { ...known, reload };

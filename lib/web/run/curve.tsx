@@ -13,13 +13,15 @@ export interface CurveProps {
   readonly format: (value: number) => string;
 }
 
-const [WIDTH, HEIGHT] = [300, 40];
+const WIDTH = 300;
+const HEIGHT = 40;
 
 export function Curve({ name, points, format }: CurveProps) {
   const [hovered, setHovered] = useState<number>();
   const last = points.at(-1);
   if (last === undefined) return null;
-  const [from, to] = [points[0]!.atMs, last.atMs];
+  const from = points[0]!.atMs;
+  const to = last.atMs;
   const top = Math.max(...points.map(({ value }) => value), Number.MIN_VALUE);
   const x = ({ atMs }: CurvePoint): number => (to === from ? WIDTH : ((atMs - from) / (to - from)) * WIDTH);
   const y = ({ value }: CurvePoint): number => HEIGHT - 2 - (value / top) * (HEIGHT - 4);

@@ -48,7 +48,8 @@ function missingZones({ nodesWithoutZone: names = [], waitsForZones }: Layout): 
 
 function unequalZones(zones: readonly ZoneReport[]): Finding[] {
   const byLoad = [...zones].sort((one, other) => one.partitionsPerNode - other.partitionsPerNode);
-  const [emptiest, fullest] = [byLoad[0], byLoad.at(-1)];
+  const emptiest = byLoad[0];
+  const fullest = byLoad.at(-1);
   if (emptiest === undefined || fullest === undefined || fullest.partitionsPerNode <= emptiest.partitionsPerNode + 1) return [];
   const loads = `A node in ${fullest.name} holds ${plural(fullest.partitionsPerNode, "partition")}, and one in ${emptiest.name} ${emptiest.partitionsPerNode}.`;
   return [{ what: "The zones are unequal", isBad: false, text: `${loads} Add nodes to ${fullest.name}, or give its nodes larger disks.` }];

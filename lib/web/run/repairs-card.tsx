@@ -93,7 +93,8 @@ function rowsOf({ nodes, nowMs }: Cluster): Row[] {
     .slice(0, SHOWN_MAX)
     .map(({ to, repair }): Row => {
       const { peer, name, endedMs, entriesIn: received, dropped: removed, bytesIn: bytes, tookMs } = repair;
-      const [when, from] = [clockTime(endedMs, nowMs), nameOf({ name, address: peer })];
+      const when = clockTime(endedMs, nowMs);
+      const from = nameOf({ name, address: peer });
       return { id: `${to} ${endedMs}`, when, to, from, received, removed, bytes, took: duration(tookMs), why: reasonOf(repair) };
     });
   return [...running, ...ended];

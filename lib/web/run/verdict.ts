@@ -37,7 +37,8 @@ export function memberState(member: EtcdGroup["members"][number]): string {
 }
 
 function describePrimary(cluster: Cluster): string {
-  const [primaries, report] = [primariesIn(cluster), primaryReportOf(cluster)];
+  const primaries = primariesIn(cluster);
+  const report = primaryReportOf(cluster);
   // The queried node cannot know the roles on the other side of a split.
   const answering = cluster.nodes.filter(({ isPrimary }) => isPrimary === true);
   const rivals = answering.length > 1 && answering.some(({ isCutOff }) => isCutOff === true) ? answering : primaries;
@@ -73,7 +74,8 @@ function isSilent({ state, status }: ClusterNode): boolean {
 
 function describeAvailability(cluster: Cluster): string {
   const { nodes, nowMs } = cluster;
-  const [up, unknown] = [nodes.filter(isUp), nodes.filter(({ state }) => state === "unknown")];
+  const up = nodes.filter(isUp);
+  const unknown = nodes.filter(({ state }) => state === "unknown");
   const down = nodes.filter(({ state }) => state === "down");
   const cutOff = down.filter(({ isCutOff }) => isCutOff === true).map(nameOf);
   if (cutOff.length > 0) return `The cluster is split: ${nameOf(nodes[0]!)} cannot reach ${listed(cutOff)}.`;

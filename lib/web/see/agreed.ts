@@ -56,7 +56,8 @@ export function describeInGroup(step: Step, group: Group): Partial<StepDescripti
 }
 
 function describeChange({ data: { node }, earlier, after }: Step, group: Group): StepDescription {
-  const [had, has] = [earlier ?? [], nodeIn(after, node)?.shownAgreed ?? []];
+  const had = earlier ?? [];
+  const has = nodeIn(after, node)?.shownAgreed ?? [];
   const put = has.filter((one) => !had.some((old) => old.key === one.key && versionOf(old) === versionOf(one)));
   const gone = had.filter(({ key }) => !has.some((one) => one.key === key));
   const [first, ...more] = [

@@ -147,7 +147,8 @@ export function linksIn({ nodes, wires }: ClusterSnapshot): Link[] {
   return Object.entries(wires).map(([name, { cut }]) => {
     const between = name.split("-") as [string, string];
     const ends = between.map((end) => nodes.findIndex((node) => node.name === end)) as [number, number];
-    const [one, other] = [nodes[ends[0]]!, nodes[ends[1]]!];
+    const one = nodes[ends[0]]!;
+    const other = nodes[ends[1]]!;
     const isIdle = one.state !== "up" || other.state !== "up";
     return { name, between, ends, state: cut ? "cut" : isIdle ? "idle" : haveSameData([one, other]) ? "equal" : "unequal" };
   });

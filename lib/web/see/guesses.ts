@@ -87,7 +87,8 @@ function guessForStart(node: NodeSnapshot, other: NodeSnapshot): Guess | undefin
 function guessForJoin(wire: string, { nodes }: ClusterSnapshot): Guess | undefined {
   const [one, other] = nodes.filter(({ name }) => wire.split("-").includes(name));
   for (const { key, tag, values } of one?.shown ?? []) {
-    const [here, there] = [values[0], other?.shown?.find((shown) => shown.key === key)?.values[0]];
+    const here = values[0];
+    const there = other?.shown?.find((shown) => shown.key === key)?.values[0];
     // Collections merge, and never keep two values.
     if (tag !== undefined) continue;
     if (here === undefined || there === undefined || here.dot === there.dot || here.text === there.text) continue;

@@ -33,7 +33,8 @@ export interface Layout {
 
 /** `frame` matches style.css. A card's height is its frame (heading, buttons, padding) plus its lines. */
 const CARD = { width: 19, frame: 3.9, strip: 0.85, line: 1.25, gap: 0.4 };
-const [LINES_MIN, LINES_MAX] = [1, 8];
+const LINES_MIN = 1;
+const LINES_MAX = 8;
 /** With up to four nodes there is space for larger text. */
 const LARGE_LINE = 1.5;
 
@@ -60,7 +61,8 @@ function frameOf(hasStrip: boolean): number {
 }
 
 function columnsOf(nodes: number, width: number, height: number, frame: number): Layout {
-  const [left, rows] = [Math.max(1, Math.floor(nodes / 2)), Math.ceil(nodes / 2)];
+  const left = Math.max(1, Math.floor(nodes / 2));
+  const rows = Math.ceil(nodes / 2);
   const lineHeight = rows <= 2 ? LARGE_LINE : CARD.line;
   // With three nodes, the button of a link stands between two cards.
   const gap = nodes === 3 ? 2.2 : CARD.gap;
@@ -88,10 +90,12 @@ function ringOf(nodes: number, width: number, height: number): Layout {
   const field = { x: width / 2, y: height / 2, w: width / 2, h: height / 2 };
   const angles = Array.from({ length: nodes }, (_, at) => 2 * Math.PI * (at / nodes) - (nodes % 2 === 0 ? Math.PI / nodes : 0));
   const stretch = (all: readonly number[], at: number): number => {
-    const [low, high] = [Math.min(...all), Math.max(...all)];
+    const low = Math.min(...all);
+    const high = Math.max(...all);
     return high - low < 0.01 ? 0 : (2 * (all[at]! - low)) / (high - low) - 1;
   };
-  const [xs, ys] = [angles.map(Math.sin), angles.map((angle) => -Math.cos(angle))];
+  const xs = angles.map(Math.sin);
+  const ys = angles.map((angle) => -Math.cos(angle));
   const reach = Math.min(field.w, 2 * field.h) - hub.w;
   const hubs = angles.map((_, at) => ({ ...hub, x: field.x + stretch(xs, at) * reach, y: field.y + stretch(ys, at) * (field.h - hub.h) }));
   return { hubs, cards: [], lines: 3, lineHeight: CARD.line, field };
@@ -109,7 +113,8 @@ export function lengthOf([from, to]: Line): number {
 
 /** The visible part of the link between two pictures. With `clearance`, the path of a box of that size that touches neither. */
 export function lineBetween(one: Place, other: Place, clearance: Extent = { w: 0, h: 0 }): Line {
-  const [dx, dy] = [Math.abs(other.x - one.x), Math.abs(other.y - one.y)];
+  const dx = Math.abs(other.x - one.x);
+  const dy = Math.abs(other.y - one.y);
   const share = Math.min((one.w + clearance.w) / dx, (one.h + clearance.h) / dy, 0.45);
   return [along([one, other], share), along([one, other], 1 - share)];
 }
@@ -135,7 +140,8 @@ export function buttonBeside(line: Line, { field }: Layout): Point {
   const isUpright = Math.abs(line[0].x - line[1].x) < 1;
   if (isUpright) return { x: field.x + field.w + 3, y: middle.y };
   const [left, right] = line[0].x < line[1].x ? line : [line[1], line[0]];
-  const [cos, sin] = [(right.x - left.x) / lengthOf(line), (right.y - left.y) / lengthOf(line)];
+  const cos = (right.x - left.x) / lengthOf(line);
+  const sin = (right.y - left.y) / lengthOf(line);
   const message = extentOf("x".repeat(LABEL_CHARS_MAX));
   const distance = (message.w + BUTTON.w) * Math.abs(sin) + (message.h + BUTTON.h) * cos + LANE;
   const outwards = sin > 0 ? distance : -distance;
@@ -166,12 +172,14 @@ export function routesOf(trips: readonly Trip[], { hubs, field }: Layout): Route
     const size = extentOf(label);
     const line = lineBetween(hubs[from]!, hubs[to]!, size);
     const lane = trips.some((other) => other.from === to && other.to === from) ? LANE / lengthOf(line) : 0;
-    const [dx, dy] = [(line[0].y - line[1].y) * lane, (line[1].x - line[0].x) * lane];
+    const dx = (line[0].y - line[1].y) * lane;
+    const dy = (line[1].x - line[0].x) * lane;
     const inField = ({ x, y }: Point): Point => ({
       x: clamp(x + dx, field.x, field.w - size.w),
       y: clamp(y + dy, field.y, field.h - size.h),
     });
-    const [start, end] = [inField(line[0]), inField(along(line, arrives ? 1 : 0.42))];
+    const start = inField(line[0]);
+    const end = inField(along(line, arrives ? 1 : 0.42));
     const spots = SHARES.map((share): Place => ({ ...along([start, end], share), ...size }));
     const rest = spots.find((spot) => !taken.some((other) => overlap(spot, other)));
     if (rest !== undefined) taken.push(rest);

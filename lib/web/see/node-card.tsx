@@ -13,7 +13,8 @@ const SHORT_NAME_CHARS = 12;
 const NAME_CHARS_MAX = 22;
 
 /** The characters of a row, in the usual and in the smaller type. */
-const [ROW_CHARS, DENSE_ROW_CHARS] = [22, 30];
+const ROW_CHARS = 22;
+const DENSE_ROW_CHARS = 30;
 
 export interface NodeCardProps {
   readonly node: NodeSnapshot;

@@ -51,7 +51,9 @@ export function usePlayer(story: Story | undefined): Player {
   const latest = useRef(steps);
   latest.current = steps;
   const sinceMs = useRef(0);
-  useEffect(() => void (sinceMs.current = performance.now()), [id]);
+  useEffect(() => {
+    sinceMs.current = performance.now();
+  }, [id]);
   useEffect(() => {
     if (isDropped) setId(steps[at]?.id);
     if (!isPlaying || left === 0) return undefined;

@@ -39,7 +39,9 @@ export function SeeView({ client, clients, onGrown, onMoment }: SeeViewProps) {
   useEffect(() => setFailure(undefined), [player.step?.id]);
   const now = story?.steps.at(-1)!.after;
   const { guess, error, act, answer } = useActions(client, player, hasQuiz ? now : undefined);
-  useEffect(() => void (now !== undefined && now.nodes.length > clients.length && onGrown(now)), [now?.nodes.length]);
+  useEffect(() => {
+    if (now !== undefined && now.nodes.length > clients.length) onGrown(now);
+  }, [now?.nodes.length]);
   const behind = (story?.steps.length ?? 0) - 1 - player.at;
   const moment = !isConnected ? "disconnected" : story === undefined ? "" : behind === 0 ? "live" : `${plural(behind, "step")} behind`;
   useLayoutEffect(() => onMoment(moment), [moment]);

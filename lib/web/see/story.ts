@@ -127,7 +127,8 @@ function withSilentRepair(story: Story, { event, data }: ClusterEvent): Story {
 /** Starts a step with the event, or adds the event to the last step. */
 function addChange(story: Story, clusterEvent: ClusterEvent): Story {
   const { event, data } = clusterEvent;
-  const [earlier, last] = [story.steps.slice(0, -1), story.steps.at(-1)!];
+  const earlier = story.steps.slice(0, -1);
+  const last = story.steps.at(-1)!;
   const after = changed(last.after, data.change);
   const kind = kindOf(clusterEvent, story.steps, after);
   const written = kind === "write" &&
@@ -230,7 +231,8 @@ function isPartOf({ kind }: Step, { event }: ClusterEvent): boolean {
 
 /** A local write increases the counter for the node's own letter, or in a ring that of one of its copies. */
 function hasWritten(before: ClusterSnapshot, after: ClusterSnapshot, name: string): boolean {
-  const [had, copies] = [nodeIn(before, name), nodeIn(after, name)?.copies];
+  const had = nodeIn(before, name);
+  const copies = nodeIn(after, name)?.copies;
   if (copies !== undefined) return copies.some(({ partition, writes }) => writes > (copyOf(had, partition)?.writes ?? Infinity));
   return writesOf(after, name) > writesOf(before, name) && had?.seen !== undefined;
 }

@@ -13,7 +13,8 @@ export function useStory(client: ApiClient): { readonly story: Story | undefined
   const [isConnected, setConnected] = useState(true);
   useEffect(() => {
     const controller = new AbortController();
-    let [current, timer]: [Story | undefined, ReturnType<typeof setTimeout> | undefined] = [undefined, undefined];
+    let current: Story | undefined;
+    let timer: ReturnType<typeof setTimeout> | undefined;
     const onEvent = ({ id, event, data }: StreamEvent): void => {
       if (data === "") return;
       const payload = JSON.parse(data) as ClusterEvent["data"] & { readonly state: ClusterSnapshot };

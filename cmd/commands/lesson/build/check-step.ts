@@ -62,7 +62,8 @@ export async function checkStep(request: StepRequest, { stdout, stderr }: Pick<T
 function plannedFor({ step, only }: StepRequest, lastStep: number): Planned[] {
   const all = STEPS.slice(0, lastStep).flatMap(({ checks }, at) => checks.map((check) => ({ step: at + 1, check })));
   if (only === undefined) return all.filter(({ check }) => step === "all" || check.replacedIn !== lastStep);
-  const [wanted, names] = [only.split(","), all.map(({ check }) => check.name)];
+  const wanted = only.split(",");
+  const names = all.map(({ check }) => check.name);
   const unknown = wanted.find((name) => !names.includes(name));
   if (unknown !== undefined) throw usageFailure(`--step=${step} has no check ${JSON.stringify(unknown)}; it has ${names.join(", ")}`);
   return all.filter(({ check }) => wanted.includes(check.name));

@@ -14,9 +14,11 @@ import { Program } from "./program.ts";
 export type Design = "pairs" | "dots" | "real";
 
 /** Below the ports that systems give to outgoing connections. */
-const [PORT_MIN, PORT_MAX] = [20_000, 30_000];
+const PORT_MIN = 20_000;
+const PORT_MAX = 30_000;
 
-export const [PING_MS, TIMEOUT_MS] = [1_000, 2_000];
+export const PING_MS = 1_000;
+export const TIMEOUT_MS = 2_000;
 
 /** What the fourth node gets for both flags. */
 export const LONG_SECONDS = 30;

@@ -4,8 +4,11 @@ import { carriesData, type Message } from "./network.ts";
 import type { Program } from "./program.ts";
 
 /** Pings would soon push everything else out of sight, so they have a smaller share. */
-const [DATA_SHOWN, ERRORS_SHOWN, PINGS_SHOWN] = [5, 2, 2];
-const [LANE, BODY_CHARS] = [8, 90];
+const DATA_SHOWN = 5;
+const ERRORS_SHOWN = 2;
+const PINGS_SHOWN = 2;
+const LANE = 8;
+const BODY_CHARS = 90;
 const LOG_LINES = 5;
 
 export function diagramOf(nodes: readonly Program[], messages: readonly Message[]): string[] {
@@ -26,7 +29,8 @@ export function diagramOf(nodes: readonly Program[], messages: readonly Message[
 }
 
 function rowsOf(nodes: readonly Program[], message: Message): string[] {
-  const [from, to] = [nodes.indexOf(message.from), nodes.indexOf(message.to)];
+  const from = nodes.indexOf(message.from);
+  const to = nodes.indexOf(message.to);
   const request = requestText(message.request, BODY_CHARS);
   const { answer } = message;
   if (answer === undefined) return [`${arrow(from, to, "─", "x")}  ${request}  (${outcomeOf(message)})`];
@@ -37,7 +41,8 @@ function rowsOf(nodes: readonly Program[], message: Message): string[] {
 }
 
 function arrow(from: number, to: number, shaft: string, head = from < to ? ">" : "<"): string {
-  const [left, right] = [LANE * Math.min(from, to), LANE * Math.max(from, to)];
+  const left = LANE * Math.min(from, to);
+  const right = LANE * Math.max(from, to);
   const tip = from < to ? right - 1 : left + 1;
   const cells = Array.from({ length: 2 * LANE + 1 }, (_, at) => {
     if (at === tip) return head;

@@ -25,7 +25,8 @@ export interface Message extends Link {
 export type Rule = (message: Message) => "pass" | "cut" | "hold" | "refuse";
 
 /** In one check. Only a loop sends this many requests over a link, or this many equal pushes. */
-const [REQUESTS_MAX, COPIES_MAX] = [1_500, 40];
+const REQUESTS_MAX = 1_500;
+const COPIES_MAX = 40;
 
 export class Network {
   readonly messages: Message[] = [];

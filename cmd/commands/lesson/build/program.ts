@@ -31,7 +31,8 @@ export class Program {
   /** The end of what the latest process has printed. Undefined before the first start. */
   get output(): string | undefined {
     if (this.#logStart === undefined) return undefined;
-    const [log, tail] = [openSync(this.#logPath, "r"), Buffer.alloc(TAIL_BYTES)];
+    const log = openSync(this.#logPath, "r");
+    const tail = Buffer.alloc(TAIL_BYTES);
     const bytes = readSync(log, tail, { position: Math.max(this.#logStart, fstatSync(log).size - TAIL_BYTES) });
     closeSync(log);
     return tail.toString("utf8", 0, bytes);

@@ -229,7 +229,8 @@ export class Scene {
   }
 
   async send(node: Program, request: Request): Promise<Answer> {
-    const [last, signal] = [`${node.name}: ${requestText(request)}`, this.#deadline()];
+    const last = `${node.name}: ${requestText(request)}`;
+    const signal = this.#deadline();
     try {
       return await send(node.port, request, signal);
     } catch (error) {
@@ -257,7 +258,8 @@ export class Scene {
 
   async #awaitStart(node: Program): Promise<void> {
     const { waitMs, stopping } = this.options;
-    const [startedMs, limitMs] = [performance.now(), START_FACTOR * waitMs];
+    const startedMs = performance.now();
+    const limitMs = START_FACTOR * waitMs;
     const fail = (seen: string, hint: string): Mistake => {
       const last = `${node.name} is started with --port, --peers, --pingfreq and --timeout`;
       return new Mistake({ last, expected: "an answer to GET /ping", seen, hint }, true);

@@ -75,7 +75,8 @@ function parseOverflow(arg: Buffer): Overflow {
 
 function parseField(encoding: Buffer, offset: Buffer): Field {
   const [, sign, digits] = /^([iu])([1-9]\d?)$/.exec(encoding.toString("latin1")) ?? [];
-  const [isSigned, bits] = [sign === "i", Number(digits)];
+  const isSigned = sign === "i";
+  const bits = Number(digits);
   if (bits <= (isSigned ? 64 : 63)) return { isSigned, bits, offset: parseOffset(offset, bits) };
   throw new CommandError("ERR Invalid bitfield type. The types are i1 to i64 and u1 to u63");
 }

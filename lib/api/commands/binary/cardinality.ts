@@ -34,7 +34,8 @@ class Word {
 
   /** Multiplies by MurmurHash's constant, modulo 2^64. */
   multiply(): this {
-    const [factorHigh, factorLow] = [0xc6a4a793, 0x5bd1e995];
+    const factorHigh = 0xc6a4a793;
+    const factorLow = 0x5bd1e995;
     // The upper half of low × factorLow, from two products that are exact in a double.
     const carry = Math.floor(((this.low >>> 16) * factorLow + Math.floor(((this.low & 0xffff) * factorLow) / 0x10000)) / 0x10000);
     this.high = (Math.imul(this.high, factorLow) + Math.imul(this.low, factorHigh) + carry) | 0;

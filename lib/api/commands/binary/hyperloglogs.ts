@@ -67,7 +67,8 @@ export function cardinalityOf(bytes: Uint8Array): number | undefined {
 
 /** Throws CommandError. */
 function unionOf(store: CommandContext, keys: readonly Buffer[]): HyperLogLog {
-  const [union, budget] = [new HyperLogLog(), new ReplyBudget()];
+  const union = new HyperLogLog();
+  const budget = new ReplyBudget();
   for (const key of keys) {
     const bytes = readHyperLogLog(store, key);
     if (bytes === undefined) continue;

@@ -48,7 +48,8 @@ export const COMBINATION_COMMANDS: readonly Command[] = [
     run(store, args) {
       const [keys, options] = splitInputs("ZINTERCARD", args);
       return readInTurns(store, keys, function* (from) {
-        const [inputs, limit] = [yield* inputsAt(from, keys, []), parseLimit(options)];
+        const inputs = yield* inputsAt(from, keys, []);
+        const limit = parseLimit(options);
         return (yield* takeInSteps(intersection(inputs, sum, limit), limit)).length;
       });
     },
@@ -144,7 +145,8 @@ function* union(inputs: readonly Input[], aggregate: Aggregate): Combined {
   for (const input of smallestFirst(inputs)) {
     for (const member of input.collection.members()) {
       const id = member.name.toString("latin1");
-      const [before, score] = [members.get(id), weighted(input, member)];
+      const before = members.get(id);
+      const score = weighted(input, member);
       members.set(id, { name: member.name, score: before === undefined ? score : aggregate(before.score, score) });
       yield undefined;
     }

@@ -54,7 +54,9 @@ export const FIELD_EXPIRY_COMMANDS: readonly Command[] = [
 
 function setWithExpiry(hash: Collection, args: Args, store: CommandContext): ChangeOutcome {
   const at = args.findIndex((word) => optionName(word) === "FIELDS");
-  const [options, count, pairs] = [args.slice(0, Math.max(0, at)), args[at + 1], args.slice(at + 2)];
+  const options = args.slice(0, Math.max(0, at));
+  const count = args[at + 1];
+  const pairs = args.slice(at + 2);
   if (at < 0 || pairs.length === 0 || pairs.length !== 2 * parseInteger(count ?? Buffer.from("x")))
     throw syntaxError("HSETEX needs FIELDS, the number of fields, and a value for each field");
   const condition = ["FNX", "FXX"].includes(optionName(options[0])) ? optionName(options[0]) : undefined;

@@ -116,7 +116,8 @@ function* findIndexes(list: BoundedCollection, [value, ...options]: Args): Steps
     if (word !== "RANK" && number < 0) throw new CommandError(`ERR ${word} can't be negative`);
     given.set(word, number);
   }
-  const [rank, count] = [given.get("RANK") ?? 1, given.get("COUNT")];
+  const rank = given.get("RANK") ?? 1;
+  const count = given.get("COUNT");
   const limits = { count: count === 0 ? Infinity : (count ?? 1), skipped: Math.abs(rank) - 1, length: given.get("MAXLEN") || Infinity };
   const indexes = (yield* search(list, { value, reverse: rank < 0, ...limits })).map(({ index }) => index);
   return count === undefined ? (indexes[0] ?? null) : indexes;

@@ -144,7 +144,9 @@ function membersOf(collection: Collection, request: PageRequest, nowMs: number):
   const span = spanOf(type, request, glob);
   const count = countOf(collection);
   const members: MemberFields[] = [];
-  let [examined, bytes, last] = [0, 0, ""];
+  let examined = 0;
+  let bytes = 0;
+  let last = "";
   for (const member of sourceIn(collection).walk(span)) {
     if (members.length >= request.limit || examined >= EXAMINED_MAX || bytes >= PAGE_BYTES_MAX)
       return { count, members, examined: glob && examined, next: `${type} ${last}` };

@@ -75,7 +75,8 @@ function popFrom(
 ): Pop {
   const take = async (draft: CommandContext, key: Buffer): Promise<Taken> => {
     draft.pops.note(key);
-    const [room, members]: [ReplyRoom, CollectionMember[]] = [new ReplyRoom(draft), []];
+    const room = new ReplyRoom(draft);
+    const members: CollectionMember[] = [];
     const walk = byRank(0, -1, end === "right").walk(readCollection(draft, type, key).unbounded);
     const add = (member: CollectionMember): boolean => room.admits(wordsOf(type, member)) && members.push(member) > 0;
     await inTurns(visit({ ...walk, count: Math.min(count, MEMBER_CHANGES_MAX) }, add));

@@ -86,12 +86,15 @@ interface Query {
 function parseQuery([first, last, ...options]: Args, order?: Order): Query {
   let { by, reverse }: Partial<Order> = order ?? {};
   let withScores = false;
-  let [offset, count] = [0, -1];
+  let offset = 0;
+  let count = -1;
   for (let at = 0; at < options.length; at++) {
     const word = optionName(options[at]);
     if (word === "WITHSCORES") withScores = true;
-    else if (word === "LIMIT" && at + 2 < options.length) [offset, count] = [parseIndex(options[++at]!), parseIndex(options[++at]!)];
-    else if (word === "REV" && reverse === undefined) reverse = true;
+    else if (word === "LIMIT" && at + 2 < options.length) {
+      offset = parseIndex(options[++at]!);
+      count = parseIndex(options[++at]!);
+    } else if (word === "REV" && reverse === undefined) reverse = true;
     else if ((word === "BYSCORE" || word === "BYLEX") && by === undefined) by = word === "BYSCORE" ? "score" : "name";
     else throw syntaxError(`the option ${JSON.stringify(word.slice(0, 40))} is unknown, incomplete or not allowed here`);
   }

@@ -33,7 +33,8 @@ export function replyOfRecord(record: CollectionMember | undefined): Reply {
 
 /** `count` records, and any more that share the last one's id: a client that continues after that id would miss them. */
 function* firstRecords(collection: Collection, range: MemberRange, count: number): Iterable<CollectionMember> {
-  let [left, lastId] = [count, -1n];
+  let left = count;
+  let lastId = -1n;
   for (const record of count > 0 ? collection.members(range) : []) {
     if (left <= 0 && idOfRecord(record) !== lastId) return;
     if (--left === 0) lastId = idOfRecord(record);
@@ -124,9 +125,13 @@ export function parseReading(reader: Reader, args: Args): Reading {
   const hasGroup = reader === "XREADGROUP";
   const refusal = (): CommandError => syntaxError(`${reader} takes ${hasGroup ? "GROUP, NOACK, " : ""}COUNT and BLOCK, and then STREAMS`);
   if (first === args.length) throw refusal();
-  let [count, timeoutMs, names, needsAck]: [number, number | undefined, Args, boolean] = [Infinity, undefined, [], true];
+  let count = Infinity;
+  let timeoutMs: number | undefined;
+  let names: Args = [];
+  let needsAck = true;
   for (const at of options) {
-    const [word, value] = [optionName(args[at]), args[at + 1]!];
+    const word = optionName(args[at]);
+    const value = args[at + 1]!;
     if (word === "COUNT") count = Math.max(0, parseIndex(value)) || Infinity;
     else if (word === "BLOCK") timeoutMs = parseIndex(value) || Infinity;
     else if (word !== "GROUP" && word !== "NOACK") throw refusal();
@@ -162,7 +167,8 @@ export function recordsAfter(collection: Collection, id: StreamId, count: number
 export function* fitting(records: Iterable<CollectionMember>, room: ReplyRoom): Iterable<readonly [id: StreamId, reply: Reply]> {
   let lastId = -1n;
   for (const record of records) {
-    const [id, reply] = [idOfRecord(record), replyOfRecord(record)];
+    const id = idOfRecord(record);
+    const reply = replyOfRecord(record);
     if (!room.admits(reply) && id !== lastId) return;
     lastId = id;
     yield [id, reply];
@@ -177,7 +183,8 @@ function read(store: CommandContext, args: Args): Reply | Promise<Reply> {
     return yield* readAll(context);
   }
   function* readAll(context: CommandContext): Steps<Reply> {
-    const [reply, room] = [new NestedMap(), new ReplyRoom(context)];
+    const reply = new NestedMap();
+    const room = new ReplyRoom(context);
     for (const [index, key] of keys.entries()) {
       if (index > 0) yield;
       // A key may have got another type while the client waited.

@@ -67,7 +67,9 @@ interface Options {
 function parseOptions(args: Args): Options {
   let threshold: Pick<Trimming, "lengthMax" | "idMin"> | undefined;
   let limit: number | undefined;
-  let [at, mayCreate, isApproximate] = [0, true, false];
+  let at = 0;
+  let mayCreate = true;
+  let isApproximate = false;
   for (; at < args.length; at++) {
     const word = optionName(args[at]);
     const hasValue = at + 1 < args.length;
@@ -172,9 +174,11 @@ function remove(collection: BoundedCollection, args: Args): ChangeOutcome {
 
 function setId([last, ...options]: Args): Decide {
   const lastId = parseId(last!);
-  let [added, maxDeletedId]: [number | undefined, StreamId] = [undefined, 0n];
+  let added: number | undefined;
+  let maxDeletedId: StreamId = 0n;
   for (let at = 0; at < options.length; at += 2) {
-    const [word, value] = [optionName(options[at]), options[at + 1]];
+    const word = optionName(options[at]);
+    const value = options[at + 1];
     if (word === "ENTRIESADDED" && value !== undefined) added = parseIndex(value);
     else if (word === "MAXDELETEDID" && value !== undefined) maxDeletedId = parseId(value);
     else throw syntaxError("XSETID takes ENTRIESADDED and MAXDELETEDID, each with a value");

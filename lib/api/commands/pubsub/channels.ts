@@ -178,7 +178,9 @@ export function createChannels(toPeers: (publication: Publication) => void, coun
       toPeers(publication);
       return deliver(publication);
     },
-    onChange: (callback) => void changed.push(callback),
+    onChange: (callback) => {
+      changed.push(callback);
+    },
     channels: () => [...channels.keys()],
     countSubscribers,
     async countEverywhere(names) {

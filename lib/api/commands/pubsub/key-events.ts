@@ -19,7 +19,8 @@ export interface KeyEvents {
   flags: string;
 }
 
-const [TO_KEYSPACE, TO_KEYEVENT] = ["K", "E"];
+const TO_KEYSPACE = "K";
+const TO_KEYEVENT = "E";
 
 /** The event classes that `A` stands for. Modules never produce events. */
 const CLASSES = "g$lshzxetd";
@@ -46,8 +47,9 @@ export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Ch
     if (!flags.includes(flag)) return;
     const { database, key: name } = splitDatabase(stored);
     const key = bytesOfName(name);
-    const notify = (channel: string, message: string): void =>
-      void channels.deliver({ channel: Buffer.from(channel, "latin1"), message: Buffer.from(message, "latin1") });
+    const notify = (channel: string, message: string): void => {
+      channels.deliver({ channel: Buffer.from(channel, "latin1"), message: Buffer.from(message, "latin1") });
+    };
     if (flags.includes(TO_KEYSPACE)) notify(`__keyspace@${database}__:${key}`, event);
     if (flags.includes(TO_KEYEVENT)) notify(`__keyevent@${database}__:${event}`, key);
   };
@@ -55,7 +57,9 @@ export function createKeyEvents(values: Values, keyspace: Keyspace, channels: Ch
   const updateWatch = (): void => {
     // A watch on other nodes takes a moment to start, so it cannot wait for the first subscriber.
     const isWanted = /[KE]/.test(flags) && (!keyspace.storesAll || channels.hasSubscribersFor("__key"));
-    const onStarting = (promise: Promise<void>): void => void (started = Promise.all([started, promise]));
+    const onStarting = (promise: Promise<void>): void => {
+      started = Promise.all([started, promise]);
+    };
     // Redis has no event for a gap: its notifications are delivered at most once.
     if (isWanted) stops ??= ALL_DATABASES.map((prefix) => keyspace.watch(prefix, { onEvent, onStarting, onGap: () => undefined }));
     else {

@@ -27,7 +27,9 @@ export function awaitCopies(
       signal?.removeEventListener("abort", finish);
       resolve(count());
     };
-    const stop = replication.onProgress(() => void (count() >= peers && finish()));
+    const stop = replication.onProgress(() => {
+      if (count() >= peers) finish();
+    });
     const timer = timeoutMs === 0 ? undefined : setTimeout(finish, Math.min(timeoutMs, TIMEOUT_MS_MAX));
     signal?.addEventListener("abort", finish);
   });

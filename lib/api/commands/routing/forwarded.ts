@@ -29,7 +29,8 @@ export function encodeForwarded({ commands, databases, watched, notes, claim, is
   // Older releases ignore unknown fields, but refuse a request without `commands`.
   const isSequence = isPipeline === true || shas !== undefined;
   const [plain, sequence] = isSequence ? [undefined, words] : [words, undefined];
-  const [tags, ids] = [watched && [...watched], notes && [...notes]];
+  const tags = watched && [...watched];
+  const ids = notes && [...notes];
   return Buffer.from(JSON.stringify({ commands: plain, sequence, databases, watched: tags, notes: ids, claim, isPipeline, shas, scan }));
 }
 

@@ -13,7 +13,8 @@ export interface Piped {
 export type Replies = readonly (Reply | undefined)[];
 
 /** After either limit the remaining commands do not run, so that a call neither times out nor holds much memory. */
-const [REPLY_BYTES, RUN_MS] = [1024 * 1024, 500];
+const REPLY_BYTES = 1024 * 1024;
+const RUN_MS = 500;
 
 /** The limits are checked between two commits, and a script takes far longer than another command. */
 const SCRIPTS_MAX = 16;

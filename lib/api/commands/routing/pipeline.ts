@@ -15,7 +15,8 @@ interface Waiting extends Piped {
   reject(error: unknown): void;
 }
 
-const [COMMANDS_MAX, BYTES_MAX] = [256, 1024 * 1024];
+const COMMANDS_MAX = 256;
+const BYTES_MAX = 1024 * 1024;
 
 export class Pipeline {
   /** Those of the running batch come first. */

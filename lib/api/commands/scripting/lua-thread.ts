@@ -61,7 +61,8 @@ export class LuaThread {
 
   /** `text`: its source or code. Rejects with CommandError if the job is killed, exceeds a limit, or has waited too long. */
   async run(job: Job, text: string, budget: Budget, onCall: CallHandler = () => Promise.resolve(null)): Promise<Value> {
-    const [turn, usedBeforeMs] = [this.#turn, this.#usedMs];
+    const turn = this.#turn;
+    const usedBeforeMs = this.#usedMs;
     let endTurn!: () => void;
     this.#turn = new Promise((resolve) => (endTurn = resolve));
     this.#waiting++;
@@ -89,13 +90,15 @@ export class LuaThread {
     if (isNew) await instance.ready();
     const startMs = performance.now();
     this.#running.set(instance, startMs);
-    const [spentBeforeMs, nodeStopwatch] = [budget.earnedMs - budget.timeMs, startStopwatch()];
+    const spentBeforeMs = budget.earnedMs - budget.timeMs;
+    const nodeStopwatch = startStopwatch();
     const spentMs = (): number => budget.earnedMs - budget.timeMs - spentBeforeMs;
     // This timer also keeps the process alive while the job runs.
     const timer = setInterval(() => {
       const { runningMs } = instance;
       if (spentMs() + runningMs > LONG_MS && this.#waiting > 0 && this.#running.size === 1 && this.#instance === instance) {
-        [this.#instance, this.#spare] = [this.#spare, undefined];
+        this.#instance = this.#spare;
+        this.#spare = undefined;
         endTurn();
       }
       const nodeMsMax = NODE_TIME_FACTOR * (TIME_MS_MAX + budget.earnedMs);

@@ -4,11 +4,17 @@
  */
 import { MESSAGE_BYTES_MAX, type Value } from "./messages.ts";
 
-export const [MAIN, WORKER] = [0, 1] as const;
+export const MAIN = 0;
+export const WORKER = 1;
 
 type Side = typeof MAIN | typeof WORKER;
 
-const [NULL, NUMBER, STRING, ARRAY, STATUS, ERROR] = [0, 1, 2, 3, 4, 5];
+const NULL = 0;
+const NUMBER = 1;
+const STRING = 2;
+const ARRAY = 3;
+const STATUS = 4;
+const ERROR = 5;
 
 const HEAD_BYTES = 8;
 

@@ -36,7 +36,9 @@ function receiversIn(source: string): Insertion[] {
  */
 function ignoredCallsIn(source: string): Insertion[] {
   if (source.length > REWRITTEN_BYTES_MAX) return [];
-  const [aliases, members, callees] = [new Set<string>(), new Set<Node>(), [] as Expression[]];
+  const aliases = new Set<string>();
+  const members = new Set<Node>();
+  const callees: Expression[] = [];
   const catching: Node[] = [];
   try {
     visit(source, (node) => {

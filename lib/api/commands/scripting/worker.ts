@@ -45,7 +45,8 @@ class ReplyBuilder {
 
   add(words: readonly string[]): void {
     for (let at = 0; at < words.length; at += 2) {
-      const [tag, text] = [words[at]!, words[at + 1]!];
+      const tag = words[at]!;
+      const text = words[at + 1]!;
       if (tag === "open") this.#open.push([]);
       else {
         const value = tag === "close" ? this.#open.pop()! : scalarOf(tag, text);
@@ -72,7 +73,8 @@ const reply = new ReplyBuilder();
 let session = newSession();
 let stopwatch = startStopwatch();
 /** The commands since the last message, and their size. */
-let [unsent, unsentBytes]: [Words[], number] = [[], 0];
+let unsent: Words[] = [];
+let unsentBytes = 0;
 /** The first words of a command that has too many for one call. */
 let leadingWords: Words = [];
 /** The text that the current job checks the syntax of. */
@@ -102,7 +104,8 @@ function exchange(kind: WorkerMessage[0], value: Value = null): Value {
   const usedMs = stopwatch();
   session.usedMs += usedMs;
   mailbox.send(MAIN, [kind, usedMs, unsent, value] satisfies WorkerMessage);
-  [unsent, unsentBytes] = [[], 0];
+  unsent = [];
+  unsentBytes = 0;
   while (mailbox.turn === MAIN) mailbox.wait(MAIN, Infinity);
   stopwatch = startStopwatch();
   return mailbox.receive();

@@ -88,7 +88,8 @@ export class Transaction {
 
   watch(keys: readonly Buffer[]): Reply | Promise<Reply> {
     if (this.#queue !== undefined) throw new CommandError("ERR WATCH inside MULTI is not allowed");
-    const [names, watched] = [[...new Set(keys.map(keyOf))], this.#watched];
+    const names = [...new Set(keys.map(keyOf))];
+    const watched = this.#watched;
     return andThen(this.#store.keyspace.reader(names, { omitsMembers: true }), (reader) => {
       // The connection may have closed meanwhile.
       if (watched !== this.#watched) return OK;
@@ -132,7 +133,9 @@ export class Transaction {
   }
 
   async execute(): Promise<Reply> {
-    const [queue, isBroken, watched] = [this.#queue, this.#isBroken, this.#watched];
+    const queue = this.#queue;
+    const isBroken = this.#isBroken;
+    const watched = this.#watched;
     if (queue === undefined) throw new CommandError("ERR EXEC without MULTI");
     // These keys stay watched until the commit, even if the connection closes first.
     this.#watched = this.#watchNothing();

@@ -29,7 +29,8 @@ export class WatchNotes {
   }
 
   note(key: string): string {
-    const [known, tag] = [this.#notes.get(key), this.#kv.get(key)?.tag];
+    const known = this.#notes.get(key);
+    const tag = this.#kv.get(key)?.tag;
     if (known !== undefined && holds(known, tag)) return known.id;
     this.#drop(key);
     if (this.#notes.size === NOTES_MAX) this.#drop(this.#notes.keys().next().value!);

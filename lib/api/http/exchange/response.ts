@@ -59,7 +59,9 @@ export function respondWithStream(c: HttpContext, body: ReadableStream<Uint8Arra
 export function endWithInput(incoming: IncomingMessage, outgoing: ServerResponse): void {
   if (incoming.httpVersionMajor !== 1) return;
   const { socket } = incoming;
-  const end = (): void => void socket.destroy();
+  const end = (): void => {
+    socket.destroy();
+  };
   if (socket.readableEnded) return end();
   socket.once("end", end);
   outgoing.once("close", () => socket.off("end", end));
@@ -78,7 +80,9 @@ function streamOf(bytes: Uint8Array): ReadableStream<Uint8Array> {
 function inChunks(source: ReadableStream<Uint8Array>, outgoing: ServerResponse): ReadableStream<Uint8Array> {
   const reader = source.getReader();
   const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-    const part = await reader.read().catch((error: unknown) => void outgoing.destroy(error as Error));
+    const part = await reader.read().catch((error: unknown) => {
+      outgoing.destroy(error as Error);
+    });
     if (part === undefined) return;
     if (part.done) return controller.close();
     if (part.value.length === 0) return pull(controller);

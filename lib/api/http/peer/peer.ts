@@ -144,7 +144,11 @@ export function createPeerRoutes(inbox: PeerInbox, bodies: Bodies, access: Frame
         const result = await deliver(from, next, 0);
         return result && adaptExtras(supportsExtras, result);
       };
-      return { pages: pagesOf(message, reply, fetchPage, () => void pagesOpen--) };
+      return {
+        pages: pagesOf(message, reply, fetchPage, () => {
+          pagesOpen--;
+        }),
+      };
     } finally {
       release();
     }

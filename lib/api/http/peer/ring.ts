@@ -78,7 +78,9 @@ export function createRingPeerRoutes(ring: RingApi, bodies: Bodies) {
       if (incoming.headers["content-type"] !== BINARY) throw new HttpError(415, `forwarded requests are sent as ${BINARY}`);
       endWithInput(incoming, outgoing);
       const hangUp = new AbortController();
-      outgoing.once("close", () => void (outgoing.writableEnded || hangUp.abort()));
+      outgoing.once("close", () => {
+        if (!outgoing.writableEnded) hangUp.abort();
+      });
       const answer = await forwarding.answer(await bodies.bytes(c, forwarding.bytesMax), { ...c.env.client, signal: hangUp.signal });
       return respond(c, answer, 200, { "content-type": BINARY });
     },
@@ -86,7 +88,8 @@ export function createRingPeerRoutes(ring: RingApi, bodies: Bodies) {
     space: async (c) => json(c, await peers().space()),
     async backup(c) {
       const query = c.get("query");
-      const [partition, part] = [numberIn(query.get("partition")), numberIn(query.get("part"))];
+      const partition = numberIn(query.get("partition"));
+      const part = numberIn(query.get("part"));
       const bytes = await peers().readPart({ session: query.get("session") ?? "", partition, part });
       return respond(c, bytes, 200, { "content-type": BINARY });
     },

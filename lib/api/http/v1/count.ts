@@ -38,7 +38,10 @@ export function createCount({ keyspace, stopping }: OperationDeps): Operation {
       const untilMs = performance.now() + TIME_MS;
       const mayGoOn = () => performance.now() < untilMs && !stopping.aborted && !c.env.outgoing.closed && setImmediate(true);
       let unavailable: string | undefined;
-      const onUnavailable = partial ? (why: string) => void (unavailable = why) : undefined;
+      const noteUnavailable = (why: string): void => {
+        unavailable = why;
+      };
+      const onUnavailable = partial ? noteUnavailable : undefined;
       const countUnder: Count = (stored) => keyspace.count({ prefix: stored }, mayGoOn, onUnavailable);
       const totals = db === "all" ? await countEach(countUnder, prefix) : [await countUnder(databasePrefix(db) + prefix)];
       const count = totals.reduce((sum, total) => sum + total.count, 0);

@@ -55,7 +55,9 @@ export function createFeed({ keyspace, typeOf, scope }: FeedDeps, limits: FeedLi
   let started: Promise<void> | undefined;
   let outage: Outage | undefined;
   keyspace.watch(scope, {
-    onStarting: (promise) => void (started = promise),
+    onStarting: (promise) => {
+      started = promise;
+    },
     onEvent: (event) =>
       add(isUnder(event.key), (id) => render(event, id, limits.valueBytesMax), event.value && typeOf(event.key, event.value)),
     onGap: () =>

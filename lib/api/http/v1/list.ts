@@ -94,7 +94,10 @@ export function createList({ keyspace, commands }: OperationDeps): Operation {
       const base = databasePrefix(query.db);
       const shown = (stored: string): string => stored.slice(base.length);
       let unavailable: string | undefined;
-      const onUnavailable = query.partial ? (why: string) => void (unavailable = why) : undefined;
+      const noteUnavailable = (why: string): void => {
+        unavailable = why;
+      };
+      const onUnavailable = query.partial ? noteUnavailable : undefined;
       return andThen(keyspace.list({ ...range, ...size, ...after }, onUnavailable), (listing) => {
         const found = listing.entries
           .map(({ key, value }): Listed => ({ key: shown(key), type: commands.values.typeOf(key, value), value }))
@@ -102,7 +105,8 @@ export function createList({ keyspace, commands }: OperationDeps): Operation {
         const partsOf = (one: Listed): Part[] => entryParts(query.types ? one : { ...one, type: undefined }, values);
         const entries = found.slice(0, limit).flatMap((one, at) => [at === 0 ? "" : ",\n", ...partsOf(one)]);
         const next = found.length > limit ? base + found[limit - 1]!.key : listing.cursor;
-        const [folders, waiting] = [listing.folders?.map(shown), listing.waiting?.map(shown)];
+        const folders = listing.folders?.map(shown);
+        const waiting = listing.waiting?.map(shown);
         const rest = JSON.stringify({ folders, cursor: next && encodeCursor(next, scope), waiting, unavailable });
         return jsonOfParts(c, ['{"entries":[', ...entries, rest === "{}" ? "]}" : `],${rest.slice(1)}`]);
       });

@@ -100,7 +100,8 @@ function killFilters(session: Session, args: readonly Buffer[]): Filter[] {
   const filters = new Map<string, Filter>();
   let skipsCaller = "YES";
   for (let at = 0; at < args.length; at += 2) {
-    const [word, value] = [optionName(args[at]), args[at + 1]!];
+    const word = optionName(args[at]);
+    const value = args[at + 1]!;
     if (word === "SKIPME") skipsCaller = optionName(value);
     else filters.set(word, killFilter(word, value));
   }

@@ -162,7 +162,8 @@ function describe(instance: Instance, { failoverMs }: Sentinel, { localAddress }
 
 /** Monitoring uses this command to learn whether a failover could succeed. That takes a second node, or a majority without the primary. */
 function checkQuorum(sentinel: Sentinel): Reply {
-  const [{ topology }, voters] = [sentinel, sentinel.voters()];
+  const { topology } = sentinel;
+  const voters = sentinel.voters();
   const counting = voters?.members.filter(({ state }) => state === "counts");
   const usable = counting?.length ?? 1 + otherSentinels(topology).filter(({ isUp }) => isUp).length;
   if (topology.whyCutOff !== undefined) throw new CommandError(`NOQUORUM ${topology.whyCutOff}`);

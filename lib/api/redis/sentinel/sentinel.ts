@@ -24,7 +24,8 @@ const MASTER_WAIT_MS = 1_000;
  * event waits until such clients have their answers and have dropped their old subscriptions. The delay avoids the usual pauses between
  * a client's attempts. The clients of a silent primary need the event, so it then only lets the held answers go first.
  */
-const [AFTER_EXIT_MS, AFTER_SILENCE_MS] = [2_300, 250];
+const AFTER_EXIT_MS = 2_300;
+const AFTER_SILENCE_MS = 250;
 
 /** A node that is cut off expects no primary, so its clients should ask elsewhere at once. */
 function isUnsettled({ isChanging, whyCutOff }: Topology): boolean {
@@ -85,9 +86,13 @@ export class Sentinel {
     this.#sendDelayed?.();
     if (former?.isUp !== false) return this.#channels.announce("+switch-master", messageFor);
     const late = new Set<Subscriber>();
-    this.#channels.announce("+switch-master", (one, byPattern) =>
-      !byPattern && one.subscriptions?.count === 1 ? void late.add(one) : messageFor(one),
-    );
+    this.#channels.announce("+switch-master", (one, byPattern) => {
+      if (!byPattern && one.subscriptions?.count === 1) {
+        late.add(one);
+        return undefined;
+      }
+      return messageFor(one);
+    });
     const timer = setTimeout(() => this.#sendDelayed?.(), former.hasExited === true ? AFTER_EXIT_MS : AFTER_SILENCE_MS).unref();
     this.#sendDelayed = () => {
       clearTimeout(timer);

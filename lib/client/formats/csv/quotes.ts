@@ -14,7 +14,9 @@ export const QUOTE_WARNINGS: Readonly<Record<Quotes, string>> = {
  */
 export async function guessQuotes(text: Text, newline: Dialect["newline"]): Promise<Quotes | undefined> {
   let width: number | undefined;
-  let [hasQuote, hasStrayQuote, isRagged] = [false, false, false];
+  let hasQuote = false;
+  let hasStrayQuote = false;
+  let isRagged = false;
   for await (const rows of rowsOf(text, { separator: "\t", newline, quotes: "keep" })) {
     for (const { cells } of rows) {
       const isTitle = width === undefined && cells.length === 1;

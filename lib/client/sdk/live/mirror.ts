@@ -51,7 +51,11 @@ class LiveMap implements Mirror<unknown> {
         reject(error);
         this.close();
       };
-      const fill = (): void => void this.#fill().then((isFilled) => void (isFilled && resolve()), end);
+      const fill = (): void => {
+        this.#fill().then((isFilled) => {
+          if (isFilled) resolve();
+        }, end);
+      };
       this.#watch.opened.then(fill, end);
       this.#follow(fill).catch(end);
     });
@@ -73,7 +77,9 @@ class LiveMap implements Mirror<unknown> {
     // Wrap the listener, so that subscribing the same function twice creates two independent subscriptions.
     const wrapper = (): void => listener();
     this.#listeners.add(wrapper);
-    return () => void this.#listeners.delete(wrapper);
+    return () => {
+      this.#listeners.delete(wrapper);
+    };
   }
 
   close(): void {

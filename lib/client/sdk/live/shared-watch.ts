@@ -26,7 +26,8 @@ const PREFIXES_CHARS_MAX = 6_000;
 const RETRY_MS = 500;
 
 export function createSharingWatch(nodes: Nodes): WatchCall {
-  const [alone, shared] = [createWatch(nodes), new SharedStream(nodes)];
+  const alone = createWatch(nodes);
+  const shared = new SharedStream(nodes);
   let own = 0;
   return (options = {}) => {
     if (own >= OWN_STREAMS_MAX) return shared.add(options);
@@ -66,7 +67,10 @@ class SharedStream {
   add(options: LiveWatchOptions): LiveWatch<unknown> {
     encodeText(options.prefix ?? "");
     const watch: Subscription = new Subscription(this.#nodes, options, () => this.#remove(watch));
-    if (options.signal?.aborted === true) return (watch.fail(options.signal.reason), watch);
+    if (options.signal?.aborted === true) {
+      watch.fail(options.signal.reason);
+      return watch;
+    }
     this.#watches.add(watch);
     const current = this.#stream;
     const isCovered = current?.prefixes.some((prefix) => watch.prefix.startsWith(prefix)) === true;
@@ -129,7 +133,10 @@ class SharedStream {
   /** A watch that has never opened fails like one with its own stream. The others wait for a node. */
   async #onFailure(error: unknown): Promise<void> {
     this.#stream = undefined;
-    if (this.#takesPrefixes && error instanceof ClientError && error.field === "prefixes") return void (this.#takesPrefixes = false);
+    if (this.#takesPrefixes && error instanceof ClientError && error.field === "prefixes") {
+      this.#takesPrefixes = false;
+      return;
+    }
     for (const watch of [...this.#watches]) {
       if (watch.isOpen && !isFinal(error)) watch.setState("reconnecting", watch.node);
       else watch.fail(error);
@@ -171,7 +178,10 @@ class Subscription implements LiveWatch<unknown> {
     this.opened = new Promise((resolve, reject) => (this.#settle = { resolve, reject }));
     this.opened.catch(() => undefined);
     const stopListening = onAbort(signal, () => this.fail(signal?.reason));
-    this.#leave = () => (stopListening(), leave());
+    this.#leave = () => {
+      stopListening();
+      leave();
+    };
   }
 
   open({ state, node }: Pick<LiveWatch<unknown>, "state" | "node">): void {
@@ -191,7 +201,10 @@ class Subscription implements LiveWatch<unknown> {
   receive(event: StreamEvent): void {
     this.#unreadChars += event.data.length;
     if (this.#unreadChars <= UNREAD_CHARS_MAX) this.#unread.push(event);
-    else [this.#unread, this.#unreadChars] = [[{ id: event.id, event: "reset", data: "" }], 0];
+    else {
+      this.#unread = [{ id: event.id, event: "reset", data: "" }];
+      this.#unreadChars = 0;
+    }
     this.#wake();
   }
 

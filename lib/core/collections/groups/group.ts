@@ -89,7 +89,8 @@ export class Group {
   /** By id. Both ids are included. */
   pending(consumer?: string, first = 0n, last = STREAM_ID_MAX): Iterable<Pending> {
     const prefix = (consumer === undefined ? "" : scoreChars(scoreOfConsumer(consumer))) + this.#pending;
-    const [from, to] = [prefix + recordName(first, ""), `${prefix}${recordName(last, "")}\0`];
+    const from = prefix + recordName(first, "");
+    const to = `${prefix}${recordName(last, "")}\0`;
     return first > last ? [] : membersIn(this.#source, { by: consumer === undefined ? "name" : "score", from, to, reverse: false });
   }
 

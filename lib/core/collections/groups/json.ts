@@ -22,7 +22,8 @@ export function groupMemberJson(member: GroupMember): string {
 export function groupMemberOfJson(json: string, spell = (name: string): string => name): GroupMember | undefined {
   const given = JSON.parse(json) as Record<string, unknown>;
   const nameIn = (value: unknown): string | undefined => (typeof value === "string" ? spell(value) : undefined);
-  const [group, consumer] = [nameIn(given.group), nameIn(given.consumer)];
+  const group = nameIn(given.group);
+  const consumer = nameIn(given.consumer);
   const id = idIn(given.lastDeliveredId ?? given.late ?? given.pending);
   const { entriesRead, seenMs, activeMs, deliveredMs, deliveries } = given;
   if (group === undefined) return undefined;

@@ -112,7 +112,8 @@ export function sectionOfTally(tally: string): string {
 
 /** The counts that include this member of a stream, apart from GROUP_MARK, which includes all members of groups. */
 export function talliesOf({ id, score }: { readonly id: string; readonly score: number }): string[] {
-  const [kind, section] = [kindOf(id), id.slice(0, SECTION_CHARS)];
+  const kind = kindOf(id);
+  const section = id.slice(0, SECTION_CHARS);
   if (kind === "pending") return [section, tallyName(section, score)];
   return kind === "consumer" ? [section] : [];
 }
@@ -162,7 +163,8 @@ export function decodeGroupMember(name: string, value: Uint8Array): GroupMember 
   const text = (): string => reader.text(reader.left);
   const number = (): number => reader.varint(Number.MAX_SAFE_INTEGER);
   const optional = (): number | null => (reader.uint8() === 0 ? null : number());
-  const [kind, group] = [kindOf(name)!, text()];
+  const kind = kindOf(name)!;
+  const group = text();
   switch (kind) {
     case "group":
       return { kind, group, position: idInName(text()), start: idInName(text()), entriesRead: optional(), resets: number() };

@@ -26,15 +26,14 @@ export function planOfPairs(prng: Prng): Action[] {
 export function planOfDots(prng: Prng): Action[] {
   let writes = 0;
   const change = (): Action => {
-    const [node, key] = [prng.below(3), prng.pick(KEYS)];
+    const node = prng.below(3);
+    const key = prng.pick(KEYS);
     return prng.chance(0.3) ? { kind: "delete", node, key } : { kind: "write", node, key, value: `v${++writes}` };
   };
   const some = (length: number): Action[] => Array.from({ length }, () => (prng.chance(0.75) ? change() : faultOf(prng)));
   const restart: Action = { kind: "restart", node: prng.below(3) };
-  const [first, second] = [
-    [...some(12), { kind: "pause" } as const, ...some(8)],
-    [...some(10), restart, ...some(8)],
-  ];
+  const first = [...some(12), { kind: "pause" } as const, ...some(8)];
+  const second = [...some(10), restart, ...some(8)];
   return prng.chance(0.5) ? [...first, { kind: "settle" }, ...second] : [...second, { kind: "settle" }, ...first];
 }
 

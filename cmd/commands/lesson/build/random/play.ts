@@ -98,7 +98,8 @@ class Story {
   }
 
   async #change({ node: at, key }: { readonly node: number; readonly key: string }, value: string | undefined): Promise<void> {
-    const [scene, node] = [this.#scene, this.#nodes[at]!];
+    const scene = this.#scene;
+    const node = this.#nodes[at]!;
     const shown = fieldIn(await scene.send(node, readOf(key)), "value");
     this.#keys.add(key);
     this.#ledger.change(at, key, value, shown);
@@ -117,7 +118,8 @@ class Story {
   }
 
   #cut(at: number, peers: readonly number[]): void {
-    const [node, others] = [this.#nodes[at]!, peers.map((peer) => this.#nodes[peer]!)];
+    const node = this.#nodes[at]!;
+    const others = peers.map((peer) => this.#nodes[peer]!);
     for (const other of others) this.#faults.set(nameOf({ from: node, to: other }), "cut").set(nameOf({ from: other, to: node }), "cut");
     this.#applyFaults(`${node.name} is cut off from ${others.map(({ name }) => name).join(" and ")}.`);
   }

@@ -77,7 +77,8 @@ export async function newHashAt(scene: Scene, node: Program, others: readonly st
 }
 
 /** A node that waits for its peers is slow every time. A busy machine rarely is, and then also for the read. */
-const [TRIES, SLOW_MS] = [3, 200];
+const TRIES = 3;
+const SLOW_MS = 200;
 
 /** Requires that `write` is answered at once, while the node's peers are silent. */
 export async function answersAtOnce(scene: Scene, read: () => Promise<unknown>, write: (at: number) => Promise<unknown>): Promise<void> {

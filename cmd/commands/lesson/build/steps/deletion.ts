@@ -26,7 +26,8 @@ export const DELETE: readonly Check[] = [
       await scene.agree(HASH, SAME_HASH);
       holdRepairs(scene);
       const sent = scene.watch();
-      const [plain, kept] = [scene.newKey(), scene.newKey()];
+      const plain = scene.newKey();
+      const kept = scene.newKey();
       await scene.put(one, `${plain}s`, "kept");
       await scene.put(one, kept, "here");
       await scene.spreads(kept, "here", PUSHED);

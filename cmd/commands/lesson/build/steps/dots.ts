@@ -17,7 +17,8 @@ export const DOTS: readonly Check[] = [
     goal: "A deleted key stays deleted.",
     async play(scene) {
       await untilCalm(scene);
-      const [[one, witness, away], key] = [scene.nodes, await shared(scene, "here")];
+      const [one, witness, away] = scene.nodes;
+      const key = await shared(scene, "here");
       scene.cut(away);
       await scene.delete(one, key);
       await scene.spreads(key, undefined, DELETION_PUSHED, [one, witness]);
@@ -36,7 +37,8 @@ export const DOTS: readonly Check[] = [
     goal: "An old value does not overwrite a newer one.",
     async play(scene) {
       await untilCalm(scene);
-      const [[one, witness, away], key] = [scene.nodes, await shared(scene, "old")];
+      const [one, witness, away] = scene.nodes;
+      const key = await shared(scene, "old");
       scene.cut(away);
       await scene.put(one, key, "new");
       await scene.spreads(key, "new", PUSHED, [one, witness]);
@@ -50,7 +52,8 @@ export const DOTS: readonly Check[] = [
     goal: "A deletion removes only the values that its node has seen.",
     designs: STUDENTS,
     async play(scene) {
-      const [[one, other, witness], key] = [scene.nodes, scene.newKey()];
+      const [one, other, witness] = scene.nodes;
+      const key = scene.newKey();
       const sent = scene.watch();
       scene.setRule(
         (message) => (carriesData(message) && message.to === witness ? "pass" : "hold"),
@@ -99,7 +102,8 @@ export const DOTS: readonly Check[] = [
     goal: "The hash covers all siblings, and their dots.",
     designs: STUDENTS,
     async play(scene) {
-      const [[one, other], key] = [scene.nodes, scene.newKey()];
+      const [one, other] = scene.nodes;
+      const key = scene.newKey();
       const hint = "Hash each key with all its siblings and their dots, because equal values can hide different dots.";
       await scene.agree(HASH, SAME_HASH);
       scene.setRule(() => "hold", "All requests between the nodes are delayed.");
@@ -116,8 +120,11 @@ export const DOTS: readonly Check[] = [
     goal: "A push carries one change, and may arrive late or twice.",
     designs: STUDENTS,
     async play(scene) {
-      const [[from, to], other] = [scene.nodes, await shared(scene, "other")];
-      const [first, second, third] = [scene.newKey(), scene.newKey(), scene.newKey()];
+      const [from, to] = scene.nodes;
+      const other = await shared(scene, "other");
+      const first = scene.newKey();
+      const second = scene.newKey();
+      const third = scene.newKey();
       holdRepairs(scene);
       await scene.agree(HASH, SAME_HASH);
       const sent = scene.watch();
@@ -163,7 +170,8 @@ export const DOTS: readonly Check[] = [
     name: "every-ping",
     goal: "A repair spreads a replicated pair, although no ping has failed.",
     async play(scene) {
-      const [[node], key] = [scene.nodes, await shared(scene, "old")];
+      const [node] = scene.nodes;
+      const key = await shared(scene, "old");
       const { links, messages } = scene.network;
       const compares = (): boolean => links.every((link) => comparesAgain(messages.filter(isOn(link))));
       if (scene.design !== "real") await scene.awaits(compares, "GET /store/hash at each ping", EVERY_PING);
@@ -175,7 +183,9 @@ export const DOTS: readonly Check[] = [
     name: "new-name",
     goal: "The writes of a restarted node count.",
     async play(scene) {
-      const [[node], old, key] = [scene.nodes, await shared(scene, "before"), scene.newKey()];
+      const [node] = scene.nodes;
+      const old = await shared(scene, "before");
+      const key = scene.newKey();
       await scene.kill(node);
       scene.cut(node);
       await scene.restart(node);

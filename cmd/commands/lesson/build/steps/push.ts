@@ -95,7 +95,8 @@ export const PUSH: readonly Check[] = [
       await startFourth(scene);
       const [writer, ...peers] = scene.nodes;
       const keys = [scene.newKey(), scene.newKey(), scene.newKey()];
-      const [sent, startMs] = [scene.watch(), performance.now()];
+      const sent = scene.watch();
+      const startMs = performance.now();
       const later = scene.newKey();
       const pushOf = (key: string, peer: Program): Message[] | Message => sent().find((one) => one.to === peer && mentions(one, key)) ?? [];
       const pushes = (): Message[] => [keys[0]!, later].flatMap((key) => peers.flatMap((peer) => pushOf(key, peer)));

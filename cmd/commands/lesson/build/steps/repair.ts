@@ -76,7 +76,9 @@ export const PING_AND_REPAIR: readonly Check[] = [
     async play(scene) {
       const [writer, , victim] = scene.nodes;
       await untilCalm(scene);
-      const [own, missed, pairs] = [await shared(scene, "before", victim), scene.newKey(), awkwardPairs(scene)];
+      const own = await shared(scene, "before", victim);
+      const missed = scene.newKey();
+      const pairs = awkwardPairs(scene);
       for (const [key, value] of pairs) await scene.put(writer, key, value);
       await scene.kill(victim);
       await untilNoticed(scene, ({ to }) => to === victim);
@@ -98,7 +100,9 @@ export const PING_AND_REPAIR: readonly Check[] = [
     name: "cut",
     goal: "After a silent cut, all nodes have the keys of both sides.",
     async play(scene) {
-      const [[one, , away], left, right] = [scene.nodes, scene.newKey(), scene.newKey()];
+      const [one, , away] = scene.nodes;
+      const left = scene.newKey();
+      const right = scene.newKey();
       const sent = scene.watch();
       scene.setRule((link) => (touches(link, away) ? "hold" : "pass"), `Requests from and to ${away.name} get no answer.`);
       await scene.put(one, left, "left");
@@ -120,8 +124,10 @@ export const PING_AND_REPAIR: readonly Check[] = [
 
 /** Gives one node similar stores in turn. POST /replicate changes no other node. */
 async function compareStores(scene: Scene): Promise<void> {
-  const [[one, other, third], stem] = [scene.nodes, scene.newKey()];
-  const [a, b] = [`${stem}1`, `${stem}11`];
+  const [one, other, third] = scene.nodes;
+  const stem = scene.newKey();
+  const a = `${stem}1`;
+  const b = `${stem}11`;
   scene.story.length = 0;
   await scene.replicate(one, a, 11);
   await scene.replicate(other, b, 11);

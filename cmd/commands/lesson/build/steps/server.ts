@@ -63,7 +63,8 @@ export const A_SERVER: readonly Check[] = [
     name: "errors",
     goal: "A missing key gets 404, and a bad body 400.",
     async play(scene) {
-      const [node, key] = [lone(scene), scene.newKey()];
+      const node = lone(scene);
+      const key = scene.newKey();
       await scene.shows(node, key, undefined, "Answer 404 for a key that was never written.");
       await scene.shows(node, "constructor", undefined, "A plain JavaScript object inherits properties. Keep the pairs in a Map.");
       const bodies = ["{", "", "null", '"text"', '{"value":1}', '{"key":5,"value":1}', '{"key":null,"value":1}', `{"key":"${key}"}`];
@@ -78,7 +79,8 @@ export const A_SERVER: readonly Check[] = [
     name: "memory",
     goal: "A node that is killed starts again empty.",
     async play(scene) {
-      const [node, key] = [lone(scene), scene.newKey()];
+      const node = lone(scene);
+      const key = scene.newKey();
       await scene.put(node, key, "here");
       await scene.kill(node);
       await scene.restart(node, { isLone: true });

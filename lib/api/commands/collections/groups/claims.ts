@@ -70,7 +70,8 @@ class Claims {
   add(id: StreamId, stored: Pending | undefined): boolean {
     const { consumer, nowMs, idleMsMin, isJustId, room, deliveredMs = nowMs } = this.#terms;
     const text = formatStreamId(id);
-    const [pending, records] = [this.#claimed.get(text) ?? stored, recordsAt(this.#stream, id)];
+    const pending = this.#claimed.get(text) ?? stored;
+    const records = recordsAt(this.#stream, id);
     if (records.length === 0) {
       if (pending !== undefined) this.#changes.push(removalOf(pending));
       this.dropped.push(text);
@@ -94,9 +95,14 @@ interface ClaimOptions extends Pick<Terms, "isJustId" | "deliveredMs" | "deliver
 }
 
 function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
-  let [isForced, isJustId, timeMs, deliveries, lastId] = [false, false, nowMs, -1, 0n];
+  let isForced = false;
+  let isJustId = false;
+  let timeMs = nowMs;
+  let deliveries = -1;
+  let lastId = 0n;
   for (let at = 0; at < args.length; at++) {
-    const [word, hasValue] = [optionName(args[at]), at + 1 < args.length];
+    const word = optionName(args[at]);
+    const hasValue = at + 1 < args.length;
     const number = (): number => parseNumber(args[++at]!, `Invalid ${word} option argument for XCLAIM`);
     if (word === "FORCE") isForced = true;
     else if (word === "JUSTID") isJustId = true;
@@ -111,7 +117,8 @@ function parseClaimOptions(args: Args, nowMs: number): ClaimOptions {
 }
 
 function* claim(stream: Collection, [key, name, consumer, idle, ...rest]: Args, store: CommandContext): Steps<ChangeOutcome> {
-  const [group, nowMs] = [requireGroup(stream, key!, name!), Math.floor(store.nowMs())];
+  const group = requireGroup(stream, key!, name!);
+  const nowMs = Math.floor(store.nowMs());
   const idleMsMin = parseNumber(idle!, "Invalid min-idle-time argument for XCLAIM");
   const parsed = rest.map((arg) => parseStreamId(arg.toString("latin1"), 0n));
   const ids = parsed.slice(0, [...parsed, undefined].indexOf(undefined)) as StreamId[];
@@ -127,7 +134,8 @@ function* claim(stream: Collection, [key, name, consumer, idle, ...rest]: Args, 
 }
 
 /** Redis's default, and how many pending records it examines for each one that is asked for. */
-const [AUTO_COUNT, EXAMINED_FOR_EACH] = [100, 10];
+const AUTO_COUNT = 100;
+const EXAMINED_FOR_EACH = 10;
 
 /** Keeps one command within the size of a write. The reply's cursor leads to the rest. */
 const EXAMINED_MAX = 100_000;
@@ -135,7 +143,8 @@ const EXAMINED_MAX = 100_000;
 function autoClaim(store: CommandContext, [key, name, consumer, idle, start, ...options]: Args): Promise<Reply> {
   const idleMsMin = parseNumber(idle!, "Invalid min-idle-time argument for XAUTOCLAIM");
   const first = parseStart(start!);
-  let [count, isJustId] = [AUTO_COUNT, false];
+  let count = AUTO_COUNT;
+  let isJustId = false;
   for (let at = 0; at < options.length; at++) {
     const word = optionName(options[at]);
     if (word === "JUSTID") isJustId = true;
@@ -144,11 +153,13 @@ function autoClaim(store: CommandContext, [key, name, consumer, idle, start, ...
     if (count < 1 || count === Number.MAX_SAFE_INTEGER) throw new CommandError("ERR COUNT must be > 0");
   }
   function* decide(stream: Collection, draft: CommandContext): Steps<ChangeOutcome> {
-    const [group, nowMs] = [requireGroup(stream, key!, name!), Math.floor(draft.nowMs())];
+    const group = requireGroup(stream, key!, name!);
+    const nowMs = Math.floor(draft.nowMs());
     const claims = new Claims(stream, group, { consumer: textOfBytes(consumer!), nowMs, idleMsMin, isJustId, room: new ReplyRoom(draft) });
     const wanted = storableCount(draft, stream, Math.min(count, EXAMINED_MAX));
     const examinedMax = Math.min(EXAMINED_FOR_EACH * count, EXAMINED_MAX);
-    let [examined, next] = [0, 0n];
+    let examined = 0;
+    let next = 0n;
     for (const pending of group.pending(undefined, first)) {
       const isDone = examined === examinedMax || claims.replies.length + claims.dropped.length >= wanted;
       if (isDone || !claims.add(pending.id, pending)) {

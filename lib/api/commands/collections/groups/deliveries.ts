@@ -58,12 +58,14 @@ async function readAll(draft: CommandContext, { keys, ids, count, names, needsAc
   };
   // A script sees the writes of a command that has failed, so everything is checked first.
   const positions = keys.map((key, at) => open(key) && parsePosition(ids[at]!));
-  const [consumer, nowMs] = [textOfBytes(names[1]!), Math.floor(draft.nowMs())];
+  const consumer = textOfBytes(names[1]!);
+  const nowMs = Math.floor(draft.nowMs());
   const reply = new NestedMap();
   const share = Math.min(count, Math.ceil(DELIVERED_MAX / keys.length));
   for (const [at, key] of keys.entries()) {
     const { stream, group } = open(key);
-    const [visit, after] = [{ stream, group, consumer, nowMs, room, count: storableCount(draft, stream, share) }, positions[at]];
+    const visit = { stream, group, consumer, nowMs, room, count: storableCount(draft, stream, share) };
+    const after = positions[at];
     const { changes, records } = await inTurns(after === undefined ? deliverNew(visit, needsAck) : deliverAgain(visit, after));
     if (changes.length > 0) await writeMembers(draft, "stream", key, changes);
     if (after !== undefined || records.length > 0) reply.set(clientKey(key), records);
@@ -109,8 +111,10 @@ function lateRecords(stream: Collection, group: Group, { id }: Late): Collection
 }
 
 function* deliverNew({ stream, group, consumer, nowMs, count, room }: Visit, needsAck: boolean): Steps<Delivery> {
-  const [changes, records]: [MemberChange[], Reply[]] = [[], []];
-  let [{ state }, progress]: [Group, Progress | undefined] = [group, undefined];
+  const changes: MemberChange[] = [];
+  const records: Reply[] = [];
+  let { state } = group;
+  let progress: Progress | undefined;
   const deliver = ([id, record]: readonly [StreamId, Reply]): void => {
     records.push(record);
     state = (progress ??= new Progress(new Stream(stream))).after(state, id);

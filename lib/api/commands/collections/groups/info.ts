@@ -95,7 +95,8 @@ function* describeStream(collection: Collection, [, ...options]: Args): Steps<Re
   const given = options.length === 3 ? parseIndex(options[2]!) : FULL_COUNT;
   const count = given < 0 ? FULL_COUNT : given || Infinity;
   const entries = yield* collect(recordsAfter(collection, 0n, count), replyOfRecord);
-  const [groups, progress]: [Reply[], Progress] = [[], new Progress(stream)];
+  const groups: Reply[] = [];
+  const progress = new Progress(stream);
   for (const [name, group] of groupsIn(collection))
     groups.push(mapOf({ name, ...progressOf(group, progress), ...(yield* detailsOf(group, count)) }));
   return mapOf({ ...about, entries, groups });
@@ -147,7 +148,10 @@ function listPending(store: CommandContext, [key, groupName, ...args]: Args): St
   const hasIdle = optionName(args[0]) === "IDLE";
   const [from, to, limit, consumer, ...others] = args.slice(hasIdle ? 2 : 0);
   if (limit === undefined || others.length > 0) throw syntaxError(`XPENDING takes ${PENDING_USAGE}`);
-  const [idleMsMin, count, first, last] = [hasIdle ? parseIndex(args[1]!) : 0, parseIndex(limit), parseStart(from!), parseEnd(to!)];
+  const idleMsMin = hasIdle ? parseIndex(args[1]!) : 0;
+  const count = parseIndex(limit);
+  const first = parseStart(from!);
+  const last = parseEnd(to!);
   // Only the listed records count against the budget, because IDLE may pass any number.
   const { unbounded, budget } = readCollection(store, "stream", key!);
   const nowMs = Math.floor(store.nowMs());

@@ -49,7 +49,8 @@ function run(store: CommandContext, args: Args): Reply | Promise<Reply> {
   const decide = subcommandOf("XGROUP", SUBCOMMANDS, args);
   if (decide === undefined) return helpOf("XGROUP", SUBCOMMANDS);
   const [word, key, name, argument] = args as [Buffer, Buffer, Buffer, Buffer];
-  let [mayCreate, entriesRead] = [false, -1];
+  let mayCreate = false;
+  let entriesRead = -1;
   for (let at = 4; at < args.length; at++) {
     const option = optionName(args[at]);
     if (option === "MKSTREAM" && decide === create) mayCreate = true;
@@ -78,7 +79,8 @@ async function removalsOfGroup(stream: Collection, group: string): Promise<Membe
 
 async function create(request: Request): Promise<ChangeOutcome> {
   const { stream, name, entriesRead } = request;
-  const [group, position] = [textOfBytes(name), positionIn(request, parseId)];
+  const group = textOfBytes(name);
+  const position = positionIn(request, parseId);
   if (groupOf(stream, group) !== undefined) throw new CommandError("BUSYGROUP Consumer Group name already exists");
   const creation = writeOf({ kind: "group", group, position, entriesRead, start: position, resets: 0 });
   return { changes: [...(await removalsOfGroup(stream, group)), creation], reply: OK };
@@ -101,13 +103,16 @@ async function destroy({ stream, name }: Request): Promise<ChangeOutcome> {
 }
 
 function createConsumer(request: Request): ChangeOutcome {
-  const [group, consumer] = [groupIn(request), textOfBytes(request.argument)];
+  const group = groupIn(request);
+  const consumer = textOfBytes(request.argument);
   return group.consumer(consumer) === undefined ? { changes: visitOf(group, consumer, request.nowMs, false), reply: 1 } : { reply: 0 };
 }
 
 async function deleteConsumer(request: Request): Promise<ChangeOutcome> {
-  const [group, name] = [groupIn(request), textOfBytes(request.argument)];
-  const [consumer, reply] = [group.consumer(name), group.pendingCount(name)];
+  const group = groupIn(request);
+  const name = textOfBytes(request.argument);
+  const consumer = group.consumer(name);
+  const reply = group.pendingCount(name);
   checkChangeCount(reply + 1);
   const changes = await inTurns(collect(group.pending(name), removalOf));
   return { changes: consumer === undefined ? changes : [...changes, removalOf(consumer)], reply };

@@ -140,7 +140,10 @@ function partLinesOf(name: string, value: KvValue): Generator<string> {
   const { rule, expiresInMs, partsExpireInMs, collection } = value;
   const { type } = collection!;
   const [opening, closing] = isObjectType(type) ? "{}" : "[]";
-  let [texts, ttls, chars, earlier] = [[] as string[], new Map<string, number>(), 0, 0];
+  let texts: string[] = [];
+  let ttls = new Map<string, number>();
+  let chars = 0;
+  let earlier = 0;
   const line = (more: string): string => {
     const metadata = metadataOf({ rule, collection, partsExpireInMs: ttls, expiresInMs: earlier === 0 ? expiresInMs : undefined });
     return `${name}"value":${opening}${texts.join(",")}${closing}${metadata}${earlier === 0 ? "" : `,"continues":${earlier}`}${more}}\n`;
@@ -150,7 +153,10 @@ function partLinesOf(name: string, value: KvValue): Generator<string> {
       for (const member of collection!.members(range)) {
         if (chars >= PART_CHARS) {
           yield line(',"more":true');
-          [texts, ttls, chars, earlier] = [[], new Map<string, number>(), 0, earlier + texts.length];
+          earlier += texts.length;
+          texts = [];
+          ttls = new Map<string, number>();
+          chars = 0;
         }
         texts.push(memberLine(type, member));
         chars += texts.at(-1)!.length;

@@ -78,7 +78,8 @@ export function isDamaged(kv: Reader, key: string): boolean {
 
 /** The ways to supply what a damaged key has lost: its whole value, or some members. Each goes on only if its first operation succeeds. */
 export function planLost({ key, values }: WantedKey, policy: PolicyName): (readonly KeyOperation[])[] {
-  const [wanted, condition] = [values[0]!, { kind: "lost" } as const];
+  const wanted = values[0]!;
+  const condition = { kind: "lost" } as const;
   const type = wanted.collection ?? TYPES_BY_MERGE.get(wanted.merge);
   const whole = wanted.collection === undefined ? [operationsFor({ key, policy, current: undefined, condition }, values)] : [];
   if (type === undefined || membersInJson(type, textOf(wanted.value)) === undefined) return whole;

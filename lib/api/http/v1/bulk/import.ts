@@ -114,7 +114,9 @@ export function createImport({ keyspace, policies, bodies }: OperationDeps): Ope
       const lines = linesIn(withoutBom(await bodies.bytes(c, BODY_BYTES_MAX)));
       const tally: Tally = { new: 0, changed: 0, equal: 0, kept: 0, refused: [] };
       const ignored = new Set<string>();
-      const onIgnored = (name: string): void => void (ignored.size < IGNORED_MAX && ignored.add(name.slice(0, 60)));
+      const onIgnored = (name: string): void => {
+        if (ignored.size < IGNORED_MAX) ignored.add(name.slice(0, 60));
+      };
       const state: ImportState = { keyspace, policies, valueBytesMax: bodies.valueBytesMax, tally, client: c.env.client, ...query };
       const options = { valueBytesMax: bodies.valueBytesMax, onIgnored };
       const read = (text: string): WantedKey => readLine(text, options);
@@ -199,7 +201,8 @@ async function planBatch(state: ImportState, { keys, lines }: LineBatch): Promis
   const writes: LineWrite[] = [];
   const refills: (() => Promise<void>)[] = [];
   for (const [at, wanted] of keys.entries()) {
-    const [line, policy] = [lines[at]!, policies.of(keyToBytes(wanted.key))];
+    const line = lines[at]!;
+    const policy = policies.of(keyToBytes(wanted.key));
     const { found, operations, refusal } = planKey(reader, wanted, policy, condition);
     if (found === "equal") tally.equal++;
     else if (found === "changed" && onlyNew && isDamaged(reader, wanted.key)) refills.push(() => refill(state, line, wanted, policy));
@@ -220,7 +223,8 @@ async function planBatch(state: ImportState, { keys, lines }: LineBatch): Promis
 
 /** Writes what the disk has lost of a key. A peer or a client may be faster, and then its value stays. */
 async function refill(state: ImportState, line: number, wanted: WantedKey, policy: PolicyName): Promise<void> {
-  const [{ keyspace, tally }, { key }] = [state, wanted];
+  const { keyspace, tally } = state;
+  const { key } = wanted;
   let outcome: "kept" | "changed" = "kept";
   for (const operations of planLost(wanted, policy)) {
     try {

@@ -114,7 +114,8 @@ export function createReadMembers({ commands }: OperationDeps): Operation {
     example: "curl 'localhost:8001/v1/collections/scores?limit=10&reverse'",
     async handle(c, { key, query }) {
       const { limit, reverse, details } = query;
-      const [stored, match] = [storedKey(query.db, key), query.match?.pattern];
+      const stored = storedKey(query.db, key);
+      const match = query.match?.pattern;
       const scope = JSON.stringify(["members", stored, reverse, match]);
       const request: PageRequest = { limit, reverse, match, details, after: query.cursor && decodeCursor(query.cursor, scope) };
       const found = await run<MemberPage | null>(commands, READ_MEMBERS, stored, request);
